@@ -372,7 +372,16 @@ cases:
         content-type: /^application\/problem\+json/
         cache-control: no-store
         body: *exceeded
+    - { get: { accept: "text/html, application/json" }, expect: { body: *exceeded } }
+    - get: { accept: "text/html,*/*;q=0.8" }
+      expect:
+        status: 429
+        retry-after: /^43\d{3}$/
+        content-type: text/html; charset=utf-8
+        cache-control: no-store
+        body: /<h1>Too many requests\. Try again in 12 hours\.</
     - serve: { policy: closed, cost: 3 }
+    - { get: { accept: text/html }, expect: { status: 429, body: /Waiting does not help/ } }
     - { get: {}, expect: { status: 429, retry-after: null, x-should-retry: "false" } }
     - serve: { policy: trial }
     - { get: {}, times: 3, expect: { status: 200, ratelimit: null, ratelimit-policy: null } }

@@ -12,6 +12,7 @@ import { root } from "../scripts/setup/packages.mjs";
  */
 const OPAQUE = {
   tidegate: [
+    "ByPolicy",
     "ByRequest",
     "Count",
     "Counts",

@@ -21,7 +21,7 @@ type Guard[R any] struct {
 	// server directly.
 	TrustProxy int
 	IPv6Prefix int // the length of the prefix that counts as one client; default 64
-	// Denied answers a denial of [Client.Middleware], in place of the problem details. The headers are set, and
+	// Denied answers a denial of [Client.Middleware], in place of the default answer. The headers are set, and
 	// [FromContext] has the decision.
 	Denied http.HandlerFunc
 }

@@ -3,7 +3,6 @@ package tidegate
 import (
 	"bufio"
 	"context"
-	"encoding/json"
 	"io"
 	"net"
 	"net/http"
@@ -42,13 +41,6 @@ func (c *Client) Middleware(options MiddlewareOptions) func(http.Handler) http.H
 			}
 		})
 	}
-}
-
-func writeDenial(w http.ResponseWriter, r *http.Request) {
-	decision, _ := FromContext(r.Context())
-	w.Header().Set("Content-Type", "application/problem+json")
-	w.WriteHeader(decision.Denial.Status)
-	_ = json.NewEncoder(w).Encode(decision.Denial)
 }
 
 func respond(

@@ -155,7 +155,7 @@ export const LAYERS: readonly Layer[] = [
   { files: ["opentelemetry/"], may: [...DOWN, "runtime/"], packages: [] },
   {
     files: ["internal.ts", "internal-service.ts"],
-    may: [...DOWN, "calls/", "stores/", "runtime/"],
+    may: [...DOWN, "calls/", "stores/", "runtime/", "middleware/core/denial-page.ts"],
     packages: [],
   },
   {
@@ -167,6 +167,7 @@ export const LAYERS: readonly Layer[] = [
       "limiter-options.ts",
       "runtime/manual-clock.ts",
       "stores/memory/memory-store.ts",
+      "middleware/core/denial-page.ts",
       "middleware/core/problem-details.ts",
       "middleware/core/rate-limit-headers.ts",
     ],

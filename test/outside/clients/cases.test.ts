@@ -130,8 +130,12 @@ function optionsOf({ url = ["service"], token = "all-permissions", ...rest }: Fi
 }
 
 /** Returns the status, headers and body of a response of the application. */
-async function request({ port }: Run, { path = "/", forwardedFor }: Fields): Promise<Fields> {
-  const headers = forwardedFor ? { "x-forwarded-for": forwardedFor as string } : {};
+async function request(
+  { port }: Run,
+  { path = "/", forwardedFor, accept = "*/*" }: Fields,
+): Promise<Fields> {
+  const forwarded = forwardedFor ? { "x-forwarded-for": forwardedFor as string } : {};
+  const headers = { ...forwarded, accept: accept as string };
   const sent = get(`http://127.0.0.1:${port}${path}`, { headers, agent: false });
   const [response] = await once(sent, "response");
   const body = path === "/hold" ? void response.resume() : await text(response);

@@ -31,6 +31,7 @@ from rest_framework.response import Response
 client = Client(os.environ["URL"], timeout=20)
 limit = rate_limit(client, policy="jobs", key=lambda request: request.path)
 urlpatterns = [
+    path("page", rate_limit(client, policy="api", key=lambda _: 42)(lambda _: HttpResponse("tide"))),
     path("cached", cache_page(60)(limit(lambda _: HttpResponse("tide")))),
     path("unchanged", api_view()(limit(lambda _: Response("tide")))),
 ]
@@ -64,6 +65,18 @@ class Frameworks(unittest.TestCase):
             self.assertFalse(client.check("jobs", "file"))
             body.close()
             self.assertTrue(client.check("jobs", "file"))
+
+    def test_a_browser_gets_a_page_and_a_key_may_be_a_number(self):
+        limit_requests(flask_app := Flask(__name__), client, policy="api", key=lambda _: 42)
+        self.assertTrue(client.check("api", "42", cost=3))
+        for app in flask_app, django_app:
+            status, body = begin(app, "/page", headers={"Accept": "text/html"})
+            self.assertEqual(status, 429)
+            self.assertIn(b"<h1>Too many requests. Try again in", b"".join(body))
+
+    def test_a_list_of_policies_is_rejected_at_the_start(self):
+        with self.assertRaisesRegex(TypeError, "a middleware for each policy"):
+            rate_limit(client, policy=["api", "jobs"])
 
     def test_flask_counts_options_only_if_a_view_answers(self):
         limit_requests(app := Flask(__name__), client, policy="api", key=lambda _: "options", cost=3)

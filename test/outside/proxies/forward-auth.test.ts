@@ -250,6 +250,10 @@ for (const { name, ifDown, ifFrozen } of PROXIES) {
     assert.match(denied.headers.get("retry-after")!, /^3\d{3}$/);
     assert.match(denied.headers.get("ratelimit")!, /^"visitors";r=0;t=\d+$/);
     assert.match(await denied.text(), name === "nginx" ? /Too Many Requests/ : /quota-exceeded/);
+    const page = await fetch(url, { headers: { Accept: "text/html,*/*;q=0.8" } });
+    assert.equal(page.status, 429);
+    assert.match(page.headers.get("content-type")!, /^text\/html/);
+    if (name !== "nginx") assert.match(await page.text(), /Try again in \d+ minutes.*tgd_/);
 
     const planOf = (limit: number) =>
       `[{ algorithm: fixed-window, name: visitors, limit: ${limit}, window: 1d }]`;

@@ -183,6 +183,21 @@ row(['`standardHeaders: "draft-8"`', "`identifier`"], async (t) => {
   assert.equal(own!.hadKey, false);
 });
 
+row('`standardHeaders: true`, `"draft-7"`', async (t) => {
+  fakeDate(t)(57_000);
+  for (const [standardHeaders, headers] of [
+    [true, "draft-6"],
+    ["draft-7", "draft-7"],
+  ] as const) {
+    const [old, own] = await inTurn(
+      await serveBoth(t, { standardHeaders }, { headers }),
+      async (get) => [...(await get()).headers].filter(([name]) => name.startsWith("ratelimit")),
+    );
+    assert.notDeepEqual(own, []);
+    assert.deepEqual(own, old);
+  }
+});
+
 row("`legacyHeaders`, on by default", async (t) => {
   fakeDate(t)(57_000);
   const gets = [

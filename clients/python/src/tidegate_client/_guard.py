@@ -1,6 +1,7 @@
 """The part of a middleware that is the same for each framework."""
 
 import json
+import math
 import time
 import weakref
 from collections.abc import Awaitable, Callable
@@ -17,6 +18,11 @@ R = TypeVar("R")
 Of = Callable[[R], T | Awaitable[T]]
 
 FUNCTIONS = "key", "cost", "plan", "limits"
+UNITS = ("days", 86400), ("hours", 3600), ("minutes", 60), ("seconds", 1)
+PAGE = (
+    '<!doctype html><html lang="en"><meta name="viewport" content="width=device-width">'
+    "<title>{0}</title><h1>{0}</h1></html>"
+)
 
 
 class Options(TypedDict, Generic[R], total=False):
@@ -26,7 +32,7 @@ class Options(TypedDict, Generic[R], total=False):
     """
 
     policy: Required[str]
-    key: Of[R, str | None]
+    key: Of[R, str | int | None]
     """Default, also for None: the client's IP address."""
     cost: Cost | Of[R, Cost]
     plan: Of[R, str | None]
@@ -40,7 +46,7 @@ class Options(TypedDict, Generic[R], total=False):
 @dataclass(kw_only=True)
 class Guard(Generic[R]):
     policy: str
-    key: Of[R, str | None] = lambda _: None
+    key: Of[R, str | int | None] = lambda _: None
     cost: Cost | Of[R, Cost] = 1
     plan: Of[R, str | None] = lambda _: None
     limits: Of[R, Limits | None] = lambda _: None
@@ -49,6 +55,8 @@ class Guard(Generic[R]):
     ipv6_prefix: int = 64
 
     def __post_init__(self) -> None:
+        if not isinstance(self.policy, str):
+            raise TypeError(f"policy must be one name, got {self.policy!r}; add a middleware for each policy")
         for name, least, most in ("trust_proxy", 0, 16), ("ipv6_prefix", 32, 128):
             if type(value := getattr(self, name)) is not int or not least <= value <= most:
                 raise ValueError(f"{name} must be a whole number from {least} to {most}, got {value!r}")
@@ -90,7 +98,7 @@ class Guard(Generic[R]):
             # Starlette's TestClient has this name in place of an address.
             peer = "127.0.0.1" if peer == "testclient" else peer
             key = address_key(trusted[0] if self.trust_proxy and forwarded_for else peer, self.ipv6_prefix)
-        return body_of(self.policy, key, values)
+        return body_of(self.policy, str(key) if type(key) is int else key, values)
 
 
 @dataclass
@@ -125,8 +133,23 @@ def validate_client(client: object, kind: type) -> None:
         raise TypeError(f"client must be a tidegate_client.{kind.__name__} here, got {type(client).__name__}")
 
 
-def denial_of(decision: Decision) -> tuple[int, dict[str, str], bytes]:
+def message_of(status: int, retry_after: float | None) -> str:
+    if retry_after is None:
+        return "This request is not allowed. Waiting does not help."
+    reason = "Too many requests" if status == 429 else "The service is unavailable"
+    seconds = math.ceil(retry_after)
+    waits = (f"{math.ceil(seconds / size)} {unit}" for unit, size in UNITS if seconds >= 2 * size)
+    return f"{reason}. Try again in {next(waits, '1 second')}."
+
+
+def denial_of(decision: Decision, accept: str = "") -> tuple[int, dict[str, str], bytes]:
+    """Returns a page for the Accept header of a browser, or else a problem document."""
     assert decision.problem is not None
-    body = json.dumps(decision.problem, separators=(",", ":")).encode()
-    own = {"Content-Type": "application/problem+json", "Content-Length": str(len(body)), "Cache-Control": "no-store"}
+    if "text/html" in accept and "json" not in accept:
+        kind = "text/html; charset=utf-8"
+        body = PAGE.format(message_of(decision.problem["status"], decision.retry_after)).encode()
+    else:
+        kind = "application/problem+json"
+        body = json.dumps(decision.problem, separators=(",", ":")).encode()
+    own = {"Content-Type": kind, "Content-Length": str(len(body)), "Cache-Control": "no-store"}
     return decision.problem["status"], decision.headers | own, body

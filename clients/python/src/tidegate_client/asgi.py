@@ -31,7 +31,7 @@ class RateLimitMiddleware:
         state = scope.setdefault("state", {})
         state["rate_limit"] = decision
         if not decision.allowed:
-            status, headers, body = denial_of(decision)
+            status, headers, body = denial_of(decision, dict(scope["headers"]).get(b"accept", b"").decode("latin-1"))
             await send({"type": "http.response.start", "status": status, "headers": encoded(headers)})
             return await send({"type": "http.response.body", "body": body})
         visit = Visit(client, decision)

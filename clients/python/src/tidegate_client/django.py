@@ -36,7 +36,7 @@ def rate_limit(client: Client, **options: Unpack[Options[HttpRequest]]) -> Calla
             if not (call := body_of(request)):
                 return view(request, *args, **kwargs)
             if not (decision := record(request, client._guard(call))):
-                return denial(decision)
+                return denial(request, decision)
             visit = Visit(client, decision)
             try:
                 time.sleep(decision.delay)
@@ -50,7 +50,7 @@ def rate_limit(client: Client, **options: Unpack[Options[HttpRequest]]) -> Calla
             if not (call := await sync_to_async(body_of)(request)):
                 return await view(request, *args, **kwargs)
             if not (decision := record(request, await hold(client, lambda: client._guard(call)))):
-                return denial(decision)
+                return denial(request, decision)
             visit = Visit(client, decision)
             try:
                 await asyncio.sleep(decision.delay)
@@ -75,8 +75,8 @@ def unwrapped(request: HttpRequest) -> HttpRequest:
     return getattr(request, "_request", request)
 
 
-def denial(decision: Decision) -> HttpResponse:
-    status, headers, body = denial_of(decision)
+def denial(request: HttpRequest, decision: Decision) -> HttpResponse:
+    status, headers, body = denial_of(decision, request.headers.get("accept", ""))
     return HttpResponse(body, status=status, headers=headers)
 
 

@@ -24,9 +24,9 @@ class DeniedError(HTTPException):
         self.decision = decision
 
 
-async def send_denial(_request: Request, error: DeniedError) -> Response:
-    """Sends the problem document of the middlewares: FastAPI(exception_handlers={DeniedError: send_denial})."""
-    status, headers, body = denial_of(error.decision)
+async def send_denial(request: Request, error: DeniedError) -> Response:
+    """Sends the denial of the middlewares: FastAPI(exception_handlers={DeniedError: send_denial})."""
+    status, headers, body = denial_of(error.decision, request.headers.get("accept", ""))
     return Response(body, status, headers)
 
 

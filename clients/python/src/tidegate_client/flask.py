@@ -32,7 +32,7 @@ def limit_requests(app: Flask | Blueprint, client: Client, **options: Unpack[Opt
             return None
         decision = g.rate_limit = client._guard(call)
         if not decision.allowed:
-            status, headers, body = denial_of(decision)
+            status, headers, body = denial_of(decision, request.headers.get("accept", ""))
             return Response(body, status, headers)
         visit = Visit(client, decision)
         g.setdefault("tidegate_visits", []).append(visit)

@@ -28,7 +28,7 @@ class RateLimitMiddleware:
             return self._app(environ, start_response)
         decision = environ["tidegate.rate_limit"] = self._client._guard(call)
         if not decision.allowed:
-            status, headers, denial = denial_of(decision)
+            status, headers, denial = denial_of(decision, environ.get("HTTP_ACCEPT", ""))
             start_response(f"{status} {HTTPStatus(status).phrase}", list(headers.items()))
             return [denial]
         visit = Visit(self._client, decision)

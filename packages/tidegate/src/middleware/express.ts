@@ -2,9 +2,9 @@
 
 import type { NextFunction, Request, RequestHandler, Response } from "express";
 import type { Decision } from "../decision.ts";
+import { denialAnswer } from "./core/denial-page.ts";
 import { follow, Guard } from "./core/guard.ts";
 import type { CommonOptions, HeaderOptions } from "./core/options.ts";
-import { denialProblem, PROBLEM_HEADERS } from "./core/problem-details.ts";
 import { EXPRESS } from "./express-framework.ts";
 
 export type { KeyFunction } from "./core/options.ts";
@@ -75,15 +75,15 @@ export function clientIp(req: Request): string {
   return EXPRESS.clientIp(req);
 }
 
-function deny(_req: Request, res: Response, decision: Decision): void {
+function deny(req: Request, res: Response, decision: Decision): void {
   if (res.writableEnded || res.destroyed) return;
   if (res.headersSent) {
     // Part of another response has been sent. Closing the connection is the only way left to deny the request.
     res.destroy();
     return;
   }
-  const problem = denialProblem(decision);
-  res.statusCode = problem.status;
-  for (const [name, value] of Object.entries(PROBLEM_HEADERS)) res.setHeader(name, value);
-  res.end(JSON.stringify(problem));
+  const { status, headers, body } = denialAnswer(decision, req.headers?.accept);
+  res.statusCode = status;
+  for (const [name, value] of Object.entries(headers)) res.setHeader(name, value);
+  res.end(body);
 }

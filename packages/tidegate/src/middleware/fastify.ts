@@ -4,9 +4,9 @@ import type { FastifyPluginCallback, FastifyReply, FastifyRequest } from "fastif
 import type { Decision } from "../decision.ts";
 import { TidegateError } from "../errors.ts";
 import { validateWord } from "../options/options.ts";
+import { denialAnswer } from "./core/denial-page.ts";
 import { follow, Guard } from "./core/guard.ts";
 import type { CommonOptions, HeaderOptions } from "./core/options.ts";
-import { denialProblem, PROBLEM_HEADERS } from "./core/problem-details.ts";
 import { createRoutes, type Defaults, type RouteOverride } from "./core/routes.ts";
 import { FASTIFY } from "./fastify-framework.ts";
 
@@ -135,11 +135,8 @@ function createConfigReader(): (request: FastifyRequest) => RouteConfig | undefi
   };
 }
 
-function deny(_request: FastifyRequest, reply: FastifyReply, decision: Decision): void {
-  const problem = denialProblem(decision);
+function deny(request: FastifyRequest, reply: FastifyReply, decision: Decision): void {
+  const { status, headers, body } = denialAnswer(decision, request.headers.accept);
   // Fastify sends a buffer as it is, whatever response schema the route has.
-  reply
-    .code(problem.status)
-    .headers(PROBLEM_HEADERS)
-    .send(Buffer.from(JSON.stringify(problem)));
+  reply.code(status).headers(headers).send(Buffer.from(body));
 }

@@ -73,7 +73,7 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
       else {
         const answer = await onDenied?.(c, verdict, next);
         // newResponse() keeps the headers of earlier middlewares.
-        const denial = answer ?? denialResponse(verdict);
+        const denial = answer ?? denialResponse(c.req.raw, verdict);
         if (!c.finalized) c.res = answer ?? c.newResponse(denial.body, denial);
       }
       const response = await exchange.until(withHeaders(c.res, headersOf(c)));

@@ -3,10 +3,10 @@
 import type { ParameterizedContext as Context, Middleware, Next } from "koa";
 import type { Decision } from "../decision.ts";
 import { clientKey } from "./core/client.ts";
+import { denialAnswer } from "./core/denial-page.ts";
 import { type Framework, Guard, headersOf } from "./core/guard.ts";
 import { fingerprintOf, setHeaders, watchExchange } from "./core/node-exchange.ts";
 import { type CommonOptions, HEADER_OPTIONS, type HeaderOptions } from "./core/options.ts";
-import { denialProblem, PROBLEM_HEADERS } from "./core/problem-details.ts";
 
 export type { KeyFunction } from "./core/options.ts";
 
@@ -84,8 +84,8 @@ export function clientIp(ctx: Context): string {
 }
 
 function deny(ctx: Context, decision: Decision): void {
-  const problem = denialProblem(decision);
-  ctx.status = problem.status;
-  ctx.set(PROBLEM_HEADERS);
-  ctx.body = JSON.stringify(problem);
+  const { status, headers, body } = denialAnswer(decision, ctx.headers.accept);
+  ctx.status = status;
+  ctx.set(headers);
+  ctx.body = body;
 }

@@ -1,7 +1,9 @@
 // "tidegate/nest": a module, a guard and a decorator for NestJS, on Express or Fastify.
 
 import {
+  type ArgumentsHost,
   type CanActivate,
+  Catch,
   type CustomDecorator,
   type DynamicModule,
   type ExecutionContext,
@@ -11,15 +13,23 @@ import {
   type ModuleMetadata,
   SetMetadata,
 } from "@nestjs/common";
-import { APP_GUARD, MetadataScanner, ModulesContainer, Reflector } from "@nestjs/core";
+import {
+  APP_GUARD,
+  ApplicationConfig,
+  MetadataScanner,
+  ModulesContainer,
+  Reflector,
+} from "@nestjs/core";
 import type { Decision } from "../decision.ts";
 import { validateFlag, validateOptions } from "../options/options.ts";
 import { emitWarning } from "../runtime/warnings.ts";
+import { denialPage, PAGE_HEADERS, wantsPage } from "./core/denial-page.ts";
 import { type Framework, Guard, PROCEED } from "./core/guard.ts";
 import { reportOnce } from "./core/misuse.ts";
 import { type CommonOptions, HEADER_OPTIONS, type HeaderOptions } from "./core/options.ts";
 import { denialProblem } from "./core/problem-details.ts";
 import { createRoutes, type Defaults, type RouteOverride } from "./core/routes.ts";
+import { lastDecision } from "./core/visit.ts";
 import { EXPRESS } from "./express-framework.ts";
 import { FASTIFY } from "./fastify-framework.ts";
 
@@ -88,6 +98,18 @@ export class RateLimitGuard implements CanActivate {
 // Node runs this file without a compiler, so it cannot use the syntax of decorators.
 Inject(LIMITS)(RateLimitGuard, undefined, 0);
 
+/** The denial of a request for a page. */
+class PageException extends HttpException {}
+
+class PageFilter {
+  catch(exception: PageException, host: ArgumentsHost): void {
+    const [request, response] = host.getArgs();
+    response.header("Content-Type", PAGE_HEADERS["Content-Type"]);
+    response.status(exception.getStatus()).send(denialPage(lastDecision(request)!));
+  }
+}
+Catch(PageException)(PageFilter);
+
 /** Import it once, in the root module. It does not close the limiter. */
 // biome-ignore lint/complexity/noStaticOnlyClass: Nest identifies modules by class.
 export class RateLimitModule {
@@ -118,9 +140,12 @@ export class RateLimitModule {
     const { imports = [], inject = [], useFactory, globalGuard = true } = options;
     const limits: FactoryProvider = {
       provide: LIMITS,
-      inject: [ModulesContainer, ...inject],
-      useFactory: async (modules, ...injected) =>
-        createLimits(await useFactory(...injected), modules),
+      inject: [ModulesContainer, ApplicationConfig, ...inject],
+      async useFactory(modules, config: ApplicationConfig, ...injected) {
+        // Nest tries the first filter last. As an APP_FILTER, this one would hide those of the application.
+        config.addGlobalFilter(new PageFilter());
+        return createLimits(await useFactory(...injected), modules);
+      },
     };
     const guards = validateFlag("globalGuard", globalGuard)
       ? [{ provide: APP_GUARD, useExisting: RateLimitGuard }]
@@ -199,6 +224,7 @@ function createLimit(options: RateLimitOptions): (context: ExecutionContext) => 
     // No Content-Type: an exception filter may replace the body.
     response.header("Cache-Control", "no-store");
     const problem = denialProblem(verdict);
-    throw Object.assign(new HttpException(problem, problem.status), { message: problem.detail });
+    const Exception = wantsPage(request.headers?.accept) ? PageException : HttpException;
+    throw Object.assign(new Exception(problem, problem.status), { message: problem.detail });
   };
 }

@@ -50,6 +50,22 @@ export function describeAnswers(serve: Serve, problemType: string): void {
     });
   });
 
+  it("answers a browser with a short page, and a client that names JSON with JSON", async () => {
+    const { clock, limiter } = createSetup();
+    const server = await serve({ guards: [{ limiter, policy: "login", key: byUser, cost: 2 }] });
+    await get(server);
+    clock.advanceMs(23_000);
+    const page = await get(server, { accept: "text/html,application/xml;q=0.9,*/*;q=0.8" });
+    assert.equal(page.status, 429);
+    assert.deepEqual(
+      ["content-type", "cache-control", "retry-after"].map((name) => page.headers.get(name)),
+      ["text/html; charset=utf-8", "no-store", "37"],
+    );
+    assert.match(await page.text(), /<h1>Too many requests\. Try again in 37 seconds\.<\/h1>/);
+    const json = await get(server, { accept: "application/json, text/html" });
+    assert.equal(json.headers.get("content-type"), problemType);
+  });
+
   it("allows again at Retry-After, and not a second earlier", async () => {
     const { clock, limiter } = createSetup();
     const server = await serve({ guards: [{ limiter, policy: "login", key: byUser }] });

@@ -27,6 +27,7 @@ export function describeFaults(
 ): void {
   const failing: [string, Partial<GuardOptions>, Record<string, unknown>][] = [
     ["undefined", { key: () => undefined }, { code: "INVALID_REQUEST", field: "key" }],
+    ["NaN", { key: () => Number.NaN }, { code: "INVALID_REQUEST", field: "key" }],
     ["an empty string", { key: async () => "" }, { code: "INVALID_REQUEST", field: "key" }],
   ];
   for (const [answer, options, expected] of failing) {
@@ -47,6 +48,13 @@ export function describeFaults(
       guards: [{ limiter, policy: "api", key: () => "k".repeat(8_000) }],
     });
     assert.equal((await get(server)).status, 200);
+  });
+
+  it("counts a numeric id as its digits", async () => {
+    const { limiter } = createSetup();
+    for (const key of [() => 0, async () => 0n, () => "0"])
+      await get(await serve({ guards: [{ limiter, policy: "api", key }] }));
+    assert.equal((await limiter.peek({ policy: "api", key: "0" })).allowed, false);
   });
 
   it("names the remedy in the error for an invalid key", async () => {

@@ -3,7 +3,15 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { type Decision, fixedWindow } from "tidegate";
-import { byUser, createGate, createSetup, get, remaining, type Serve } from "./contract-setup.ts";
+import {
+  byUser,
+  createGate,
+  createSetup,
+  fail,
+  get,
+  remaining,
+  type Serve,
+} from "./contract-setup.ts";
 
 export function describeLists(serve: Serve): void {
   it("decides a list in one call, with a key for each policy, and charges none for a denial", async () => {
@@ -28,10 +36,46 @@ export function describeLists(serve: Serve): void {
     assert.equal((await get(server)).status, 500);
   });
 
+  it("applies limits, a plan and a cost only to the policy that they name", async () => {
+    const hourly = (limit: number) => [fixedWindow({ name: "hourly", limit, window: "1h" })];
+    const org = { limits: hourly(1), plans: { pro: hourly(100) } };
+    for (const own of [{ limits: { org: () => hourly(100) } }, { plan: { org: () => "pro" } }]) {
+      const { limiter } = createSetup(undefined, { org });
+      const options = { key: { org: byUser }, cost: { org: () => 10 }, onWarning: fail, ...own };
+      const server = await serve({ guards: [{ limiter, policy: ["org", "api"], ...options }] });
+      for (const status of [200, 200, 200, 429]) assert.equal((await get(server)).status, status);
+      const peeked = await limiter.peek({ policy: "org", key: "nobody", plan: "pro", cost: 0 });
+      assert.equal(peeked.remaining, 70);
+    }
+  });
+
+  it("rejects an option that would apply to all policies of a list", async () => {
+    const { limiter } = createSetup();
+    for (const option of [
+      { key: byUser },
+      { cost: 2 },
+      { plan: () => "pro" },
+      { limits: () => null },
+    ]) {
+      const server = await serve({
+        guards: [{ limiter, policy: () => ["api", "login"], ...option }],
+      });
+      const { code, field } = (await (await get(server)).json()) as Record<string, unknown>;
+      assert.deepEqual([code, field], ["INVALID_OPTION", ...Object.keys(option)]);
+    }
+  });
+
   it("refunds all policies of a list", async () => {
     const { limiter, store } = createSetup();
     const server = await serve({
-      guards: [{ limiter, policy: () => ["api", "login"], key: byUser, refundWhen: () => true }],
+      guards: [
+        {
+          limiter,
+          policy: () => ["api", "login"],
+          key: { api: byUser, login: byUser },
+          refundWhen: () => true,
+        },
+      ],
     });
     await (await get(server)).text();
     await store.untilAsked("settle", 1);
@@ -42,7 +86,7 @@ export function describeLists(serve: Serve): void {
     const { limiter, store } = createSetup();
     const gate = createGate();
     const server = await serve({
-      guards: [{ limiter, policy: ["exports", "api"], key: byUser }],
+      guards: [{ limiter, policy: ["exports", "api"], key: { exports: byUser, api: byUser } }],
       answer: gate.answer,
     });
     const running = [get(server), get(server)];
@@ -57,7 +101,9 @@ export function describeLists(serve: Serve): void {
 
   it("waits in the queue of a list, and takes no slot if another policy denies", async () => {
     const { limiter, timer } = createSetup();
-    const server = await serve({ guards: [{ limiter, policy: ["mail", "login"], key: byUser }] });
+    const server = await serve({
+      guards: [{ limiter, policy: ["mail", "login"], key: { mail: byUser, login: byUser } }],
+    });
     await get(server);
     const second = get(server);
     await timer.untilWaiting(1);
@@ -106,7 +152,9 @@ export function describeLists(serve: Serve): void {
   it("keeps a shadow policy of a list out of the headers", async () => {
     const trial = { limits: [fixedWindow({ limit: 1, window: "1h" })], shadow: true };
     const { limiter } = createSetup(undefined, { trial });
-    const server = await serve({ guards: [{ limiter, policy: ["trial", "api"], key: byUser }] });
+    const server = await serve({
+      guards: [{ limiter, policy: ["trial", "api"], key: { trial: byUser, api: byUser } }],
+    });
     await get(server);
     const response = await get(server);
     assert.equal(response.headers.get("ratelimit-policy"), '"api";q=3;w=30');

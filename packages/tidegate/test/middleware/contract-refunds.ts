@@ -210,7 +210,12 @@ export function describeRefunds(serve: Serve): void {
 
   it("refunds a request that also holds a permit, and releases that", async () => {
     const { limiter, store } = createSetup();
-    const guard = { limiter, policy: ["exports", "api"], key: byUser, refundWhen: () => true };
+    const guard = {
+      limiter,
+      policy: ["exports", "api"],
+      key: { exports: byUser, api: byUser },
+      refundWhen: () => true,
+    };
     await (await get(await serve({ guards: [guard] }))).text();
     await store.untilAsked("settle", 1);
     assert.deepEqual(

@@ -39,16 +39,17 @@ export interface SeenResponse {
 }
 
 type Later<Value> = Value | Promise<Value>;
-type KeyOf = (request: SeenRequest) => string | undefined | Promise<string | undefined>;
+type Of<Value> = (request: SeenRequest) => Later<Value>;
+type ByPolicy<Value> = Of<Value> | Record<string, Of<Value>>;
 
 /** Options of one middleware, in the terms of the tests. */
 export interface GuardOptions {
   readonly limiter: Limiter;
   readonly policy: string | string[] | ((request: SeenRequest) => Later<string | string[]>);
-  readonly key?: KeyOf | Record<string, KeyOf>;
-  readonly cost?: Cost | ((request: SeenRequest) => Later<Cost>);
-  readonly plan?: string | ((request: SeenRequest) => Later<string | undefined>);
-  readonly limits?: (request: SeenRequest) => Later<Limit[] | null>;
+  readonly key?: ByPolicy<string | number | bigint | undefined>;
+  readonly cost?: Cost | ByPolicy<Cost>;
+  readonly plan?: string | ByPolicy<string | undefined>;
+  readonly limits?: ByPolicy<Limit[] | null>;
   readonly priority?: (request: SeenRequest) => Later<Priority | null>;
   readonly skip?: (request: SeenRequest) => boolean | Promise<boolean>;
   /** "answer": onDenied answers 418 with the limit's name; "pass": it lets the request go on; "throw": it throws. */

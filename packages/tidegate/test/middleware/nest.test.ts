@@ -4,6 +4,8 @@ import assert from "node:assert/strict";
 import { describe, it, type TestContext } from "node:test";
 import {
   All,
+  type ArgumentsHost,
+  Catch,
   Controller,
   type ExecutionContext,
   HttpException,
@@ -12,7 +14,7 @@ import {
   Res,
   UseGuards,
 } from "@nestjs/common";
-import { BaseExceptionFilter } from "@nestjs/core";
+import { APP_FILTER } from "@nestjs/core";
 import { ExpressAdapter } from "@nestjs/platform-express";
 import { FastifyAdapter } from "@nestjs/platform-fastify";
 import type { Request, Response } from "express";
@@ -35,6 +37,20 @@ const optionsOf = translator<RateLimitOptions>({
   pass: (_request, _decision, next) => next(),
 });
 
+class ErrorFilter {
+  /** Leaves denials to the default filters. */
+  static [Symbol.hasInstance](error: unknown) {
+    return !(error instanceof HttpException) || error.getStatus() === 418;
+  }
+
+  catch(error: unknown, host: ArgumentsHost) {
+    const response = host.switchToHttp().getResponse<Response>();
+    if (error instanceof HttpException) response.status(418).send(error.message);
+    else response.status(500).send(errorBody(error));
+  }
+}
+Catch(ErrorFilter)(ErrorFilter);
+
 async function serve(
   { guards, answer }: Required<ServerOptions>,
   platform: ExpressAdapter | FastifyAdapter,
@@ -56,14 +72,7 @@ async function serve(
   for (const other of others)
     UseGuards((await createApplication({ imports: [other] })).get(RateLimitGuard))(Routes);
   const app = await createApplication({ imports: [first!], controllers: [Routes] }, platform);
-  app.useGlobalFilters({
-    catch(error, host) {
-      const response = host.switchToHttp().getResponse<Response>();
-      if (!(error instanceof HttpException)) response.status(500).send(errorBody(error));
-      else if (error.getStatus() === 418) response.status(418).send(error.message);
-      else new BaseExceptionFilter(platform).catch(error, host);
-    },
-  });
+  app.useGlobalFilters(new ErrorFilter());
   await app.init();
   if (platform instanceof FastifyAdapter) await platform.getInstance().ready();
   return listen(app.getHttpServer());
@@ -139,6 +148,19 @@ describe("RateLimitModule", () => {
     });
     assert.equal((await decide("/guarded")).key, "ada");
     assert.deepEqual(await decide("/free"), {});
+  });
+
+  it("leaves the page of a denial to the application's exception filter", async (t) => {
+    const app = await createApplication({
+      imports: [
+        RateLimitModule.forRoot({ limiter: createSetup().limiter, policy: "api", cost: 4 }),
+      ],
+      controllers: [createController({ page: [] })],
+      providers: [{ provide: APP_FILTER, useValue: { catch: ErrorFilter.prototype.catch } }],
+    });
+    const server = await listen((await app.init()).getHttpServer());
+    t.after(server.close);
+    assert.equal((await get(server, { accept: "text/html" }, "/page")).status, 418);
   });
 
   it("does not start if a decorator names an unknown policy", async () => {

@@ -2,6 +2,7 @@
 
 import type { IncomingMessage } from "node:http";
 import { type CheckRequest, type Decision, denialProblem, rateLimitHeaders } from "tidegate";
+import { denialPage, PAGE_HEADERS, wantsPage } from "tidegate/internal/service";
 import { show } from "tidegate/validation";
 import { TokenNeeded } from "../../access/access.ts";
 import { andThen } from "../../base/now-or-later.ts";
@@ -38,7 +39,7 @@ export function createForwardAuthRoute(
       };
       const endSpan = tracing?.http(request.method!, `${FORWARD_AUTH_PREFIX}{name}`, headers);
       return andThen(limiter.checkNow(asked) ?? limiter.check(asked), (decision) => {
-        const answer = answerOf(context, endpoint, asked, decision);
+        const answer = answerOf(context, endpoint, asked, decision, headers.accept);
         endSpan?.(answer.status, decision);
         observe(timers.now() - startedMs);
         return answer;
@@ -103,6 +104,7 @@ function answerOf(
   { deniedStatus = 429 }: ForwardAuthEndpoint,
   request: CheckRequest,
   decision: Decision,
+  accept: string | undefined,
 ): HttpAnswer {
   const limits = rateLimitHeaders(decision, describeDecision(limiter, decision, request));
   const headers = { "Cache-Control": "no-store", ...limits };
@@ -110,6 +112,10 @@ function answerOf(
   if (decision.allowed) return { status: 200, body: "", headers, result: decision };
   const problem = { ...denialProblem(decision), instance: node.denialId(decision, request) };
   const status = problem.status === 429 ? deniedStatus : problem.status;
+  if (wantsPage(accept)) {
+    const body = denialPage(decision, problem.instance);
+    return { status, body, headers: { ...headers, ...PAGE_HEADERS }, result: decision };
+  }
   const body = JSON.stringify({ ...problem, status });
   return { status, body, headers: { ...headers, "Content-Type": PROBLEM_TYPE }, result: decision };
 }

@@ -1,6 +1,12 @@
 // The client's IP address as a key. Proxy settings that make addresses useless as keys are reported.
 
-import { addressKey, DEFAULT_IPV6_PREFIX, forwardedAddress } from "../../options/client-ip.ts";
+import {
+  addressKey,
+  DEFAULT_IPV6_PREFIX,
+  forwardedAddress,
+  validateIpv6Prefix,
+} from "../../options/client-ip.ts";
+import { optionError, validateNumber, validateOptions } from "../../options/options.ts";
 import { invalid, show } from "../../options/problem.ts";
 import { emitWarning } from "../../runtime/warnings.ts";
 import { reportOnce } from "./misuse.ts";
@@ -45,6 +51,29 @@ export function clientKey(request: object, client: Client): string {
     `behind a proxy, trust it, as in ${example}; ` +
     "without an IP address, as in a test that opens no connection, pass a key function";
   throw invalid({ path: ["key"], wrong, got: show(address), remedy }, "INVALID_REQUEST");
+}
+
+/** Returns the key for a client without a middleware, from the headers of its request alone. */
+export function headersKey(
+  headers: Pick<Headers, "get">,
+  options: { readonly trustProxy?: number; readonly ipv6Prefix?: number } = {},
+): string {
+  const remedy = "behind one proxy, write clientIp(await headers(), { trustProxy: 1 })";
+  if (typeof headers?.get !== "function")
+    throw optionError("source", "a Request or its headers", headers, remedy);
+  validateOptions("clientIp", options, ["trustProxy", "ipv6Prefix"]);
+  const { trustProxy, ipv6Prefix = DEFAULT_IPV6_PREFIX } = options;
+  if (!trustProxy)
+    throw optionError("trustProxy", "the number of your proxies", trustProxy, remedy);
+  validateNumber("trustProxy", trustProxy, { least: 1, most: 16, whole: true });
+  const address = forwardedAddress(headers.get("x-forwarded-for") ?? "", trustProxy);
+  const key = addressKey(address, validateIpv6Prefix("ipv6Prefix", ipv6Prefix));
+  if (key !== undefined) return key;
+  const wrong = "must come from an IP address in X-Forwarded-For";
+  throw invalid(
+    { path: ["key"], wrong, got: show(address), remedy: "make your proxy set that header" },
+    "INVALID_REQUEST",
+  );
 }
 
 /** Like `clientKey`, by the option `trustProxy`. */

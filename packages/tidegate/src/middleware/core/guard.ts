@@ -1,5 +1,6 @@
 // The part of a middleware that is the same in every framework: from a request to its decision and headers.
 
+import type { Limit } from "../../algorithms/algorithms.ts";
 import type { Decision } from "../../decision.ts";
 import { TidegateError } from "../../errors.ts";
 import type { Cost, PolicyDescription } from "../../limiter.ts";
@@ -13,12 +14,14 @@ import type { Exchange } from "./exchange.ts";
 import { reportAdaptiveKey, reportCountedTwice, reportOnce, watchCreation } from "./misuse.ts";
 import {
   type AnyOptions,
+  type ByRequest,
   type KeyFunction,
   type MiddlewareSettings,
   policyList,
   validatePolicy,
   validateSettings,
 } from "./options.ts";
+import { type ByPolicy, isByPolicy, requireByPolicy, valueFor } from "./per-policy.ts";
 import { type RateLimitHeaders, rateLimitHeaders, retryHeaders } from "./rate-limit-headers.ts";
 import { wantsRefund } from "./refund-when.ts";
 import { lastDecision, type MiddlewareCheck, setVisit, type Visit, visitOf } from "./visit.ts";
@@ -69,12 +72,15 @@ export class Guard<Request extends object, Response> {
     this.#framework = framework;
     this.#options = { ...options };
     this.#watch = watchCreation(this.#settings.warn, framework.fingerprint);
-    const { limiter, policy, key, skip, refundWhen, plan, limits, priority } = options;
-    for (const name of typeof policy === "function" ? [] : policyList(policy))
-      validatePolicy(options, name);
+    const { limiter, policy, key, cost, skip, refundWhen, plan, limits, priority } = options;
+    if (typeof policy !== "function") {
+      requireByPolicy(options, policyList(policy));
+      for (const name of policyList(policy)) validatePolicy(options, name);
+    }
     const isSimple =
       typeof policy === "string" &&
-      typeof key !== "object" &&
+      !isByPolicy(key) &&
+      !isByPolicy(cost) &&
       !skip &&
       !refundWhen &&
       !plan &&
@@ -82,7 +88,10 @@ export class Guard<Request extends object, Response> {
       !priority;
     const decide: Decide<Request, Response> =
       isSimple && !limiter.connecting
-        ? this.#createFastPath(policy, key ?? framework.clientIp)
+        ? this.#createFastPath(
+            policy,
+            (key as KeyFunction<Request> | undefined) ?? framework.clientIp,
+          )
         : this.#decideAny.bind(this);
     this.decide = (request, response) => {
       try {
@@ -131,16 +140,12 @@ export class Guard<Request extends object, Response> {
   async #decideAny(request: Request, response: Response): Promise<GuardResult> {
     this.#begin(request);
     const { clientIp } = this.#framework;
-    const { limiter, skip, policy, key = clientIp } = this.#options;
+    const { limiter, skip, policy, key } = this.#options;
     if (await skip?.(request)) return "proceed";
     await limiter.connecting?.();
     const policies = policyList(typeof policy === "function" ? await policy(request) : policy);
-    const keys =
-      typeof key === "function"
-        ? Array(policies.length).fill(key(request))
-        : policies.map(async (name) =>
-            ((Object.hasOwn(key, name) && key[name]) || clientIp)(request),
-          );
+    requireByPolicy(this.#options, policies);
+    const keys = policies.map((name) => valueFor<unknown, Request>(key, request, name, clientIp));
     return this.#count(request, response, policies, keys);
   }
 
@@ -151,24 +156,28 @@ export class Guard<Request extends object, Response> {
     keys: readonly unknown[],
     knownCost?: Later<Cost>,
   ): Promise<GuardResult> {
-    const { plan, limits, priority } = this.#options;
+    const { cost, plan, limits, priority } = this.#options;
     // Both at once, so that no rejection lacks its handler.
     const [given, found] = await Promise.all([knownCost, Promise.all(keys)]);
     const valid = found.map(validateKey);
-    const cost = given ?? (await this.#costOf(request));
-    validateCost(cost);
     const chosen = typeof priority === "function" ? await priority(request) : priority;
-    const questions = policies.map(async (policy, index) =>
-      this.#questionOf({
+    const questions = policies.map(async (policy, index) => {
+      const optional = async <Value>(
+        option: Value | null | undefined | ByPolicy<Value | null | undefined, Request>,
+      ) =>
+        (await valueFor(option, request, policy, (): Value | null | undefined => null)) ??
+        undefined;
+      const units = given ?? (await valueFor<Cost, Request>(cost, request, policy, () => 1));
+      validateCost(units);
+      return this.#questionOf({
         policy,
         key: valid[index]!,
-        cost,
+        cost: units,
         ...(chosen && { priority: chosen }),
-        plan: (typeof plan === "function" ? await plan(request, policy) : plan) ?? undefined,
-        limits:
-          (typeof limits === "function" ? await limits(request, policy) : limits) ?? undefined,
-      }),
-    );
+        plan: await optional<string>(plan),
+        limits: await optional<readonly Limit[]>(limits),
+      });
+    });
     return this.#decideLater(request, response, await Promise.all(questions));
   }
 
@@ -184,8 +193,9 @@ export class Guard<Request extends object, Response> {
     }
   }
 
+  /** For the fast path, whose cost is not by policy. */
   #costOf(request: Request): Later<Cost> {
-    const { cost = 1 } = this.#options;
+    const cost = (this.#options.cost ?? 1) as ByRequest<Cost, [Request]>;
     const units = typeof cost === "function" ? cost(request) : cost;
     if (!(units instanceof Object && "then" in units)) validateCost(units);
     return units;
@@ -198,7 +208,8 @@ export class Guard<Request extends object, Response> {
   ): Promise<Decision | undefined> {
     const { limiter, refundWhen } = this.#options;
     const framework = this.#framework;
-    const mayRefund = typeof refundWhen === "function" && questions[0]!.request.cost !== 0;
+    const mayRefund =
+      typeof refundWhen === "function" && questions.some(({ request }) => request.cost !== 0);
     if (!mayRefund && questions.every(({ isPlain }) => isPlain))
       return limiter.check(requestsOf(questions));
     const exchange = framework.exchange(request, response);
@@ -324,7 +335,9 @@ function countedByBoth(first: MiddlewareCheck, second: MiddlewareCheck): string 
 
 function validateKey(key: unknown): string {
   if (typeof key === "string" && key.length > 0) return key;
-  const expected = `a non-empty string, and the key function returned ${show(key)}`;
+  // Larger numbers are rounded, so two users could share a key.
+  if (Number.isSafeInteger(key) || typeof key === "bigint") return String(key);
+  const expected = `a non-empty string or a whole number, and the key function returned ${show(key)}`;
   const remedy =
     "return a key for every request, such as clientIp(req) for anonymous callers, or exclude requests with skip";
   throw invalid({ path: ["key"], expected, remedy }, "INVALID_REQUEST");

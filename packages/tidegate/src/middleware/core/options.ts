@@ -13,12 +13,13 @@ import {
 import { type FieldName, show } from "../../options/problem.ts";
 import { MAX_LIST_REQUESTS, validateCost } from "../../policy/request.ts";
 import { emitWarning, type Warning } from "../../runtime/warnings.ts";
+import { type ByPolicy, isTable, PER_POLICY } from "./per-policy.ts";
 import { HEADER_VERSIONS, type HeaderVersion } from "./rate-limit-headers.ts";
 
-/** Returns the caller to count. Undefined and "" are errors. */
+/** Returns the caller to count. A whole number counts as its digits. Undefined and "" are errors. */
 export type KeyFunction<Request> = (
   request: Request,
-) => string | undefined | Promise<string | undefined>;
+) => string | number | bigint | undefined | Promise<string | number | bigint | undefined>;
 
 /** A value, or a function of the request that returns it, also in a promise. */
 export type ByRequest<Value, Arguments extends unknown[]> =
@@ -31,7 +32,7 @@ export interface CommonOptions<Request, Name extends string = string> {
   readonly limiter: Limiter<Name>;
   /**
    * Name of a policy, a list of names, or a function that returns either. A list is decided as one: if one policy
-   * denies, the others are not charged.
+   * denies, the others are not charged. With a list, `key`, `cost`, `plan` and `limits` must name their policies.
    */
   readonly policy:
     | NoInfer<Name>
@@ -41,18 +42,17 @@ export interface CommonOptions<Request, Name extends string = string> {
    * The caller to count: a function, or one for each policy, as in `{ user: (req) => req.user.id }`. Default, also for
    * the policies that such an object leaves out: the client's IP address.
    */
-  readonly key?:
-    | KeyFunction<Request>
-    | { readonly [Policy in NoInfer<Name>]?: KeyFunction<Request> };
-  /** Units that the request costs, in each of its policies: a number, or one for each unit. Default 1. */
-  readonly cost?: ByRequest<Cost, [request: Request]>;
-  /** The caller's plan. A function is called for each policy. Default, also for null: the policy's own limits. */
-  readonly plan?: ByRequest<string | null | undefined, [request: Request, policy: string]>;
-  /** The caller's limits, in place of a plan. A function is called for each policy. */
-  readonly limits?: ByRequest<
-    readonly Limit[] | null | undefined,
-    [request: Request, policy: string]
-  >;
+  readonly key?: ByPolicy<string | number | bigint | undefined, Request, Name>;
+  /** Units that the request costs: a number, or one for each unit. Default 1. */
+  readonly cost?: Cost | ByPolicy<Cost, Request, Name>;
+  /** The caller's plan. Default, also for null: the policy's own limits. */
+  readonly plan?: string | null | undefined | ByPolicy<string | null | undefined, Request, Name>;
+  /** The caller's limits, in place of a plan. */
+  readonly limits?:
+    | readonly Limit[]
+    | null
+    | undefined
+    | ByPolicy<readonly Limit[] | null | undefined, Request, Name>;
   /** Adaptive limits shed "high" last. Do not take it from the request unchecked. Default, also for null: "normal". */
   readonly priority?: ByRequest<Priority | null | undefined, [request: Request]>;
   /** If this returns true, the request is not counted and gets no headers. */
@@ -131,7 +131,7 @@ export function validateSettings(
     throw optionError("limiter", "a limiter made by createLimiter()", limiter);
   }
   try {
-    if (typeof cost !== "function") validateCost(cost);
+    if (typeof cost !== "function" && !isTable(cost)) validateCost(cost);
   } catch {
     const expected = `a whole number from 0 to ${MAX_UNITS}, one for each unit, or a function that returns either`;
     throw optionError("cost", expected, cost);
@@ -140,11 +140,12 @@ export function validateSettings(
     validateWord("priority", options.priority ?? "normal", ["normal", "high"]);
   for (const field of [...CALLBACKS, "onError", "ip"])
     validateFunction(field, Reflect.get(options, field));
-  if (typeof key !== "object" || key === null) validateFunction("key", key);
-  else {
-    for (const [policy, keyOf] of Object.entries(key)) {
+  if (!isTable(key)) validateFunction("key", key);
+  for (const field of PER_POLICY) {
+    const option = options[field];
+    for (const [policy, entry] of isTable(option) ? Object.entries(option) : []) {
+      validateFunction([field, policy], entry);
       limiter.describe(policy);
-      validateFunction(["key", policy], keyOf);
     }
   }
   const version = validateSwitch("headers", headers, HEADER_VERSIONS);
@@ -170,8 +171,8 @@ export function policyList(policy: string | readonly string[]): readonly string[
 /** Rejects an unknown policy, and a fixed plan or fixed limits that it cannot use. */
 export function validatePolicy({ limiter, plan, limits }: AnyOptions<never>, policy: string): void {
   limiter.describe(policy, undefined, {
-    plan: typeof plan === "function" ? undefined : (plan ?? undefined),
-    limits: typeof limits === "function" ? undefined : (limits ?? undefined),
+    plan: typeof plan === "function" || isTable(plan) ? undefined : (plan ?? undefined),
+    limits: typeof limits === "function" || isTable(limits) ? undefined : (limits ?? undefined),
   });
 }
 

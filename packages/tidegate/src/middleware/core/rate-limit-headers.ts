@@ -6,6 +6,7 @@ import type { Decision } from "../../decision.ts";
 import { TidegateError } from "../../errors.ts";
 import type { LimitDescription, PolicyDescription } from "../../limiter.ts";
 import { MAX_WAIT_MS } from "../../options/duration.ts";
+import { optionError } from "../../options/options.ts";
 import { memoize } from "../../policy/memoize.ts";
 
 /** Version of draft-ietf-httpapi-ratelimit-headers to follow. */
@@ -38,6 +39,7 @@ export interface RateLimitHeaders {
  * Formats the header fields for a decision: all limits of its policy, the most restrictive one, and the time to retry.
  * @param description result of `limiter.describe(decision.policy, key)`, with the key of the request.
  * @param version of the draft; default "draft-11", the newest. "legacy" writes `X-RateLimit-*` instead.
+ * @throws TidegateError INVALID_OPTION without a description.
  * @example
  * const headers = rateLimitHeaders(decision, limiter.describe("api", "user:42"));
  */
@@ -46,6 +48,11 @@ export function rateLimitHeaders(
   description: PolicyDescription,
   version: HeaderVersion | "legacy" = "draft-11",
 ): RateLimitHeaders {
+  if (description?.limits === undefined) {
+    const remedy =
+      "write rateLimitHeaders(decision, limiter.describe(decision.policy, decision.key))";
+    throw optionError("description", "the result of limiter.describe()", description, remedy);
+  }
   return version === "draft-11"
     ? writeDraft11(decision, description)
     : writeOlder(decision, description, version);

@@ -2,6 +2,7 @@
 
 import { optionError } from "../../options/options.ts";
 import { memoize } from "../../policy/memoize.ts";
+import { isByPolicy } from "./per-policy.ts";
 
 /** Options that replace the defaults for one route. False exempts the route. */
 export type RouteOverride<Options> = Partial<Options> | false;
@@ -19,7 +20,7 @@ export function createRoutes<Options extends { readonly policy: unknown }, Middl
   create: (options: Options) => Middleware,
 ): (override: RouteOverride<Options> | undefined) => Middleware | undefined {
   const middlewareOf = (override: object) =>
-    create({ ...defaults, ...override } as unknown as Options);
+    create({ ...inherited(defaults, override), ...override } as unknown as Options);
   // Also without a policy, so that the other defaults are checked at start.
   const standard = middlewareOf({ policy: defaults.policy ?? (() => []) });
   const find = memoize(middlewareOf);
@@ -35,6 +36,18 @@ export function createRoutes<Options extends { readonly policy: unknown }, Middl
     }
     return find(override);
   };
+}
+
+/** The limits for the default policy must not replace those of a route's own policy, such as a login. */
+function inherited(
+  defaults: { policy?: unknown; limits?: unknown },
+  { policy = defaults.policy }: { policy?: unknown },
+): object {
+  const hasDefault =
+    defaults.policy === undefined ||
+    [policy].flat().includes(defaults.policy) ||
+    policy === defaults.policy;
+  return hasDefault || isByPolicy(defaults.limits) ? defaults : { ...defaults, limits: undefined };
 }
 
 /** Like `createRoutes`, for overrides by name. Checks all of them at once. */

@@ -5,9 +5,9 @@ import type { Decision } from "../../decision.ts";
 import { IS_NODE, IS_WORKER } from "../../platform/node-module.ts";
 import { systemScheduler, systemTimer } from "../../runtime/system.ts";
 import { forwardedKey } from "./client.ts";
+import { denialAnswer } from "./denial-page.ts";
 import { ManualExchange, type RequestOutcome } from "./exchange.ts";
 import { HEADER_OPTIONS } from "./options.ts";
-import { denialProblem, PROBLEM_HEADERS } from "./problem-details.ts";
 import { visitOf } from "./visit.ts";
 
 /** How a request ended. */
@@ -215,12 +215,9 @@ export function webKey(visitor: object, { request, server, ip }: WebClient): str
 }
 
 /** Creates the default answer to a denied request. */
-export function denialResponse(decision: Decision): Response {
-  const problem = denialProblem(decision);
-  return new Response(JSON.stringify(problem), {
-    status: problem.status,
-    headers: { ...PROBLEM_HEADERS },
-  });
+export function denialResponse(request: Request, decision: Decision): Response {
+  const { status, headers, body } = denialAnswer(decision, request.headers.get("accept"));
+  return new Response(body, { status, headers: { ...headers } });
 }
 
 /** Sets header fields. Copies a response whose headers are immutable, as those of fetch() and redirect() are. */

@@ -3,6 +3,7 @@
 import { outcomeOfError } from "../../algorithms/adaptive/outcomes.ts";
 import type { Decision } from "../../decision.ts";
 import { sharedByCopies } from "../../platform/shared-by-copies.ts";
+import { headersKey } from "./client.ts";
 import { Guard, headersOf } from "./guard.ts";
 import type { CommonOptions, HeaderOptions, ProxyOptions } from "./options.ts";
 import { lastDecision, setVisit } from "./visit.ts";
@@ -28,12 +29,12 @@ export interface RateLimitOptions<
     ProxyOptions {
   /** Returns the client's IP address. Default: the address from Bun, Deno, Cloudflare Workers or @hono/node-server. */
   readonly ip?: (request: Input, ...rest: Rest) => string | null | undefined;
-  /** Returns a response instead of the default 429 or 503, or lets the request proceed by returning `next()`. */
+  /** Returns a response, or undefined for the default 429 or 503, or `next()` to let the request proceed. */
   readonly onDenied?: (
     request: Input,
     decision: Decision,
     next: () => Promise<Response>,
-  ) => Response | Promise<Response>;
+  ) => Response | undefined | Promise<Response | undefined>;
   /** Called once, when the body has ended or the client has disconnected. Return true to refund the request. */
   readonly refundWhen?: (request: Input, outcome: WebOutcome) => boolean;
 }
@@ -69,7 +70,7 @@ export function limitHandler<Input extends Request, Rest extends unknown[]>(
       const response =
         verdict === "proceed"
           ? await next()
-          : ((await onDenied?.(request, verdict, next)) ?? denialResponse(verdict));
+          : ((await onDenied?.(request, verdict, next)) ?? denialResponse(request, verdict));
       if (response !== undefined)
         return await exchange.until(withHeaders(response, headersOf(request)));
       // After an upgrade to WebSocket, a handler of Bun returns nothing.
@@ -91,8 +92,28 @@ export function limitHandler<Input extends Request, Rest extends unknown[]>(
  * @example
  * const key = (request: Request) => `${clientIp(request)} ${request.method}`;
  */
-export function clientIp(request: Request): string {
-  return webKey(request, clients.get(request) ?? { request, server: undefined, ip: undefined });
+export function clientIp(request: Request): string;
+/**
+ * Returns the same key outside `withRateLimit()`, as in a server action or a page, from X-Forwarded-For.
+ * @throws TidegateError INVALID_OPTION with the option's name, or INVALID_REQUEST if there is no usable address.
+ * @example
+ * const keyOf = (headers: Headers) => clientIp(headers, { trustProxy: 1 });
+ */
+export function clientIp(
+  source: Request | Pick<Headers, "get">,
+  options: Required<ProxyOptions> & Pick<CommonOptions<Request>, "ipv6Prefix">,
+): string;
+// With a declared second parameter, `key: clientIp` would receive the name of the policy.
+export function clientIp(
+  source: Request | Pick<Headers, "get">,
+  ...[options]: [ProxyOptions?]
+): string {
+  if (!(source && "url" in source)) return headersKey(source, options);
+  if (options !== undefined) return headersKey(source.headers, options);
+  return webKey(
+    source,
+    clients.get(source) ?? { request: source, server: undefined, ip: undefined },
+  );
 }
 
 /**

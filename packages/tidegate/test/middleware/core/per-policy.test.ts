@@ -1,0 +1,44 @@
+// Options that belong to one policy. The middleware contract has the usual cases.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import Fastify from "fastify";
+import { fixedWindow } from "tidegate";
+import { rateLimit } from "tidegate/fastify";
+import { withRateLimit } from "tidegate/fetch";
+import { createSetup, remaining } from "../contract-setup.ts";
+
+const limits = () => [fixedWindow({ limit: 100, window: "1h" })];
+
+test("a fixed list with shared limits is rejected at the start, with the remedy", () => {
+  const options = { limiter: createSetup().limiter, policy: ["api", "login"], limits };
+  assert.throws(() => withRateLimit(() => new Response(), options), {
+    message: /^limits must name its policies, .* api and login alike; write limits: { "api": /,
+  });
+});
+
+test("a function with a second parameter is called for each policy", async () => {
+  const { limiter } = createSetup();
+  const handler = withRateLimit(() => new Response(), {
+    limiter,
+    policy: ["api", "login"],
+    key: (_request, policy) => policy.toUpperCase(),
+    cost: (_request, policy) => (policy === "api" ? 3 : 1),
+  });
+  await handler(new Request("http://shop.example"));
+  assert.equal(await remaining(limiter, "api", "API"), 0);
+  assert.equal(await remaining(limiter, "login", "LOGIN"), 1);
+});
+
+test("a route with its own policy does not inherit the limits for the default policy", async () => {
+  const app = Fastify();
+  await app.register(rateLimit({ limiter: createSetup().limiter, policy: "api", limits }));
+  app.get("/report", { config: { tidegate: { cost: 2 } } }, async (request) => request.rateLimit);
+  app.get(
+    "/login",
+    { config: { tidegate: { policy: "login" } } },
+    async (request) => request.rateLimit,
+  );
+  assert.equal((await app.inject("/report")).json().limit, 100);
+  assert.equal((await app.inject("/login")).json().limit, 2);
+});

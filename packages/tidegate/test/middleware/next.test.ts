@@ -1,0 +1,58 @@
+// The functions that a server action calls. test/outside/frameworks runs Next.js itself.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { denialMessage, rateLimitHeaders } from "tidegate";
+import { clientIp, withRateLimit } from "tidegate/next";
+import { createSetup } from "./contract-setup.ts";
+
+const { limiter } = createSetup();
+const headers = new Headers({ "x-forwarded-for": "192.0.2.1, 2001:db8:1:2::7" });
+const denied = await limiter.check({ policy: "api", key: "ada", cost: 4 });
+
+test("clientIp returns the key of a route handler from the headers alone", async () => {
+  const request = new Request("http://shop.example", { headers });
+  const options = { trustProxy: 1, ipv6Prefix: 48 };
+  const route = withRateLimit((request) => new Response(clientIp(request)), {
+    limiter,
+    policy: "api",
+    key: clientIp,
+    ...options,
+  });
+  assert.equal(clientIp(headers, options), await (await route(request)).text());
+  assert.equal(clientIp(request, { trustProxy: 2 }), "192.0.2.1");
+});
+
+test("a wrong call names the right one", () => {
+  const remedy = /write clientIp\(await headers\(\), { trustProxy: 1 }\)/;
+  assert.throws(() => clientIp(headers as never), remedy);
+  assert.throws(() => clientIp(Promise.resolve(headers) as never, { trustProxy: 1 }), remedy);
+  assert.throws(
+    () => clientIp(new Headers(), { trustProxy: 1 }),
+    /make your proxy set that header/,
+  );
+  assert.throws(() => rateLimitHeaders(denied, undefined as never), {
+    code: "INVALID_OPTION",
+    message: /write rateLimitHeaders\(decision, limiter.describe/,
+  });
+});
+
+test("denialMessage rounds the wait up, and does not blame the caller for an outage", () => {
+  const waits = {
+    "1 second": 1,
+    "119 seconds": 119_000,
+    "3 minutes": 120_001,
+    "2 hours": 7_200_000,
+    "30 days": 2_591_000_000,
+  };
+  for (const [wait, retryAfterMs] of Object.entries(waits))
+    assert.equal(
+      denialMessage({ ...denied, retryAfterMs }),
+      `Too many requests. Try again in ${wait}.`,
+    );
+  assert.match(denialMessage(denied), /Waiting does not help/);
+  assert.match(
+    denialMessage({ ...denied, source: "overload", retryAfterMs: 1 }),
+    /^The service is unavailable/,
+  );
+});
