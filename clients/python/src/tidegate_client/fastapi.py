@@ -5,6 +5,7 @@ from collections.abc import AsyncIterator, Callable
 from typing import Unpack
 
 from fastapi import HTTPException, Request, Response
+from fastapi.requests import HTTPConnection
 
 from ._async_client import AsyncClient, hold
 from ._client import outcome_of
@@ -33,12 +34,14 @@ async def send_denial(request: Request, error: DeniedError) -> Response:
 def rate_limit(
     client: AsyncClient, **options: Unpack[Options[Request]]
 ) -> Callable[..., AsyncIterator[Decision | None]]:
-    """Returns a dependency whose value is the decision, or None if the request is skipped."""
+    """Returns a dependency whose value is the decision, or None for a WebSocket or a skipped request."""
     validate_client(client, AsyncClient)
     guard = Guard(**options)
 
-    async def dependency(request: Request, response: Response) -> AsyncIterator[Decision | None]:
-        if not (call := await guard.async_body(request, *addresses_of(request.scope))):
+    # FastAPI also calls the dependencies of a router for its WebSockets, and has no Request for those.
+    async def dependency(request: HTTPConnection, response: Response) -> AsyncIterator[Decision | None]:
+        call = await guard.async_body(request, *addresses_of(request.scope)) if isinstance(request, Request) else None
+        if not call:
             yield None
             return
         decision = await hold(client._sync, lambda: client._sync._guard(call))

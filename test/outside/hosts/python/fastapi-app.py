@@ -78,15 +78,16 @@ routes.get("/redirect", status_code=302, response_class=RedirectResponse)(lambda
 routes.get("/error")(lambda: 1 / 0)
 routes.get("/long")(lambda: TEXT)
 routes.get("/gzip")(lambda: Response(PACKED, headers={"content-encoding": "gzip"}))
-app.include_router(routes)
 
 
-@app.websocket("/socket")
+@routes.websocket("/socket")
 async def socket(socket: WebSocket):
     await socket.accept()
     async for text in socket.iter_text():
         await socket.send_text(text)
 
+
+app.include_router(routes)
 
 if __name__ == "__main__":
     from fastapi.testclient import TestClient
