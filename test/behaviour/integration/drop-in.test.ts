@@ -10,6 +10,7 @@ import { MemoryStore, type Options, rateLimit } from "express-rate-limit";
 import Fastify from "fastify";
 import { manualClock, memoryStore } from "tidegate";
 import {
+  betterAuthStorage,
   type DropInOptions,
   expressRateLimitStore,
   fastifyRateLimitStore,
@@ -103,6 +104,13 @@ describe("drop-in stores on Redis", { skip: withoutRedis }, () => {
         assert.ok(Number(headers.get("retry-after")) > 3_000);
       }
       assert.equal((await fetch(await node("b"))).status, 200, "another prefix");
+    });
+
+    test(`${name} counts in memory without Redis, if the option is set`, async (t) => {
+      const store = redisStore({ url: `redis://127.0.0.1:${await freePort()}` });
+      const url = await start(t, { store, onStoreFailure: "local" });
+      for (let hit = 1; hit <= 21; hit += 1)
+        assert.equal((await fetch(url)).status, hit <= 20 ? 200 : 429);
     });
 
     test(`${name} answers 500 without Redis, or allows if the option is set`, async (t) => {
@@ -323,4 +331,16 @@ describe("@nestjs/throttler", () => {
       assert.equal((await hit(String(limit), limit)).isBlocked, limit === 0);
     }
   });
+});
+
+test("the storage for better-auth counts in seconds, and accepts any key and limit", async () => {
+  const clock = manualClock();
+  const { consume } = betterAuthStorage({ store: memoryStore({ clock }) });
+  const hit = (max = 1) => consume("/path".repeat(3_000), { window: 10, max });
+  assert.deepEqual(await hit(), { allowed: true, retryAfter: null });
+  clock.advanceMs(2_500);
+  assert.deepEqual(await hit(), { allowed: false, retryAfter: 8 });
+  clock.advanceMs(8_000);
+  assert.deepEqual(await hit(0), { allowed: false, retryAfter: 10 });
+  for (const max of [1, Number.POSITIVE_INFINITY]) assert.equal((await hit(max)).allowed, true);
 });

@@ -26,6 +26,9 @@ const VERSIONS = {
   "@trpc/server": "11.25.2",
   "better-auth": "1.7.30",
   bullmq: "6.9.0",
+  graphql: "17.1.0",
+  "graphql-query-complexity": "2.0.0",
+  "graphql-yoga": "6.2.0",
   ioredis: "6.2.0",
 };
 const NODE = "node --conditions=@tidegate/source";
@@ -39,9 +42,9 @@ import { mcp } from "./version-1.ts";
 const client = new Client({ name: "agent", version: "1.0.0" });
 const [near, far] = InMemoryTransport.createLinkedPair();
 await Promise.all([mcp.connect(far), client.connect(near)]);
-for (let call = 1; call <= 3; call += 1) {
-  const { content, _meta } = await client.callTool({ name: "forecast" });
-  console.log(content[0].text, _meta?.retryAfterMs > 0);
+for (const name of ["radar", "radar", "forecast", "forecast", "forecast", "outlook", "outlook"]) {
+  const { content, _meta } = await client.callTool({ name });
+  console.log(name, content[0].text, _meta?.retryAfterMs > 0);
 }`;
 
 const installed = new Terminal();
@@ -71,7 +74,7 @@ test("better-auth.md leads to its output, with Redis and without", () =>
   followPage("docs/recipes/better-auth.md", async (terminal, block) => {
     await setUp("docs/recipes/better-auth.md", terminal, block);
     assert.equal(await terminal.run(`${NODE} try.ts`), block("429 true"));
-    const keys = await terminal.run(`redis-cli -p 6379 keys '*auth-3-10*'`);
+    const keys = await terminal.run(`redis-cli -p 6379 keys '*better-auth*'`);
     assert.match(keys, /203\.0\.113\.9\|\/sign-in\/email/);
     terminal.ports[6379] = await freePort();
     await terminal.write("auth.ts", block("betterAuth("));
@@ -96,8 +99,32 @@ test("mcp.md leads to its output, with both versions of the SDK", () =>
     for (const file of ["try.ts", "version-1.mjs"]) {
       const output = await terminal.run(`${NODE} ${file}`);
       // The wait has shrunk since the first call.
-      assert.equal(output.replace(/in [345]\d /, "in 60 "), block("Sunny. false"));
+      assert.equal(output.replace(/in [345]\d /g, "in 60 "), block("Sunny. false"));
     }
+  }));
+
+test("graphql.md leads to its output, and charges variables, fragments and the chosen operation", () =>
+  followPage("docs/recipes/graphql.md", async (terminal, block) => {
+    await setUp("docs/recipes/graphql.md", terminal, block);
+    await terminal.start(`${NODE} server.ts`, "3000");
+    assert.equal(await terminal.run(`${NODE} try.ts`), block("200 null"));
+    const query = `query Cheap { __typename } query Books($n: Int!) { ...books }
+      fragment books on Query { books(first: $n) { title } }`;
+    const errorOf = async (operationName: string, variables: object | null) => {
+      const response = await fetch(`http://127.0.0.1:${terminal.ports[3000]}/graphql`, {
+        method: "POST",
+        headers: { "content-type": "application/json" },
+        body: JSON.stringify({ query, operationName, variables }),
+      });
+      return JSON.parse(await response.text()).errors?.[0];
+    };
+    const never = { code: "RATE_LIMITED", retryAfterMs: null };
+    assert.deepEqual((await errorOf("Books", { n: 2e9 })).extensions, never);
+    assert.match((await errorOf("Books", { n: "ten" })).message, /Int cannot represent/);
+    // 37 points are left.
+    assert.equal(await errorOf("Cheap", null), undefined);
+    assert.ok((await errorOf("Books", { n: 36 })).extensions.retryAfterMs > 0);
+    assert.equal(await errorOf("Books", { n: 35 }), undefined);
   }));
 
 // These programs run in the folder of the packages.

@@ -2,6 +2,8 @@
 
 import assert from "node:assert/strict";
 import { betterAuth } from "better-auth";
+import { betterAuthStorage } from "tidegate/drop-in";
+import { redisStore } from "tidegate/redis";
 
 const body = JSON.stringify({ email: "ada@example.com", password: "a wrong guess" });
 
@@ -57,3 +59,11 @@ assert.equal(
   (await failing("get-session", "203.0.113.9").catch(() => ({ status: 500 }))).status,
   500,
 );
+
+const url = `redis://127.0.0.1:${process.env.REDIS_PORT}`;
+const storages = [1, 2, 3].map(() =>
+  betterAuthStorage({ store: redisStore({ url }), prefix: "nodes" }),
+);
+const nodes = storages.map((customStorage) => create({ enabled: true, customStorage }));
+assert.equal((await Promise.all(nodes.map(denials))).flat().length, 9, "three nodes allow 3 of 12");
+await Promise.all(storages.map((storage) => storage.close()));

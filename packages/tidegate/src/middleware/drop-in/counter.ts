@@ -22,9 +22,10 @@ export interface DropInOptions {
   /** Timeout of a call to the store, "1ms" to "1s". Default "1s". */
   readonly timeout?: string | number;
   /**
-   * If the store does not answer: "error", the default, passes STORE_UNAVAILABLE to the library; "allow" ignores it.
+   * If the store does not answer: "error" passes STORE_UNAVAILABLE to the library, "allow" ignores it, and "local"
+   * counts in the memory of this process. Default "error"; for better-auth, "local".
    */
-  readonly onStoreFailure?: "error" | "allow";
+  readonly onStoreFailure?: "error" | "allow" | "local";
 }
 
 /** The numbers of one call. */
@@ -55,20 +56,24 @@ export class Counter {
   readonly #blockingPolicies = new Set<string>();
 
   /** @param name of the other library; it becomes the name of the policy. */
-  constructor(name: string, options: DropInOptions) {
+  constructor(name: string, options: DropInOptions, defaultOnFailure: "error" | "local" = "error") {
     validateOptions(`the store for ${name}`, options, [
       "store",
       "prefix",
       "timeout",
       "onStoreFailure",
     ]);
-    const { store, prefix = "", timeout = "1s", onStoreFailure = "error" } = options;
+    const { store, prefix = "", timeout = "1s", onStoreFailure = defaultOnFailure } = options;
     if (store === undefined) throw optionError("store", "a store made by redisStore()", store);
     if (typeof prefix !== "string") throw optionError("prefix", "a string", prefix);
-    validateWord("onStoreFailure", onStoreFailure, ["error", "allow"]);
+    validateWord("onStoreFailure", onStoreFailure, ["error", "allow", "local"]);
     this.#name = name;
     this.#options = { store, prefix, onStoreFailure };
-    this.#policy = { limits: [limitOf({ windowMs: 60_000 })], timeout };
+    this.#policy = {
+      limits: [limitOf({ windowMs: 60_000 })],
+      timeout,
+      ...(onStoreFailure === "local" && { onStoreFailure }),
+    };
     this.open();
   }
 
