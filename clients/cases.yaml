@@ -107,6 +107,21 @@ cases:
         limits.0.periodEnd: /-01T00:00:00/
     - { settle: { used: 72 }, expect: { settled: true, crossed.0.used: 80 } }
 
+  a key with a * is counted, and reset with a warning:
+    - open: {}
+    - { check: { policy: api, cost: 2 }, expect: { remaining: 0 } }
+    - { reset: { policy: api, key: no pattern }, expect: {} }
+    - { warnings: {}, expect: { count: 0 } }
+    - { reset: { policy: api }, expect: {} }
+    - { check: { policy: api }, expect: { allowed: true } }
+    - { warnings: {}, expect: { count: 1 } }
+
+  a key with a * is blocked with a warning:
+    - open: {}
+    - { block: { policy: api, durationMs: 3600000 }, expect: {} }
+    - { check: { policy: api }, expect: { limitName: blocked } }
+    - { warnings: {}, expect: { count: 1 } }
+
   refund, block and reset change a key:
     - open: {}
     - { check: { policy: api, cost: 2 }, expect: { remaining: 0 } }

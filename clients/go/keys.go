@@ -2,6 +2,7 @@ package tidegate
 
 import (
 	"context"
+	"regexp"
 	"slices"
 	"time"
 )
@@ -49,6 +50,7 @@ func (c *Client) Refund(ctx context.Context, request Request) (Decision, error) 
 
 // Reset clears the counts of a key, releases its permits and ends its block. It ignores the cost.
 func (c *Client) Reset(ctx context.Context, request Request) error {
+	c.warnOfPattern(request.Key)
 	_, err := fetch[any](ctx, c, "reset", keyBody(request))
 	return err
 }
@@ -57,6 +59,7 @@ func (c *Client) Reset(ctx context.Context, request Request) error {
 func (c *Client) Block(ctx context.Context, request Request, length time.Duration) error {
 	block := keyBody(request)
 	block.Duration = durationText(length)
+	c.warnOfPattern(request.Key)
 	_, err := fetch[any](ctx, c, "block", block)
 	return err
 }
@@ -70,4 +73,13 @@ func fetch[T any](ctx context.Context, c *Client, method string, body body) (res
 		_, err = c.remote.call(call{method, body}, nil, &result)
 		return result, err
 	}, nil)
+}
+
+var keyPattern = regexp.MustCompile(`\*|^(\d+\.){3}\d+/\d+$`)
+
+func (c *Client) warnOfPattern(key string) {
+	if keyPattern.MatchString(key) {
+		c.remote.warn(`Reset or Block got a key with a "*" or an IP range, and changed only the key with exactly ` +
+			"that name. To reset many keys, put a version into them and raise it. To block many, use an override.")
+	}
 }

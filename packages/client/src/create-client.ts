@@ -5,6 +5,8 @@ import {
   abortable,
   createQueuePositions,
   createSystemClock,
+  EXACT_KEY_WARNING,
+  looksLikePattern,
   PatientReads,
   readBlockMs,
   readingAll,
@@ -41,6 +43,12 @@ export function createClient<Name extends string = string>(options: ClientOption
   };
   const clock = createSystemClock();
   const waiting: Turns = new Turns(calls, { timer, clock }, createQueuePositions());
+  let hasWarned = false;
+  const warnOfPattern = (key: string) => {
+    if (hasWarned || !looksLikePattern(key)) return;
+    hasWarned = true;
+    remote.telemetry.onWarning?.(EXACT_KEY_WARNING);
+  };
   const client: Limiter = {
     ...calls,
     schedule: waiting.schedule.bind(waiting) as Limiter["schedule"],
@@ -57,6 +65,7 @@ export function createClient<Name extends string = string>(options: ClientOption
     reset: (request, options) =>
       abortable(options?.signal, async () => {
         await remote.call({ method: "reset", body: keyBody(request) });
+        warnOfPattern(request.key);
         await inMirror(() => mirror.limiter.reset(request));
       }),
     block: (request, duration, options) =>
@@ -66,6 +75,7 @@ export function createClient<Name extends string = string>(options: ClientOption
         await remote
           .call({ method: "block", body })
           .finally(() => inMirror(() => mirror.limiter.block(request, ms)));
+        warnOfPattern(request.key);
       }),
     connecting: () =>
       mirror.version === undefined ? remote.ping().catch(() => undefined) : undefined,

@@ -9,8 +9,9 @@ import {
   type Limiter,
   type PolicyDescription,
   TidegateError,
+  type Warning,
 } from "tidegate";
-import type { InternalTelemetry } from "tidegate/internal";
+import { EXACT_KEY_WARNING, type InternalTelemetry } from "tidegate/internal";
 import { countedKey, invalid, messageOf, show, unknownName } from "tidegate/validation";
 import type { ClientSettings } from "./client-options.ts";
 import type { LocalFallback } from "./local-fallback.ts";
@@ -155,7 +156,11 @@ export class Mirror {
     ]);
     if (entries.length === 0) return;
     const options = { policies: Object.fromEntries(entries), defaultPolicy, region };
-    this.#limiter = this.#createLimiter?.(options);
+    const onWarning = (warning: Warning) => {
+      // The client reports this one itself.
+      if (warning.code !== EXACT_KEY_WARNING.code) this.#telemetry.onWarning?.(warning);
+    };
+    this.#limiter = this.#createLimiter?.({ ...options, telemetry: { onWarning } });
   }
 }
 

@@ -18,7 +18,7 @@ let held: ServerResponse;
 const jobs = new Map<string, { result: object; finish(): void }>();
 let warnings = 0;
 process.on("warning", (warning) => {
-  if (Object(warning).code === "TIDEGATE_STORE_UNAVAILABLE") warnings += 1;
+  if (/^TIDEGATE_(STORE_UNAVAILABLE|EXACT_KEY)$/.test(Object(warning).code)) warnings += 1;
 });
 
 /** A `fetch` with these PEM files. */

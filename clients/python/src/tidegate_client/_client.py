@@ -42,6 +42,10 @@ Requests = str | Sequence[CheckRequest]
 
 HTTP_OVERLOAD = 429, 503, 504, 529
 UNUSED = {"used": 0, "outcome": "other"}
+EXACT_KEY = (
+    'reset or block got a key with a "*" or an IP range, and changed only the key with exactly that name. '
+    "To reset many keys, put a version into them and raise it. To block many, use an override."
+)
 SHED = (
     'This process is too busy to make its calls in time. Some are denied with the source "overload". Make fewer calls '
     "at once, or raise the timeout of the client."
@@ -176,11 +180,11 @@ class Client:
 
     def reset(self, policy: str, key: str, **choice: Unpack[Choice]) -> None:
         """Clears the counts of a key, releases its permits and ends its block."""
-        self._own.remote.call("reset", body_of(policy, key, choice))
+        self._change_key("reset", body_of(policy, key, choice))
 
     def block(self, policy: str, key: str, seconds: float | str, **choice: Unpack[Choice]) -> None:
         """Denies a key on all nodes. `seconds` may be the text of a Retry-After."""
-        self._own.remote.call("block", body_of(policy, key, choice) | {"duration": duration(seconds)})
+        self._change_key("block", body_of(policy, key, choice) | {"duration": duration(seconds)})
 
     def ping(self) -> None:
         """Raises TidegateError unless an endpoint answers."""
@@ -202,6 +206,11 @@ class Client:
             )
             self._processes.setdefault(pid, created)
         return self._processes[pid]
+
+    def _change_key(self, method: str, body: Json) -> None:
+        self._own.remote.call(method, body)
+        if re.search(r"\*|^(\d+\.){3}\d+/\d+$", body["key"]):
+            self._own.keeper.warn(EXACT_KEY)
 
     def _decide(self, method: str, body: Json) -> Decision:
         own = self._own

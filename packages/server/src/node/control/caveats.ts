@@ -1,5 +1,6 @@
 // The reasons why a new change does less than its author may expect.
 
+import { looksLikePattern } from "tidegate/internal";
 import { canonicalKey } from "tidegate/validation";
 import type { OverrideDefinition, PolicyDefinition } from "../resources.ts";
 import { sayUnusedOptions } from "../store/store-settings.ts";
@@ -21,7 +22,7 @@ export function findCaveat(
     .find((candidate) => !candidate.fits(key, kind !== "reset"));
   if (form !== undefined) return `it has no effect on ${form.description}`;
   if (kind === "reset")
-    return /.\*|\*./s.test(key) ? "only for this exact key: a reset takes no patterns" : undefined;
+    return looksLikePattern(key) ? "only for this exact key: a reset takes no patterns" : undefined;
   const live = policies.byName.get(policy);
   const current = live?.overrides.get(key);
   if (kind === "plan")

@@ -89,6 +89,16 @@ test("when an override ends, that of the file applies again", async (context) =>
   await eventually(async () => assert.equal((await node.check("a")).limitName, "blocked"));
 });
 
+test("the reset of a key that looks like a pattern clears that key, with a note", async (context) => {
+  const node = await startNode(context);
+  for (const key of ["*", "user:*", "10.0.0.0/8"]) {
+    await node.check(key, 30);
+    const { summary } = await node.call("POST", "/policies/api/reset", { key });
+    assert.match(summary, /only for this exact key/);
+    assert.equal((await node.check(key)).remaining, 99);
+  }
+});
+
 test("a long key is blocked and reset by the hash that lists show", async (context) => {
   const node = await startNode(context);
   const long = "k".repeat(2_000);

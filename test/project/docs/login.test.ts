@@ -1,0 +1,67 @@
+// The code of docs/recipes/login.md, over hours and on several nodes.
+
+import assert from "node:assert/strict";
+import { stripTypeScriptTypes } from "node:module";
+import { type TestContext, test } from "node:test";
+import { createLimiter, type LimiterOptions, manualClock, slidingLog } from "tidegate";
+import { redisStore } from "tidegate/redis";
+import { codeBlocks } from "../../support/code-blocks.ts";
+import { extendTimeouts } from "../../support/patient.ts";
+import { startRedis, withoutRedis } from "../../support/redis-server.ts";
+
+// On a busy machine, an attempt may wait longer for its turn.
+const recipe = stripTypeScriptTypes(
+  codeBlocks("docs/recipes/login.md")[0]!
+    .code.replace(/^import .*/, "")
+    .replace('"5s"', '"50s"'),
+);
+const right = async () => true;
+const wrong = async () => false;
+
+function startNode(t: TestContext, more: Partial<LimiterOptions>) {
+  const load = new Function("createLimiter", "slidingLog", `${recipe}; return { limiter, logIn };`);
+  const { limiter, logIn } = load(
+    (options: LimiterOptions) => createLimiter({ ...options, ...more }),
+    slidingLog,
+  );
+  t.after(() => limiter.close());
+  return (verify: () => Promise<boolean>): Promise<number> =>
+    logIn({ name: "a*", unlocks: 0 }, "203.0.113.9", verify).catch(() => 500);
+}
+
+test("the lockouts end 15 minutes, 2 hours and a day after the first wrong password", async (t) => {
+  const clock = manualClock();
+  const logIn = startNode(t, { clock });
+  for (const minutes of [15, 120 - 15, 1_440 - 120]) {
+    for (let guess = 1; guess <= 5; guess += 1) assert.equal(await logIn(wrong), 401);
+    clock.advanceMs(60_000 * (minutes - 1));
+    assert.equal(await logIn(right), 429);
+    clock.advanceMs(60_001);
+    assert.equal(await logIn(right), 200);
+  }
+});
+
+test("three nodes verify five wrong passwords, also among correct ones", {
+  skip: withoutRedis,
+}, async (t) => {
+  t.after(extendTimeouts());
+  const redis = await startRedis();
+  const nodes = [1, 2, 3].map(() => startNode(t, { store: redisStore({ url: redis.url }) }));
+  t.after(() => redis.stop());
+  const atOnce = (length: number, ...checks: (typeof right)[]) =>
+    Promise.all(Array.from({ length }, (_, at) => nodes[at % 3]!(checks[at % checks.length]!)));
+
+  assert.deepEqual(await atOnce(8, () => Promise.reject(new Error("down"))), Array(8).fill(500));
+  assert.deepEqual(await atOnce(8, right), Array(8).fill(200));
+  assert.equal((await atOnce(60, right, wrong)).filter((status) => status === 401).length, 5);
+});
+
+test("a login succeeds if Redis stops during the password check", {
+  skip: withoutRedis,
+}, async (t) => {
+  t.after(extendTimeouts());
+  const redis = await startRedis();
+  const logIn = startNode(t, { store: redisStore({ url: redis.url }) });
+  t.after(() => redis.stop());
+  assert.equal(await logIn(() => redis.stop().then(right)), 200);
+});
