@@ -13,6 +13,9 @@ export function nameProblems(path: string): string[] {
   const ofTools = /^(Chart\.yaml|NOTES\.txt|_helpers\.tpl|tidegate@\.service)$/;
   return path
     .split("/")
+    .map((part) =>
+      /^examples\/(nextjs|sveltekit)\//.test(path) ? part.replace(/[+[\]]/g, "") : part,
+    )
     .filter((part) => !prescribed.test(part) && !ofTools.test(part))
     .filter((part) => !/^\.?[a-z0-9]+(-[a-z0-9]+)*(\.[a-z0-9]+(-[a-z0-9]+)*)*$/.test(part))
     .filter((part) => !(path.endsWith(".proto") && /^[a-z0-9_]+\.proto$/.test(part)))

@@ -37,18 +37,19 @@ testMiddleware({
   serve: (options) => serve(createHandler(withRateLimit, { ...options, trustProxy: 1 })),
 });
 
-for (const path of ["/api/hello", "/shop"]) {
-  test(`the start page limits ${path}`, async () => {
-    const server = await serve(async () => new Response("Hello"));
-    after(server.close);
-    const client = { "x-forwarded-for": path === "/shop" ? "192.0.2.1" : "192.0.2.2" };
-    for (const left of [2, 1, 0]) {
-      const { status, headers } = await get(server, client, path);
-      assert.deepEqual([status, headers.get("ratelimit")?.split(";")[1]], [200, `r=${left}`]);
-    }
-    assert.equal((await get(server, client, path)).status, 429);
-  });
-}
+test("the start page limits a route strictly, and pages generously", async () => {
+  const server = await serve(async () => new Response("Hello"));
+  after(server.close);
+  for (let link = 0; link < 12; link++) {
+    const { status, headers } = await get(server, {}, `/shop/${link}`);
+    assert.deepEqual([status, headers.get("ratelimit-policy")], [200, '"pages";q=1000;w=200']);
+  }
+  for (const left of [2, 1, 0]) {
+    const { status, headers } = await get(server, {}, "/api/hello");
+    assert.deepEqual([status, headers.get("ratelimit")?.split(";")[1]], [200, `r=${left}`]);
+  }
+  assert.equal((await get(server, {}, "/api/hello")).status, 429);
+});
 
 test("refundWhen receives the status of redirect() and notFound()", async () => {
   const { redirect, notFound } = require("next/navigation");

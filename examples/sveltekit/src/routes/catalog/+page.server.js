@@ -1,0 +1,3 @@
+export { load } from "../offer/+page.server.js";
+
+export const prerender = true;

@@ -1,0 +1,5 @@
+<script>
+const { params } = $props();
+</script>
+
+<h1>About product {params.id}</h1>

@@ -1,0 +1,253 @@
+// examples/nextjs and examples/sveltekit in Chromium, and the tabs SvelteKit and Nuxt of docs/start/http.md. All use
+// the packed library. Screenshots go to node_modules/.cache/screenshots.
+
+import assert from "node:assert/strict";
+import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
+import type { Page } from "playwright-core";
+import { eventually } from "../../support/eventually.ts";
+import { followPage } from "../../support/follow-page.ts";
+import { packPackages } from "../../support/packed.ts";
+import { startRedis } from "../../support/redis-server.ts";
+import { onlyRelease } from "../../support/size.ts";
+import { Terminal } from "../../support/terminal.ts";
+import { ROOT } from "../../tidy/repository-files.ts";
+import { browser } from "../dashboard/dashboard-browser.ts";
+
+const SLOW = { skip: onlyRelease, timeout: 900_000 };
+/** No policy has this plan. */
+const ENV =
+  "PLAN=retired NEXT_TELEMETRY_DISABLED=1 NUXT_TELEMETRY_DISABLED=1 ORIGIN=http://localhost:3000";
+const SHOPS = {
+  nextjs: {
+    policies: "limiter.js",
+    dev: "node_modules/.bin/next dev --hostname localhost",
+    start: "node_modules/.bin/next start --hostname localhost",
+    deniedForm: "Not sent. Try again later.",
+  },
+  sveltekit: {
+    policies: "src/lib/server/limiter.js",
+    dev: "node_modules/.bin/vite dev --port=3000",
+    start: "HOST=localhost node build",
+    deniedForm: "Too many requests. Try again in",
+  },
+};
+
+async function install(terminal: Terminal, command = "npm install tidegate"): Promise<void> {
+  const tarballs = await packPackages(terminal.directory, ["tidegate"]);
+  await terminal.run(command.replace("tidegate", `--ignore-scripts ${tarballs.get("tidegate")}`));
+}
+
+/** Runs a server during `visit`, and then requires that SIGTERM ends it. Returns its output. */
+async function serve(
+  terminal: Terminal,
+  command: string,
+  visit: (page: Page) => Promise<void>,
+): Promise<string> {
+  const output = await terminal.start(
+    `${ENV} ${command} & echo $! >pid; wait; echo "has exited"`,
+    "3000",
+  );
+  const baseURL = await terminal.withPorts("http://localhost:3000");
+  const page = await browser.newPage({ baseURL, viewport: { width: 800, height: 400 } });
+  page.setDefaultTimeout(90_000);
+  try {
+    await visit(page);
+    await page.close();
+    await terminal.run("kill -TERM $(cat pid)");
+    await eventually(() => assert.match(output(), /has exited/));
+    return output();
+  } catch (cause) {
+    throw new Error(output().slice(-3_000), { cause });
+  } finally {
+    await page.close();
+    await terminal.stop();
+  }
+}
+
+const see = (page: Page, text: string) => page.locator("h1, p").getByText(text).waitFor();
+const click = (page: Page, name: string) => page.getByRole("link", { name, exact: true }).click();
+const open = (page: Page, path: string) => page.goto(path, { waitUntil: "networkidle" });
+const statusOf = async (page: Page, path: string) => (await page.request.get(path)).status();
+const shoot = (page: Page, name: string) =>
+  page.screenshot({ path: join(ROOT, `node_modules/.cache/screenshots/${name}.png`) });
+
+async function send(page: Page, message: string, answer = `Received: ${message}`): Promise<void> {
+  await page.getByLabel("Message").fill(message);
+  await page.getByRole("button", { name: "Send" }).click();
+  await see(page, answer);
+}
+
+/** Browses, and uses up the limits of the form and of the API. */
+async function shop(page: Page, name: string): Promise<void> {
+  // The page loads its copy of the library first, so the route gets the errors of another copy.
+  await open(page, "/usage");
+  await see(page, "0 of 3 API calls used");
+  for (const id of [1, 7, 12]) {
+    await click(page, "Shop");
+    await click(page, `Product ${id}`);
+    await see(page, `About product ${id}`);
+  }
+  await click(page, "Shop");
+  await send(page, "one");
+  await send(page, "two");
+  await send(page, "three", "Too many requests. Try again in");
+  assert.equal(await page.getByLabel("Message").inputValue(), "three");
+  await shoot(page, `${name}-form`);
+  for (const status of [200, 200, 200, 429])
+    assert.equal(await statusOf(page, "/api/price"), status);
+  await click(page, "Usage");
+  await see(page, "3 of 3 API calls used");
+  await shoot(page, `${name}-usage`);
+  await click(page, "API");
+  await see(page, "Too many requests. Try again in");
+  await shoot(page, `${name}-denied`);
+}
+
+/** Raises the limit of the API ten times. */
+async function edit(t: TestContext, page: Page, file: string): Promise<void> {
+  const source = readFileSync(file, "utf8");
+  t.after(() => writeFileSync(file, source));
+  for (let limit = 4; limit <= 13; limit++) {
+    writeFileSync(file, source.replace("hourly(3)", `hourly(${limit})`));
+    const usage = `${limit - 1} of ${limit} API calls used`;
+    await eventually(async () =>
+      assert.ok((await (await page.request.get("/usage")).text()).includes(usage), usage),
+    );
+    for (const status of [200, 429]) assert.equal(await statusOf(page, "/api/price"), status);
+  }
+}
+
+for (const [name, { policies, dev, start, deniedForm }] of Object.entries(SHOPS)) {
+  test(`examples/${name}`, SLOW, async (t) => {
+    const terminal = new Terminal();
+    const redis = await startRedis();
+    t.after(redis.stop);
+    cpSync(join(ROOT, "examples", name), terminal.directory, { recursive: true });
+    await install(terminal);
+    const volume = join(terminal.directory, "volume");
+    const stores = {
+      memory: "",
+      redis: `REDIS_URL=${redis.url}`,
+      sqlite: `LIMITS_DIRECTORY=${volume}/limits`,
+    };
+    const run = (
+      mode: string,
+      store: keyof typeof stores,
+      more?: (page: Page, t: TestContext) => Promise<void>,
+    ) =>
+      t.test(`in ${mode}, with ${store}`, async (t) => {
+        await redis.client.flushall();
+        const command = `${stores[store]} ${mode === "production" ? start : dev}`;
+        const output = await serve(terminal, command, async (page) => {
+          await shop(page, `${name}-${mode}`);
+          await more?.(page, t);
+          // One connection is that of this test.
+          if (store === "redis")
+            assert.match(await redis.client.info("clients"), /connected_clients:2\b/);
+        });
+        assert.match(output, /TIDEGATE_UNKNOWN_PLAN/);
+      });
+    for (const store of ["memory", "redis"] as const)
+      await run("development", store, (page, t) =>
+        edit(t, page, join(terminal.directory, policies)),
+      );
+
+    // While a file is in its place, the directory cannot be created.
+    writeFileSync(volume, "");
+    await terminal.run(`${ENV} ${stores.sqlite} npm run build`);
+    rmSync(volume);
+    mkdirSync(`${volume}/limits`, { recursive: true });
+    for (const store of ["memory", "redis", "sqlite"] as const) await run("production", store);
+
+    await t.test(
+      "SQLite keeps the counts, and a visitor over the limit of pages can read why",
+      async () => {
+        await serve(terminal, `${stores.sqlite} ${start}`, async (page) => {
+          assert.equal(await statusOf(page, "/api/price"), 429);
+          await open(page, "/");
+          const other = await browser.newPage();
+          await open(other, page.url());
+          for (let sent = 0; (await statusOf(page, "/")) === 200; sent++) assert.ok(sent < 2_000);
+          await send(page, "four", deniedForm);
+          await shoot(page, `${name}-flood-form`);
+          await click(other, "Usage");
+          await see(other, "Too many requests. Try again in");
+          await shoot(other, `${name}-flood-page`);
+          await other.close();
+        });
+      },
+    );
+    if (name === "sveltekit") await serve(terminal, start, chargesLoadOnce);
+  });
+}
+
+async function chargesLoadOnce(page: Page): Promise<void> {
+  assert.match(await (await page.request.get("/catalog")).text(), /List price: 42/);
+  assert.equal(await statusOf(page, "/offer"), 200);
+  const usage = await page.request.get("/usage");
+  assert.match(await usage.text(), /1 of 3 API calls used/);
+  assert.match(usage.headers().ratelimit!, /^"pages";r=998;/);
+}
+
+/** Requests a page that fetches the price from the application's own API. */
+async function seeDenial(page: Page): Promise<void> {
+  // A dev server answers 503 until it is ready.
+  await eventually(async () => assert.equal(await statusOf(page, "/offer"), 200));
+  for (const left of [1, 0]) {
+    const response = await page.request.get("/offer");
+    assert.match(await response.text(), /price: 42/);
+    assert.match(response.headers().ratelimit!, new RegExp(`^"api";r=${left};`));
+  }
+  assert.equal((await page.goto("/offer"))?.status(), 429);
+  await see(page, "Too many requests. Try again in");
+}
+
+test("the tab SvelteKit charges a page once, and lets it prerender", SLOW, () =>
+  followPage("docs/start/http.md#SvelteKit", async (terminal, block) => {
+    cpSync(join(ROOT, "examples/sveltekit"), terminal.directory, { recursive: true });
+    await install(terminal, block("npm install"));
+    await terminal.write("src/hooks.server.js", block("import "));
+    await terminal.write(
+      "src/routes/api/price/+server.js",
+      "export const GET = () => Response.json({ price: 42 });",
+    );
+    await serve(terminal, SHOPS.sveltekit.dev, seeDenial);
+    await terminal.run("npm run build");
+    await serve(terminal, SHOPS.sveltekit.start, seeDenial);
+  }),
+);
+
+const NUXT_FILES = {
+  "package.json": '{ "type": "module", "dependencies": { "nuxt": "4.7.1" } }',
+  "nuxt.config.js":
+    'export default { devtools: false, routeRules: { "/catalog": { prerender: true } } };',
+  "server/api/price.js": "export default defineEventHandler(() => 42);",
+  "app/app.vue": `<script setup>const { data } = await useFetch("/api/price"); await $fetch("/api/price");</script>
+    <template><h1>price: {{ data }}</h1></template>`,
+};
+
+test("the tab Nuxt charges a page once, and lets it prerender", SLOW, () =>
+  followPage("docs/start/http.md#Nuxt", async (terminal, block) => {
+    for (const [file, text] of Object.entries(NUXT_FILES)) await terminal.write(file, text);
+    await install(terminal, block("npm install"));
+    await terminal.write("server/middleware/rate-limit.js", block("import "));
+    await serve(terminal, "node_modules/.bin/nuxt dev", async (page) => {
+      await seeDenial(page);
+      await page.goto("about:blank");
+      await terminal.write(
+        "server/middleware/rate-limit.js",
+        block("import ").replace("capacity: 3", "capacity: 9"),
+      );
+      const { ratelimit } = await eventually(async () => {
+        const headers = (await page.request.get("/api/price")).headers();
+        assert.match(headers["ratelimit-policy"]!, /;q=9;/);
+        return headers;
+      });
+      assert.match(ratelimit!, /;r=8;/, "the edit has restarted the server");
+    });
+    await terminal.run(`${ENV} npx nuxt build; grep "price: 42" .output/public/catalog/index.html`);
+    await serve(terminal, "HOST=localhost node .output/server/index.mjs", seeDenial);
+  }),
+);
