@@ -247,6 +247,7 @@ test("the tab Nuxt charges a page once, and lets it prerender", SLOW, () =>
       });
       assert.match(ratelimit!, /;r=8;/, "the edit has restarted the server");
     });
+    await terminal.write("server/middleware/rate-limit.js", block("import "));
     await terminal.run(`${ENV} npx nuxt build; grep "price: 42" .output/public/catalog/index.html`);
     await serve(terminal, "HOST=localhost node .output/server/index.mjs", seeDenial);
   }),

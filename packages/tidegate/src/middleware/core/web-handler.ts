@@ -101,7 +101,12 @@ export function clientIp(request: Request): string;
  */
 export function clientIp(
   source: Request | Pick<Headers, "get">,
-  options: Required<ProxyOptions> & Pick<CommonOptions<Request>, "ipv6Prefix">,
+  options: {
+    /** Number of proxies in front of the application that append to X-Forwarded-For, 1 to 16. */
+    readonly trustProxy: number;
+    /** Length of the IPv6 prefix that counts as one client. Default 64. */
+    readonly ipv6Prefix?: number;
+  },
 ): string;
 // With a declared second parameter, `key: clientIp` would receive the name of the policy.
 export function clientIp(
