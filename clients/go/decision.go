@@ -87,11 +87,12 @@ type Decision struct {
 	Limits     []LimitStatus     // only from Peek
 }
 
-// A Crossing is a threshold that a key has reached.
+// A Crossing is a threshold that a key has reached, or that a denial keeps it from reaching.
 type Crossing struct {
 	Policy, Key, LimitName string
 	Threshold              float64 // a share of the limit, such as 0.8
 	Limit, Used            int64
+	PeriodStart, PeriodEnd time.Time // to drop repeated events
 }
 
 // LimitStatus is the state of one limit.

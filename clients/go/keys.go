@@ -11,6 +11,7 @@ import (
 type Usage struct {
 	Policy, Key, Plan string
 	Blocked           bool
+	BlockedUntil      time.Time // zero if the key is not blocked, or blocked for good
 	Limits            []LimitUsage
 }
 
@@ -22,6 +23,8 @@ type LimitUsage struct {
 	Held                   int64     // by open reservations, so it may come back
 	Previous               int64     // the total of the period before, with keepPrevious
 	PeriodStart, PeriodEnd time.Time // of a fixed or calendar window
+	AvailableAt            time.Time // if Used has reached the limit: when it has room for one unit again
+	ResetAt                time.Time // if Used is above 0: when the whole limit is available again
 }
 
 // Usage returns the counts of each request's key. It ignores their costs.

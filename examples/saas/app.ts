@@ -1,11 +1,14 @@
-// A small SaaS: plans with a monthly quota, credits that never refill, a usage page, a mail at 80 %, and a report.
+// A small SaaS: plans with a monthly quota, credits after an allowance, a usage page, a mail at 80 %, and a report.
 
-import express, { type Request } from "express";
+import express, { type Request, type RequestHandler } from "express";
 import {
   type Clock,
+  type Crossing,
   calendarWindow,
   createLimiter,
   fixedWindow,
+  isCounted,
+  type Limiter,
   type Store,
   TidegateError,
   tokenBucket,
@@ -19,6 +22,8 @@ export interface Customer {
   /** The secret with which the customer logs in. */
   readonly token: string;
   plan: "free" | "pro";
+  /** Day of the month on which the subscription began. Default: 1. */
+  billingDay?: number;
   /** All credits that the customer has ever received. */
   credits: number;
 }
@@ -31,14 +36,54 @@ export interface SaasOptions {
   readonly clock?: Clock;
 }
 
-const plan = (perSecond: number, perMonth: number) => [
+const plan = (perSecond: number, perMonth: number, startsOn?: number) => [
   tokenBucket({ name: "rate", capacity: 2 * perSecond, refill: `${perSecond}/s` }),
-  calendarWindow({ name: "month", limit: perMonth, per: "month", keepPrevious: true }),
+  calendarWindow({ name: "month", limit: perMonth, per: "month", startsOn, keepPrevious: true }),
 ];
-const plans = { free: plan(50, 100), pro: plan(500, 100_000) };
+const FREE = plan(50, 100);
+const limitsOf = (customer: Customer) =>
+  customer.plan === "pro" ? plan(500, 100_000, customer.billingDay) : FREE;
+
+/** The exports that the pro plan includes. */
+const allowance = (startsOn?: number) => [
+  calendarWindow({ name: "month", limit: 3, per: "month", startsOn }),
+];
 
 /** The window ends in 2069. A purchase raises its limit, and the used credits stay counted. */
 const credits = (limit: number) => [fixedWindow({ name: "credits", limit, window: "36500d" })];
+
+/** An event can repeat. In a real shop, `sent` is a table with a unique index. */
+function mailOnce(sendMail: SaasOptions["sendMail"]) {
+  const sent = new Set<string>();
+  return ({ key, used, limit, threshold, periodStart }: Crossing) => {
+    const id = `${key} ${periodStart} ${limit} ${threshold}`;
+    if (sent.has(id)) return;
+    sent.add(id);
+    return sendMail(key, `You have used ${used} of ${limit} requests.`);
+  };
+}
+
+const customerOf = (req: Request) => req.res!.locals.customer as Customer;
+const key = (req: Request) => customerOf(req).id;
+
+/** Charges an export to the month's allowance first, and to purchased credits second. */
+function payForExport(limiter: Limiter): RequestHandler {
+  const byCredits = rateLimit({
+    limiter,
+    policy: "credits",
+    key,
+    limits: (req) => credits(customerOf(req).credits),
+  });
+  return async (req, res, next) => {
+    const customer = customerOf(req);
+    if (customer.plan === "free") return byCredits(req, res, next);
+    const limits = allowance(customer.billingDay);
+    const included = await limiter.check({ policy: "exports", key: customer.id, limits });
+    if (included.allowed) next();
+    else if (included.limitName === "month" && isCounted(included)) byCredits(req, res, next);
+    else res.status(503).send("Exports are not available right now.");
+  };
+}
 
 export function createSaas({ customers, sendMail, store, clock }: SaasOptions) {
   const limiter = createLimiter({
@@ -46,18 +91,14 @@ export function createSaas({ customers, sendMail, store, clock }: SaasOptions) {
     clock,
     coordination: "central",
     policies: {
-      api: { limits: plans.free, plans, thresholds: { month: ["80%", "100%"] } },
+      api: { limits: FREE, thresholds: { month: ["80%", "100%"] } },
+      exports: { limits: allowance(), onStoreFailure: "deny" },
       credits: { limits: credits(1), onStoreFailure: "deny" },
     },
-    telemetry: {
-      onThreshold: ({ key, used, limit }) =>
-        sendMail(key, `You have used ${used} of ${limit} requests.`),
-    },
+    telemetry: { onThreshold: mailOnce(sendMail) },
   });
 
   const byToken = new Map(customers.map((one) => [one.token, one]));
-  const customerOf = (req: Request) => req.res!.locals.customer as Customer;
-  const key = (req: Request) => customerOf(req).id;
   const app = express();
 
   app.get("/login/:token", (req, res) => {
@@ -70,11 +111,13 @@ export function createSaas({ customers, sendMail, store, clock }: SaasOptions) {
     else next();
   });
 
-  app.use("/api", rateLimit({ limiter, policy: "api", key, plan: (req) => customerOf(req).plan }));
+  app.use(
+    "/api",
+    rateLimit({ limiter, policy: "api", key, limits: (req) => limitsOf(customerOf(req)) }),
+  );
   app.get("/api/forecast", (_req, res) => void res.json({ tide: "rising" }));
 
-  const limits = (req: Request) => credits(customerOf(req).credits);
-  app.post("/exports", rateLimit({ limiter, policy: "credits", key, limits }), (_req, res) => {
+  app.post("/exports", payForExport(limiter), (_req, res) => {
     res.json({ exported: true });
   });
   // In a real shop, the webhook of the billing system does this.
@@ -87,10 +130,10 @@ export function createSaas({ customers, sendMail, store, clock }: SaasOptions) {
     const customer = customerOf(req);
     try {
       const [api, bought] = await limiter.usage([
-        { policy: "api", key: customer.id, plan: customer.plan },
-        { policy: "credits", key: customer.id, limits: limits(req) },
+        { policy: "api", key: customer.id, limits: limitsOf(customer) },
+        { policy: "credits", key: customer.id, limits: credits(customer.credits) },
       ]);
-      res.send(usagePage(customer, api!.limits[1]!, bought!.limits[0]!));
+      res.send(usagePage(customer, api!, bought!.limits[0]!));
     } catch (error) {
       if (!(error instanceof TidegateError && error.transient)) throw error;
       res.status(503).send(unavailablePage());
@@ -100,7 +143,11 @@ export function createSaas({ customers, sendMail, store, clock }: SaasOptions) {
   /** Returns the requests of last month by customer. Run it on the first day, and store the result. */
   async function lastMonth(): Promise<Map<string, number>> {
     const usages = await limiter.usage(
-      customers.map(({ id, plan }) => ({ policy: "api", key: id, plan })),
+      customers.map((customer) => ({
+        policy: "api",
+        key: customer.id,
+        limits: limitsOf(customer),
+      })),
     );
     return new Map(usages.map(({ limits }, at) => [customers[at]!.id, limits[1]!.previous!]));
   }

@@ -1,6 +1,6 @@
 // The pages of the small SaaS.
 
-import type { LimitUsage } from "tidegate";
+import type { KeyUsage, LimitUsage } from "tidegate";
 
 const STYLE = `
   body { font: 16px/1.5 system-ui; max-width: 34rem; margin: 2rem auto; padding: 0 1rem; color: #17202a }
@@ -19,9 +19,12 @@ const meter = ({ used, limit }: LimitUsage) =>
 
 export function usagePage(
   customer: { readonly id: string; readonly plan: string },
-  month: LimitUsage,
+  api: KeyUsage,
   credits: LimitUsage,
 ): string {
+  const month = api.limits[1]!;
+  const dates = [api.blockedUntil, ...api.limits.map(({ availableAt }) => availableAt)];
+  const next = dates.filter(Boolean).sort().at(-1);
   return page(`
     <h1>Usage of ${escaped(customer.id)}</h1>
     <section>
@@ -29,6 +32,7 @@ export function usagePage(
       <p><b>${count(month.used)}</b> of ${count(month.limit)} used since ${day(month.periodStart!)}</p>
       ${meter(month)}
       <p>The quota renews on ${day(month.periodEnd!)}. Last month: ${count(month.previous!)}.</p>
+      ${next ? `<p>Your next request is possible on ${new Date(next).toUTCString()}.</p>` : ""}
     </section>
     <section>
       <h2>Export credits</h2>

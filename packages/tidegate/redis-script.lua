@@ -66,6 +66,8 @@ do
                 s1,s2 = unpackNumbers('<dd', value, offset)
                 offset = offset + 8 * 2
                 if not (s1 >= 0 and s1 < (2 ^ 53) and s2 >= 0 and s2 < (2 ^ 53)) then new = nil break end
+                if false and not (s4 >= 0 and s4 < (2 ^ 53) and s5 >= 0 and s5 < (2 ^ 53) and s6 >= 0
+                  and s6 < (2 ^ 53)) then new = nil break end
                 local ends = s2 % limit_units > 0 and s1 + 1 or s1
                 if ends > old then old = ends end
               end
@@ -143,6 +145,8 @@ do
                 offset = offset + 8 * 3
                 if not (s1 >= 0 and s1 < (2 ^ 53) and s2 >= 0 and s2 < (2 ^ 53)) then new = nil break end
                 if not (s3 >= 0 and s3 < (2 ^ 53)) then new = nil break end
+                if false and not (s4 >= 0 and s4 < (2 ^ 53) and s5 >= 0 and s5 < (2 ^ 53) and s6 >= 0
+                  and s6 < (2 ^ 53)) then new = nil break end
                 local ends
                 repeat
                   if s2 > 0 then ends = s1 + 2 * limit_window break end
@@ -215,6 +219,8 @@ do
                 s1,s2 = unpackNumbers('<dd', value, offset)
                 offset = offset + 8 * 2
                 if not (s1 >= 0 and s1 < (2 ^ 53) and s2 >= 0 and s2 < (2 ^ 53)) then new = nil break end
+                if false and not (s4 >= 0 and s4 < (2 ^ 53) and s5 >= 0 and s5 < (2 ^ 53) and s6 >= 0
+                  and s6 < (2 ^ 53)) then new = nil break end
                 local ends = s2 > 0 and s1 + limit_window or 0
                 if ends > old then old = ends end
               end
@@ -250,72 +256,40 @@ do
               else new = pack('<c0dd', new, s1, s2) end
               if at >= last then break end
             elseif kind == 'cw' then
-              local limit_capacity, limit_start, limit_finish, limit_following = given[at + 1],given[at + 2],given[at + 3],given[at + 4]
+              local limit_capacity, limit_start, limit_finish, limit_following, limit_keepsPrevious = given[at + 1],given[at + 2],given[at + 3],given[at + 4],given[at + 5]
               if limit_following and now >= limit_finish then limit_start, limit_finish = limit_finish, limit_following end
 
-              local s1,s2,s3 = 0,0,0
+              local s1,s2,s3,s4,s5,s6 = 0,0,0,0,0,0
               if value then
-                if size < offset + (8 * 3 - 1) then new = nil break end
-                s1,s2,s3 = unpackNumbers('<ddd', value, offset)
-                offset = offset + 8 * 3
+                if size < offset + (8 * 6 - 1) then new = nil break end
+                s1,s2,s3,s4,s5,s6 = unpackNumbers('<dddddd', value, offset)
+                offset = offset + 8 * 6
                 if not (s1 >= 0 and s1 < (2 ^ 53) and s2 >= 0 and s2 < (2 ^ 53)) then new = nil break end
                 if not (s3 >= 0 and s3 < (2 ^ 53)) then new = nil break end
-                local ends = s2 > 0 and s3 or 0
-                if ends > old then old = ends end
-              end
-              repeat
-                if s3 <= now then s2 = 0 end
-                if s2 > 0 and (s1 <= now or s1 == limit_finish) then  break end
-                s1, s3 = limit_start, limit_finish
-              until true
-              if true then
-                local used = s2
-                if limit_capacity - used < room then room = limit_capacity - used end
-              end
-              local us
-              repeat
-                if 0 > limit_capacity then us = (2 ^ 1024) break end
-                if true or s2 + 0 <= limit_capacity then us = 0 break end
-                us = s3 - now
-              until true
-              if us > 0 then isAllowed = false elseif false then
-                repeat
-                  s2 = s2 + 0
-                until true
-              end
-              local ends = s2 > 0 and s3 or 0
-              if ends > later then later = ends end
-              filled, at = filled + 1, at + (1 + 4)
-              if true then reply[filled] = true and s1 - now or s1 end
-              if not (false and false) then
-                reply[filled + 1], filled = s2, filled + (3 - 1)
-                if true then reply[filled] = s3 end
-              end
-              if kept1 then new, kept1 = pack('<c0ddddd', new, kept1, kept2, s1, s2, s3), nil
-              else new = pack('<c0ddd', new, s1, s2, s3) end
-              if at >= last then break end
-            elseif kind == 'cp' then
-              local limit_capacity, limit_start, limit_finish, limit_following = given[at + 1],given[at + 2],given[at + 3],given[at + 4]
-              if limit_following and now >= limit_finish then limit_start, limit_finish = limit_finish, limit_following end
-
-              local s1,s2,s3,s4 = 0,0,0,0
-              if value then
-                if size < offset + (8 * 4 - 1) then new = nil break end
-                s1,s2,s3,s4 = unpackNumbers('<dddd', value, offset)
-                offset = offset + 8 * 4
-                if not (s1 >= 0 and s1 < (2 ^ 53) and s2 >= 0 and s2 < (2 ^ 53)) then new = nil break end
-                if not (s3 >= 0 and s3 < (2 ^ 53)) then new = nil break end
-                if not (s4 >= 0 and s4 < (2 ^ 53)) then new = nil break end
+                if not (s4 >= 0 and s4 < (2 ^ 53) and s5 >= 0 and s5 < (2 ^ 53) and s6 >= 0
+                  and s6 < (2 ^ 53)) then new = nil break end
                 local ends
                 repeat
-                  ends = s2 > 0 and s3 + 1.25 * (s3 - s1) or s4 > 0 and s3 or 0
+                  local latest = s2 > s5 and s3 > s6 and s3 or s6
+                  if limit_keepsPrevious and latest > 0 then ends = latest + 1.25 * (s3 - s1) break end
+                  ends = s4 > 0 and s3 > latest and s3 or latest
                 until true
                 if ends > old then old = ends end
               end
               repeat
-                if s3 <= now then s2, s4 = 0, s3 >= limit_start and s2 or 0 end
-                if s2 > 0 and (s1 <= now or s1 == limit_finish) then  break end
-                s1, s3 = limit_start, limit_finish
+                if s3 <= now then
+                  s4 = limit_keepsPrevious and s3 >= limit_start and s2 - s5 or 0
+                  s2 = s5
+                end
+                if s2 <= s5 or s1 > now and s1 ~= limit_finish then
+                  s1, s3 = limit_start, limit_finish
+                end
+                if s5 == 0 then  break end
+                if s6 <= now then
+                  if limit_keepsPrevious and s6 > s1 then s4 = s5 end
+                  s2 = s2 - s5
+                end
+                if s6 <= now or s6 > s3 + 1.25 * (s3 - s1) then s5, s6 = 0, 0 end
               until true
               if true then
                 local used = s2
@@ -324,8 +298,10 @@ do
               local us
               repeat
                 if 0 > limit_capacity then us = (2 ^ 1024) break end
-                if true or s2 + 0 <= limit_capacity then us = 0 break end
-                us = s3 - now
+                local missing = s2 + 0 - limit_capacity
+                if true or missing <= 0 then us = 0 break end
+                if s6 < s3 then us = (missing <= s5 and s6 or s3) - now break end
+                us = (missing <= s2 - s5 and s3 or s6) - now
               until true
               if us > 0 then isAllowed = false elseif false then
                 repeat
@@ -334,17 +310,21 @@ do
               end
               local ends
               repeat
-                ends = s2 > 0 and s3 + 1.25 * (s3 - s1) or s4 > 0 and s3 or 0
+                local latest = s2 > s5 and s3 > s6 and s3 or s6
+                if limit_keepsPrevious and latest > 0 then ends = latest + 1.25 * (s3 - s1) break end
+                ends = s4 > 0 and s3 > latest and s3 or latest
               until true
               if ends > later then later = ends end
-              filled, at = filled + 1, at + (1 + 4)
+              filled, at = filled + 1, at + (1 + 5)
               if true then reply[filled] = true and s1 - now or s1 end
               if not (false and false) then
-                reply[filled + 1], filled = s2, filled + (4 - 1)
-                if true then reply[filled - 1], reply[filled] = s3, s4 end
+                reply[filled + 1], filled = s2, filled + (6 - 1)
+                if true then
+                  reply[filled - 3], reply[filled - 2], reply[filled - 1], reply[filled] = s3, s4, s5, s6
+                end
               end
-              if kept1 then new, kept1 = pack('<c0dddddd', new, kept1, kept2, s1, s2, s3, s4), nil
-              else new = pack('<c0dddd', new, s1, s2, s3, s4) end
+              if kept1 then new, kept1 = pack('<c0dddddddd', new, kept1, kept2, s1, s2, s3, s4, s5, s6), nil
+              else new = pack('<c0dddddd', new, s1, s2, s3, s4, s5, s6) end
               if at >= last then break end
             else error(kind) end
           end
@@ -414,6 +394,8 @@ do
                   s1,s2 = unpackNumbers('<dd', value, offset)
                   offset = offset + 8 * 2
                   if not (s1 >= 0 and s1 < (2 ^ 53) and s2 >= 0 and s2 < (2 ^ 53)) then new = nil break end
+                  if false and not (s4 >= 0 and s4 < (2 ^ 53) and s5 >= 0 and s5 < (2 ^ 53) and s6 >= 0
+                    and s6 < (2 ^ 53)) then new = nil break end
                   local ends = s2 % limit_units > 0 and s1 + 1 or s1
                   if ends > old then old = ends end
                 end
@@ -473,6 +455,8 @@ do
                   offset = offset + 8 * 3
                   if not (s1 >= 0 and s1 < (2 ^ 53) and s2 >= 0 and s2 < (2 ^ 53)) then new = nil break end
                   if not (s3 >= 0 and s3 < (2 ^ 53)) then new = nil break end
+                  if false and not (s4 >= 0 and s4 < (2 ^ 53) and s5 >= 0 and s5 < (2 ^ 53) and s6 >= 0
+                    and s6 < (2 ^ 53)) then new = nil break end
                   local ends
                   repeat
                     if s2 > 0 then ends = s1 + 2 * limit_window break end
@@ -538,6 +522,8 @@ do
                   s1,s2 = unpackNumbers('<dd', value, offset)
                   offset = offset + 8 * 2
                   if not (s1 >= 0 and s1 < (2 ^ 53) and s2 >= 0 and s2 < (2 ^ 53)) then new = nil break end
+                  if false and not (s4 >= 0 and s4 < (2 ^ 53) and s5 >= 0 and s5 < (2 ^ 53) and s6 >= 0
+                    and s6 < (2 ^ 53)) then new = nil break end
                   local ends = s2 > 0 and s1 + limit_window or 0
                   if ends > old then old = ends end
                 end
@@ -569,74 +555,48 @@ do
                 else new = pack('<c0dd', new, s1, s2) end
                 if at >= last then break end
               elseif kind == 'cw' then
-                local limit_capacity, limit_start, limit_finish, limit_following = given[at + 1],given[at + 2],given[at + 3],given[at + 4]
+                local limit_capacity, limit_start, limit_finish, limit_following, limit_keepsPrevious = given[at + 1],given[at + 2],given[at + 3],given[at + 4],given[at + 5]
                 if limit_following and now >= limit_finish then limit_start, limit_finish = limit_finish, limit_following end
 
-                local s1,s2,s3 = 0,0,0
+                local s1,s2,s3,s4,s5,s6 = 0,0,0,0,0,0
                 if value then
-                  if size < offset + (8 * 3 - 1) then new = nil break end
-                  s1,s2,s3 = unpackNumbers('<ddd', value, offset)
-                  offset = offset + 8 * 3
+                  if size < offset + (8 * 6 - 1) then new = nil break end
+                  s1,s2,s3,s4,s5,s6 = unpackNumbers('<dddddd', value, offset)
+                  offset = offset + 8 * 6
                   if not (s1 >= 0 and s1 < (2 ^ 53) and s2 >= 0 and s2 < (2 ^ 53)) then new = nil break end
                   if not (s3 >= 0 and s3 < (2 ^ 53)) then new = nil break end
-                  local ends = s2 > 0 and s3 or 0
-                  if ends > old then old = ends end
-                end
-                repeat
-                  if s3 <= now then s2 = 0 end
-                  if s2 > 0 and (s1 <= now or s1 == limit_finish) then  break end
-                  s1, s3 = limit_start, limit_finish
-                until true
-                local us
-                repeat
-                  if granted > limit_capacity then us = (2 ^ 1024) break end
-                  if granted == 0 or s2 + granted <= limit_capacity then us = 0 break end
-                  us = s3 - now
-                until true
-                if us > 0 then isAllowed = false elseif true then
-                  repeat
-                    s2 = s2 + granted
-                  until true
-                end
-                local ends = s2 > 0 and s3 or 0
-                if ends > later then later = ends end
-                filled, at = filled + 1, at + (1 + 4)
-                if true then reply[filled] = true and s1 - now or s1 end
-                if not (false and false) then
-                  reply[filled + 1], filled = s2, filled + (3 - 1)
-                  if true then reply[filled] = s3 end
-                end
-                if kept1 then new, kept1 = pack('<c0ddddd', new, kept1, kept2, s1, s2, s3), nil
-                else new = pack('<c0ddd', new, s1, s2, s3) end
-                if at >= last then break end
-              elseif kind == 'cp' then
-                local limit_capacity, limit_start, limit_finish, limit_following = given[at + 1],given[at + 2],given[at + 3],given[at + 4]
-                if limit_following and now >= limit_finish then limit_start, limit_finish = limit_finish, limit_following end
-
-                local s1,s2,s3,s4 = 0,0,0,0
-                if value then
-                  if size < offset + (8 * 4 - 1) then new = nil break end
-                  s1,s2,s3,s4 = unpackNumbers('<dddd', value, offset)
-                  offset = offset + 8 * 4
-                  if not (s1 >= 0 and s1 < (2 ^ 53) and s2 >= 0 and s2 < (2 ^ 53)) then new = nil break end
-                  if not (s3 >= 0 and s3 < (2 ^ 53)) then new = nil break end
-                  if not (s4 >= 0 and s4 < (2 ^ 53)) then new = nil break end
+                  if not (s4 >= 0 and s4 < (2 ^ 53) and s5 >= 0 and s5 < (2 ^ 53) and s6 >= 0
+                    and s6 < (2 ^ 53)) then new = nil break end
                   local ends
                   repeat
-                    ends = s2 > 0 and s3 + 1.25 * (s3 - s1) or s4 > 0 and s3 or 0
+                    local latest = s2 > s5 and s3 > s6 and s3 or s6
+                    if limit_keepsPrevious and latest > 0 then ends = latest + 1.25 * (s3 - s1) break end
+                    ends = s4 > 0 and s3 > latest and s3 or latest
                   until true
                   if ends > old then old = ends end
                 end
                 repeat
-                  if s3 <= now then s2, s4 = 0, s3 >= limit_start and s2 or 0 end
-                  if s2 > 0 and (s1 <= now or s1 == limit_finish) then  break end
-                  s1, s3 = limit_start, limit_finish
+                  if s3 <= now then
+                    s4 = limit_keepsPrevious and s3 >= limit_start and s2 - s5 or 0
+                    s2 = s5
+                  end
+                  if s2 <= s5 or s1 > now and s1 ~= limit_finish then
+                    s1, s3 = limit_start, limit_finish
+                  end
+                  if s5 == 0 then  break end
+                  if s6 <= now then
+                    if limit_keepsPrevious and s6 > s1 then s4 = s5 end
+                    s2 = s2 - s5
+                  end
+                  if s6 <= now or s6 > s3 + 1.25 * (s3 - s1) then s5, s6 = 0, 0 end
                 until true
                 local us
                 repeat
                   if granted > limit_capacity then us = (2 ^ 1024) break end
-                  if granted == 0 or s2 + granted <= limit_capacity then us = 0 break end
-                  us = s3 - now
+                  local missing = s2 + granted - limit_capacity
+                  if granted == 0 or missing <= 0 then us = 0 break end
+                  if s6 < s3 then us = (missing <= s5 and s6 or s3) - now break end
+                  us = (missing <= s2 - s5 and s3 or s6) - now
                 until true
                 if us > 0 then isAllowed = false elseif true then
                   repeat
@@ -645,17 +605,21 @@ do
                 end
                 local ends
                 repeat
-                  ends = s2 > 0 and s3 + 1.25 * (s3 - s1) or s4 > 0 and s3 or 0
+                  local latest = s2 > s5 and s3 > s6 and s3 or s6
+                  if limit_keepsPrevious and latest > 0 then ends = latest + 1.25 * (s3 - s1) break end
+                  ends = s4 > 0 and s3 > latest and s3 or latest
                 until true
                 if ends > later then later = ends end
-                filled, at = filled + 1, at + (1 + 4)
+                filled, at = filled + 1, at + (1 + 5)
                 if true then reply[filled] = true and s1 - now or s1 end
                 if not (false and false) then
-                  reply[filled + 1], filled = s2, filled + (4 - 1)
-                  if true then reply[filled - 1], reply[filled] = s3, s4 end
+                  reply[filled + 1], filled = s2, filled + (6 - 1)
+                  if true then
+                    reply[filled - 3], reply[filled - 2], reply[filled - 1], reply[filled] = s3, s4, s5, s6
+                  end
                 end
-                if kept1 then new, kept1 = pack('<c0dddddd', new, kept1, kept2, s1, s2, s3, s4), nil
-                else new = pack('<c0dddd', new, s1, s2, s3, s4) end
+                if kept1 then new, kept1 = pack('<c0dddddddd', new, kept1, kept2, s1, s2, s3, s4, s5, s6), nil
+                else new = pack('<c0dddddd', new, s1, s2, s3, s4, s5, s6) end
                 if at >= last then break end
               else error(kind) end
             end
@@ -719,6 +683,8 @@ do
                 s1,s2 = unpackNumbers('<dd', value, offset)
                 offset = offset + 8 * 2
                 if not (s1 >= 0 and s1 < (2 ^ 53) and s2 >= 0 and s2 < (2 ^ 53)) then new = nil break end
+                if false and not (s4 >= 0 and s4 < (2 ^ 53) and s5 >= 0 and s5 < (2 ^ 53) and s6 >= 0
+                  and s6 < (2 ^ 53)) then new = nil break end
                 local ends = s2 % limit_units > 0 and s1 + 1 or s1
                 if ends > old then old = ends end
               end
@@ -778,6 +744,8 @@ do
                 offset = offset + 8 * 3
                 if not (s1 >= 0 and s1 < (2 ^ 53) and s2 >= 0 and s2 < (2 ^ 53)) then new = nil break end
                 if not (s3 >= 0 and s3 < (2 ^ 53)) then new = nil break end
+                if false and not (s4 >= 0 and s4 < (2 ^ 53) and s5 >= 0 and s5 < (2 ^ 53) and s6 >= 0
+                  and s6 < (2 ^ 53)) then new = nil break end
                 local ends
                 repeat
                   if s2 > 0 then ends = s1 + 2 * limit_window break end
@@ -843,6 +811,8 @@ do
                 s1,s2 = unpackNumbers('<dd', value, offset)
                 offset = offset + 8 * 2
                 if not (s1 >= 0 and s1 < (2 ^ 53) and s2 >= 0 and s2 < (2 ^ 53)) then new = nil break end
+                if false and not (s4 >= 0 and s4 < (2 ^ 53) and s5 >= 0 and s5 < (2 ^ 53) and s6 >= 0
+                  and s6 < (2 ^ 53)) then new = nil break end
                 local ends = s2 > 0 and s1 + limit_window or 0
                 if ends > old then old = ends end
               end
@@ -874,74 +844,48 @@ do
               else new = pack('<c0dd', new, s1, s2) end
               if at >= last then break end
             elseif kind == 'cw' then
-              local limit_capacity, limit_start, limit_finish, limit_following = given[at + 1],given[at + 2],given[at + 3],given[at + 4]
+              local limit_capacity, limit_start, limit_finish, limit_following, limit_keepsPrevious = given[at + 1],given[at + 2],given[at + 3],given[at + 4],given[at + 5]
               if limit_following and now >= limit_finish then limit_start, limit_finish = limit_finish, limit_following end
 
-              local s1,s2,s3 = 0,0,0
+              local s1,s2,s3,s4,s5,s6 = 0,0,0,0,0,0
               if value then
-                if size < offset + (8 * 3 - 1) then new = nil break end
-                s1,s2,s3 = unpackNumbers('<ddd', value, offset)
-                offset = offset + 8 * 3
+                if size < offset + (8 * 6 - 1) then new = nil break end
+                s1,s2,s3,s4,s5,s6 = unpackNumbers('<dddddd', value, offset)
+                offset = offset + 8 * 6
                 if not (s1 >= 0 and s1 < (2 ^ 53) and s2 >= 0 and s2 < (2 ^ 53)) then new = nil break end
                 if not (s3 >= 0 and s3 < (2 ^ 53)) then new = nil break end
-                local ends = s2 > 0 and s3 or 0
-                if ends > old then old = ends end
-              end
-              repeat
-                if s3 <= now then s2 = 0 end
-                if s2 > 0 and (s1 <= now or s1 == limit_finish) then  break end
-                s1, s3 = limit_start, limit_finish
-              until true
-              local us
-              repeat
-                if cost > limit_capacity then us = (2 ^ 1024) break end
-                if cost == 0 or s2 + cost <= limit_capacity then us = 0 break end
-                us = s3 - now
-              until true
-              if us > 0 then isAllowed = false elseif isTaking then
-                repeat
-                  s2 = s2 + cost
-                until true
-              end
-              local ends = s2 > 0 and s3 or 0
-              if ends > later then later = ends end
-              filled, at = filled + 1, at + (1 + 4)
-              if true then reply[filled] = 2 * (s1 - now) end
-              if not (true and false) then
-                reply[filled + 1], filled = s2, filled + (3 - 1)
-                if true then reply[filled] = s3 end
-              end
-              if kept1 then new, kept1 = pack('<c0ddddd', new, kept1, kept2, s1, s2, s3), nil
-              else new = pack('<c0ddd', new, s1, s2, s3) end
-              if at >= last then break end
-            elseif kind == 'cp' then
-              local limit_capacity, limit_start, limit_finish, limit_following = given[at + 1],given[at + 2],given[at + 3],given[at + 4]
-              if limit_following and now >= limit_finish then limit_start, limit_finish = limit_finish, limit_following end
-
-              local s1,s2,s3,s4 = 0,0,0,0
-              if value then
-                if size < offset + (8 * 4 - 1) then new = nil break end
-                s1,s2,s3,s4 = unpackNumbers('<dddd', value, offset)
-                offset = offset + 8 * 4
-                if not (s1 >= 0 and s1 < (2 ^ 53) and s2 >= 0 and s2 < (2 ^ 53)) then new = nil break end
-                if not (s3 >= 0 and s3 < (2 ^ 53)) then new = nil break end
-                if not (s4 >= 0 and s4 < (2 ^ 53)) then new = nil break end
+                if not (s4 >= 0 and s4 < (2 ^ 53) and s5 >= 0 and s5 < (2 ^ 53) and s6 >= 0
+                  and s6 < (2 ^ 53)) then new = nil break end
                 local ends
                 repeat
-                  ends = s2 > 0 and s3 + 1.25 * (s3 - s1) or s4 > 0 and s3 or 0
+                  local latest = s2 > s5 and s3 > s6 and s3 or s6
+                  if limit_keepsPrevious and latest > 0 then ends = latest + 1.25 * (s3 - s1) break end
+                  ends = s4 > 0 and s3 > latest and s3 or latest
                 until true
                 if ends > old then old = ends end
               end
               repeat
-                if s3 <= now then s2, s4 = 0, s3 >= limit_start and s2 or 0 end
-                if s2 > 0 and (s1 <= now or s1 == limit_finish) then  break end
-                s1, s3 = limit_start, limit_finish
+                if s3 <= now then
+                  s4 = limit_keepsPrevious and s3 >= limit_start and s2 - s5 or 0
+                  s2 = s5
+                end
+                if s2 <= s5 or s1 > now and s1 ~= limit_finish then
+                  s1, s3 = limit_start, limit_finish
+                end
+                if s5 == 0 then  break end
+                if s6 <= now then
+                  if limit_keepsPrevious and s6 > s1 then s4 = s5 end
+                  s2 = s2 - s5
+                end
+                if s6 <= now or s6 > s3 + 1.25 * (s3 - s1) then s5, s6 = 0, 0 end
               until true
               local us
               repeat
                 if cost > limit_capacity then us = (2 ^ 1024) break end
-                if cost == 0 or s2 + cost <= limit_capacity then us = 0 break end
-                us = s3 - now
+                local missing = s2 + cost - limit_capacity
+                if cost == 0 or missing <= 0 then us = 0 break end
+                if s6 < s3 then us = (missing <= s5 and s6 or s3) - now break end
+                us = (missing <= s2 - s5 and s3 or s6) - now
               until true
               if us > 0 then isAllowed = false elseif isTaking then
                 repeat
@@ -950,17 +894,21 @@ do
               end
               local ends
               repeat
-                ends = s2 > 0 and s3 + 1.25 * (s3 - s1) or s4 > 0 and s3 or 0
+                local latest = s2 > s5 and s3 > s6 and s3 or s6
+                if limit_keepsPrevious and latest > 0 then ends = latest + 1.25 * (s3 - s1) break end
+                ends = s4 > 0 and s3 > latest and s3 or latest
               until true
               if ends > later then later = ends end
-              filled, at = filled + 1, at + (1 + 4)
+              filled, at = filled + 1, at + (1 + 5)
               if true then reply[filled] = 2 * (s1 - now) end
               if not (true and false) then
-                reply[filled + 1], filled = s2, filled + (4 - 1)
-                if true then reply[filled - 1], reply[filled] = s3, s4 end
+                reply[filled + 1], filled = s2, filled + (6 - 1)
+                if true then
+                  reply[filled - 3], reply[filled - 2], reply[filled - 1], reply[filled] = s3, s4, s5, s6
+                end
               end
-              if kept1 then new, kept1 = pack('<c0dddddd', new, kept1, kept2, s1, s2, s3, s4), nil
-              else new = pack('<c0dddd', new, s1, s2, s3, s4) end
+              if kept1 then new, kept1 = pack('<c0dddddddd', new, kept1, kept2, s1, s2, s3, s4, s5, s6), nil
+              else new = pack('<c0dddddd', new, s1, s2, s3, s4, s5, s6) end
               if at >= last then break end
             else error(kind) end
           end
@@ -1036,6 +984,8 @@ do
                 s1,s2 = unpackNumbers('<dd', value, offset)
                 offset = offset + 8 * 2
                 if not (s1 >= 0 and s1 < (2 ^ 53) and s2 >= 0 and s2 < (2 ^ 53)) then new = nil break end
+                if false and not (s4 >= 0 and s4 < (2 ^ 53) and s5 >= 0 and s5 < (2 ^ 53) and s6 >= 0
+                  and s6 < (2 ^ 53)) then new = nil break end
                 local ends = s2 % limit_units > 0 and s1 + 1 or s1
                 if ends > old then old = ends end
               end
@@ -1095,6 +1045,8 @@ do
                 offset = offset + 8 * 3
                 if not (s1 >= 0 and s1 < (2 ^ 53) and s2 >= 0 and s2 < (2 ^ 53)) then new = nil break end
                 if not (s3 >= 0 and s3 < (2 ^ 53)) then new = nil break end
+                if false and not (s4 >= 0 and s4 < (2 ^ 53) and s5 >= 0 and s5 < (2 ^ 53) and s6 >= 0
+                  and s6 < (2 ^ 53)) then new = nil break end
                 local ends
                 repeat
                   if s2 > 0 then ends = s1 + 2 * limit_window break end
@@ -1160,6 +1112,8 @@ do
                 s1,s2 = unpackNumbers('<dd', value, offset)
                 offset = offset + 8 * 2
                 if not (s1 >= 0 and s1 < (2 ^ 53) and s2 >= 0 and s2 < (2 ^ 53)) then new = nil break end
+                if false and not (s4 >= 0 and s4 < (2 ^ 53) and s5 >= 0 and s5 < (2 ^ 53) and s6 >= 0
+                  and s6 < (2 ^ 53)) then new = nil break end
                 local ends = s2 > 0 and s1 + limit_window or 0
                 if ends > old then old = ends end
               end
@@ -1192,76 +1146,49 @@ do
               else new = pack('<c0dd', new, s1, s2) end
               if at >= last then break end
             elseif kind == 'cw' then
-              local limit_capacity, limit_start, limit_finish, limit_following = given[at + 1],given[at + 2],given[at + 3],given[at + 4]
+              local limit_capacity, limit_start, limit_finish, limit_following, limit_keepsPrevious = given[at + 1],given[at + 2],given[at + 3],given[at + 4],given[at + 5]
               if limit_following and now >= limit_finish then limit_start, limit_finish = limit_finish, limit_following end
 
-              local s1,s2,s3 = 0,0,0
+              local s1,s2,s3,s4,s5,s6 = 0,0,0,0,0,0
               if value then
-                if size < offset + (8 * 3 - 1) then new = nil break end
-                s1,s2,s3 = unpackNumbers('<ddd', value, offset)
-                offset = offset + 8 * 3
+                if size < offset + (8 * 6 - 1) then new = nil break end
+                s1,s2,s3,s4,s5,s6 = unpackNumbers('<dddddd', value, offset)
+                offset = offset + 8 * 6
                 if not (s1 >= 0 and s1 < (2 ^ 53) and s2 >= 0 and s2 < (2 ^ 53)) then new = nil break end
                 if not (s3 >= 0 and s3 < (2 ^ 53)) then new = nil break end
-                local ends = s2 > 0 and s3 or 0
-                if ends > old then old = ends end
-              end
-              repeat
-                if s3 <= now then s2 = 0 end
-                if s2 > 0 and (s1 <= now or s1 == limit_finish) then  break end
-                s1, s3 = limit_start, limit_finish
-              until true
-              if number and s1 > since then since = s1 end
-              local us
-              repeat
-                if cost > limit_capacity then us = (2 ^ 1024) break end
-                if cost == 0 or s2 + cost <= limit_capacity then us = 0 break end
-                us = s3 - now
-              until true
-              if us > 0 then isAllowed = false elseif true then
-                repeat
-                  s2 = s2 + cost
-                until true
-              end
-              local ends = s2 > 0 and s3 or 0
-              if ends > later then later = ends end
-              filled, at = filled + 1, at + (1 + 4)
-              if true then reply[filled] = false and s1 - now or s1 end
-              if not (false and false) then
-                reply[filled + 1], filled = s2, filled + (3 - 1)
-                if true then reply[filled] = s3 end
-              end
-              if kept1 then new, kept1 = pack('<c0ddddd', new, kept1, kept2, s1, s2, s3), nil
-              else new = pack('<c0ddd', new, s1, s2, s3) end
-              if at >= last then break end
-            elseif kind == 'cp' then
-              local limit_capacity, limit_start, limit_finish, limit_following = given[at + 1],given[at + 2],given[at + 3],given[at + 4]
-              if limit_following and now >= limit_finish then limit_start, limit_finish = limit_finish, limit_following end
-
-              local s1,s2,s3,s4 = 0,0,0,0
-              if value then
-                if size < offset + (8 * 4 - 1) then new = nil break end
-                s1,s2,s3,s4 = unpackNumbers('<dddd', value, offset)
-                offset = offset + 8 * 4
-                if not (s1 >= 0 and s1 < (2 ^ 53) and s2 >= 0 and s2 < (2 ^ 53)) then new = nil break end
-                if not (s3 >= 0 and s3 < (2 ^ 53)) then new = nil break end
-                if not (s4 >= 0 and s4 < (2 ^ 53)) then new = nil break end
+                if not (s4 >= 0 and s4 < (2 ^ 53) and s5 >= 0 and s5 < (2 ^ 53) and s6 >= 0
+                  and s6 < (2 ^ 53)) then new = nil break end
                 local ends
                 repeat
-                  ends = s2 > 0 and s3 + 1.25 * (s3 - s1) or s4 > 0 and s3 or 0
+                  local latest = s2 > s5 and s3 > s6 and s3 or s6
+                  if limit_keepsPrevious and latest > 0 then ends = latest + 1.25 * (s3 - s1) break end
+                  ends = s4 > 0 and s3 > latest and s3 or latest
                 until true
                 if ends > old then old = ends end
               end
               repeat
-                if s3 <= now then s2, s4 = 0, s3 >= limit_start and s2 or 0 end
-                if s2 > 0 and (s1 <= now or s1 == limit_finish) then  break end
-                s1, s3 = limit_start, limit_finish
+                if s3 <= now then
+                  s4 = limit_keepsPrevious and s3 >= limit_start and s2 - s5 or 0
+                  s2 = s5
+                end
+                if s2 <= s5 or s1 > now and s1 ~= limit_finish then
+                  s1, s3 = limit_start, limit_finish
+                end
+                if s5 == 0 then  break end
+                if s6 <= now then
+                  if limit_keepsPrevious and s6 > s1 then s4 = s5 end
+                  s2 = s2 - s5
+                end
+                if s6 <= now or s6 > s3 + 1.25 * (s3 - s1) then s5, s6 = 0, 0 end
               until true
               if number and s1 > since then since = s1 end
               local us
               repeat
                 if cost > limit_capacity then us = (2 ^ 1024) break end
-                if cost == 0 or s2 + cost <= limit_capacity then us = 0 break end
-                us = s3 - now
+                local missing = s2 + cost - limit_capacity
+                if cost == 0 or missing <= 0 then us = 0 break end
+                if s6 < s3 then us = (missing <= s5 and s6 or s3) - now break end
+                us = (missing <= s2 - s5 and s3 or s6) - now
               until true
               if us > 0 then isAllowed = false elseif true then
                 repeat
@@ -1270,17 +1197,21 @@ do
               end
               local ends
               repeat
-                ends = s2 > 0 and s3 + 1.25 * (s3 - s1) or s4 > 0 and s3 or 0
+                local latest = s2 > s5 and s3 > s6 and s3 or s6
+                if limit_keepsPrevious and latest > 0 then ends = latest + 1.25 * (s3 - s1) break end
+                ends = s4 > 0 and s3 > latest and s3 or latest
               until true
               if ends > later then later = ends end
-              filled, at = filled + 1, at + (1 + 4)
+              filled, at = filled + 1, at + (1 + 5)
               if true then reply[filled] = false and s1 - now or s1 end
               if not (false and false) then
-                reply[filled + 1], filled = s2, filled + (4 - 1)
-                if true then reply[filled - 1], reply[filled] = s3, s4 end
+                reply[filled + 1], filled = s2, filled + (6 - 1)
+                if true then
+                  reply[filled - 3], reply[filled - 2], reply[filled - 1], reply[filled] = s3, s4, s5, s6
+                end
               end
-              if kept1 then new, kept1 = pack('<c0dddddd', new, kept1, kept2, s1, s2, s3, s4), nil
-              else new = pack('<c0dddd', new, s1, s2, s3, s4) end
+              if kept1 then new, kept1 = pack('<c0dddddddd', new, kept1, kept2, s1, s2, s3, s4, s5, s6), nil
+              else new = pack('<c0dddddd', new, s1, s2, s3, s4, s5, s6) end
               if at >= last then break end
             else error(kind) end
           end
@@ -1369,11 +1300,11 @@ do
 end
 if nextKey or list and list[nextCommand] then
   local scored, scoreText, MAX_COUNT, knownKinds, commons, NO_EXTRAS, policyOf, states, peeked
-  local F = { nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil }
+  local F = { nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil }
   setmetatable(F, { __index = function(_, n)
-    if n <= 81 then
-      if n <= 55 then
-        if n <= 42 then
+    if n <= 80 then
+      if n <= 54 then
+        if n <= 41 then
           if n <= 34 then
             if n <= 19 then
               if n <= 12 then
@@ -1381,32 +1312,32 @@ if nextKey or list and list[nextCommand] then
                   local from, isWatched = (3), false
                   while given[from] do
                     local first, policy = #policyOf + 1, F[2](from) -- readPolicy
-                    if policy.limits[1].kind == 'fs' then F[63](policy, first) end -- readCommon
+                    if policy.limits[1].kind == 'fs' then F[61](policy, first) end -- readCommon
                     isWatched = isWatched or policy.isWatched
                     from = #policyOf + policy.shift + 2
                   end
                   for position = nextKey or 1, nextKey and #policyOf or 0 do
                     local own = given[position + policyOf[position].shift]
-                    if type(own) == 'string' then F[104](F[4](position), own) elseif own then F[102](position, own) end -- lease, stateOf, checkAny
+                    if type(own) == 'string' then F[103](F[4](position), own) elseif own then F[101](position, own) end -- lease, stateOf, checkAny
                   end
                   local at = nextCommand
                   while list and list[at] do
                     local letter, first, last = list[at], at + 3, at + 3 * list[at + 1]
                     at = last + 3 + list[at + 2]
-                    local run = commons and letter == 't' and at == first + 3 and F[79] -- takeShare
-                    or (letter == 't' or letter == 'T') and F[13] or letter == 's' and F[24] or letter == 'c' and F[80] -- take, settle, takeOrCharge
-                    or letter == 'e' and F[128] or letter == 'g' and F[103] or letter == 'l' and F[106] or letter == 'z' and F[105] -- extend, give, leaseListed, reset
-                    or letter == 'b' and F[107] or letter == 'u' and F[109] or F[108] -- blockKey, readUsage, peekKey
+                    local run = commons and letter == 't' and at == first + 3 and F[77] -- takeShare
+                    or (letter == 't' or letter == 'T') and F[13] or letter == 's' and F[24] or letter == 'c' and F[78] -- take, settle, takeOrCharge
+                    or letter == 'e' and F[127] or letter == 'g' and F[102] or letter == 'l' and F[105] or letter == 'z' and F[104] -- extend, give, leaseListed, reset
+                    or letter == 'b' and F[106] or letter == 'u' and F[108] or F[107] -- blockKey, readUsage, peekKey
                     local levels
-                    for i = first, isWatched and last or 0, 3 do levels = F[72](levels, list[i]) end -- addLevels
+                    for i = first, isWatched and last or 0, 3 do levels = F[70](levels, list[i]) end -- addLevels
                     run(first, last, unpack(list, last + 3, at - 1))
-                    for i = first, levels and last or 0, 3 do F[72](levels, list[i]) end -- addLevels
-                    if levels then F[73](levels) end -- pushLevels
+                    for i = first, levels and last or 0, 3 do F[70](levels, list[i]) end -- addLevels
+                    if levels then F[71](levels) end -- pushLevels
                   end
                   for position = 1, #policyOf do
                     if states[position] then F[8](states[position]) end -- writeState
                   end
-                  if commons then F[65]() end -- writeCommons
+                  if commons then F[63]() end -- writeCommons
                   if reply.hasSkipped then F[11]('!?') end -- push
                 end
                 F[2] = function(from) -- readPolicy
@@ -1448,13 +1379,12 @@ if nextKey or list and list[nextCommand] then
                 F[3] = function(name) -- kindOf
                   knownKinds[name] = knownKinds[name]
                   or (name == 'tb' or name == 'lb') and F[32]() -- tokenBucket
-                  or name == 'fw' and F[49]() -- fixedWindow
-                  or name == 'sw' and F[55]() -- slidingWindow
-                  or name == 'cw' and F[40]() -- calendarWindow
-                  or name == 'cp' and F[41]() -- calendarWithPrevious
-                  or name == 'sl' and F[53]() -- slidingLog
-                  or name == 'cc' and F[47]() -- concurrency
-                  or name == 'fs' and F[48]() -- fairShare
+                  or name == 'fw' and F[47]() -- fixedWindow
+                  or name == 'sw' and F[53]() -- slidingWindow
+                  or name == 'cw' and F[39]() -- calendarWindow
+                  or name == 'sl' and F[51]() -- slidingLog
+                  or name == 'cc' and F[45]() -- concurrency
+                  or name == 'fs' and F[46]() -- fairShare
                   return knownKinds[name]
                 end
                 F[4] = function(position) -- stateOf
@@ -1482,12 +1412,12 @@ if nextKey or list and list[nextCommand] then
                     if ends > state.before then state.before = ends end
                     return state
                   end
-                  if value and F[77](state) then return state end -- readUnusual
+                  if value and F[75](state) then return state end -- readUnusual
                   if value then reply.hasSkipped = true end
                   state.s, state.extras = {}, NO_EXTRAS
                   for i = 1, policy.width do state.s[i] = 0 end
                   for i = 1, policy.hasEntries and not isPeek and #limits or 0 do
-                    if limits[i].entries then F[66](limits[i].entries) end -- drop
+                    if limits[i].entries then F[64](limits[i].entries) end -- drop
                   end
                   return state
                 end
@@ -1513,10 +1443,10 @@ if nextKey or list and list[nextCommand] then
                   local policy, s, old, ledger = state.policy, state.s, state.value, state.ledger
                   if policy.common then s[1], s[2], s[3], s[4], s[5] = 0, 0, 0, 0, 0 end
                   local head, ends, tail, unused = policy.header, now, not ledger and state.ended or '', F[7](policy, s) -- unusedFrom
-                  if state.extras ~= policy.extras then head, ends = F[114](state) end -- headOf
+                  if state.extras ~= policy.extras then head, ends = F[113](state) end -- headOf
                   if ledger and now < ledger.ends then
                     local holds, refunds = ledger.holds, ledger.refunds or ''
-                    if refunds ~= '' and type(refunds) ~= 'string' then refunds = F[125](refunds, policy) end -- refundsText
+                    if refunds ~= '' and type(refunds) ~= 'string' then refunds = F[124](refunds, policy) end -- refundsText
                     tail = pack('<ddd', ledger.ends, ledger.resetAt, #holds / (40)) .. holds .. refunds
                     if ends < ledger.ends then ends = ledger.ends end
                   end
@@ -1545,7 +1475,7 @@ if nextKey or list and list[nextCommand] then
                   call('PEXPIREAT', key, lastExpiryText)
                 end
                 F[10] = function(state, cost) -- peek
-                  local longest, waits, policy = state.extras.isShared and 0 or F[115](state), nil, state.policy -- blockedFor
+                  local longest, waits, policy = state.extras.isShared and 0 or F[114](state), nil, state.policy -- blockedFor
                   local limits, s, kinds, ats = state.limits, state.s, policy.kinds, policy.ats
                   for i = 1, #limits do
                     local limit, kind, at = limits[i], kinds[i], ats[i]
@@ -1571,12 +1501,12 @@ if nextKey or list and list[nextCommand] then
                   filled = n + width
                   if not hasDetails then return end
                   local held = wait > 0 and state.ledger and F[38](state) or 0 -- heldOf
-                  reply[filled + 1], reply[filled + 2] = F[71](wait), blockedUs or F[115](state) -- waitNumber, blockedFor
+                  reply[filled + 1], reply[filled + 2] = F[69](wait), blockedUs or F[114](state) -- waitNumber, blockedFor
                   filled = filled + 2
                   for i, limit in ipairs(policy.limits) do
                     local mark = units and s[policy.marks[i]] or 0
-                    if refunds and limit.isBucket then mark = F[119](refunds[i], mark) end -- positionTaken
-                    reply[filled + 1] = F[71](waits and waits[i] or 0) -- waitNumber
+                    if refunds and limit.isBucket then mark = F[118](refunds[i], mark) end -- positionTaken
+                    reply[filled + 1] = F[69](waits and waits[i] or 0) -- waitNumber
                     reply[filled + 2] = units and units[i] or 0
                     reply[filled + 3] = units and units.isCovered and -mark or mark
                     filled = filled + 3
@@ -1587,11 +1517,11 @@ if nextKey or list and list[nextCommand] then
               else
                 if n <= 15 then
                   F[13] = function(first, last, permit, isFresh, receiptUs, number, ttlUs, asked, hash, isReserved, waiter) -- take
-                    if number and values[number] and F[86](number, first, last, permit, asked, hash) then return end -- repeatAnswer
+                    if number and values[number] and F[84](number, first, last, permit, asked, hash) then return end -- repeatAnswer
                     permit = permit ~= '' and permit
-                    if permit and not isFresh and F[87](first, last, permit) then return end -- answerHeld
+                    if permit and not isFresh and F[85](first, last, permit) then return end -- answerHeld
                     local longest, delays = F[14](first, last, waiter) -- peekAll
-                    if waiter then F[76](waiter, longest == 0) end -- recordWaiter
+                    if waiter then F[74](waiter, longest == 0) end -- recordWaiter
                     local parts, denialUs = number and { nil }, (10000000)
                     F[11](longest == 0 and 1 or 0) -- push
                     for i = first, last, 3 do
@@ -1623,10 +1553,10 @@ if nextKey or list and list[nextCommand] then
                     for i = first, last, 3 do
                       local state = F[4](list[i]) -- stateOf
                       local wait, waits = F[10](state, list[i + 1]) -- peek
-                      if waiter and wait == 0 then wait = F[75](waiter, (i - first) / 3 + 1) end -- yieldFor
+                      if waiter and wait == 0 then wait = F[73](waiter, (i - first) / 3 + 1) end -- yieldFor
                       local common = state.policy.common
                       if common then
-                        F[64](common, state.s) -- publish
+                        F[62](common, state.s) -- publish
                         common.ahead = common.ahead + list[i + 1]
                       end
                       if wait > 0 or waits then
@@ -1640,7 +1570,7 @@ if nextKey or list and list[nextCommand] then
                       if common then common.ahead = 0 end
                     end
                     if not delays then return 0 end
-                    if isJoined then F[78](first, last, delays) end -- joinUnits
+                    if isJoined then F[76](first, last, delays) end -- joinUnits
                     for i = first, last, 3 do
                       if delays[i] and not list[i + 2] then longest = math.max(longest, delays[i].wait) end
                     end
@@ -1651,12 +1581,12 @@ if nextKey or list and list[nextCommand] then
                     local limits, s, kinds, ats = state.limits, state.s, policy.kinds, policy.ats
                     for i = 1, #limits do
                       local limit = limits[i]
-                      local units = limit.soft and F[67](limit, kinds[i], s, ats[i], cost) or cost -- ownUnits
+                      local units = limit.soft and F[65](limit, kinds[i], s, ats[i], cost) or cost -- ownUnits
                       local isCovered = units > 0 and (limit.soft and kinds[i].charge or kinds[i].take)(limit, s, ats[i], units, permit)
                       if taken then taken[i], taken.isCovered = units, isCovered or nil end
                     end
-                    if policy.common and cost > 0 then F[64](policy.common, s) end -- publish
-                    if state.extras ~= policy.extras and cost > 0 and (permit or policy.hasCounts) then F[117](state) end -- choose
+                    if policy.common and cost > 0 then F[62](policy.common, s) end -- publish
+                    if state.extras ~= policy.extras and cost > 0 and (permit or policy.hasCounts) then F[116](state) end -- choose
                   end
                 else
                   F[16] = function(key, rules, cost, first) -- partText
@@ -1704,7 +1634,7 @@ if nextKey or list and list[nextCommand] then
                 F[21] = function(state) -- ledgerOf
                   local ledger = state.ledger or { ends = 0, resetAt = 0, holds = '', refunds = false }
                   if ledger.refunds and type(ledger.refunds) == 'string' then
-                    ledger.refunds = F[124](state, ledger.refunds) -- readRefunds
+                    ledger.refunds = F[123](state, ledger.refunds) -- readRefunds
                   end
                   state.ledger = ledger
                   return ledger
@@ -1773,25 +1703,25 @@ if nextKey or list and list[nextCommand] then
                     local actual = list[i + 1]
                     if not actual or actual == cost then return end
                     local state = F[4](list[i]) -- stateOf
-                    if actual > cost then return F[68](state, actual - cost) end -- charge
-                    local layout = rules == state.policy.rules and state.policy or F[99](rules) -- layoutOf
+                    if actual > cost then return F[66](state, actual - cost) end -- charge
+                    local layout = rules == state.policy.rules and state.policy or F[98](rules) -- layoutOf
                     if not layout then return end
                     local marks, lacking = F[30](layout, cost, number, flags, from) -- receiptOf
-                    if layout ~= state.policy then marks, lacking = F[100](layout, state.policy, cost, marks, lacking) end -- carryReceipt
-                    F[69](state, cost - actual, at, marks, lacking) -- giveBack
+                    if layout ~= state.policy then marks, lacking = F[99](layout, state.policy, cost, marks, lacking) end -- carryReceipt
+                    F[67](state, cost - actual, at, marks, lacking) -- giveBack
                   end
                   F[27] = function(position, permit) -- release
                     local state = F[36](position) -- peekState
                     if not state.policy.hasPermits and state.extras.isShared then return false end
-                    if state.policy.hasPermits and F[127](state) then -- isCurrent
-                      if not F[70](state, 'release', permit) then return false end -- onPermit
+                    if state.policy.hasPermits and F[126](state) then -- isCurrent
+                      if not F[68](state, 'release', permit) then return false end -- onPermit
                       for i = 1, #state.limits do
                         if state.limits[i].entries then state.limits[i].skip = false end
                       end
                       states[position] = state
                       return true
                     end
-                    return F[126](state, 'find', permit) and F[126](F[4](position), 'release', permit) -- onAnyPermit, onAnyPermit, stateOf
+                    return F[125](state, 'find', permit) and F[125](F[4](position), 'release', permit) -- onAnyPermit, onAnyPermit, stateOf
                   end
                   F[28] = function(number, position) -- readPart
                     local key, rules, cost, count, flags, after = unpackNumbers(('<Hc0sdHd'), values[number], position)
@@ -1866,12 +1796,12 @@ if nextKey or list and list[nextCommand] then
                       take = F[33], -- takeBucket
                       charge = function(limit, s, at, units)
                         local used = F[34](limit, s, at) -- consumedOfBucket
-                        local charged = math.min(units, math.min(2 * limit.capacity, F[56](limit)) - used) -- unitsMax
-                        if charged > 0 then F[57](limit, s, at, charged, used + charged) end -- overdraw
+                        local charged = math.min(units, math.min(2 * limit.capacity, F[54](limit)) - used) -- unitsMax
+                        if charged > 0 then F[55](limit, s, at, charged, used + charged) end -- overdraw
                       end,
                       give = function(limit, s, at, units, mark)
                         if not limit.isBucket then return end
-                        local given = units <= limit.capacity and units or math.min(units, F[56](limit)) -- unitsMax
+                        local given = units <= limit.capacity and units or math.min(units, F[54](limit)) -- unitsMax
                         local per, before, b = limit.units, s[at], s[at + 1]
                         local product = given * limit.part
                         local part = product % per
@@ -1954,100 +1884,100 @@ if nextKey or list and list[nextCommand] then
                 end
               end
             else
-              if n <= 40 then
-                if n <= 39 then
-                  F[39] = function(limit, s, at, cost) -- waitCalendar
-                    if cost > limit.capacity then return (2 ^ 1024) end
-                    if cost == 0 or s[at + 1] + cost <= limit.capacity then return 0 end
-                    return s[at + 2] - now
-                  end
-                else
-                  F[40] = function() -- calendarWindow
-                    return {
-                      width = 3,
-                      arity = 4,
-                      period = 1,
-                      isPlain = true,
-                      create = function(capacity, start, finish, following)
-                        if following and now >= finish then start, finish = finish, following end
-                        return { kind = 'cw', capacity = capacity, start = start, finish = finish }
-                      end,
-                      advance = function(limit, s, at)
-                        if s[at + 2] <= now then s[at + 1] = 0 end
-                        if s[at + 1] > 0 and (s[at] <= now or s[at] == limit.finish) then return end
+              if n <= 39 then
+                F[39] = function() -- calendarWindow
+                  return {
+                    width = 6,
+                    arity = 5,
+                    period = 1,
+                    isPlain = true,
+                    create = function(capacity, start, finish, following, keepsPrevious)
+                      if following and now >= finish then start, finish = finish, following end
+                      return { kind = 'cw', capacity = capacity, start = start, finish = finish, keepsPrevious = keepsPrevious }
+                    end,
+                    advance = function(limit, s, at)
+                      if s[at + 2] <= now then
+                        s[at + 3] = limit.keepsPrevious and s[at + 2] >= limit.start and s[at + 1] - s[at + 4] or 0
+                        s[at + 1] = s[at + 4]
+                      end
+                      if s[at + 1] <= s[at + 4] or s[at] > now and s[at] ~= limit.finish then
                         s[at], s[at + 2] = limit.start, limit.finish
-                      end,
-                      wait = F[39], -- waitCalendar
-                      take = F[60], -- takeCount
-                      charge = F[58], -- chargeCount
-                      give = F[59], -- giveCount
-                      consumed = F[61], -- countOf
-                      unusedFrom = function(_, s, at) return s[at + 1] > 0 and s[at + 2] or 0 end,
-                    }
-                  end
+                      end
+                      if s[at + 4] == 0 then return end
+                      if s[at + 5] <= now then
+                        if limit.keepsPrevious and s[at + 5] > s[at] then s[at + 3] = s[at + 4] end
+                        s[at + 1] = s[at + 1] - s[at + 4]
+                      end
+                      if s[at + 5] <= now or s[at + 5] > s[at + 2] + 1.25 * (s[at + 2] - s[at]) then s[at + 4], s[at + 5] = 0, 0 end
+                    end,
+                    move = function(limit, s, at)
+                      local taken = s[at + 2] ~= limit.finish and s[at + 1] - s[at + 4] or 0
+                      local earlier = s[at + 5] ~= limit.finish and s[at + 4] or 0
+                      s[at + 4], s[at + 5] = taken + earlier, math.max(taken > 0 and s[at + 2] or 0, earlier > 0 and s[at + 5] or 0)
+                      s[at], s[at + 2] = limit.start, limit.finish
+                    end,
+                    wait = function(limit, s, at, cost)
+                      if cost > limit.capacity then return (2 ^ 1024) end
+                      local missing = s[at + 1] + cost - limit.capacity
+                      if cost == 0 or missing <= 0 then return 0 end
+                      if s[at + 5] < s[at + 2] then return (missing <= s[at + 4] and s[at + 5] or s[at + 2]) - now end
+                      return (missing <= s[at + 1] - s[at + 4] and s[at + 2] or s[at + 5]) - now
+                    end,
+                    take = F[58], -- takeCount
+                    charge = F[56], -- chargeCount
+                    give = function(limit, s, at, units, mark)
+                      local takenAt, longest = math.max(mark, -mark), 1.25 * (s[at + 2] - s[at])
+                      local before = s[at] - takenAt
+                      if mark < 0 and before ~= 0 and s[at + 4] > 0 and s[at + 5] - takenAt < longest then
+                        units = math.min(units, s[at + 4])
+                        s[at + 1], s[at + 4] = s[at + 1] - units, s[at + 4] - units
+                      else
+                        F[57](limit, s, at, units, takenAt) -- giveCount
+                        s[at + 4] = math.min(s[at + 4], s[at + 1])
+                        if limit.keepsPrevious and before > 0 and before < longest then s[at + 3] = math.max(s[at + 3] - units, 0) end
+                      end
+                      if s[at + 4] == 0 then s[at + 5] = 0 end
+                    end,
+                    consumed = F[59], -- countOf
+                    unusedFrom = function(limit, s, at)
+                      local latest = s[at + 1] > s[at + 4] and s[at + 2] > s[at + 5] and s[at + 2] or s[at + 5]
+                      if limit.keepsPrevious and latest > 0 then return latest + 1.25 * (s[at + 2] - s[at]) end
+                      return s[at + 3] > 0 and s[at + 2] > latest and s[at + 2] or latest
+                    end,
+                  }
                 end
               else
-                if n <= 41 then
-                  F[41] = function() -- calendarWithPrevious
-                    return {
-                      width = 4,
-                      arity = 4,
-                      period = 1,
-                      isPlain = true,
-                      create = function(capacity, start, finish, following)
-                        if following and now >= finish then start, finish = finish, following end
-                        return { kind = 'cp', capacity = capacity, start = start, finish = finish }
-                      end,
-                      advance = function(limit, s, at)
-                        if s[at + 2] <= now then s[at + 1], s[at + 3] = 0, s[at + 2] >= limit.start and s[at + 1] or 0 end
-                        if s[at + 1] > 0 and (s[at] <= now or s[at] == limit.finish) then return end
-                        s[at], s[at + 2] = limit.start, limit.finish
-                      end,
-                      wait = F[39], -- waitCalendar
-                      take = F[60], -- takeCount
-                      charge = F[58], -- chargeCount
-                      give = function(limit, s, at, units, takenAt)
-                        F[59](limit, s, at, units, takenAt) -- giveCount
-                        local before = s[at] - takenAt
-                        if before > 0 and before < 1.25 * (s[at + 2] - s[at]) then s[at + 3] = math.max(s[at + 3] - units, 0) end
-                      end,
-                      consumed = F[61], -- countOf
-                      unusedFrom = function(_, s, at)
-                        return s[at + 1] > 0 and s[at + 2] + 1.25 * (s[at + 2] - s[at]) or s[at + 3] > 0 and s[at + 2] or 0
-                      end,
-                    }
-                  end
-                else
-                  F[42] = function(instant) -- score
+                if n <= 40 then
+                  F[40] = function(instant) -- score
                     if instant ~= scored then scored, scoreText = instant, string.format('%.0f', instant) end
                     return scoreText
+                  end
+                else
+                  F[41] = function(member) -- unitsOf
+                    return tonumber(string.match(member, '^(%d+):'))
                   end
                 end
               end
             end
           end
         else
-          if n <= 48 then
-            if n <= 45 then
-              if n <= 43 then
-                F[43] = function(member) -- unitsOf
-                  return tonumber(string.match(member, '^(%d+):'))
+          if n <= 47 then
+            if n <= 44 then
+              if n <= 42 then
+                F[42] = function(limit, s, at) -- settleEnds
+                  local key, skip = limit.entries, limit.skip or 0
+                  local first = s[at] ~= 0 and call('ZRANGE', key, skip, skip, 'WITHSCORES')[2]
+                  if not first then
+                    s[at], s[at + 1], s[at + 2], s[at + 3] = 0, 0, 0, 0
+                    return
+                  end
+                  local last = call('ZREVRANGE', key, 0, 0, 'WITHSCORES')[2]
+                  local latest = limit.skip and now + s[at + 3] or (2 ^ 1024)
+                  s[at + 1], s[at + 2] = math.min(tonumber(first), latest), math.min(tonumber(last), latest)
                 end
               else
-                if n <= 44 then
-                  F[44] = function(limit, s, at) -- settleEnds
-                    local key, skip = limit.entries, limit.skip or 0
-                    local first = s[at] ~= 0 and call('ZRANGE', key, skip, skip, 'WITHSCORES')[2]
-                    if not first then
-                      s[at], s[at + 1], s[at + 2], s[at + 3] = 0, 0, 0, 0
-                      return
-                    end
-                    local last = call('ZREVRANGE', key, 0, 0, 'WITHSCORES')[2]
-                    local latest = limit.skip and now + s[at + 3] or (2 ^ 1024)
-                    s[at + 1], s[at + 2] = math.min(tonumber(first), latest), math.min(tonumber(last), latest)
-                  end
-                else
-                  F[45] = function(limit, s, at, id) -- findPermit
+                if n <= 43 then
+                  F[43] = function(limit, s, at, id) -- findPermit
                     if s[at] == 0 then return nil end
                     local single = call('ZSCORE', limit.entries, '1:' .. id)
                     local ends = tonumber(single or call('ZSCORE', limit.entries, '0:' .. id) or 0)
@@ -2058,89 +1988,89 @@ if nextKey or list and list[nextCommand] then
                       if own == id and units ~= '0' then return tonumber(units), ends end
                     end
                   end
+                else
+                  F[44] = function(limit, s, at, units, id) -- putPermit
+                    local ends = now + limit.window
+                    if units == 1 then call('ZADD', limit.entries, F[40](ends), '1:' .. id) -- score
+                    else call('ZADD', limit.entries, F[40](ends), string.format('%d:', units) .. id, F[40](ends), '0:' .. id) end -- score, score
+                    if limit.window > s[at + 3] then s[at + 3] = limit.window end
+                    return ends
+                  end
                 end
               end
             else
-              if n <= 46 then
-                F[46] = function(limit, s, at, units, id) -- putPermit
-                  local ends = now + limit.window
-                  if units == 1 then call('ZADD', limit.entries, F[42](ends), '1:' .. id) -- score
-                  else call('ZADD', limit.entries, F[42](ends), string.format('%d:', units) .. id, F[42](ends), '0:' .. id) end -- score, score
-                  if limit.window > s[at + 3] then s[at + 3] = limit.window end
-                  return ends
+              if n <= 45 then
+                F[45] = function() -- concurrency
+                  return {
+                    width = 4,
+                    arity = 3,
+                    create = function(capacity, ttl, suffix)
+                      return { kind = 'cc', capacity = capacity, window = ttl, suffix = suffix }
+                    end,
+                    advance = function(limit, s, at)
+                      if s[at] == 0 then return end
+                      local key = limit.entries
+                      local latest = now + s[at + 3]
+                      if s[at + 2] > latest then
+                        local late = limit.skip and {} or call('ZRANGEBYSCORE', key, '(' .. F[40](latest), '+inf') -- score
+                        for i = 1, #late do call('ZADD', key, F[40](latest), late[i]) end -- score
+                        F[42](limit, s, at) -- settleEnds
+                      end
+                      if now < s[at + 1] then return end
+                      local ended = call('ZRANGEBYSCORE', key, '-inf', F[40](now)) -- score
+                      for i = 1, #ended do s[at] = s[at] - F[41](ended[i]) end -- unitsOf
+                      if limit.skip then limit.skip = #ended else call('ZREMRANGEBYSCORE', key, '-inf', F[40](now)) end -- score
+                      F[42](limit, s, at) -- settleEnds
+                    end,
+                    wait = function(limit, s, at, cost)
+                      if cost > limit.capacity then return (2 ^ 1024) end
+                      local missing = s[at] + cost - limit.capacity
+                      if cost == 0 or missing <= 0 then return 0 end
+                      if missing == 1 then return s[at + 1] - now end
+                      local from, held = limit.skip or 0, nil
+                      repeat
+                        held = call('ZRANGE', limit.entries, from, from + (32) - 1, 'WITHSCORES')
+                        for i = 1, #held, 2 do
+                          missing = missing - F[41](held[i]) -- unitsOf
+                          if missing <= 0 then return math.min(tonumber(held[i + 1]), s[at + 2]) - now end
+                        end
+                        from = from + (32)
+                      until #held < 2 * (32)
+                      return (2 ^ 1024)
+                    end,
+                    take = function(limit, s, at, units, permit)
+                      if not permit then return end
+                      local ends = F[44](limit, s, at, units, permit) -- putPermit
+                      limit.renewed = true
+                      if s[at] == 0 or ends < s[at + 1] then s[at + 1] = ends end
+                      if ends > s[at + 2] then s[at + 2] = ends end
+                      s[at] = s[at] + units
+                    end,
+                    charge = function() end,
+                    give = function() end,
+                    consumed = function(_, s, at) return s[at] end,
+                    unusedFrom = function(_, s, at) return s[at] > 0 and s[at + 2] or 0 end,
+                    find = F[43], -- findPermit
+                    release = function(limit, s, at, id)
+                      local units = s[at] > 0 and call('ZREM', limit.entries, '1:' .. id) == 1 and 1 or F[43](limit, s, at, id) -- findPermit
+                      if not units then return nil end
+                      if units > 1 then call('ZREM', limit.entries, string.format('%d:', units) .. id, '0:' .. id) end
+                      s[at] = s[at] - units
+                      F[42](limit, s, at) -- settleEnds
+                      return units, now
+                    end,
+                    extend = function(limit, s, at, id)
+                      local units = F[43](limit, s, at, id) -- findPermit
+                      if not units then return nil end
+                      local ends = F[44](limit, s, at, units, id) -- putPermit
+                      F[42](limit, s, at) -- settleEnds
+                      return units, ends
+                    end,
+                  }
                 end
               else
-                if n <= 47 then
-                  F[47] = function() -- concurrency
-                    return {
-                      width = 4,
-                      arity = 3,
-                      create = function(capacity, ttl, suffix)
-                        return { kind = 'cc', capacity = capacity, window = ttl, suffix = suffix }
-                      end,
-                      advance = function(limit, s, at)
-                        if s[at] == 0 then return end
-                        local key = limit.entries
-                        local latest = now + s[at + 3]
-                        if s[at + 2] > latest then
-                          local late = limit.skip and {} or call('ZRANGEBYSCORE', key, '(' .. F[42](latest), '+inf') -- score
-                          for i = 1, #late do call('ZADD', key, F[42](latest), late[i]) end -- score
-                          F[44](limit, s, at) -- settleEnds
-                        end
-                        if now < s[at + 1] then return end
-                        local ended = call('ZRANGEBYSCORE', key, '-inf', F[42](now)) -- score
-                        for i = 1, #ended do s[at] = s[at] - F[43](ended[i]) end -- unitsOf
-                        if limit.skip then limit.skip = #ended else call('ZREMRANGEBYSCORE', key, '-inf', F[42](now)) end -- score
-                        F[44](limit, s, at) -- settleEnds
-                      end,
-                      wait = function(limit, s, at, cost)
-                        if cost > limit.capacity then return (2 ^ 1024) end
-                        local missing = s[at] + cost - limit.capacity
-                        if cost == 0 or missing <= 0 then return 0 end
-                        if missing == 1 then return s[at + 1] - now end
-                        local from, held = limit.skip or 0, nil
-                        repeat
-                          held = call('ZRANGE', limit.entries, from, from + (32) - 1, 'WITHSCORES')
-                          for i = 1, #held, 2 do
-                            missing = missing - F[43](held[i]) -- unitsOf
-                            if missing <= 0 then return math.min(tonumber(held[i + 1]), s[at + 2]) - now end
-                          end
-                          from = from + (32)
-                        until #held < 2 * (32)
-                        return (2 ^ 1024)
-                      end,
-                      take = function(limit, s, at, units, permit)
-                        if not permit then return end
-                        local ends = F[46](limit, s, at, units, permit) -- putPermit
-                        limit.renewed = true
-                        if s[at] == 0 or ends < s[at + 1] then s[at + 1] = ends end
-                        if ends > s[at + 2] then s[at + 2] = ends end
-                        s[at] = s[at] + units
-                      end,
-                      charge = function() end,
-                      give = function() end,
-                      consumed = function(_, s, at) return s[at] end,
-                      unusedFrom = function(_, s, at) return s[at] > 0 and s[at + 2] or 0 end,
-                      find = F[45], -- findPermit
-                      release = function(limit, s, at, id)
-                        local units = s[at] > 0 and call('ZREM', limit.entries, '1:' .. id) == 1 and 1 or F[45](limit, s, at, id) -- findPermit
-                        if not units then return nil end
-                        if units > 1 then call('ZREM', limit.entries, string.format('%d:', units) .. id, '0:' .. id) end
-                        s[at] = s[at] - units
-                        F[44](limit, s, at) -- settleEnds
-                        return units, now
-                      end,
-                      extend = function(limit, s, at, id)
-                        local units = F[45](limit, s, at, id) -- findPermit
-                        if not units then return nil end
-                        local ends = F[46](limit, s, at, units, id) -- putPermit
-                        F[44](limit, s, at) -- settleEnds
-                        return units, ends
-                      end,
-                    }
-                  end
-                else
-                  F[48] = function() -- fairShare
+                if n <= 46 then
+                  F[46] = function() -- fairShare
                     local SCALE, DAY_US = 65536, 86400000000
                     local function leftAfter(rate, amount, us)
                       local left = amount - math.floor(us * rate.units * SCALE / rate.period)
@@ -2240,64 +2170,60 @@ if nextKey or list and list[nextCommand] then
                       unusedFrom = function(_, s) return s[10] end,
                     }
                   end
+                else
+                  F[47] = function() -- fixedWindow
+                    return {
+                      width = 2,
+                      arity = 3,
+                      period = 1,
+                      isPlain = true,
+                      create = function(capacity, window, grid)
+                        if not grid then grid = window end
+                        return { kind = 'fw', capacity = capacity, window = window, grid = grid }
+                      end,
+                      advance = function(limit, s, at)
+                        local start, window = s[at], limit.window
+                        if now - start >= window then s[at + 1] = 0 end
+                        if s[at + 1] == 0 or start - now > window then s[at] = now - now % limit.grid end
+                      end,
+                      wait = function(limit, s, at, cost)
+                        if cost > limit.capacity then return (2 ^ 1024) end
+                        if cost == 0 or s[at + 1] + cost <= limit.capacity then return 0 end
+                        return s[at] + limit.window - now
+                      end,
+                      take = F[58], -- takeCount
+                      charge = F[56], -- chargeCount
+                      give = F[57], -- giveCount
+                      consumed = F[59], -- countOf
+                      unusedFrom = function(limit, s, at) return s[at + 1] > 0 and s[at] + limit.window or 0 end,
+                    }
+                  end
                 end
               end
             end
           else
-            if n <= 51 then
-              if n <= 49 then
-                F[49] = function() -- fixedWindow
-                  return {
-                    width = 2,
-                    arity = 3,
-                    period = 1,
-                    isPlain = true,
-                    create = function(capacity, window, grid)
-                      if not grid then grid = window end
-                      return { kind = 'fw', capacity = capacity, window = window, grid = grid }
-                    end,
-                    advance = function(limit, s, at)
-                      local start, window = s[at], limit.window
-                      if now - start >= window then s[at + 1] = 0 end
-                      if s[at + 1] == 0 or start - now > window then s[at] = now - now % limit.grid end
-                    end,
-                    wait = function(limit, s, at, cost)
-                      if cost > limit.capacity then return (2 ^ 1024) end
-                      if cost == 0 or s[at + 1] + cost <= limit.capacity then return 0 end
-                      return s[at] + limit.window - now
-                    end,
-                    take = F[60], -- takeCount
-                    charge = F[58], -- chargeCount
-                    give = F[59], -- giveCount
-                    consumed = F[61], -- countOf
-                    unusedFrom = function(limit, s, at) return s[at + 1] > 0 and s[at] + limit.window or 0 end,
-                  }
+            if n <= 50 then
+              if n <= 48 then
+                F[48] = function(limit, work) -- eachOldest
+                  local key, from = limit.entries, limit.skip or 0
+                  while true do
+                    local list = call('LRANGE', key, from, from + (32) - 1)
+                    for i = 1, #list do
+                      local instant, units = unpackNumbers(('<dd'), list[i])
+                      if work(instant, units) then return end
+                    end
+                    if #list < (32) then return end
+                    from = from + (32)
+                  end
                 end
               else
-                if n <= 50 then
-                  F[50] = function(limit, work) -- eachOldest
-                    local key, from = limit.entries, limit.skip or 0
-                    while true do
-                      local list = call('LRANGE', key, from, from + (32) - 1)
-                      for i = 1, #list do
-                        local instant, units = unpackNumbers(('<dd'), list[i])
-                        if work(instant, units) then return end
-                      end
-                      if #list < (32) then return end
-                      from = from + (32)
-                    end
+                if n <= 49 then
+                  F[49] = function(limit, s, at) -- clearLog
+                    s[at], s[at + 1], s[at + 2] = 0, 0, 0
+                    if limit.skip then limit.skip = (2 ^ 31) else F[64](limit.entries) end -- drop
                   end
                 else
-                  F[51] = function(limit, s, at) -- clearLog
-                    s[at], s[at + 1], s[at + 2] = 0, 0, 0
-                    if limit.skip then limit.skip = (2 ^ 31) else F[66](limit.entries) end -- drop
-                  end
-                end
-              end
-            else
-              if n <= 53 then
-                if n <= 52 then
-                  F[52] = function(limit, s, at, units, from, isJoined) -- pushEntry
+                  F[50] = function(limit, s, at, units, from, isJoined) -- pushEntry
                     local instant, key = math.max(from, s[at + 1]), limit.entries
                     local newest = s[at] > 0 and (isJoined or s[at + 1] == instant) and call('LINDEX', key, -1)
                     if s[at] == 0 then s[at + 2] = instant end
@@ -2311,8 +2237,12 @@ if nextKey or list and list[nextCommand] then
                       limit.renewed = true
                     end
                   end
-                else
-                  F[53] = function() -- slidingLog
+                end
+              end
+            else
+              if n <= 52 then
+                if n <= 51 then
+                  F[51] = function() -- slidingLog
                     return {
                       width = 3,
                       arity = 3,
@@ -2324,20 +2254,20 @@ if nextKey or list and list[nextCommand] then
                         if s[at] == 0 then return end
                         local used, window = s[at], limit.window
                         if s[at + 1] - now > window then
-                          F[51](limit, s, at) -- clearLog
-                          return F[52](limit, s, at, used, now) -- pushEntry
+                          F[49](limit, s, at) -- clearLog
+                          return F[50](limit, s, at, used, now) -- pushEntry
                         end
                         if now - s[at + 2] < window then return end
-                        if now - s[at + 1] >= window then return F[51](limit, s, at) end -- clearLog
+                        if now - s[at + 1] >= window then return F[49](limit, s, at) end -- clearLog
                         local dropped, oldest = 0, 0
-                        F[50](limit, function(instant, units) -- eachOldest
+                        F[48](limit, function(instant, units) -- eachOldest
                           if now - instant < window then
                             oldest = instant
                             return true
                           end
                           dropped, used = dropped + 1, used - units
                         end)
-                        if oldest == 0 then return F[51](limit, s, at) end -- clearLog
+                        if oldest == 0 then return F[49](limit, s, at) end -- clearLog
                         if limit.skip then limit.skip = limit.skip + dropped else call('LTRIM', limit.entries, dropped, -1) end
                         s[at], s[at + 2] = used, oldest
                       end,
@@ -2347,7 +2277,7 @@ if nextKey or list and list[nextCommand] then
                         if cost == 0 or missing <= 0 then return 0 end
                         local free = s[at + 2]
                         if missing > 1 then
-                          F[50](limit, function(instant, units) -- eachOldest
+                          F[48](limit, function(instant, units) -- eachOldest
                             free, missing = instant, missing - units
                             return missing <= 0
                           end)
@@ -2355,13 +2285,13 @@ if nextKey or list and list[nextCommand] then
                         end
                         return free + limit.window - now
                       end,
-                      take = function(limit, s, at, units) F[52](limit, s, at, units, now) end, -- pushEntry
+                      take = function(limit, s, at, units) F[50](limit, s, at, units, now) end, -- pushEntry
                       charge = function(limit, s, at, units)
                         local charged = math.min(units, MAX_COUNT - s[at])
                         if charged <= 0 then return end
                         local isFull = s[at] > limit.capacity and call('LLEN', limit.entries) > limit.capacity
                         local step = isFull and limit.soft and limit.window / (100) or 1
-                        F[52](limit, s, at, charged, math.ceil(now / step) * step, isFull and not limit.soft) -- pushEntry
+                        F[50](limit, s, at, charged, math.ceil(now / step) * step, isFull and not limit.soft) -- pushEntry
                       end,
                       give = function(limit, s, at, units, takenAt)
                         local key, left, index = limit.entries, units, -1
@@ -2395,14 +2325,14 @@ if nextKey or list and list[nextCommand] then
                       unusedFrom = function(limit, s, at) return s[at] > 0 and s[at + 1] + limit.window or 0 end,
                     }
                   end
-                end
-              else
-                if n <= 54 then
-                  F[54] = function(limit, s, at) -- consumedOfWindow
+                else
+                  F[52] = function(limit, s, at) -- consumedOfWindow
                     return s[at + 1] + math.min(math.ceil(s[at + 2] * (s[at] + limit.window - now) / limit.window), s[at + 2])
                   end
-                else
-                  F[55] = function() -- slidingWindow
+                end
+              else
+                if n <= 53 then
+                  F[53] = function() -- slidingWindow
                     return {
                       width = 3,
                       arity = 2,
@@ -2435,9 +2365,9 @@ if nextKey or list and list[nextCommand] then
                         while before * (left + 1) / window <= spare do left = left + 1 end
                         return finish - left - now
                       end,
-                      take = F[60], -- takeCount
+                      take = F[58], -- takeCount
                       charge = function(limit, s, at, units)
-                        local most = MAX_COUNT - F[54](limit, s, at) -- consumedOfWindow
+                        local most = MAX_COUNT - F[52](limit, s, at) -- consumedOfWindow
                         s[at + 1] = s[at + 1] + math.max(math.min(units, most), 0)
                       end,
                       give = function(limit, s, at, units, takenAt)
@@ -2451,12 +2381,16 @@ if nextKey or list and list[nextCommand] then
                         end
                         s[at + 2] = math.max(s[at + 2] - left, 0)
                       end,
-                      consumed = F[54], -- consumedOfWindow
+                      consumed = F[52], -- consumedOfWindow
                       unusedFrom = function(limit, s, at)
                         if s[at + 1] > 0 then return s[at] + 2 * limit.window end
                         return s[at + 2] > 0 and s[at] + limit.window or 0
                       end,
                     }
+                  end
+                else
+                  F[54] = function(limit) -- unitsMax
+                    return math.max(limit.capacity, math.min(math.floor((2 ^ 52) / limit.units), math.floor((36500 * 86400000000) / (limit.period / limit.units))))
                   end
                 end
               end
@@ -2464,247 +2398,243 @@ if nextKey or list and list[nextCommand] then
           end
         end
       else
-        if n <= 68 then
-          if n <= 61 then
-            if n <= 58 then
-              if n <= 56 then
-                F[56] = function(limit) -- unitsMax
-                  return math.max(limit.capacity, math.min(math.floor((2 ^ 52) / limit.units), math.floor((36500 * 86400000000) / (limit.period / limit.units))))
+        if n <= 67 then
+          if n <= 60 then
+            if n <= 57 then
+              if n <= 55 then
+                F[55] = function(limit, s, at, units, used) -- overdraw
+                  F[33](limit, s, at, units) -- takeBucket
+                  s[at + 1] = s[at + 1] + math.max(used - limit.capacity, 0) * limit.units
                 end
               else
-                if n <= 57 then
-                  F[57] = function(limit, s, at, units, used) -- overdraw
-                    F[33](limit, s, at, units) -- takeBucket
-                    s[at + 1] = s[at + 1] + math.max(used - limit.capacity, 0) * limit.units
+                if n <= 56 then
+                  F[56] = function(_, s, at, units) -- chargeCount
+                    s[at + 1] = math.max(s[at + 1], math.min(s[at + 1] + units, MAX_COUNT))
                   end
                 else
-                  F[58] = function(_, s, at, units) -- chargeCount
-                    s[at + 1] = math.max(s[at + 1], math.min(s[at + 1] + units, MAX_COUNT))
+                  F[57] = function(_, s, at, units, takenAt) -- giveCount
+                    if takenAt >= s[at] then s[at + 1] = math.max(s[at + 1] - units, 0) end
                   end
                 end
               end
             else
-              if n <= 59 then
-                F[59] = function(_, s, at, units, takenAt) -- giveCount
-                  if takenAt >= s[at] then s[at + 1] = math.max(s[at + 1] - units, 0) end
+              if n <= 58 then
+                F[58] = function(_, s, at, units) -- takeCount
+                  s[at + 1] = s[at + 1] + units
                 end
               else
-                if n <= 60 then
-                  F[60] = function(_, s, at, units) -- takeCount
-                    s[at + 1] = s[at + 1] + units
+                if n <= 59 then
+                  F[59] = function(_, s, at) -- countOf
+                    return s[at + 1]
                   end
                 else
-                  F[61] = function(_, s, at) -- countOf
-                    return s[at + 1]
+                  F[60] = function(common) -- commonEnd
+                    return common[3] + common.fillUs * 2 + 86400000000
                   end
                 end
               end
             end
           else
-            if n <= 64 then
-              if n <= 62 then
-                F[62] = function(common) -- commonEnd
-                  return common[3] + common.fillUs * 2 + 86400000000
+            if n <= 63 then
+              if n <= 61 then
+                F[61] = function(policy, position) -- readCommon
+                  local limit, tag, value = policy.limits[1], string.match(KEYS[position], '^[^}]*'), values[position]
+                  commons = commons or {}
+                  if not commons[tag] then
+                    local common = value and #value == 40 and F[6](5, value, 1, '<ddddd') -- readNumbers
+                    common, value = common or { 0, 0, 0, 0, 0 }, common and value or string.rep('\0', 40)
+                    common.key, common.value, common.ahead = KEYS[position], value, 0
+                    common.fillUs = limit.capacity * limit.period / limit.units
+                    common.before, commons[tag] = common[3] > 0 and F[60](common) or 0, common -- commonEnd
+                  end
+                  limit.common, policy.common = commons[tag], commons[tag]
                 end
               else
-                if n <= 63 then
-                  F[63] = function(policy, position) -- readCommon
-                    local limit, tag, value = policy.limits[1], string.match(KEYS[position], '^[^}]*'), values[position]
-                    commons = commons or {}
-                    if not commons[tag] then
-                      local common = value and #value == 40 and F[6](5, value, 1, '<ddddd') -- readNumbers
-                      common, value = common or { 0, 0, 0, 0, 0 }, common and value or string.rep('\0', 40)
-                      common.key, common.value, common.ahead = KEYS[position], value, 0
-                      common.fillUs = limit.capacity * limit.period / limit.units
-                      common.before, commons[tag] = common[3] > 0 and F[62](common) or 0, common -- commonEnd
-                    end
-                    limit.common, policy.common = commons[tag], commons[tag]
+                if n <= 62 then
+                  F[62] = function(common, s) -- publish
+                    common[1], common[2], common[3], common[4], common[5] = s[1], s[2], s[3], s[4], s[5]
                   end
                 else
-                  F[64] = function(common, s) -- publish
-                    common[1], common[2], common[3], common[4], common[5] = s[1], s[2], s[3], s[4], s[5]
+                  F[63] = function() -- writeCommons
+                    for _, common in pairs(commons) do
+                      local value = pack('<ddddd', unpack(common))
+                      if value ~= common.value then F[9](common.key, value, math.max(F[60](common), common[5], now), common.before) end -- write, commonEnd
+                    end
                   end
                 end
               end
             else
-              if n <= 66 then
-                if n <= 65 then
-                  F[65] = function() -- writeCommons
-                    for _, common in pairs(commons) do
-                      local value = pack('<ddddd', unpack(common))
-                      if value ~= common.value then F[9](common.key, value, math.max(F[62](common), common[5], now), common.before) end -- write, commonEnd
-                    end
-                  end
-                else
-                  F[66] = function(key) -- drop
+              if n <= 65 then
+                if n <= 64 then
+                  F[64] = function(key) -- drop
                     if call('EXISTS', key) == 1 then call('DEL', key) end
                   end
-                end
-              else
-                if n <= 67 then
-                  F[67] = function(limit, kind, s, at, units) -- ownUnits
+                else
+                  F[65] = function(limit, kind, s, at, units) -- ownUnits
                     if not (limit.soft and limit.isBucket) then return units end
                     return math.min(units, math.max(limit.capacity - kind.consumed(limit, s, at), 0))
                   end
-                else
-                  F[68] = function(state, units, storesChoice) -- charge
-                    if storesChoice and state.policy.hasCounts then F[117](state) end -- choose
+                end
+              else
+                if n <= 66 then
+                  F[66] = function(state, units, storesChoice) -- charge
+                    if storesChoice and state.policy.hasCounts then F[116](state) end -- choose
                     local s, kinds, ats = state.s, state.policy.kinds, state.policy.ats
                     for i, limit in ipairs(state.limits) do
                       kinds[i].advance(limit, s, ats[i])
-                      kinds[i].charge(limit, s, ats[i], F[67](limit, kinds[i], s, ats[i], units)) -- ownUnits
+                      kinds[i].charge(limit, s, ats[i], F[65](limit, kinds[i], s, ats[i], units)) -- ownUnits
                     end
-                    if state.policy.common then F[64](state.policy.common, s) end -- publish
+                    if state.policy.common then F[62](state.policy.common, s) end -- publish
+                  end
+                else
+                  F[67] = function(state, units, takenAt, marks, lacking) -- giveBack
+                    local ledger = state.ledger and F[21](state) -- ledgerOf
+                    if ledger and takenAt <= ledger.resetAt then return false end
+                    local limits, s, kinds, ats = state.limits, state.s, state.policy.kinds, state.policy.ats
+                    for i = 1, #limits do
+                      local limit, kind, at = limits[i], kinds[i], ats[i]
+                      local own, mark = lacking and units - lacking[i] or units, marks and marks[i]
+                      kind.advance(limit, s, at)
+                      if own > 0 and ledger and limit.isBucket then
+                        local refunds, full = ledger.refunds and ledger.refunds[i], s[at] > now and s[at] or now
+                        local last = refunds and F[117](refunds, full) or full -- positionOf
+                        local size = kind.give(limit, s, at, own, mark and (refunds and F[119](refunds, mark) or mark) or takenAt) -- instantOf
+                        local isLast = mark == last and limit.whole > 0 and not (refunds and refunds.list[1])
+                        if size > 0 and not isLast then
+                          ledger.refunds = ledger.refunds or F[123](state, '') -- readRefunds
+                          F[121](ledger.refunds[i], mark or last - size, size) -- addRefund
+                        end
+                      elseif own > 0 then
+                        kind.give(limit, s, at, own, mark or takenAt)
+                      end
+                    end
+                    if state.policy.common then F[62](state.policy.common, s) end -- publish
+                    return true
                   end
                 end
               end
             end
           end
         else
-          if n <= 74 then
-            if n <= 71 then
-              if n <= 69 then
-                F[69] = function(state, units, takenAt, marks, lacking) -- giveBack
-                  local ledger = state.ledger and F[21](state) -- ledgerOf
-                  if ledger and takenAt <= ledger.resetAt then return false end
-                  local limits, s, kinds, ats = state.limits, state.s, state.policy.kinds, state.policy.ats
+          if n <= 73 then
+            if n <= 70 then
+              if n <= 68 then
+                F[68] = function(state, action, permit) -- onPermit
+                  local units, ends, limits, kinds, ats = nil, (2 ^ 1024), state.limits, state.policy.kinds, state.policy.ats
                   for i = 1, #limits do
-                    local limit, kind, at = limits[i], kinds[i], ats[i]
-                    local own, mark = lacking and units - lacking[i] or units, marks and marks[i]
-                    kind.advance(limit, s, at)
-                    if own > 0 and ledger and limit.isBucket then
-                      local refunds, full = ledger.refunds and ledger.refunds[i], s[at] > now and s[at] or now
-                      local last = refunds and F[118](refunds, full) or full -- positionOf
-                      local size = kind.give(limit, s, at, own, mark and (refunds and F[120](refunds, mark) or mark) or takenAt) -- instantOf
-                      local isLast = mark == last and limit.whole > 0 and not (refunds and refunds.list[1])
-                      if size > 0 and not isLast then
-                        ledger.refunds = ledger.refunds or F[124](state, '') -- readRefunds
-                        F[122](ledger.refunds[i], mark or last - size, size) -- addRefund
-                      end
-                    elseif own > 0 then
-                      kind.give(limit, s, at, own, mark or takenAt)
+                    kinds[i].advance(limits[i], state.s, ats[i])
+                    if kinds[i][action] then
+                      local own, its = kinds[i][action](limits[i], state.s, ats[i], permit)
+                      if own and its < ends then units, ends = own, its end
                     end
                   end
-                  if state.policy.common then F[64](state.policy.common, s) end -- publish
-                  return true
+                  return units, ends
                 end
               else
-                if n <= 70 then
-                  F[70] = function(state, action, permit) -- onPermit
-                    local units, ends, limits, kinds, ats = nil, (2 ^ 1024), state.limits, state.policy.kinds, state.policy.ats
-                    for i = 1, #limits do
-                      kinds[i].advance(limits[i], state.s, ats[i])
-                      if kinds[i][action] then
-                        local own, its = kinds[i][action](limits[i], state.s, ats[i], permit)
-                        if own and its < ends then units, ends = own, its end
-                      end
-                    end
-                    return units, ends
+                if n <= 69 then
+                  F[69] = function(wait) -- waitNumber
+                    return wait == (2 ^ 1024) and -1 or wait
                   end
                 else
-                  F[71] = function(wait) -- waitNumber
-                    return wait == (2 ^ 1024) and -1 or wait
+                  F[70] = function(levels, position) -- addLevels
+                    if not policyOf[position].isWatched then return levels end
+                    local state = F[36](position) -- peekState
+                    F[10](state, 0) -- peek
+                    levels = levels or {}
+                    for i, limit in ipairs(state.limits) do
+                      local at, kind = state.policy.ats[i], state.policy.kinds[i]
+                      local since, used = kind.period and state.s[at] or 0, kind.consumed(limit, state.s, at)
+                      F[38](state, function(instant, held, node) -- heldOf
+                        if node == ('        ') and instant >= since then used = used - held end
+                      end)
+                      levels[#levels + 1] = math.max(used, 0)
+                    end
+                    return levels
                   end
                 end
               end
             else
-              if n <= 72 then
-                F[72] = function(levels, position) -- addLevels
-                  if not policyOf[position].isWatched then return levels end
-                  local state = F[36](position) -- peekState
-                  F[10](state, 0) -- peek
-                  levels = levels or {}
-                  for i, limit in ipairs(state.limits) do
-                    local at, kind = state.policy.ats[i], state.policy.kinds[i]
-                    local since, used = kind.period and state.s[at] or 0, kind.consumed(limit, state.s, at)
-                    F[38](state, function(instant, held, node) -- heldOf
-                      if node == ('        ') and instant >= since then used = used - held end
-                    end)
-                    levels[#levels + 1] = math.max(used, 0)
-                  end
-                  return levels
+              if n <= 71 then
+                F[71] = function(levels) -- pushLevels
+                  F[11]('!') -- push
+                  for _, level in ipairs(levels) do F[11](level) end -- push
                 end
               else
-                if n <= 73 then
-                  F[73] = function(levels) -- pushLevels
-                    F[11]('!') -- push
-                    for _, level in ipairs(levels) do F[11](level) end -- push
-                  end
-                else
-                  F[74] = function(number) -- readOldest
+                if n <= 72 then
+                  F[72] = function(number) -- readOldest
                     local value = number and values[number]
                     if not value or #value < 24 then return nil end
                     local since, headStart, ends = unpackNumbers('<ddd', value)
                     if ends > now and ends <= now + (10000000) + (250000) then return string.sub(value, 25), since, headStart, ends end
                   end
+                else
+                  F[73] = function(waiter, part) -- yieldFor
+                    local id, since, headStart, ends = F[72](waiter[2 * part + 2]) -- readOldest
+                    if not id or id == waiter[1] or since + headStart >= now - waiter[2] then return 0 end
+                    return math.min(math.max(ends - (250000) - now, 5000), 100000)
+                  end
                 end
               end
             end
           else
-            if n <= 77 then
-              if n <= 75 then
-                F[75] = function(waiter, part) -- yieldFor
-                  local id, since, headStart, ends = F[74](waiter[2 * part + 2]) -- readOldest
-                  if not id or id == waiter[1] or since + headStart >= now - waiter[2] then return 0 end
-                  return math.min(math.max(ends - (250000) - now, 5000), 100000)
-                end
-              else
-                if n <= 76 then
-                  F[76] = function(waiter, isAllowed) -- recordWaiter
-                    for at = 4, #waiter, 2 do
-                      local number, keepUs, own = waiter[at], waiter[at + 1], now - waiter[2]
-                      local id, since = F[74](number) -- readOldest
-                      if isAllowed and id == waiter[1] then
-                        values[number] = false
-                        call('DEL', KEYS[number])
-                      elseif not isAllowed and keepUs > 0 and (not id or id == waiter[1] or own < since) then
-                        values[number] = pack('<ddd', own, waiter[3], now + keepUs + (250000)) .. waiter[1]
-                        call('SET', KEYS[number], values[number], 'PX', string.format('%d', (keepUs + (250000)) / 1000 + (1000)))
-                      end
+            if n <= 76 then
+              if n <= 74 then
+                F[74] = function(waiter, isAllowed) -- recordWaiter
+                  for at = 4, #waiter, 2 do
+                    local number, keepUs, own = waiter[at], waiter[at + 1], now - waiter[2]
+                    local id, since = F[72](number) -- readOldest
+                    if isAllowed and id == waiter[1] then
+                      values[number] = false
+                      call('DEL', KEYS[number])
+                    elseif not isAllowed and keepUs > 0 and (not id or id == waiter[1] or own < since) then
+                      values[number] = pack('<ddd', own, waiter[3], now + keepUs + (250000)) .. waiter[1]
+                      call('SET', KEYS[number], values[number], 'PX', string.format('%d', (keepUs + (250000)) / 1000 + (1000)))
                     end
                   end
-                else
-                  F[77] = function(state) -- readUnusual
-                    local policy, value, position = state.policy, state.value, F[111](state) -- readExtras
+                end
+              else
+                if n <= 75 then
+                  F[75] = function(state) -- readUnusual
+                    local policy, value, position = state.policy, state.value, F[110](state) -- readExtras
                     if not position then return nil end
                     local offset = position + #policy.rules + 1
                     local after = offset + 8 * policy.width
                     if #value < after - 1 or string.sub(value, position, offset - 1) ~= policy.rules .. '|' then
-                      state.s, after = F[98](state, position) -- carryOver
+                      state.s, after = F[97](state, position) -- carryOver
                     else
                       state.s = F[6](policy.width, value, offset) -- readNumbers
                     end
                     if state.s and after <= #value then F[20](state, after) end -- loadLedger
                     return state.s
                   end
-                end
-              end
-            else
-              if n <= 79 then
-                if n <= 78 then
-                  F[78] = function(first, last, delays) -- joinUnits
+                else
+                  F[76] = function(first, last, delays) -- joinUnits
                     local waits, blocks = {}, {}
                     local function nameAt(i) return string.match(F[4](list[i]).key, '({[^}]*})[^}]*$') end -- stateOf
                     for i = first, last, 3 do
                       local name = nameAt(i)
                       delays[i] = delays[i] or { wait = 0 }
                       waits[name] = math.max(waits[name] or 0, delays[i].wait)
-                      blocks[name] = math.max(blocks[name] or 0, F[115](F[4](list[i]))) -- blockedFor, stateOf
+                      blocks[name] = math.max(blocks[name] or 0, F[114](F[4](list[i]))) -- blockedFor, stateOf
                     end
                     for i = first, last, 3 do
                       local state, delay, isShadow = F[4](list[i]), delays[i], list[i + 2] -- stateOf
                       local wait, blockedUs, blockUs = waits[nameAt(i)], blocks[nameAt(i)], state.policy.blockUs
                       if wait > 0 and (isShadow or blockUs > 0) then
                         if blockUs > 0 and blockedUs == 0 and wait < (2 ^ 1024) then
-                          F[116](state, blockUs) -- block
+                          F[115](state, blockUs) -- block
                           blockedUs = blockUs
                         end
                         delay.wait, delay.blockedUs = math.max(isShadow and wait or delay.wait, blockedUs), blockedUs
                       end
                     end
                   end
-                else
-                  F[79] = function(i) -- takeShare
+                end
+              end
+            else
+              if n <= 78 then
+                if n <= 77 then
+                  F[77] = function(i) -- takeShare
                     local position, cost = list[i], list[i + 1]
                     local policy, value = policyOf[position], values[position]
                     local header, s = policy.header, nil
@@ -2718,29 +2648,29 @@ if nextKey or list and list[nextCommand] then
                     kind.advance(limit, s)
                     local wait = kind.wait(limit, s, 1, cost)
                     local units = wait == 0 and kind.take(limit, s, 1, cost) and { [1] = cost, isCovered = true }
-                    F[64](policy.common, s) -- publish
+                    F[62](policy.common, s) -- publish
                     F[11](wait == 0 and 1 or 0) -- push
                     F[12]({ policy = policy, s = s }, wait == 0 and (1) or 0, wait, wait > 0 and { wait }, units, nil, 0) -- append
                     values[position] = (value or s[10] > now) and pack('<c0dddddddddd', header, 0, 0, 0, 0, 0, unpack(s, 6))
                     if values[position] ~= value then F[9](KEYS[position], values[position], s[10] > now and s[10] or now, before) end -- write
                   end
-                end
-              else
-                if n <= 80 then
-                  F[80] = function(first, last) -- takeOrCharge
+                else
+                  F[78] = function(first, last) -- takeOrCharge
                     local start = filled
                     local longest, delays = F[13](first, last) -- take
                     for i = first, delays and last or 0, 3 do
                       local isLeft = longest > 0 or delays[i] and delays[i].wait > 0
-                      if isLeft and list[i + 1] > 0 then F[68](F[4](list[i]), list[i + 1], true) end -- charge, stateOf
+                      if isLeft and list[i + 1] > 0 then F[66](F[4](list[i]), list[i + 1], true) end -- charge, stateOf
                     end
                     if longest == 0 then return end
                     for n = start + 1, filled do reply[n] = nil end
                     filled = start
                     F[35](0, first, last, true) -- answerStanding
                   end
-                else
-                  F[81] = function(text) -- readLeaseRequest
+                end
+              else
+                if n <= 79 then
+                  F[79] = function(text) -- readLeaseRequest
                     requests = requests or {}
                     local request = requests[text]
                     if not request then
@@ -2755,6 +2685,23 @@ if nextKey or list and list[nextCommand] then
                     end
                     return request
                   end
+                else
+                  F[80] = function(value, first, last, request) -- otherHolds
+                    local total, others, count, kept, from = request.want, 0, 0, '', first
+                    for at = first, last, (40) do
+                      local instant, units, own, ends, name = unpackNumbers(('<ddddc8'), value, at)
+                      local isKept = name ~= request.node and ends > now and units >= 0 and units < (2 ^ 53) and own >= 0 and own < (2 ^ 53)
+                      if isKept and count < (128) - 1 then
+                        others, count = others + own, count + 1
+                        if instant <= now and now - instant < (1000000) then total = total + units end
+                      else
+                        if from < at then kept = kept .. string.sub(value, from, at - 1) end
+                        from = at + (40)
+                      end
+                    end
+                    if from < last then kept = kept .. string.sub(value, from, last) end
+                    return total, others, kept
+                  end
                 end
               end
             end
@@ -2762,157 +2709,138 @@ if nextKey or list and list[nextCommand] then
         end
       end
     else
-      if n <= 107 then
-        if n <= 94 then
-          if n <= 87 then
-            if n <= 84 then
-              if n <= 82 then
-                F[82] = function(value, first, last, request) -- otherHolds
-                  local total, others, count, kept, from = request.want, 0, 0, '', first
-                  for at = first, last, (40) do
-                    local instant, units, own, ends, name = unpackNumbers(('<ddddc8'), value, at)
-                    local isKept = name ~= request.node and ends > now and units >= 0 and units < (2 ^ 53) and own >= 0 and own < (2 ^ 53)
-                    if isKept and count < (128) - 1 then
-                      others, count = others + own, count + 1
-                      if instant <= now and now - instant < (1000000) then total = total + units end
-                    else
-                      if from < at then kept = kept .. string.sub(value, from, at - 1) end
-                      from = at + (40)
-                    end
-                  end
-                  if from < last then kept = kept .. string.sub(value, from, last) end
-                  return total, others, kept
+      if n <= 106 then
+        if n <= 93 then
+          if n <= 86 then
+            if n <= 83 then
+              if n <= 81 then
+                F[81] = function(room, request, demand) -- grantOf
+                  local want, least, most = request.want, request.least, request.most
+                  if want == 0 or room <= 0 or room < request.smallest then return 0 end
+                  local granted = room > demand and want + math.floor(request.spare * (room - demand)) or math.floor(room * want / demand)
+                  if most >= 0 and granted > most and granted > want then granted = most > want and most or want end
+                  if granted < least and room >= least then granted = least end
+                  return granted < request.smallest and request.smallest or granted
                 end
               else
-                if n <= 83 then
-                  F[83] = function(room, request, demand) -- grantOf
-                    local want, least, most = request.want, request.least, request.most
-                    if want == 0 or room <= 0 or room < request.smallest then return 0 end
-                    local granted = room > demand and want + math.floor(request.spare * (room - demand)) or math.floor(room * want / demand)
-                    if most >= 0 and granted > most and granted > want then granted = most > want and most or want end
-                    if granted < least and room >= least then granted = least end
-                    return granted < request.smallest and request.smallest or granted
-                  end
-                else
-                  F[84] = function(request, granted) -- holdOf
+                if n <= 82 then
+                  F[82] = function(request, granted) -- holdOf
                     local units = request.held + granted
                     if units == 0 and request.want == 0 then return '', 0 end
                     local last = now + (units > 0 and request.keepUs > (1000000) and request.keepUs or (1000000))
                     if units >= request.waiting then units = units - request.waiting end
                     return pack(('<ddddc8'), now, request.want, units, last, request.node), last
                   end
+                else
+                  F[83] = function(status, instant, units, ends) -- pushLongStatus
+                    F[11](status) -- push
+                    F[11](instant) -- push
+                    F[11](units or 0) -- push
+                    F[11](units and ends - now or 0) -- push
+                  end
                 end
               end
             else
-              if n <= 85 then
-                F[85] = function(status, instant, units, ends) -- pushLongStatus
-                  F[11](status) -- push
-                  F[11](instant) -- push
-                  F[11](units or 0) -- push
-                  F[11](units and ends - now or 0) -- push
-                end
-              else
-                if n <= 86 then
-                  F[86] = function(number, first, last, permit, asked, hash) -- repeatAnswer
-                    local status, recordEnds, _, at, from, to, ownAsked, ownHash = F[31](number) -- readRecord
-                    if not status then return false end
-                    if ownAsked ~= asked then
-                      F[11](2) -- push
-                      return true
-                    end
-                    local isOver, position, units, ends = status == 'U', from, nil, (2 ^ 1024)
-                    for i = first, last, 3 do
-                      if position >= to then break end
-                      local after, _, _, _, flags = F[28](number, position) -- readPart
-                      position = after
-                      if permit ~= '' and flags % (2 * (4)) >= (4) and policyOf[list[i]].hasPermits then
-                        local own, its = F[70](F[4](list[i]), 'find', permit) -- onPermit, stateOf
-                        if not own then isOver = true elseif its < ends then units, ends = own, its end
-                      end
-                    end
-                    local isAllowed = not isOver and status ~= 'D'
-                    if isOver or ownHash ~= hash then
-                      F[85](isAllowed and 4 or 3, isAllowed and at or recordEnds, isAllowed and units, ends) -- pushLongStatus
-                      F[35](nil, first, last, string.sub(asked, 1, 1) ~= '-') -- answerStanding
-                      return true
-                    end
-                    F[85](isAllowed and 7 or 6, at, units, ends) -- pushLongStatus
-                    while from < to do
-                      local after, _, _, _, _, numbers = F[28](number, from) -- readPart
-                      for offset = numbers, after - 8, 8 do F[11]((unpackNumbers('<d', values[number], offset))) end -- push
-                      from = after
-                    end
+              if n <= 84 then
+                F[84] = function(number, first, last, permit, asked, hash) -- repeatAnswer
+                  local status, recordEnds, _, at, from, to, ownAsked, ownHash = F[31](number) -- readRecord
+                  if not status then return false end
+                  if ownAsked ~= asked then
+                    F[11](2) -- push
                     return true
                   end
-                else
-                  F[87] = function(first, last, permit) -- answerHeld
+                  local isOver, position, units, ends = status == 'U', from, nil, (2 ^ 1024)
+                  for i = first, last, 3 do
+                    if position >= to then break end
+                    local after, _, _, _, flags = F[28](number, position) -- readPart
+                    position = after
+                    if permit ~= '' and flags % (2 * (4)) >= (4) and policyOf[list[i]].hasPermits then
+                      local own, its = F[68](F[4](list[i]), 'find', permit) -- onPermit, stateOf
+                      if not own then isOver = true elseif its < ends then units, ends = own, its end
+                    end
+                  end
+                  local isAllowed = not isOver and status ~= 'D'
+                  if isOver or ownHash ~= hash then
+                    F[83](isAllowed and 4 or 3, isAllowed and at or recordEnds, isAllowed and units, ends) -- pushLongStatus
+                    F[35](nil, first, last, string.sub(asked, 1, 1) ~= '-') -- answerStanding
+                    return true
+                  end
+                  F[83](isAllowed and 7 or 6, at, units, ends) -- pushLongStatus
+                  while from < to do
+                    local after, _, _, _, _, numbers = F[28](number, from) -- readPart
+                    for offset = numbers, after - 8, 8 do F[11]((unpackNumbers('<d', values[number], offset))) end -- push
+                    from = after
+                  end
+                  return true
+                end
+              else
+                if n <= 85 then
+                  F[85] = function(first, last, permit) -- answerHeld
                     local units, ends = nil, (2 ^ 1024)
                     for i = first, last, 3 do
                       local own, its = nil, nil
-                      if policyOf[list[i]].hasPermits then own, its = F[70](F[4](list[i]), 'find', permit) end -- onPermit, stateOf
+                      if policyOf[list[i]].hasPermits then own, its = F[68](F[4](list[i]), 'find', permit) end -- onPermit, stateOf
                       if own and its < ends then units, ends = own, its end
                     end
                     if not units then return false end
-                    F[85](5, now, units, ends) -- pushLongStatus
+                    F[83](5, now, units, ends) -- pushLongStatus
                     F[35](nil, first, last) -- answerStanding
                     return true
+                  end
+                else
+                  F[86] = function(count) -- endOf
+                    local limit = count.limit
+                    return limit.kind and math.max(F[3](limit.kind).unusedFrom(limit, count.s, 1), now) or now -- kindOf
                   end
                 end
               end
             end
           else
-            if n <= 90 then
-              if n <= 88 then
-                F[88] = function(count) -- endOf
-                  local limit = count.limit
-                  return limit.kind and math.max(F[3](limit.kind).unusedFrom(limit, count.s, 1), now) or now -- kindOf
+            if n <= 89 then
+              if n <= 87 then
+                F[87] = function(count) -- usedOf
+                  local limit, s = count.limit, { unpack(count.s) }
+                  if limit.kind == 'sl' then return now - s[2] < limit.window and s[1] or 0 end
+                  if limit.kind == 'cc' or not limit.kind then return 0 end
+                  if limit.kind == 'cw' then return (now < s[3] and s[2] - s[5] or 0) + (now < s[6] and s[5] or 0) end
+                  F[3](limit.kind).advance(limit, s, 1) -- kindOf
+                  return F[3](limit.kind).consumed(limit, s, 1) -- kindOf
                 end
               else
-                if n <= 89 then
-                  F[89] = function(count) -- usedOf
-                    local limit, s = count.limit, { unpack(count.s) }
-                    if limit.kind == 'sl' then return now - s[2] < limit.window and s[1] or 0 end
-                    if limit.kind == 'cc' or not limit.kind then return 0 end
-                    if limit.kind == 'cw' or limit.kind == 'cp' then return now < s[3] and s[2] or 0 end
-                    F[3](limit.kind).advance(limit, s, 1) -- kindOf
-                    return F[3](limit.kind).consumed(limit, s, 1) -- kindOf
-                  end
-                else
-                  F[90] = function(merged) -- mergedUnits
+                if n <= 88 then
+                  F[88] = function(merged) -- mergedUnits
                     local units, from, ends = unpack(merged)
                     if now >= ends then return 0 end
                     return now <= from and units or math.ceil(units * ((ends - now) / (ends - from)))
                   end
-                end
-              end
-            else
-              if n <= 92 then
-                if n <= 91 then
-                  F[91] = function(limit, s, at, used) -- raise
+                else
+                  F[89] = function(limit, s, at, used) -- raise
                     if used == 0 or limit.kind == 'cc' then return end
                     local kind = F[3](limit.kind) -- kindOf
                     kind.advance(limit, s, at)
                     local missing = used - kind.consumed(limit, s, at)
                     if missing <= 0 then return end
                     if limit.kind ~= 'tb' then return kind.take(limit, s, at, missing) end
-                    used, s[at] = math.min(used, F[56](limit)), 0 -- unitsMax
-                    F[57](limit, s, at, used, used) -- overdraw
+                    used, s[at] = math.min(used, F[54](limit)), 0 -- unitsMax
+                    F[55](limit, s, at, used, used) -- overdraw
                   end
-                else
-                  F[92] = function(way, limit, old, isSamePosition) -- continues
+                end
+              end
+            else
+              if n <= 91 then
+                if n <= 90 then
+                  F[90] = function(way, limit, old, isSamePosition) -- continues
                     if way == 1 then return limit.name and limit.name == old.name end
                     if way == 4 then return isSamePosition and not (limit.name and old.name) end
                     return (way == 3 or isSamePosition) and not limit.name and not old.name and limit.rule == old.rule
                   end
-                end
-              else
-                if n <= 93 then
-                  F[93] = function(present, limits) -- continuedCounts
+                else
+                  F[91] = function(present, limits) -- continuedCounts
                     local from, isUsed = {}, {}
                     for way = 1, 4 do
                       for i = 1, #limits do
                         for n = 1, from[i] and 0 or #present do
-                          if not isUsed[n] and F[92](way, limits[i], present[n].limit, i == n) then -- continues
+                          if not isUsed[n] and F[90](way, limits[i], present[n].limit, i == n) then -- continues
                             from[i], isUsed[n] = present[n], true
                             break
                           end
@@ -2921,25 +2849,32 @@ if nextKey or list and list[nextCommand] then
                     end
                     return from
                   end
+                end
+              else
+                if n <= 92 then
+                  F[92] = function(limit) -- withoutStart
+                    return (string.gsub(limit.rule, '^6?c[wp],(%l+),[^,]*', '%1'))
+                  end
                 else
-                  F[94] = function(limit) -- withoutStart
-                    return (string.gsub(limit.rule, '^(c[wp],%l+),[^,]*', '%1'))
+                  F[93] = function(old, limit) -- isMoved
+                    return old.rule ~= limit.rule and F[92](old) == F[92](limit) -- withoutStart, withoutStart
                   end
                 end
               end
             end
           end
         else
-          if n <= 100 then
-            if n <= 97 then
-              if n <= 95 then
-                F[95] = function(limit, other, own) -- isCopied
-                  if not other or F[94](other.limit) ~= F[94](limit) then return false end -- withoutStart, withoutStart
+          if n <= 99 then
+            if n <= 96 then
+              if n <= 94 then
+                F[94] = function(limit, other, own) -- isCopied
+                  if not other or F[92](other.limit) ~= F[92](limit) then return false end -- withoutStart, withoutStart
+                  if F[93](other.limit, limit) and F[86](other) <= now then return false end -- isMoved, endOf
                   return not own or (limit.kind == 'cc' and other.s[1] > own.s[1])
                 end
               else
-                if n <= 96 then
-                  F[96] = function(limit, from) -- copyEntries
+                if n <= 95 then
+                  F[95] = function(limit, from) -- copyEntries
                     if from == limit.entries then return end
                     if limit.skip then
                       limit.entries, limit.skip = from or limit.entries, from and 0 or (2 ^ 31)
@@ -2947,7 +2882,7 @@ if nextKey or list and list[nextCommand] then
                     end
                     local list = not from and {} or limit.kind == 'sl' and call('LRANGE', from, 0, -1)
                     or call('ZRANGE', from, 0, -1, 'WITHSCORES')
-                    F[66](limit.entries) -- drop
+                    F[64](limit.entries) -- drop
                     limit.renewed = true
                     if limit.kind == 'sl' then
                       for n = 1, #list, 1000 do call('RPUSH', limit.entries, unpack(list, n, math.min(n + 999, #list))) end
@@ -2956,60 +2891,67 @@ if nextKey or list and list[nextCommand] then
                     end
                   end
                 else
-                  F[97] = function(extras, absent, merged) -- setAbsent
-                    local function rankOf(count) return count.limit.kind == 'cc' and (2 ^ 53) or F[88](count) end -- endOf
+                  F[96] = function(extras, absent, merged) -- setAbsent
+                    local function rankOf(count) return count.limit.kind == 'cc' and (2 ^ 53) or F[86](count) end -- endOf
                     while #absent > (16) do
                       local first = 1
                       for i = 2, #absent do
                         if rankOf(absent[i]) < rankOf(absent[first]) then first = i end
                       end
                       local count = table.remove(absent, first)
-                      local from = count.limit.kind == 'tb' and now or F[88](count) -- endOf
-                      merged = { math.max(F[90](merged), F[89](count)), math.max(merged[2], from), math.max(merged[3], F[88](count)) } -- mergedUnits, usedOf, endOf
+                      local from = count.limit.kind == 'tb' and now or F[86](count) -- endOf
+                      merged = { math.max(F[88](merged), F[87](count)), math.max(merged[2], from), math.max(merged[3], F[86](count)) } -- mergedUnits, usedOf, endOf
                     end
                     extras.absent, extras.merged, extras.absentUntil = absent, merged, merged[3]
-                    for _, count in ipairs(absent) do extras.absentUntil = math.max(extras.absentUntil, F[88](count)) end -- endOf
+                    for _, count in ipairs(absent) do extras.absentUntil = math.max(extras.absentUntil, F[86](count)) end -- endOf
                   end
                 end
               end
             else
-              if n <= 98 then
-                F[98] = function(state, position) -- carryOver
-                  local counts, after = F[112](state.value, position, state.key) -- readCounts
+              if n <= 97 then
+                F[97] = function(state, position) -- carryOver
+                  local counts, after = F[111](state.value, position, state.key) -- readCounts
                   if not counts or #counts == 0 then return nil end
-                  F[133](state.policy) -- nameLimits
+                  F[132](state.policy) -- nameLimits
                   local limits, s, isInForce, present = state.limits, {}, {}, #counts
-                  local continued = F[93](counts, limits) -- continuedCounts
-                  local absent, merged = F[113](state) -- absentOf
+                  local continued = F[91](counts, limits) -- continuedCounts
+                  local absent, merged = F[112](state) -- absentOf
                   for _, count in ipairs(absent) do
-                    if F[88](count) > now then counts[#counts + 1] = count end -- endOf
+                    if F[86](count) > now then counts[#counts + 1] = count end -- endOf
                   end
                   for i, limit in ipairs(limits) do
-                    local id, at, placed, own, named, isPresent = F[132](limits, i), #s + 1, continued[i], nil, nil, false -- countId
+                    local id, at, placed, own, named, isPresent = F[131](limits, i), #s + 1, continued[i], nil, nil, false -- countId
+                    local moved
                     for n, count in ipairs(counts) do
                       if count.id == id then own, isPresent = count, n <= present end
                       if not named and limit.name and count.limit.name == limit.name then named = count end
+                      moved = moved or count.limit.name == limit.name and F[93](count.limit, limit) and F[86](count) > now and count -- isMoved, endOf
                     end
-                    local copied = F[95](limit, placed, own) and placed or F[95](limit, named, own) and named or own -- isCopied, isCopied
-                    local used = own and 0 or F[90](merged) -- mergedUnits
+                    local copied = F[94](limit, placed, own) and placed or F[94](limit, named, own) and named or own or moved -- isCopied, isCopied
+                    local used = own and 0 or F[88](merged) -- mergedUnits
                     for n = 1, state.policy.kinds[i].width do s[at + n - 1] = copied and copied.s[n] or 0 end
-                    if limit.entries then F[96](limit, copied and copied.limit.entries) end -- copyEntries
-                    if placed and placed ~= copied then used = math.max(used, F[89](placed)) end -- usedOf
-                    if named and named ~= copied then used = math.max(used, F[89](named)) end -- usedOf
-                    if not isPresent then F[91](limit, s, at, used) end -- raise
+                    if copied and F[93](copied.limit, limit) then -- isMoved
+                      F[3]('cw').advance(limit, s, at) -- kindOf
+                      F[3]('cw').move(limit, s, at) -- kindOf
+                      if copied.limit.name == limit.name then copied.isReplaced = true end
+                    end
+                    if limit.entries then F[95](limit, copied and copied.limit.entries) end -- copyEntries
+                    if placed and placed ~= copied then used = math.max(used, F[87](placed)) end -- usedOf
+                    if named and named ~= copied then used = math.max(used, F[87](named)) end -- usedOf
+                    if not isPresent then F[89](limit, s, at, used) end -- raise
                     isInForce[id] = true
                   end
                   absent = {}
                   for _, count in ipairs(counts) do
-                    if not isInForce[count.id] and F[88](count) > now then absent[#absent + 1] = count end -- endOf
+                    if not isInForce[count.id] and not count.isReplaced and F[86](count) > now then absent[#absent + 1] = count end -- endOf
                   end
-                  F[97](state.extras, absent, merged) -- setAbsent
+                  F[96](state.extras, absent, merged) -- setAbsent
                   return s, after
                 end
               else
-                if n <= 99 then
-                  F[99] = function(rules) -- layoutOf
-                    local counts = F[112](rules .. '|' .. string.rep('\0', 8 * 64), 1, '') -- readCounts
+                if n <= 98 then
+                  F[98] = function(rules) -- layoutOf
+                    local counts = F[111](rules .. '|' .. string.rep('\0', 8 * 64), 1, '') -- readCounts
                     local layout = { counts = counts, limits = {}, marks = {}, width = 0 }
                     for i, count in ipairs(counts or {}) do
                       local limit = count.limit
@@ -3020,14 +2962,15 @@ if nextKey or list and list[nextCommand] then
                     return counts and layout
                   end
                 else
-                  F[100] = function(layout, policy, cost, marks, lacking) -- carryReceipt
-                    F[133](policy) -- nameLimits
+                  F[99] = function(layout, policy, cost, marks, lacking) -- carryReceipt
+                    F[132](policy) -- nameLimits
                     local limits = policy.limits
-                    local continued, newMarks, newLacking = F[93](layout.counts, limits), {}, {} -- continuedCounts
+                    local continued, newMarks, newLacking = F[91](layout.counts, limits), {}, {} -- continuedCounts
                     for i, limit in ipairs(limits) do
                       local from = continued[i]
-                      from = from and F[94](from.limit) == F[94](limit) and from -- withoutStart, withoutStart
+                      from = from and F[92](from.limit) == F[92](limit) and from -- withoutStart, withoutStart
                       newMarks[i] = from and marks[from.index] or 0
+                      if newMarks[i] > 0 and F[93](from.limit, limit) then newMarks[i] = -newMarks[i] end -- isMoved
                       newLacking[i] = not from and cost or lacking and lacking[from.index] or 0
                     end
                     return newMarks, newLacking
@@ -3036,36 +2979,36 @@ if nextKey or list and list[nextCommand] then
               end
             end
           else
-            if n <= 103 then
-              if n <= 101 then
-                F[101] = function(state, held, withChoice) -- pushReplyPrefix
+            if n <= 102 then
+              if n <= 100 then
+                F[100] = function(state, held, withChoice) -- pushReplyPrefix
                   local chosen = withChoice and state.policy.choice == '' and state.extras.choice or ''
-                  if chosen == '' and held == 0 and F[115](state) == 0 then return end -- blockedFor
-                  F[11](string.format('!%.0f %.0f ', F[115](state), held) .. chosen) -- push, blockedFor
+                  if chosen == '' and held == 0 and F[114](state) == 0 then return end -- blockedFor
+                  F[11](string.format('!%.0f %.0f ', F[114](state), held) .. chosen) -- push, blockedFor
                 end
               else
-                if n <= 102 then
-                  F[102] = function(position, costs) -- checkAny
+                if n <= 101 then
+                  F[101] = function(position, costs) -- checkAny
                     for _, cost in ipairs(type(costs) == 'table' and costs or { costs == true and 1 or costs }) do
                       local state = (cost > 0 and F[4] or F[36])(position) -- stateOf, peekState
-                      local s, ats, levels = state.s, state.policy.ats, state.policy.isWatched and F[72](nil, position) -- addLevels
+                      local s, ats, levels = state.s, state.policy.ats, state.policy.isWatched and F[70](nil, position) -- addLevels
                       local isTaken = F[10](state, cost) == 0 and cost >= 0 -- peek
-                      F[101](state, not isTaken and state.ledger and F[38](state) or 0) -- pushReplyPrefix, heldOf
+                      F[100](state, not isTaken and state.ledger and F[38](state) or 0) -- pushReplyPrefix, heldOf
                       if isTaken then F[15](state, cost) end -- takeFrom
                       for i, limit in ipairs(state.limits) do
                         F[11](2 * (s[ats[i]] - now) + (isTaken and i == 1 and 1 or 0)) -- push
                         for at = ats[i] + 1, limit.part ~= 0 and ats[i] + state.policy.kinds[i].width - 1 or 0 do F[11](s[at]) end -- push
                       end
-                      if levels then F[73](F[72](levels, position)) end -- pushLevels, addLevels
+                      if levels then F[71](F[70](levels, position)) end -- pushLevels, addLevels
                     end
                   end
                 else
-                  F[103] = function(i, _, takenAt, marks, lacking, undone, deniedUs, hold, number, ttlUs, asked, hash) -- give
+                  F[102] = function(i, _, takenAt, marks, lacking, undone, deniedUs, hold, number, ttlUs, asked, hash) -- give
                     local status, ends = F[31](undone) -- readRecord
                     if status then F[29](undone, 'U', math.min(ends, now + deniedUs)) end -- changeRecord
-                    if number and F[86](number, i, i, '', asked, hash) then return end -- repeatAnswer
+                    if number and F[84](number, i, i, '', asked, hash) then return end -- repeatAnswer
                     local state, from = F[4](list[i]), filled + 2 -- stateOf
-                    local done = F[69](state, list[i + 1], takenAt < 0 and (2 ^ 1024) or takenAt, marks, lacking) -- giveBack
+                    local done = F[67](state, list[i + 1], takenAt < 0 and (2 ^ 1024) or takenAt, marks, lacking) -- giveBack
                     if done and hold then F[22](state, hold[1], takenAt + hold[2], hold[2], -list[i + 1]) end -- changeHold
                     F[35](done and 1 or 0, i, i) -- answerStanding
                     local parts = number and F[16](state.key, state.policy.rules, 0, from) -- partText
@@ -3074,27 +3017,27 @@ if nextKey or list and list[nextCommand] then
                 end
               end
             else
-              if n <= 105 then
-                if n <= 104 then
-                  F[104] = function(state, text, owed, returned) -- lease
-                    local request, limits = F[81](text), state.limits -- readLeaseRequest
+              if n <= 104 then
+                if n <= 103 then
+                  F[103] = function(state, text, owed, returned) -- lease
+                    local request, limits = F[79](text), state.limits -- readLeaseRequest
                     for _, back in ipairs(returned or {}) do
-                      if now - back[2] <= request.keepUs or not state.policy.hasBucket then F[69](state, unpack(back)) end -- giveBack
+                      if now - back[2] <= request.keepUs or not state.policy.hasBucket then F[67](state, unpack(back)) end -- giveBack
                     end
-                    if (owed or 0) > 0 then F[68](state, owed) end -- charge
-                    local room, kinds, ats = F[115](state) > 0 and 0 or (2 ^ 1024), state.policy.kinds, state.policy.ats -- blockedFor
+                    if (owed or 0) > 0 then F[66](state, owed) end -- charge
+                    local room, kinds, ats = F[114](state) > 0 and 0 or (2 ^ 1024), state.policy.kinds, state.policy.ats -- blockedFor
                     for i = 1, #limits do
                       kinds[i].advance(limits[i], state.s, ats[i])
                       room = math.min(room, limits[i].capacity - kinds[i].consumed(limits[i], state.s, ats[i]))
                     end
                     local ledger = F[21](state) -- ledgerOf
-                    local demand, held, holds = F[82](ledger.holds, 1, #ledger.holds, request) -- otherHolds
-                    local granted = F[83](room, request, demand) -- grantOf
-                    local hold, ends = F[84](request, granted) -- holdOf
+                    local demand, held, holds = F[80](ledger.holds, 1, #ledger.holds, request) -- otherHolds
+                    local granted = F[81](room, request, demand) -- grantOf
+                    local hold, ends = F[82](request, granted) -- holdOf
                     ledger.holds, ledger.ends = holds .. hold, math.max(ledger.ends, ends)
                     local refunds = granted > 0 and ledger.refunds
                     if granted > 0 then F[15](state, granted) end -- takeFrom
-                    F[101](state, 0) -- pushReplyPrefix
+                    F[100](state, 0) -- pushReplyPrefix
                     F[11](2 * granted + (refunds and 1 or 0)) -- push
                     F[11](held) -- push
                     for i = 1, #limits do
@@ -3103,11 +3046,11 @@ if nextKey or list and list[nextCommand] then
                     end
                     for i = 1, refunds and #limits or 0 do
                       local first = state.s[ats[i]]
-                      F[11](limits[i].isBucket and F[119](refunds[i], first) - first or 0) -- push, positionTaken
+                      F[11](limits[i].isBucket and F[118](refunds[i], first) - first or 0) -- push, positionTaken
                     end
                   end
                 else
-                  F[105] = function(i) -- reset
+                  F[104] = function(i) -- reset
                     local ledger = F[21](F[4](list[i])) -- ledgerOf, stateOf
                     ledger.resetAt, ledger.holds, ledger.ends = now, '', math.max(ledger.ends, now + (86400000000))
                     values[list[i]], states[list[i]] = false, nil
@@ -3117,13 +3060,13 @@ if nextKey or list and list[nextCommand] then
                   end
                 end
               else
-                if n <= 106 then
-                  F[106] = function(i, _, ...) -- leaseListed
-                    F[104](F[4](list[i]), ...) -- lease, stateOf
+                if n <= 105 then
+                  F[105] = function(i, _, ...) -- leaseListed
+                    F[103](F[4](list[i]), ...) -- lease, stateOf
                   end
                 else
-                  F[107] = function(i, _, us) -- blockKey
-                    F[116](F[4](list[i]), us) -- block, stateOf
+                  F[106] = function(i, _, us) -- blockKey
+                    F[115](F[4](list[i]), us) -- block, stateOf
                     F[35](1, i, i) -- answerStanding
                   end
                 end
@@ -3132,17 +3075,17 @@ if nextKey or list and list[nextCommand] then
           end
         end
       else
-        if n <= 120 then
-          if n <= 113 then
-            if n <= 110 then
-              if n <= 108 then
-                F[108] = function(i) -- peekKey
+        if n <= 119 then
+          if n <= 112 then
+            if n <= 109 then
+              if n <= 107 then
+                F[107] = function(i) -- peekKey
                   F[35](0, i, i, true) -- answerStanding
                 end
               else
-                if n <= 109 then
-                  F[109] = function(i) -- readUsage
-                    F[101](F[36](list[i]), 0, true) -- pushReplyPrefix, peekState
+                if n <= 108 then
+                  F[108] = function(i) -- readUsage
+                    F[100](F[36](list[i]), 0, true) -- pushReplyPrefix, peekState
                     F[35](1, i, i) -- answerStanding
                     F[11](0) -- push
                     local count = filled
@@ -3151,9 +3094,11 @@ if nextKey or list and list[nextCommand] then
                       F[11](held) -- push
                     end)
                     reply[count] = (filled - count) / 2
+                    local _, waits = F[10](F[36](list[i]), 1) -- peek, peekState
+                    for n = 1, #policyOf[list[i]].limits do F[11](waits and waits[n] ~= (2 ^ 1024) and waits[n] or 0) end -- push
                   end
                 else
-                  F[110] = function(state) -- ownExtras
+                  F[109] = function(state) -- ownExtras
                     if state.extras.isShared then
                       state.extras = { choice = state.extras.choice, blockedUntil = 0, blockUs = 0, absentUntil = 0, text = '' }
                     end
@@ -3162,44 +3107,45 @@ if nextKey or list and list[nextCommand] then
                 end
               end
             else
-              if n <= 111 then
-                F[111] = function(state) -- readExtras
+              if n <= 110 then
+                F[110] = function(state) -- readExtras
                   local value, position = state.value, 1
                   if string.sub(value, 1, 1) == '!' then
                     local head = #value > (33) and F[6](4, value, 2) -- readNumbers
                     if not head or head[4] % 1 ~= 0 or head[4] > #value then return nil end
-                    local extras = F[110](state) -- ownExtras
+                    local extras = F[109](state) -- ownExtras
                     position = (33) + 1 + head[4]
                     if head[1] > now then extras.blockedUntil, extras.blockUs = math.min(head[1], now + head[2]), head[2] end
                     if head[3] > now then extras.absentUntil, extras.text = head[3], string.sub(value, (33) + 1, position - 1) end
                   end
                   local choice, after = string.match(value, '^([^@|]+)@()', position)
-                  if choice then F[110](state).choice = choice end -- ownExtras
+                  if choice then F[109](state).choice = choice end -- ownExtras
                   return after or position
                 end
               else
-                if n <= 112 then
-                  F[112] = function(text, position, key) -- readCounts
+                if n <= 111 then
+                  F[111] = function(text, position, key) -- readCounts
                     local ids, at = string.match(text, '^([%w,;/_+.=#-]*)|()', position)
                     if not ids then return nil end
                     local counts, limits = {}, {}
                     for id in string.gmatch(ids, '[^;]+') do
                       local rule = string.match(id, '^(.*)#%d$')
-                      local limit, i = F[131](rule or id), #counts + 1 -- limitOf
+                      local limit, i = F[130](rule or id), #counts + 1 -- limitOf
                       local s = limit and i <= 64 and #text >= at - 1 + 8 * limit.width and F[6](limit.width, text, at) -- readNumbers
                       if not s then return nil end
+                      for n = #s + 1, limit.kind and F[3](limit.kind).width or 0 do s[n] = 0 end -- kindOf
                       limits[i], at = limit, at + 8 * limit.width
-                      counts[i] = { id = rule and id or F[132](limits, i), limit = limit, s = s } -- countId
+                      counts[i] = { id = rule and id or F[131](limits, i), limit = limit, s = s } -- countId
                       if limit.kind == 'sl' or limit.kind == 'cc' then limit.entries = key .. ':' .. counts[i].id end
                     end
                     return counts, at
                   end
                 else
-                  F[113] = function(state) -- absentOf
-                    local extras = F[110](state) -- ownExtras
+                  F[112] = function(state) -- absentOf
+                    local extras = F[109](state) -- ownExtras
                     if not extras.absent then
                       extras.merged = #extras.text > 24 and F[6](3, extras.text, 1) or { 0, 0, 0 } -- readNumbers
-                      extras.absent = F[112](extras.text, 25, state.key) or {} -- readCounts
+                      extras.absent = F[111](extras.text, 25, state.key) or {} -- readCounts
                     end
                     return extras.absent, extras.merged
                   end
@@ -3207,9 +3153,9 @@ if nextKey or list and list[nextCommand] then
               end
             end
           else
-            if n <= 116 then
-              if n <= 114 then
-                F[114] = function(state) -- headOf
+            if n <= 115 then
+              if n <= 113 then
+                F[113] = function(state) -- headOf
                   local extras, policy = state.extras, state.policy
                   local ends = extras.blockedUntil > extras.absentUntil and extras.blockedUntil or extras.absentUntil
                   if ends == 0 and extras.choice == policy.choice then return policy.header, 0 end
@@ -3217,7 +3163,7 @@ if nextKey or list and list[nextCommand] then
                   if extras.absent and extras.absentUntil > 0 then
                     local ids, numbers = {}, ''
                     for i, count in ipairs(extras.absent) do
-                      ids[i], numbers = count.id, numbers .. pack('<' .. string.rep('d', #count.s), unpack(count.s))
+                      ids[i], numbers = count.id, numbers .. pack('<' .. string.rep('d', count.limit.width), unpack(count.s))
                     end
                     text = pack('<ddd', unpack(extras.merged)) .. table.concat(ids, ';') .. '|' .. numbers
                   end
@@ -3227,40 +3173,40 @@ if nextKey or list and list[nextCommand] then
                   return head, ends
                 end
               else
-                if n <= 115 then
-                  F[115] = function(state) -- blockedFor
+                if n <= 114 then
+                  F[114] = function(state) -- blockedFor
                     local left = state.extras.blockedUntil - now
                     return left > 0 and left or 0
                   end
                 else
-                  F[116] = function(state, us) -- block
-                    local extras = F[110](state) -- ownExtras
+                  F[115] = function(state, us) -- block
+                    local extras = F[109](state) -- ownExtras
                     if now + us > extras.blockedUntil then extras.blockedUntil, extras.blockUs = now + us, us end
                   end
                 end
               end
             else
-              if n <= 118 then
-                if n <= 117 then
-                  F[117] = function(state) -- choose
+              if n <= 117 then
+                if n <= 116 then
+                  F[116] = function(state) -- choose
                     if state.extras.isShared then state.extras = state.policy.extras else state.extras.choice = state.policy.choice end
                   end
                 else
-                  F[118] = function(refunds, instant) -- positionOf
+                  F[117] = function(refunds, instant) -- positionOf
                     local total = refunds.passed
                     for i = 2, #refunds.list, 2 do total = total + refunds.list[i] end
                     return instant + total
                   end
                 end
               else
-                if n <= 119 then
-                  F[119] = function(refunds, instant) -- positionTaken
-                    local position, last = F[118](refunds, instant), refunds.list[#refunds.list - 1] -- positionOf
-                    if last and last > position then refunds.passed, refunds.list = F[118](refunds, 0), {} end -- positionOf
+                if n <= 118 then
+                  F[118] = function(refunds, instant) -- positionTaken
+                    local position, last = F[117](refunds, instant), refunds.list[#refunds.list - 1] -- positionOf
+                    if last and last > position then refunds.passed, refunds.list = F[117](refunds, 0), {} end -- positionOf
                     return position
                   end
                 else
-                  F[120] = function(refunds, position) -- instantOf
+                  F[119] = function(refunds, position) -- instantOf
                     local instant, list = position - refunds.passed, refunds.list
                     for i = 1, #list, 2 do
                       if list[i] > position then break end
@@ -3273,67 +3219,67 @@ if nextKey or list and list[nextCommand] then
             end
           end
         else
-          if n <= 126 then
-            if n <= 123 then
-              if n <= 121 then
-                F[121] = function(list, index) -- removeRefund
+          if n <= 125 then
+            if n <= 122 then
+              if n <= 120 then
+                F[120] = function(list, index) -- removeRefund
                   table.remove(list, index)
                   return table.remove(list, index)
                 end
               else
-                if n <= 122 then
-                  F[122] = function(refunds, position, size) -- addRefund
+                if n <= 121 then
+                  F[121] = function(refunds, position, size) -- addRefund
                     local list, index = refunds.list, 1
                     while list[index] and list[index] <= position do index = index + 2 end
                     table.insert(list, index, position)
                     table.insert(list, index + 1, size)
                     while list[1] and list[1] - refunds.passed - list[2] <= now do
-                      refunds.passed = refunds.passed + F[121](list, 1) -- removeRefund
+                      refunds.passed = refunds.passed + F[120](list, 1) -- removeRefund
                     end
                     if #list <= 2 * (64) then return end
                     local nearest = 3
                     for i = 5, #list, 2 do
                       if list[i] - list[i - 2] < list[nearest] - list[nearest - 2] then nearest = i end
                     end
-                    list[nearest - 1] = list[nearest - 1] + F[121](list, nearest) -- removeRefund
+                    list[nearest - 1] = list[nearest - 1] + F[120](list, nearest) -- removeRefund
                   end
                 else
-                  F[123] = function(policy) -- idOf
+                  F[122] = function(policy) -- idOf
                     policy.id = policy.id or string.sub(redis.sha1hex(policy.rules), 1, 8)
                     return policy.id
                   end
                 end
               end
             else
-              if n <= 124 then
-                F[124] = function(state, value) -- readRefunds
+              if n <= 123 then
+                F[123] = function(state, value) -- readRefunds
                   local width = (#value - 8) / 8
                   local numbers, all, n, most = width > 0 and F[6](width, value, 9) or {}, {}, 1, 0 -- readNumbers
                   while numbers[n + 1] and numbers[n + 1] % 1 == 0 and n + 1 + 2 * numbers[n + 1] <= width do
                     local last = n + 1 + 2 * numbers[n + 1]
                     local refunds = { passed = numbers[n], list = { unpack(numbers, n + 2, last) } }
-                    all[#all + 1], n, most = refunds, last + 1, math.max(most, F[118](refunds, 0)) -- positionOf
+                    all[#all + 1], n, most = refunds, last + 1, math.max(most, F[117](refunds, 0)) -- positionOf
                   end
-                  if #all == #state.limits and string.sub(value, 1, 8) == F[123](state.policy) then return all end -- idOf
+                  if #all == #state.limits and string.sub(value, 1, 8) == F[122](state.policy) then return all end -- idOf
                   all = {}
                   for i = 1, #state.limits do all[i] = { passed = most, list = {} } end
                   return all
                 end
               else
-                if n <= 125 then
-                  F[125] = function(all, policy) -- refundsText
+                if n <= 124 then
+                  F[124] = function(all, policy) -- refundsText
                     local text, isAny = '', false
                     for i = 1, #all do
                       local passed, list = all[i].passed, all[i].list
                       isAny = isAny or passed > 0 or #list > 0
                       text = text .. pack('<dd' .. string.rep('d', #list), passed, #list / 2, unpack(list))
                     end
-                    return isAny and F[123](policy) .. text or '' -- idOf
+                    return isAny and F[122](policy) .. text or '' -- idOf
                   end
                 else
-                  F[126] = function(state, action, permit) -- onAnyPermit
-                    local isHeld = state.policy.hasPermits and F[70](state, action, permit) ~= nil -- onPermit
-                    for _, count in ipairs(state.extras.absentUntil > now and F[113](state) or {}) do -- absentOf
+                  F[125] = function(state, action, permit) -- onAnyPermit
+                    local isHeld = state.policy.hasPermits and F[68](state, action, permit) ~= nil -- onPermit
+                    for _, count in ipairs(state.extras.absentUntil > now and F[112](state) or {}) do -- absentOf
                       local isDone, units = pcall(function()
                         if count.limit.kind ~= 'cc' then return nil end
                         if action ~= 'find' then F[3]('cc').advance(count.limit, count.s, 1) end -- kindOf
@@ -3347,9 +3293,9 @@ if nextKey or list and list[nextCommand] then
               end
             end
           else
-            if n <= 129 then
-              if n <= 127 then
-                F[127] = function(state) -- isCurrent
+            if n <= 128 then
+              if n <= 126 then
+                F[126] = function(state) -- isCurrent
                   if state.extras ~= state.policy.extras then return false end
                   local limits, s, ats = state.policy.limits, state.s, state.policy.ats
                   for i = 1, #limits do
@@ -3359,11 +3305,11 @@ if nextKey or list and list[nextCommand] then
                   return true
                 end
               else
-                if n <= 128 then
-                  F[128] = function(first, last, permit, hasOnlyPermits) -- extend
+                if n <= 127 then
+                  F[127] = function(first, last, permit, hasOnlyPermits) -- extend
                     local held, isFound, isLost, isWhole = {}, false, false, hasOnlyPermits
                     for i = first, last, 3 do
-                      held[i] = F[126](F[36](list[i]), 'find', permit) and F[70](F[4](list[i]), 'extend', permit) or nil -- onAnyPermit, peekState, onPermit, stateOf
+                      held[i] = F[125](F[36](list[i]), 'find', permit) and F[68](F[4](list[i]), 'extend', permit) or nil -- onAnyPermit, peekState, onPermit, stateOf
                       if not held[i] and list[i + 1] > 0 then isWhole = false end
                     end
                     local function extendPart(i, _, _, ttlUs, _, _, flags)
@@ -3379,42 +3325,44 @@ if nextKey or list and list[nextCommand] then
                     F[35](done and 1 or 0, first, last) -- answerStanding
                   end
                 else
-                  F[129] = function(number) -- isRuleNumber
+                  F[128] = function(number) -- isRuleNumber
                     return number > 0 and number < (2 ^ 53)
                   end
                 end
               end
             else
-              if n <= 131 then
-                if n <= 130 then
-                  F[130] = function(limit, text) -- named
+              if n <= 130 then
+                if n <= 129 then
+                  F[129] = function(limit, text) -- named
                     local equals = find(text, '=', 1, true)
                     limit.name, limit.rule = equals and string.sub(text, 1, equals - 1), equals and string.sub(text, equals + 1) or text
                     return limit
                   end
                 else
-                  F[131] = function(text) -- limitOf
+                  F[130] = function(text) -- limitOf
                     local rule = string.match(text, '^[^=]*=(.*)$') or text
                     local kind, first, second = string.match(rule, '^(%l%l),(%d+),(%d+)$')
                     if not kind then kind, first = string.match(rule, '^(%l%l),(%d+)$') end
                     first, second = tonumber(first), tonumber(second)
                     local limit
                     if kind == 'tb' or kind == 'lb' then
-                      limit = second and F[129](first) and F[129](second) and F[3]('tb').create(0, first, second) -- isRuleNumber, isRuleNumber, kindOf
+                      limit = second and F[128](first) and F[128](second) and F[3]('tb').create(0, first, second) -- isRuleNumber, isRuleNumber, kindOf
                     elseif kind == 'fw' and second == 1 or (kind == 'fw' or kind == 'sw' or kind == 'sl') and not second then
-                      limit = F[129](first) and F[3](kind).create(0, first, second) -- isRuleNumber, kindOf
-                    elseif find(rule, '^c[wp],%l+,[%w/_+-]+$') then limit = F[3](string.sub(rule, 1, 2)).create(0, 0, 0, 0) -- kindOf
+                      limit = F[128](first) and F[3](kind).create(0, first, second) -- isRuleNumber, kindOf
+                    elseif find(rule, '^6?c[wp],%l+,[%w/_+-]+$') then
+                      limit = F[3]('cw').create(0, 0, 0, 0, find(rule, '^6?cp')) -- kindOf
+                      limit.width = find(rule, '^cw') and 3 or find(rule, '^cp') and 4
                     elseif rule == 'cc' then limit = F[3]('cc').create(0) -- kindOf
                     elseif rule == '10fs' then limit = { kind = 'fs' }
                     elseif find(rule, '^%d%d?%l') then limit, reply.hasSkipped = { width = tonumber(string.match(rule, '^%d+')) }, true
                     end
-                    if limit and limit.kind then limit.width = F[3](limit.kind).width end -- kindOf
-                    return limit and F[130](limit, text) -- named
+                    if limit and limit.kind then limit.width = limit.width or F[3](limit.kind).width end -- kindOf
+                    return limit and F[129](limit, text) -- named
                   end
                 end
               else
-                if n <= 132 then
-                  F[132] = function(limits, i) -- countId
+                if n <= 131 then
+                  F[131] = function(limits, i) -- countId
                     local limit, same = limits[i], 1
                     if limit.name then return limit.name .. '=' .. limit.rule end
                     for n = 1, i - 1 do
@@ -3423,9 +3371,9 @@ if nextKey or list and list[nextCommand] then
                     return same > 1 and limit.rule .. '#' .. same or limit.rule
                   end
                 else
-                  F[133] = function(policy) -- nameLimits
+                  F[132] = function(policy) -- nameLimits
                     local nextText = not policy.limits[1].rule and string.gmatch(policy.rules, '[^;]+')
-                    for i = 1, nextText and #policy.limits or 0 do F[130](policy.limits[i], nextText()) end -- named
+                    for i = 1, nextText and #policy.limits or 0 do F[129](policy.limits[i], nextText()) end -- named
                   end
                 end
               end
@@ -3449,4 +3397,4 @@ end
 return reply
 
 -- Written by `npm run lua`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script 970c7b13b9150eacda7a99274534c19c460482cd and "user_script:12", see line 12.
+-- If an error of Redis names the script c3d238cee1307959bcb896441b152f1a8f88a531 and "user_script:12", see line 12.

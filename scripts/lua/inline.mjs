@@ -157,7 +157,7 @@ function branchOf({ numbers, members }, body) {
         results,
       );
     });
-  const state = ["s1", "s2", "s3", "s4"].slice(0, numbers.get("width"));
+  const state = Array.from({ length: numbers.get("width") }, (_, index) => `s${index + 1}`);
   return block
     .replace(/local s = \{.*\}/, `local ${state} = ${state.map(() => 0)}`)
     .replace(/\bs = \{ (.*) \}/, `${state} = $1`)

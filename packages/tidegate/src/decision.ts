@@ -9,7 +9,7 @@ import {
   resetAfterTokenBucket,
 } from "./algorithms/token-bucket/arithmetic.ts";
 import { MAX_UNITS } from "./options/options.ts";
-import type { Crossing } from "./policy/crossings.ts";
+import { type Crossing, unreachedOf } from "./policy/crossings.ts";
 import { BLOCKED, type Policy } from "./policy/policy.ts";
 
 /**
@@ -85,7 +85,10 @@ export interface Decision {
   readonly shadow: boolean;
   /** Origin of the decision. "fail-open", "fail-closed" and "fallback" mean that the store did not answer. */
   readonly source: Source;
-  /** The `thresholds` that this call has reached, in any of its keys. Absent if there are none, also in `parts`. */
+  /**
+   * The `thresholds` that this call has reached, in any of its keys. A denial has those that its limit keeps the key
+   * from reaching. Absent if there are none, also in `parts`.
+   */
   readonly crossed?: readonly Crossing[];
   /** Only from `peek`: the numbers of every limit of the policy. */
   readonly limits?: readonly LimitStatus[];
@@ -94,6 +97,12 @@ export interface Decision {
    * be undefined.
    */
   readonly parts?: readonly (Decision | undefined)[];
+}
+
+/** A decision on its way from a store to the call, which removes the added field. */
+export interface StoreDecision extends Decision {
+  /** In each denial and peek: see unreachedOf(). */
+  readonly unreached?: readonly Crossing[];
 }
 
 /** The numbers of one limit of a policy, all at the instant of the decision. */
@@ -158,8 +167,23 @@ export function createDecision(
   };
 }
 
-/** Like createDecision(). If the request would fit once `held` units have come back, its wait is a short hint. */
+/**
+ * Like createDecision(), and adds the unreached thresholds to a denial. If the request would fit once `held` units have
+ * come back, its wait is a short hint.
+ */
 export function createHinted(
+  policy: Policy,
+  key: string,
+  state: State,
+  verdict: KeyWaits,
+  held: number,
+): StoreDecision {
+  const decision = createWithHeld(policy, key, state, verdict, held);
+  if (verdict.wait === 0 || policy.thresholds === undefined) return decision;
+  return withUnreached(decision, unreachedOf({ policy, key, cost: verdict.cost }, state, held));
+}
+
+function createWithHeld(
   policy: Policy,
   key: string,
   state: State,
@@ -256,6 +280,17 @@ export function withCrossed(decision: Decision, crossed?: readonly Crossing[]): 
   if (crossed?.length) return { ...decision, crossed };
   if (decision.crossed === undefined) return decision;
   const { crossed: _, ...rest } = decision;
+  return rest;
+}
+
+/** Returns a decision with these unreached thresholds in place of its own. */
+export function withUnreached(
+  decision: StoreDecision,
+  unreached?: readonly Crossing[],
+): StoreDecision {
+  if (unreached?.length) return { ...decision, unreached };
+  if (decision.unreached === undefined) return decision;
+  const { unreached: _, ...rest } = decision;
   return rest;
 }
 

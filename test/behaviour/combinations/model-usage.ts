@@ -15,7 +15,7 @@ export function judgeUsage(
   assert.equal(usage.limits.length, override?.unlimited ? 0 : limits.length, "the limits in use");
   for (const limit of override?.unlimited ? [] : limits) {
     if (limit.name === undefined || limit.size === UNFILLED) continue;
-    const { used, held } = usage.limits.find(({ name }) => name === limit.name)!;
+    const { used, held, availableAt } = usage.limits.find(({ name }) => name === limit.name)!;
     const id = limit.id.replace(HIGH, "");
     const [normal, high] = [
       { ...limit, id },
@@ -28,6 +28,7 @@ export function judgeUsage(
       isExact ? used + held === taken : used + held >= Math.min(taken, limit.size),
       message,
     );
+    if (limit.isWindow) assert.equal(Boolean(availableAt), used >= limit.size, "availableAt");
     if (isExact) assert.ok(key.mayHold(nowMs) ? held >= open : held === open, message);
   }
 }

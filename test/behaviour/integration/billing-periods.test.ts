@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type CalendarWindowOptions, calendarWindow, tokenBucket } from "tidegate";
+import { createSeededRandom } from "../../../packages/simulator/src/world/seeded-random.ts";
 import { inEveryStore, partOf, policyOf } from "./every-store.ts";
 
 const HOUR_MS = 3_600_000;
@@ -70,13 +71,72 @@ inEveryStore("billing periods", ({ check, peek, pass, run }) => {
     await check(fifth, 400);
     await check(policyOf([tokenBucket({ name: "other", capacity: 5, refill: "5/s" })]));
     await check(twentieth, 300);
+    assert.equal((await peek(fifth)).remaining, 300);
+    // The period of the 300 units ends on 20 March.
     await pass(15 * DAY_MS);
     const { remaining, resetAfterMs } = await check(fifth);
-    assert.deepEqual([remaining, resetAfterMs], [299, 11 * DAY_MS]);
+    assert.deepEqual([remaining, resetAfterMs], [599, 11 * DAY_MS]);
   });
 
   test("a period of another length does not run to its end", async () => {
     await check(fifth, 1_000);
     assert.equal((await check(quota({ per: "day" }))).retryAfterMs, DAY_MS);
   });
+});
+
+inEveryStore("a new billing day", ({ check, pass, run }) => {
+  test("one payment buys one allowance", async () => {
+    const paid = quota({ limit: 2_000, startsOn: 20, keepPrevious: true });
+    const read = async () =>
+      (await run({ kind: "usage", part: partOf(paid, 0) })).usage!.limits[0]!;
+    await pass(9 * DAY_MS);
+    await check(quota({}));
+    await pass(10 * DAY_MS);
+    assert.equal((await read()).periodEnd, "2026-04-20T00:00:00.000Z");
+    assert.equal((await check(paid, 1_999)).remaining, 0);
+    assert.equal((await check(paid, 1)).retryAfterMs, 12 * DAY_MS);
+    assert.equal((await check(paid, 2)).retryAfterMs, 31 * DAY_MS);
+    await pass(12 * DAY_MS);
+    assert.equal((await read()).previous, 1);
+    assert.equal((await check(paid)).allowed, true);
+    assert.equal((await check(paid)).retryAfterMs, 19 * DAY_MS);
+    await pass(19 * DAY_MS);
+    const { used, previous } = await read();
+    assert.deepEqual([used, previous], [0, 2_000]);
+  });
+
+  test("after a third billing day, the units of the first two end together", async () => {
+    await check(fifth, 600);
+    await check(twentieth, 400);
+    assert.equal((await check(quota({ startsOn: 25 }))).retryAfterMs, 19 * DAY_MS);
+  });
+
+  for (const name of ["quota", undefined])
+    test(`in a random history, each unit ends with its own period, ${name ? "with" : "without"} a name`, async () => {
+      const random = createSeededRandom(66);
+      const below = (most: number) => Math.floor(random.next() * most);
+      let nowMs = Date.UTC(2026, 2);
+      const charges: { cost: number; endMs: number }[] = [];
+      const usedAt = (ms: number) =>
+        charges.reduce((sum, { cost, endMs }) => sum + (endMs > ms ? cost : 0), 0);
+      for (let step = 0; step < 300; step += 1) {
+        const [startsOn, limit] = below(2) ? [5, 60] : [20, 100];
+        const cost = 1 + below(40);
+        const instants = [nowMs, ...charges.map(({ endMs }) => Math.max(endMs, nowMs))];
+        const waitMs = Math.min(...instants.filter((ms) => usedAt(ms) + cost <= limit)) - nowMs;
+        const date = new Date(nowMs);
+        const month = date.getUTCMonth() + Number(date.getUTCDate() >= startsOn);
+        if (waitMs === 0)
+          charges.push({ cost, endMs: Date.UTC(date.getUTCFullYear(), month, startsOn) });
+        const { retryAfterMs, remaining } = await check(quota({ name, startsOn, limit }), cost);
+        assert.deepEqual(
+          [retryAfterMs, remaining],
+          [waitMs, Math.max(limit - usedAt(nowMs), 0)],
+          `step ${step}`,
+        );
+        const passedMs = below(6) * DAY_MS;
+        nowMs += passedMs;
+        await pass(passedMs);
+      }
+    });
 });

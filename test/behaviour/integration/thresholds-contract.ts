@@ -18,7 +18,9 @@ export function thresholdsContract(open: OpenLimiter, suite: number): void {
       const burst = tokenBucket({ name: "burst", capacity: 11, refill: "1/1d" });
       const { limiter, request } = limiterOf([burst, { ...limit, name: "quota" }], { thresholds });
       const decisions = await Promise.all(Array.from({ length: 12 }, () => limiter.check(request)));
-      const crossing = { ...request, limitName: "quota", limit: 10 };
+      const { periodStart, periodEnd } = decisions[7]!.crossed![0]!;
+      assert.ok(Date.parse(periodStart) < Date.parse(periodEnd));
+      const crossing = { ...request, limitName: "quota", limit: 10, periodStart, periodEnd };
       assert.deepEqual(
         decisions.flatMap(({ crossed }, index) => (crossed ? [[index + 1, ...crossed]] : [])),
         [
@@ -28,6 +30,34 @@ export function thresholdsContract(open: OpenLimiter, suite: number): void {
         limit.algorithm,
       );
     }
+  });
+
+  test("the first denial reports the thresholds that a key cannot reach, also after a peek", async () => {
+    for (const limit of limitsOf(10).filter(({ algorithm }) => !algorithm.endsWith("bucket"))) {
+      const { limiter, request } = limiterOf([{ ...limit, name: "quota" }], { thresholds });
+      const asked = { ...request, cost: 7 };
+      await limiter.check(asked);
+      assert.deepEqual(sharesOf(await limiter.check({ ...request, cost: 11 })), []);
+      const answers = [
+        await limiter.peek(asked),
+        await limiter.check(asked),
+        await limiter.check([asked]),
+        await limiter.reserve(asked),
+      ];
+      assert.deepEqual(answers.map(sharesOf), [[], [0.8, 1], [], []], limit.algorithm);
+      assert.equal(answers[1]!.crossed![0]!.used, 7);
+      assert.doesNotMatch(JSON.stringify(answers), /unreached/);
+    }
+  });
+
+  test("a denial by held units or by another limit reports no threshold", async () => {
+    const burst = tokenBucket({ name: "burst", capacity: 80, refill: "1/1d" });
+    const { limiter, request } = limiterOf([burst, quota], { thresholds });
+    const asked = { ...request, cost: 70 };
+    const estimate = await limiter.reserve(asked);
+    assert.deepEqual(sharesOf(await limiter.check(asked)), []);
+    await limiter.settle(estimate);
+    assert.deepEqual(sharesOf(await limiter.check({ ...request, cost: 20 })), []);
   });
 
   test("a peek and a repeated id report no crossing", async () => {
@@ -52,8 +82,17 @@ export function thresholdsContract(open: OpenLimiter, suite: number): void {
     assert.deepEqual(sharesOf(await limiter.settle(first)), [0.8]);
     assert.deepEqual(sharesOf(await limiter.settle(first)), []);
     const { crossed } = await limiter.settle(second, 500);
+    const { periodStart, periodEnd } = (await limiter.usage(request)).limits[0]!;
     assert.deepEqual(crossed, [
-      { ...request, limitName: "quota", threshold: 1, limit: 100, used: 580 },
+      {
+        ...request,
+        limitName: "quota",
+        threshold: 1,
+        limit: 100,
+        used: 580,
+        periodStart,
+        periodEnd,
+      },
     ]);
   });
 

@@ -9,6 +9,8 @@ import {
   fixedWindow,
   type Limit,
   type Limiter,
+  slidingLog,
+  slidingWindow,
   tokenBucket,
 } from "tidegate";
 import { ALGORITHMS, inEveryWorld, type World } from "../traps/worlds.ts";
@@ -82,7 +84,14 @@ inEveryWorld("usage", (world) => {
       plan: "pro",
       blocked: false,
       limits: [
-        { name: "rate", limit: 5, used: 1, held: 1, remaining: 3 },
+        {
+          name: "rate",
+          limit: 5,
+          used: 1,
+          held: 1,
+          remaining: 3,
+          resetAt: new Date(world.nowMs() + 2 * DAY_MS).toISOString(),
+        },
         {
           name: "day",
           unit: "tokens",
@@ -90,6 +99,7 @@ inEveryWorld("usage", (world) => {
           used: 100,
           held: 30,
           remaining: 770,
+          resetAt: periodEnd,
           periodStart,
           periodEnd,
         },
@@ -112,6 +122,45 @@ inEveryWorld("usage", (world) => {
     limiter.setOverride("api", "k", undefined);
     await limiter.block(key, "1s");
     assert.deepEqual(await seen(), [true, [4]]);
+  });
+
+  for (const limit of [
+    tokenBucket({ capacity: 4, refill: "1/h" }),
+    slidingWindow({ limit: 4, window: "1h" }),
+    slidingLog({ limit: 4, window: "1h" }),
+    month(4),
+  ])
+    test(`a ${limit.algorithm} in debt has room again at availableAt, and is unused at resetAt`, async () => {
+      const limiter = open(world, limit);
+      const read = async () => (await limiter.usage(key)).limits[0]!;
+      for (const cost of [1, 2, 2]) {
+        assert.equal((await read()).availableAt, undefined);
+        await limiter.check({ ...key, cost }, { chargeDenied: true });
+        await world.pass(1_000);
+      }
+      const { availableAt, resetAt } = await read();
+      await world.pass(Date.parse(availableAt!) - world.nowMs() - 1);
+      assert.equal((await read()).remaining, 0);
+      await world.pass(1);
+      assert.ok((await read()).remaining > 0);
+      await world.pass(Date.parse(resetAt!) - world.nowMs());
+      await limiter.reserve({ ...key, cost: 4 });
+      const last = await read();
+      assert.deepEqual([last.held, last.availableAt, last.resetAt], [4, undefined, undefined]);
+    });
+
+  test("blockedUntil is the later end of a block and an override", async () => {
+    const limiter = open(world, month(10));
+    const after = (ms: number) => new Date(world.nowMs() + ms).toISOString();
+    const until = async () => (await limiter.usage(key)).blockedUntil;
+    await limiter.block(key, "1m");
+    assert.equal(await until(), after(60_000));
+    for (const ms of [1_000, DAY_MS]) {
+      limiter.setOverride("api", "k", { blocked: true, until: after(ms) });
+      assert.equal(await until(), after(Math.max(ms, 60_000)));
+    }
+    limiter.setOverride("api", "k", { blocked: true });
+    assert.equal(await until(), undefined);
   });
 
   test("a list is answered in order, and a mistake names its place", async () => {

@@ -57,6 +57,26 @@ test("a month: two mails, an upgrade, and the total in the next month", async (c
   assert.deepEqual(Object.fromEntries(await lastMonth()), { ada: 101, grace: 0 });
 });
 
+test("a subscription begins its own period, and the page shows when requests are possible again", async (context) => {
+  const { allowed, page, ada } = await open(context);
+  await allowed(100);
+  assert.match(await page(), /possible on Wed, 01 Apr 2026 00:00:00/);
+  Object.assign(ada, { plan: "pro", billingDay: 31 });
+  assert.match(await page(), /100 of 100,000 .*renews on April 30/s);
+});
+
+test("exports spend the month's allowance first and credits second, also in parallel", async (context) => {
+  const { allowed, call, page, clock, ada } = await open(context);
+  ada.plan = "pro";
+  assert.equal(await allowed(2, "/exports", "POST"), 2);
+  assert.match(await page(), /2 left, 0 used/);
+  const responses = await Promise.all(Array.from({ length: 8 }, () => call("/exports", "POST")));
+  assert.equal(responses.filter(({ ok }) => ok).length, 3);
+  clock.advanceMs(3_600_000);
+  assert.equal(await allowed(5, "/exports", "POST"), 3);
+  assert.match(await page(), /0 left, 2 used/);
+});
+
 test("credits never refill, and a purchase adds to them", async (context) => {
   const { allowed, call, page, clock } = await open(context);
   assert.equal(await allowed(3, "/exports", "POST"), 2);

@@ -46,7 +46,7 @@ class UnavailableError(TidegateError):
 
 @dataclass(frozen=True)
 class Crossing:
-    """A threshold that a call has reached; 0.8 is 80 %."""
+    """A threshold that a call has reached, or that a denial keeps the key from reaching; 0.8 is 80 %."""
 
     policy: str
     key: str
@@ -54,6 +54,8 @@ class Crossing:
     threshold: float
     limit: int
     used: int
+    period_start: datetime
+    period_end: datetime
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -69,6 +71,10 @@ class LimitUsage(LimitStatus):
     used: int
     held: int
     """Units of open reservations, and permits. They may come back."""
+    available_at: datetime | None
+    """If `used` has reached the limit: when it has room for one unit again."""
+    reset_at: datetime | None
+    """If `used` is above 0: when the whole limit is available again."""
     period_start: datetime | None
     period_end: datetime | None
     previous: int | None
@@ -81,6 +87,8 @@ class Usage:
     key: str
     plan: str | None
     blocked: bool
+    blocked_until: datetime | None
+    """None if the key is not blocked, or blocked for good."""
     source: str
     limits: list[LimitUsage]
 
@@ -154,20 +162,31 @@ def read_decision(answer: Json) -> Decision:
 
 
 def read_crossed(result: Json) -> list[Crossing]:
-    names = "policy", "key", "threshold", "limit", "used"
-    return [Crossing(**pick(one, *names), limit_name=one["limitName"]) for one in result.get("crossed", ())]
+    return [
+        Crossing(
+            **pick(one, "policy", "key", "threshold", "limit", "used"),
+            **pick_dates(one, period_start="periodStart", period_end="periodEnd"),
+            limit_name=one["limitName"],
+        )
+        for one in result.get("crossed", ())
+    ]
 
 
 def read_usage(result: Json) -> Usage:
     limits = [
         LimitUsage(
             **pick(one, "name", "unit", "limit", "remaining", "used", "held", "previous"),
-            period_start=one.get("periodStart") and datetime.fromisoformat(one["periodStart"]),
-            period_end=one.get("periodEnd") and datetime.fromisoformat(one["periodEnd"]),
+            **pick_dates(one, period_start="periodStart", period_end="periodEnd"),
+            **pick_dates(one, available_at="availableAt", reset_at="resetAt"),
         )
         for one in result["limits"]
     ]
-    return Usage(**pick(result, "policy", "key", "plan", "blocked", "source"), limits=limits)
+    until = pick_dates(result, blocked_until="blockedUntil")
+    return Usage(**pick(result, "policy", "key", "plan", "blocked", "source"), **until, limits=limits)
+
+
+def pick_dates(source: Json, **names: str) -> Json:
+    return {ours: source.get(name) and datetime.fromisoformat(source[name]) for ours, name in names.items()}
 
 
 def pick(source: Json, *names: str) -> Json:

@@ -96,7 +96,13 @@ const crossed = v.optional(
       limitName: text(),
       threshold: about(v.number(), "The share that was reached: 0.8 for 80%"),
       limit,
-      used: count("Spent units afterwards. They may exceed the limit"),
+      used: count(
+        "Spent units afterwards. They may exceed the limit. After a denial, they may be below the threshold",
+      ),
+      periodStart: text(
+        "In ISO 8601 and UTC. A sliding window or a log has the periods of a fixed window of its length",
+      ),
+      periodEnd: text(),
     } satisfies EntriesOf<Crossing>),
     "The `thresholds` that this call has reached, in any of its keys. Absent from the repeated answer to an `id`",
   ),
@@ -132,6 +138,12 @@ const limitUsage = resource("LimitUsage", {
   ),
   held: count("Units of open reservations and of leases, and permits. They may come back"),
   remaining,
+  availableAt: v.optional(
+    text(
+      "Only if used has reached the limit: when it has room for one unit again, in ISO 8601 and UTC",
+    ),
+  ),
+  resetAt: v.optional(text("Only if used is above 0: when the whole limit is available again")),
   periodStart: v.optional(
     text("Only for a fixed or calendar window: its start, in ISO 8601 and UTC"),
   ),
@@ -145,6 +157,9 @@ const keyUsage = resource("KeyUsage", {
   plan: v.optional(text("The plan of these limits")),
   limits: listOf(limitUsage, "Empty if an override makes the key unlimited"),
   blocked: flag("Whether a block or an override denies the key, whatever it has left"),
+  blockedUntil: v.optional(
+    text("When the key is no longer blocked, in ISO 8601 and UTC. Absent if that is never"),
+  ),
   source: about(
     v.picklist(["store", "local", "gossip"]),
     "store: the counts of all nodes. local: those of this node. gossip: this node's view of all",

@@ -1,6 +1,7 @@
 // Converts the state of a key to other limits, and loses no count: docs/decisions/0049-counts-that-stay.md. Lua twin:
 // lua/changed-limits.lua.
 
+import { moveCalendarWindow } from "./calendar-window/arithmetic.ts";
 import { type CompiledLimit, isPermits, raise } from "./dispatch.ts";
 import {
   advanceExtras,
@@ -21,7 +22,7 @@ const MAX_ABSENT = 16;
 /**
  * Converts the states of the limits `before` to the limits `after`. A limit gets its own count back, if the key has
  * one. If the limit that it continues has more units in use, it takes over the difference. The other counts of `before`
- * become absent.
+ * become absent, except that of a calendar window that has moved: the new window has all its units.
  * @param isPeek whether `key` must stay as it is. Otherwise, do not use it afterwards.
  */
 export function carryOver(
@@ -37,14 +38,23 @@ export function carryOver(
   const continued = continuedLimits(before, after);
   const ids = idsOf(after);
   const carried = freshState(after, now);
+  const replaced = new Set<LimitCount>();
   mapLimits(after, carried, (limit, state) => {
     const { name } = limit;
     const ownCount = counts.find(({ id }) => id === ids[state.index]);
     const placed = present[continued[state.index]!];
     const named = counts.find((count) => name !== undefined && count.limit.name === name);
-    const copied = [placed, named].find((count) => isCopied(limit, count, ownCount)) ?? ownCount;
+    const moved = counts.find(
+      (count) => count.limit.name === name && isMoved(count.limit, limit) && endOf(count) > now,
+    );
+    const copied =
+      [placed, named].find((count) => isCopied(limit, count, ownCount, now)) ?? ownCount ?? moved;
     if (copied !== undefined) {
-      state.numbers.set(copied.numbers, state.at);
+      state.numbers.set(copied.numbers.subarray(0, limit.width), state.at);
+      if (limit.algorithm === "calendar-window" && isMoved(copied.limit, limit)) {
+        moveCalendarWindow(limit, state);
+        if (copied.limit.name === name) replaced.add(copied);
+      }
       const entries = copied.entries?.[0];
       if (entries)
         state.entries![state.index] = isPeek || copied !== ownCount ? entries.copy() : entries;
@@ -55,7 +65,9 @@ export function carryOver(
     });
     raise(limit, state, Math.max(...others, ownCount ? 0 : unitsOf(extras.merged, now)));
   });
-  const absent = counts.filter((count) => !ids.includes(count.id) && endOf(count) > now);
+  const absent = counts.filter(
+    (count) => !ids.includes(count.id) && !replaced.has(count) && endOf(count) > now,
+  );
   return { ...carried, extras: withAbsent(extras, absent, now) };
 }
 
@@ -75,22 +87,36 @@ export function carryReceipt(
   return {
     cost,
     units: continued.map((from) => units[from] ?? 0),
-    marks: continued.map((from) => marks[from] ?? 0),
+    marks: continued.map((from, index) => {
+      const mark = marks[from] ?? 0;
+      return mark > 0 && isMoved(before[from]!, after[index]!) ? -mark : mark;
+    }),
   };
 }
 
 /**
  * Whether a limit continues with a copy of another count. One that has only got or lost its name so keeps its permits,
- * and a calendar window that has only moved keeps the end of its running period.
+ * and a calendar window that has only moved keeps the ends of its units.
  */
-function isCopied(limit: CompiledLimit, other?: LimitCount, ownCount?: LimitCount): boolean {
+function isCopied(
+  limit: CompiledLimit,
+  other: LimitCount | undefined,
+  ownCount: LimitCount | undefined,
+  now: number,
+): boolean {
   if (other === undefined || withoutStart(other.limit) !== withoutStart(limit)) return false;
+  if (isMoved(other.limit, limit) && endOf(other) <= now) return false;
   return ownCount === undefined || (isPermits(limit) && other.numbers[0]! > ownCount.numbers[0]!);
 }
 
-/** Returns a rule without the time zone and the start of a calendar window. */
+/** Whether both are calendar windows of the same length, with different rules. */
+function isMoved(before: CompiledLimit, after: CompiledLimit): boolean {
+  return before.rule !== after.rule && withoutStart(before) === withoutStart(after);
+}
+
+/** Returns the rule of a limit. Of a calendar window, only its length remains. */
 function withoutStart({ rule }: CompiledLimit): string {
-  return rule.replace(/^(c[wp],\w+),[^,]*/, "$1");
+  return rule.replace(/^6?c[wp],(\w+),[^,]*/, "$1");
 }
 
 function countsOf(limits: readonly CompiledLimit[], key: State): LimitCount[] {

@@ -11,7 +11,10 @@ import {
 import {
   advanceCalendarWindow,
   type CalendarWindowLimit,
-  givePrevious,
+  giveCalendarWindow,
+  lastingCalendarWindow,
+  resetAfterCalendarWindow,
+  waitCalendarWindow,
 } from "./calendar-window/arithmetic.ts";
 import {
   advanceConcurrency,
@@ -134,8 +137,9 @@ export function waitFor(limit: CompiledLimit, state: State, cost: number): numbe
     case "token-bucket":
     case "leaky-bucket":
       return waitTokenBucket(limit, state, cost);
-    case "fixed-window":
     case "calendar-window":
+      return waitCalendarWindow(limit, state, cost);
+    case "fixed-window":
       return waitCount(limit, state, cost, windowEnd(limit, state));
     case "sliding-window":
       return waitSlidingWindow(limit, state, cost);
@@ -224,9 +228,10 @@ export function give(limit: CompiledLimit, state: State, units: number, mark: nu
     case "token-bucket":
       return giveTokenBucket(limit, state, units, mark);
     case "fixed-window":
-    case "calendar-window":
       giveCount(state, units, mark);
-      givePrevious(limit, state, units, mark);
+      break;
+    case "calendar-window":
+      giveCalendarWindow(limit, state, units, mark);
       break;
     case "sliding-window":
       giveSlidingWindow(limit, state, units, mark);
@@ -286,8 +291,9 @@ export function resetAfterUs(limit: CompiledLimit, state: State): number {
     case "token-bucket":
     case "leaky-bucket":
       return resetAfterTokenBucket(limit, state);
-    case "fixed-window":
     case "calendar-window":
+      return resetAfterCalendarWindow(limit, state);
+    case "fixed-window":
       return countOf(state) > 0 ? windowEnd(limit, state) - state.now : 0;
     case "sliding-window":
       return resetAfterSlidingWindow(limit, state);
@@ -311,7 +317,7 @@ export function lasting(limit: CompiledLimit, state: State): number {
     case "adaptive":
       return 0;
     case "calendar-window":
-      return state.now < windowEnd(limit, state) ? countOf(state) : 0;
+      return lastingCalendarWindow(limit, state);
     case "sliding-log":
       return lastingSlidingLog(limit, state);
     default:

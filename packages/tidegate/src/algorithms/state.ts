@@ -66,3 +66,8 @@ export function mapLimits<Limit extends LimitBase, Result>(
     results[index] = visit(limits[index]!, stateOfLimit(limits, key, index));
   return results;
 }
+
+/** Returns an instant in ISO 8601 and UTC, rounded up to a millisecond. */
+export function dateOf(us: number): string {
+  return new Date(Math.ceil(us / 1_000)).toISOString();
+}

@@ -3,6 +3,7 @@
 // A store keeps that choice beside the counts, and each store deletes expired counts at another moment. So a choice
 // applies only while its limits, or the policy's own, have units in use. All stores then give the same answer.
 
+import { dateOf } from "../algorithms/state.ts";
 import type { KeyRequest, KeyUsage, LimitChoice, Limiter } from "../limiter.ts";
 import { inOrderOf } from "../policy/limit-set.ts";
 import { readChoice } from "../policy/plans.ts";
@@ -26,12 +27,18 @@ export async function usageOfKey(asked: PartList): Promise<KeyUsage> {
   const { entry, key, target } = list.requests[0]!;
   const { fixed, limits } = target;
   const usages = readings.flatMap((reading) => reading.limits);
+  const blocked = fixed ? !fixed.allowed : readings.some(({ isBlocked }) => isBlocked);
+  const until = Math.max(
+    target.blockedUntil ?? 0,
+    ...readings.map(({ blockedUntil }) => blockedUntil),
+  );
   return {
     policy: entry.name,
     key,
     ...(limits.plan !== undefined && { plan: limits.plan }),
     limits: fixed?.limit ? [] : inOrderOf(limits, usages),
-    blocked: fixed ? !fixed.allowed : readings.some(({ isBlocked }) => isBlocked),
+    blocked,
+    ...(blocked && Number.isFinite(until) && { blockedUntil: dateOf(until) }),
     // An adaptive limit is always counted in memory.
     source: readings.find(({ source }) => source !== "local")?.source ?? "local",
   };

@@ -55,6 +55,8 @@ export interface KeyUsage {
   readonly limits: readonly LimitUsage[];
   /** Whether a block or an override denies the key, whatever it has left. */
   readonly blocked: boolean;
+  /** When the key is no longer blocked, in ISO 8601 and UTC. Absent if it is not blocked, or blocked for good. */
+  readonly blockedUntil?: string;
   /**
    * Whose counts these are. "store": those of all nodes. "local": those of this process. "gossip": this node's view,
    * which lacks the latest units of the others, and has their held units as used.

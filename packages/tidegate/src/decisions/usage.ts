@@ -1,9 +1,16 @@
 // The usage of a key: its spent and its held units, by limit.
 
 import { HIGH } from "../algorithms/adaptive/arithmetic.ts";
-import { consumed, isPermits, remainingOf, sizeOf, windowEnd } from "../algorithms/dispatch.ts";
+import {
+  consumed,
+  isPermits,
+  remainingOf,
+  resetAfterUs,
+  sizeOf,
+  windowEnd,
+} from "../algorithms/dispatch.ts";
 import { heldOf, type KeyHold, startOf, takesBack } from "../algorithms/holds.ts";
-import { mapLimits, type State } from "../algorithms/state.ts";
+import { dateOf, mapLimits, type State } from "../algorithms/state.ts";
 import type { Policy } from "../policy/policy.ts";
 
 /** The usage of one limit of a key. All numbers are units, read at one instant. */
@@ -24,6 +31,10 @@ export interface LimitUsage {
   readonly held: number;
   /** `limit` less `used` and `held`, but at least 0. */
   readonly remaining: number;
+  /** Only if `used` has reached the limit: when it has room for one unit again, in ISO 8601 and UTC. */
+  readonly availableAt?: string;
+  /** Only if `used` is above 0: when the whole limit is available again, if no more units are taken. */
+  readonly resetAt?: string;
   /**
    * Only for a fixed or calendar window: its start and its end, in ISO 8601 and UTC. Absent if a key's first request
    * starts the window, and there was none yet.
@@ -34,10 +45,10 @@ export interface LimitUsage {
   readonly previous?: number;
 }
 
-/** Returns the usage of a key whose state has been advanced. */
+/** Returns the usage of a key whose state has been advanced. `waits` are those of a peek at one unit. */
 export function usageOf(
   { limits, limitNames, unit }: Policy,
-  key: State,
+  { state: key, waits }: { readonly state: State; readonly waits: readonly number[] },
   holds: readonly Pick<KeyHold, "at" | "held" | "until">[],
 ): LimitUsage[] {
   return mapLimits(limits, key, (limit, state) => {
@@ -46,21 +57,22 @@ export function usageOf(
     const onHold = takesBack(limit) ? Math.min(heldOf(holds, key.now, start), taken) : 0;
     // The state of an adaptive limit weighs its permits of high priority.
     const permits = (taken % HIGH) + Math.floor(taken / HIGH);
+    const used = isPermits(limit) ? 0 : taken - onHold;
+    const waitUs = waits[state.index]!;
+    const isUsedUp = used >= limit.limit && waitUs > 0 && Number.isFinite(waitUs);
     const hasPeriod =
       start !== undefined && (taken > 0 || !("gridUs" in limit) || limit.gridUs > 1);
     return {
       name: limitNames[state.index]!,
       ...(unit && { unit }),
       limit: sizeOf(limit, state, 0),
-      used: isPermits(limit) ? 0 : taken - onHold,
+      used,
       held: isPermits(limit) ? permits : onHold,
       remaining: remainingOf(limit, state),
+      ...(isUsedUp && { availableAt: dateOf(key.now + waitUs) }),
+      ...(used > 0 && { resetAt: dateOf(key.now + resetAfterUs(limit, state)) }),
       ...(hasPeriod && { periodStart: dateOf(start), periodEnd: dateOf(windowEnd(limit, state)) }),
       ...(limit.keepsPrevious && { previous: state.numbers[state.at + 3]! }),
     };
   });
-}
-
-function dateOf(us: number): string {
-  return new Date(us / 1_000).toISOString();
 }

@@ -1,9 +1,12 @@
 // The crossings of a policy's `thresholds`. They need no state: a store returns the levels of a key before and after
 // each atomic step. See docs/decisions/0082-thresholds.md.
 
+import { consumed, windowEnd } from "../algorithms/dispatch.ts";
+import { startOf } from "../algorithms/holds.ts";
+import { dateOf, mapLimits, type State, stateOfLimit } from "../algorithms/state.ts";
 import type { Policy } from "./policy.ts";
 
-/** The spent units of a key have reached one of the `thresholds` of its policy. */
+/** A key has reached one of the `thresholds` of its policy, or the limit has denied it before that. */
 export interface Crossing {
   /** Name of the policy. */
   readonly policy: string;
@@ -15,8 +18,15 @@ export interface Crossing {
   readonly threshold: number;
   /** Size of the limit, in units. */
   readonly limit: number;
-  /** Spent units afterwards. They may exceed the limit. */
+  /** Spent units afterwards. They may exceed the limit. After a denial, they may be below the threshold. */
   readonly used: number;
+  /**
+   * Start of the period, in ISO 8601 and UTC. Use it to drop repeated events. A sliding window or a log has the periods
+   * of a fixed window of its length.
+   */
+  readonly periodStart: string;
+  /** End of that period. */
+  readonly periodEnd: string;
 }
 
 /** By limit: the units in use, without those that reservations hold. Empty for a policy without thresholds. */
@@ -28,37 +38,79 @@ export function unitsAt(share: number, limit: number): number {
   return Math.ceil(share * limit * (1 - 2 ** -51));
 }
 
-/** Returns the thresholds that a step has reached. With no levels `before`, all that `after` reaches. */
+interface PolicyKey {
+  readonly policy: Policy;
+  readonly key: string;
+}
+
+/** Returns the thresholds that a step has reached. @param stateOf returns the key's state, for its periods. */
 export function crossingsOf(
-  { name, suffix, limits, limitNames, thresholds }: Policy,
-  key: string,
+  { policy, key }: PolicyKey,
   before: KeyLevels,
   after: KeyLevels,
+  stateOf: () => State,
 ): Crossing[] {
-  const policy = name.slice(0, name.length - suffix.length);
   const crossed: Crossing[] = [];
   for (const [index, used] of after.entries()) {
-    const { limit } = limits[index]!;
-    for (const threshold of thresholds![index]!) {
-      const units = unitsAt(threshold, limit);
-      if ((before[index] ?? 0) < units && used >= units)
-        crossed.push({ policy, key, limitName: limitNames[index]!, threshold, limit, used });
+    for (const threshold of policy.thresholds![index]!) {
+      const units = unitsAt(threshold, policy.limits[index]!.limit);
+      if (before[index]! >= units || used < units) continue;
+      const state = stateOfLimit(policy.limits, stateOf(), index);
+      crossed.push(createCrossing({ policy, key }, state, { threshold, used }));
     }
   }
   return crossed;
 }
 
+/** Returns the thresholds above the spent units, of each limit whose spent units leave no room for a denied cost. */
+export function unreachedOf(
+  { policy, key, cost }: PolicyKey & { readonly cost: number },
+  keyState: State,
+  held: number,
+): Crossing[] {
+  return mapLimits(policy.limits, keyState, (limit, state) => {
+    const used = consumed(limit, state) - held;
+    if (limit.soft || cost > limit.limit || used + cost <= limit.limit) return [];
+    const shares = policy.thresholds![state.index]!;
+    return shares
+      .filter((threshold) => used < unitsAt(threshold, limit.limit))
+      .map((threshold) => createCrossing({ policy, key }, state, { threshold, used }));
+  }).flat();
+}
+
+function createCrossing(
+  { policy, key }: PolicyKey,
+  state: State,
+  { threshold, used }: Pick<Crossing, "threshold" | "used">,
+): Crossing {
+  const { name, suffix, limits, limitNames } = policy;
+  const limit = limits[state.index]!;
+  const ownStart = startOf(limit, state);
+  const start = ownStart ?? state.now - (state.now % limit.windowUs);
+  return {
+    policy: name.slice(0, name.length - suffix.length),
+    key,
+    limitName: limitNames[state.index]!,
+    threshold,
+    limit: limit.limit,
+    used,
+    periodStart: dateOf(start),
+    periodEnd: dateOf(ownStart === undefined ? start + limit.windowUs : windowEnd(limit, state)),
+  };
+}
+
 /** Returns the crossings whose thresholds later levels still reach, with their numbers. */
 export function stillReached(
   earlier: readonly Crossing[],
-  policy: Policy,
+  { limitNames, thresholds }: Policy,
   levels: KeyLevels,
 ): Crossing[] {
-  const isEarlier = ({ limitName, threshold }: Crossing) =>
-    earlier.some(
-      (crossing) => crossing.limitName === limitName && crossing.threshold === threshold,
-    );
-  return earlier.length === 0
-    ? []
-    : crossingsOf(policy, earlier[0]!.key, [], levels).filter(isEarlier);
+  return levels.flatMap((used, index) =>
+    thresholds![index]!.flatMap((share) => {
+      const crossing = earlier.findLast(
+        ({ limitName, threshold }) => limitName === limitNames[index] && threshold === share,
+      );
+      return crossing && used >= unitsAt(share, crossing.limit) ? [{ ...crossing, used }] : [];
+    }),
+  );
 }

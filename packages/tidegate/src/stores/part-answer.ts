@@ -143,11 +143,12 @@ export function outcomeOf(
 export function withCrossings(
   outcome: Outcome,
   parts: readonly Part[],
-  before: readonly KeyLevels[],
-  levels: readonly KeyLevels[],
+  [before, levels]: readonly [before: KeyLevels[], after: KeyLevels[]],
+  stateOf: (index: number) => State,
 ): Outcome {
-  const decisions = parts.map(({ policy, key }, at) => {
-    return withCrossed(outcome.decisions[at]!, crossingsOf(policy, key, before[at]!, levels[at]!));
+  const decisions = parts.map((part, at) => {
+    const crossed = crossingsOf(part, before[at]!, levels[at]!, () => stateOf(at));
+    return withCrossed(outcome.decisions[at]!, crossed);
   });
   const decision = decisions[outcome.decisions.indexOf(outcome.decision)] ?? outcome.decision;
   return { ...outcome, decision, decisions, levels };

@@ -1,4 +1,4 @@
-// A calendar window whose start moves runs to its own end, also on nodes that decide in their memory.
+// If the start of a calendar window moves, each unit ends with its own period, also on nodes that decide in their memory.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -18,9 +18,9 @@ test("under hybrid, used units end with their own period", async () => {
   for (const limiter of limiters) limiter.setPolicy("api", from(10));
   assert.equal(await allowed(1), 1);
   await timer.advanceMs(15_000);
-  assert.equal(await allowed(9, "k", 1), 2);
+  assert.equal(await allowed(9, "k", 1), 3);
   await timer.advanceMs(6_000);
-  assert.equal(await allowed(12, "k", 1), 9);
+  assert.equal(await allowed(12, "k", 1), 6);
   await close();
 });
 
@@ -38,8 +38,8 @@ test("under gossip, used units end with their own period", async () => {
   await cluster.pass(1_000);
   assert.deepEqual(await leftAfter(0, 1_000), [8, 8]);
   for (const node of cluster.nodes) node!.limiter.setPolicy("api", from(10));
-  assert.deepEqual(await leftAfter(1, 13_000), [7, 7]);
+  assert.deepEqual(await leftAfter(1, 13_000), [8, 8]);
+  assert.deepEqual(await leftAfter(0, 1_000), [7, 7]);
+  assert.deepEqual(await leftAfter(1, 5_000), [7, 7]);
   assert.deepEqual(await leftAfter(0, 1_000), [6, 6]);
-  assert.deepEqual(await leftAfter(1, 5_000), [9, 9]);
-  assert.deepEqual(await leftAfter(0, 1_000), [8, 8]);
 });

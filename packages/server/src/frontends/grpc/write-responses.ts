@@ -70,6 +70,8 @@ function writeCrossing(crossing: Crossing): void {
   writer.double(4, crossing.threshold);
   writer.int64(5, crossing.limit);
   writer.int64(6, crossing.used);
+  writer.string(7, crossing.periodStart);
+  writer.string(8, crossing.periodEnd);
 }
 
 /** Writes a GetStatusResponse. */
@@ -94,7 +96,7 @@ export function writeUsages(found: KeyUsage | readonly KeyUsage[]): void {
   for (const usage of [found].flat()) writer.nested(1, () => writeUsage(usage));
 }
 
-function writeUsage({ policy, key, plan, limits, blocked, source }: KeyUsage): void {
+function writeUsage({ policy, key, plan, limits, blocked, blockedUntil, source }: KeyUsage): void {
   writer.string(1, policy);
   writer.string(2, key);
   writer.string(3, plan);
@@ -109,10 +111,13 @@ function writeUsage({ policy, key, plan, limits, blocked, source }: KeyUsage): v
       writer.string(7, limit.periodStart);
       writer.string(8, limit.periodEnd);
       if (limit.previous !== undefined) writer.presentInt64(9, limit.previous);
+      writer.string(10, limit.availableAt);
+      writer.string(11, limit.resetAt);
     });
   }
   writer.bool(5, blocked);
   writer.string(6, source);
+  writer.string(7, blockedUntil);
 }
 
 function writeRequest({ policy, key, cost, plan, limits, priority }: CheckRequest): void {

@@ -76,7 +76,16 @@ const ANSWERS: readonly (readonly [
     decisionWith({
       remaining: 20,
       crossed: [
-        { policy: "api", key: "k", limitName: "month", threshold: 0.8, limit: 100, used: 80 },
+        {
+          policy: "api",
+          key: "k",
+          limitName: "month",
+          threshold: 0.8,
+          limit: 100,
+          used: 80,
+          periodStart: "2026-03-01T00:00:00.000Z",
+          periodEnd: "2026-04-01T00:00:00.000Z",
+        },
       ],
     }),
     0,

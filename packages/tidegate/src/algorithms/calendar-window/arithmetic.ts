@@ -5,6 +5,7 @@
 
 import type { LimitBase } from "../limit-base.ts";
 import type { State } from "../state.ts";
+import { countOf, giveCount, waitCount } from "../window-count.ts";
 import type { Calendar, CalendarPeriod, CalendarStart } from "./calendar.ts";
 
 /** At most `limit` units per `period` of the calendar. */
@@ -19,50 +20,149 @@ export interface CalendarWindowLimit extends LimitBase {
   readonly calendar: Calendar;
 }
 
-// State: numbers[at] = start of the window, numbers[at + 1] = units taken in it, numbers[at + 2] = its end. With
-// `keepPrevious`, the width is 4, and numbers[at + 3] = units taken in the window before. Its twin is previous.lua.
-
-/**
- * Brings the state to `now`. A window in use lasts until its own end, even if it comes from another billing day or
- * other time-zone data. If the state is in the next window, it stays there: the clock was stepped back over a boundary.
- * Any other window that starts later becomes the current one and keeps its count.
- */
-export function advanceCalendarWindow(
-  limit: CalendarWindowLimit,
-  { numbers, at, now }: State,
-): void {
-  const end = numbers[at + 2]!;
-  if (end <= now && limit.keepsPrevious)
-    numbers[at + 3] = end >= limit.calendar.boundariesAround(now)[1]! ? numbers[at + 1]! : 0;
-  if (end <= now) numbers[at + 1] = 0;
-  const isUsed = numbers[at + 1]! > 0;
-  if (isUsed && numbers[at]! <= now) return;
-  const boundaries = limit.calendar.boundariesAround(now);
-  if (isUsed && numbers[at] === boundaries[2]) return;
-  numbers[at] = boundaries[1]!;
-  numbers[at + 2] = boundaries[2]!;
-}
+// State: numbers[at] is the start of the window. The other numbers have these offsets.
+/** Units in use, with the earlier ones. */
+const COUNT = 1;
+const END = 2;
+/** With `keepPrevious`: the total of the window that ended last. */
+const PREVIOUS = 3;
+/** Units that were taken before the windows moved, and the end of their own window. */
+const EARLIER = 4;
+const EARLIER_END = 5;
+export const CALENDAR_WIDTH = 6;
 
 /** No window is a quarter longer than the one before or after it. */
 const LONGEST = 1.25;
 
-/** With `keepPrevious`, removes units from the total of the window before, if they were taken in it. */
-export function givePrevious(
-  { keepsPrevious }: LimitBase,
-  { numbers, at }: State,
-  units: number,
-  takenAt: number,
-): void {
-  const beforeUs = numbers[at]! - takenAt;
-  if (keepsPrevious && beforeUs > 0 && beforeUs < LONGEST * (numbers[at + 2]! - numbers[at]!))
-    numbers[at + 3] = Math.max(numbers[at + 3]! - units, 0);
+/** A state that was stored under the rule "cw" or "cp" lacks the last numbers. */
+function numberOf({ width }: LimitBase, { numbers, at }: State, offset: number): number {
+  return offset < width ? numbers[at + offset]! : 0;
 }
 
-/** Returns the microseconds for which a state with `keepPrevious` must be kept; at most 0 for all other limits. */
-export function keptForPrevious(limit: LimitBase, state: State): number {
-  if (!limit.keepsPrevious) return 0;
+function longestOf({ numbers, at }: State): number {
+  return LONGEST * (numbers[at + END]! - numbers[at]!);
+}
+
+/**
+ * Brings the state to `now`. A window in use lasts until its own end, even if it comes from other time-zone data. If
+ * the state is in the next window, it stays there: the clock was stepped back over a boundary. Any other window that
+ * starts later becomes the current one and keeps its count.
+ */
+export function advanceCalendarWindow(limit: CalendarWindowLimit, state: State): void {
   const { numbers, at, now } = state;
-  const end = numbers[at + 2]!;
-  if (numbers[at + 1]! > 0) return end + LONGEST * (end - numbers[at]!) - now;
-  return numbers[at + 3]! > 0 ? end - now : 0;
+  const earlier = numberOf(limit, state, EARLIER);
+  const end = numbers[at + END]!;
+  const taken = countOf(state) - earlier;
+  const isUsed = taken > 0 && now < end;
+  if (!isUsed || numbers[at]! > now) {
+    const boundaries = limit.calendar.boundariesAround(now);
+    if (end <= now && PREVIOUS < limit.width)
+      numbers[at + PREVIOUS] = limit.keepsPrevious && end >= boundaries[1]! ? taken : 0;
+    if (end <= now) numbers[at + COUNT] = earlier;
+    if (!isUsed || numbers[at] !== boundaries[2]) {
+      numbers[at] = boundaries[1]!;
+      numbers[at + END] = boundaries[2]!;
+    }
+  }
+  if (earlier > 0) advanceEarlier(limit, state);
+}
+
+function advanceEarlier({ keepsPrevious }: LimitBase, state: State): void {
+  const { numbers, at, now } = state;
+  const earlierEnd = numbers[at + EARLIER_END]!;
+  if (earlierEnd <= now) {
+    if (keepsPrevious && earlierEnd > numbers[at]!) numbers[at + PREVIOUS] = numbers[at + EARLIER]!;
+    numbers[at + COUNT]! -= numbers[at + EARLIER]!;
+  }
+  // They end far ahead only if the clock was stepped back. They then become units of the current window.
+  if (earlierEnd <= now || earlierEnd > numbers[at + END]! + longestOf(state))
+    numbers.fill(0, at + EARLIER, at + CALENDAR_WIDTH);
+}
+
+/**
+ * Converts the state of a calendar with another start. The current window of `limit` applies at once, and the units in
+ * use keep their end. The units of two other windows both get the later end.
+ */
+export function moveCalendarWindow(limit: CalendarWindowLimit, state: State): void {
+  advanceCalendarWindow(limit, state);
+  if (limit.width < CALENDAR_WIDTH) return;
+  const { numbers, at, now } = state;
+  const [, start, end] = limit.calendar.boundariesAround(now);
+  const earlier = numbers[at + EARLIER]!;
+  const others = [
+    { units: countOf(state) - earlier, until: numbers[at + END]! },
+    { units: earlier, until: numbers[at + EARLIER_END]! },
+  ].filter(({ units, until }) => units > 0 && until !== end);
+  numbers[at] = start!;
+  numbers[at + END] = end!;
+  numbers[at + EARLIER] = others.reduce((sum, { units }) => sum + units, 0);
+  numbers[at + EARLIER_END] = Math.max(0, ...others.map(({ until }) => until));
+}
+
+/** Moves the end of the earlier units to a clock that is `us` ahead. */
+export function shiftEarlier(limit: LimitBase, state: State, us: number): void {
+  if (numberOf(limit, state, EARLIER) > 0) state.numbers[state.at + EARLIER_END]! += us;
+}
+
+/** Returns the instant at which `units` of those in use have returned. */
+function returnOf(limit: LimitBase, state: State, units: number): number {
+  const end = state.numbers[state.at + END]!;
+  const earlier = numberOf(limit, state, EARLIER);
+  if (earlier === 0) return end;
+  const earlierEnd = state.numbers[state.at + EARLIER_END]!;
+  if (earlierEnd < end) return units <= earlier ? earlierEnd : end;
+  return units <= countOf(state) - earlier ? end : earlierEnd;
+}
+
+export function waitCalendarWindow(limit: LimitBase, state: State, cost: number): number {
+  return waitCount(limit, state, cost, returnOf(limit, state, countOf(state) + cost - limit.limit));
+}
+
+export function resetAfterCalendarWindow(limit: LimitBase, state: State): number {
+  return countOf(state) > 0 ? returnOf(limit, state, countOf(state)) - state.now : 0;
+}
+
+/** Returns the units in use of a state that has not been advanced. */
+export function lastingCalendarWindow(limit: LimitBase, state: State): number {
+  const earlier = numberOf(limit, state, EARLIER);
+  const taken = state.now < numberOf(limit, state, END) ? countOf(state) - earlier : 0;
+  return taken + (state.now < numberOf(limit, state, EARLIER_END) ? earlier : 0);
+}
+
+/**
+ * Removes units from the window in which they were taken.
+ * @param mark negated if they were taken before the windows moved.
+ */
+export function giveCalendarWindow(
+  limit: LimitBase,
+  state: State,
+  units: number,
+  mark: number,
+): void {
+  const { numbers, at } = state;
+  const takenAt = Math.abs(mark);
+  const beforeUs = numbers[at]! - takenAt;
+  const earlier = numberOf(limit, state, EARLIER);
+  const isMoved = mark < 0 && beforeUs !== 0 && earlier > 0;
+  if (isMoved && numbers[at + EARLIER_END]! - takenAt < longestOf(state)) {
+    numbers[at + COUNT]! -= Math.min(units, earlier);
+    numbers[at + EARLIER]! -= Math.min(units, earlier);
+  } else {
+    giveCount(state, units, takenAt);
+    if (earlier > countOf(state)) numbers[at + EARLIER] = countOf(state);
+    if (limit.keepsPrevious && beforeUs > 0 && beforeUs < longestOf(state))
+      numbers[at + PREVIOUS] = Math.max(numbers[at + PREVIOUS]! - units, 0);
+  }
+  if (earlier > 0 && numbers[at + EARLIER] === 0) numbers[at + EARLIER_END] = 0;
+}
+
+/** Returns the microseconds for which a state must be kept for `keepPrevious`; at most 0 if it need not. */
+export function keptForPrevious(
+  limit: LimitBase & { readonly algorithm: string },
+  state: State,
+): number {
+  if (limit.algorithm !== "calendar-window") return 0;
+  if (limit.keepsPrevious && countOf(state) > 0)
+    return resetAfterCalendarWindow(limit, state) + longestOf(state);
+  return numberOf(limit, state, PREVIOUS) > 0 ? numberOf(limit, state, END) - state.now : 0;
 }

@@ -10,7 +10,7 @@ import {
   type SoftOptions,
 } from "../algorithm.ts";
 import { WINDOW_OPTIONS } from "../number-options.ts";
-import type { CalendarWindowLimit } from "./arithmetic.ts";
+import { CALENDAR_WIDTH, type CalendarWindowLimit } from "./arithmetic.ts";
 import {
   CALENDAR_PERIODS,
   type CalendarPeriod,
@@ -98,8 +98,8 @@ export const CALENDAR_WINDOW = defineAlgorithm({
       soft,
       name,
       windowUs: DAYS[period] * 86_400_000_000,
-      rule: `${keepPrevious ? "cp" : "cw"},${period},${anchor.replaceAll(":", "")}`,
-      width: keepPrevious ? 4 : 3,
+      rule: `${keepPrevious ? "6cp" : "6cw"},${period},${anchor.replaceAll(":", "")}`,
+      width: CALENDAR_WIDTH,
       keepsPrevious: keepPrevious,
     };
   },

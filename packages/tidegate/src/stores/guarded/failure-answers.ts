@@ -1,6 +1,6 @@
 // Decides requests by their policy's `onStoreFailure`, when the store does not answer, and those that are shed.
 
-import { type Decision, withCrossed } from "../../decision.ts";
+import { type Decision, withCrossed, withUnreached } from "../../decision.ts";
 import { combineDecisions } from "../../decisions/combine.ts";
 import { createFailClosed, createFailOpen } from "../../decisions/store-failure.ts";
 import { isUnavailable, TidegateError } from "../../errors.ts";
@@ -160,7 +160,7 @@ function asFallback(decision: Decision, retryMs: number | null): Decision {
   const beyond = decision.retryAfterMs === null && retryMs !== null;
   return {
     // The count of this node is not that of the key.
-    ...withCrossed(decision),
+    ...withCrossed(withUnreached(decision)),
     retryAfterMs: beyond ? retryMs || RETRY_MS : decision.retryAfterMs,
     source: "fallback",
   };

@@ -3,7 +3,8 @@
 import { longestReset } from "../../algorithms/decide.ts";
 import { waitFor } from "../../algorithms/dispatch.ts";
 import { createState, mapLimits, type State } from "../../algorithms/state.ts";
-import { createHinted, type Decision } from "../../decision.ts";
+import { createHinted, type Decision, withUnreached } from "../../decision.ts";
+import { type Crossing, unreachedOf } from "../../policy/crossings.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Outcome } from "../../ports/store.ts";
 
@@ -21,6 +22,7 @@ interface CostState {
   /** Microseconds until the limits have regained the missing units. Infinity: never. */
   readonly waitUs: number;
   readonly decision: Decision;
+  readonly unreached: readonly Crossing[] | undefined;
 }
 
 /** How far a grant fell short. */
@@ -115,7 +117,7 @@ export class LastAnswer {
     if (this.#backoffUs === 0) return undefined;
     const age = now - this.receivedAt;
     const missing = cost - held;
-    const { waitUs, decision } = this.#costStateFor(cost, missing, returned);
+    const { waitUs, decision, unreached } = this.#costStateFor(cost, missing, returned);
     const leadUs =
       this.#blockedUs > 0 ? 0 : Math.min(this.#policy.syncIntervalMs * 500, LEAD_US_MAX);
     // The store was not asked for fewer units, so the backoff does not apply to them.
@@ -138,7 +140,7 @@ export class LastAnswer {
       shadow,
       source: "lease",
     };
-    return decision.onlyHeld ? { ...denial, onlyHeld: true } : denial;
+    return withUnreached(decision.onlyHeld ? { ...denial, onlyHeld: true } : denial, unreached);
   }
 
   /** Returns the rest of a duration that came with the answer, in milliseconds. */
@@ -165,7 +167,11 @@ export class LastAnswer {
     const decision = createHinted(this.#policy, this.#decision.key, this.#state!, verdict, held);
     // Held units may come back at any time, so only the backoff delays the next request to the store.
     const waitUs = decision.onlyHeld ? 0 : Math.min(wait, 1_000 * (decision.retryAfterMs || wait));
-    this.#costState = { cost, missing, returned, waitUs, decision };
+    const part = { policy: this.#policy, key: decision.key, cost };
+    // The units that this node holds are not spent either.
+    const unreached =
+      part.policy.thresholds && unreachedOf(part, this.#state!, held + cost - missing);
+    this.#costState = { cost, missing, returned, waitUs, decision, unreached };
     return this.#costState;
   }
 }

@@ -99,10 +99,11 @@ export class MemoryCommands {
     if (this.#space.hasShared(policy, key) && !this.#space.findAnywhere(policy, key))
       throw new TidegateError("STORE_UNAVAILABLE", MEMORY_FULL);
     const answer = this.keys.peek(part, 0, now);
-    const { state } = answer;
-    const limits = usageOf(policy, state, this.keys.holdsOf(part, now));
+    const { state, blockedUs } = answer;
+    const limits = usageOf(policy, this.keys.peek(part, 1, now), this.keys.holdsOf(part, now));
     const chosen = policy.choice === "" ? extrasOf(state).choice : "";
-    const usage = { limits, chosen, source: "local" } as const;
+    const blockedUntil = blockedUs && now + blockedUs;
+    const usage = { limits, blockedUntil, chosen, source: "local" } as const;
     return { ...standingOf([part], [answer], { done: true, at: now, source: "local" }), usage };
   }
 

@@ -21,12 +21,11 @@ import {
   type Returned,
   type releasePermit,
 } from "../../algorithms/key-state.ts";
-import { MAX_LIMITS } from "../../algorithms/limits.ts";
 import { type PermitHeld, Permits } from "../../algorithms/permits.ts";
 import type { Refunds } from "../../algorithms/refunds.ts";
 import { createState, mapLimits, type State } from "../../algorithms/state.ts";
 import type { KeyLevels } from "../../policy/crossings.ts";
-import { MAX_RECORD_MS, type Policy } from "../../policy/policy.ts";
+import { MAX_RECORD_MS, MAX_WIDTH, type Policy } from "../../policy/policy.ts";
 import { hasOnlyPermits } from "../../ports/parts.ts";
 import type { Part } from "../../ports/store.ts";
 import type { PartAnswer } from "../part-answer.ts";
@@ -36,7 +35,7 @@ import { isShared, type KeyLocation, type KeySpace, permitName, stateAt } from "
 import { OldestWaiters } from "./oldest-waiters.ts";
 
 /** The numbers of a new key, which its table copies. Do not write to them. */
-const ZEROS = new Float64Array(4 * MAX_LIMITS);
+const ZEROS = new Float64Array(MAX_WIDTH);
 
 /** The location of a part, found or created, and its answer. */
 export interface Located extends PartAnswer {

@@ -46,9 +46,12 @@ export function readAnswer(
   parts: readonly Part[],
   reply: NumberReader,
 ): Outcome | undefined {
-  const outcome = readOutcome(kind, parts, reply);
+  const states: State[] = [];
+  const outcome = readOutcome(kind, parts, reply, states);
   const levels = readLevels(parts, reply);
-  return outcome && levels ? withCrossings(outcome, parts, ...levels) : outcome;
+  return outcome && levels
+    ? withCrossings(outcome, parts, levels, (index) => states[index]!)
+    : outcome;
 }
 
 /** An answer may end with the levels of each part before and after the command. Reads them if it does. */
@@ -64,37 +67,40 @@ function readLevels(
 
 /** Returns the crossings of a plain check that took `cost` units. Without holds, the state has the levels. */
 export function readCrossed(part: Part, state: State, reply: NumberReader): Crossing[] {
-  const { policy, key, cost } = part;
+  const { policy, cost } = part;
   const levels = readLevels([part], reply);
   const after = levels?.[1][0] ?? mapLimits(policy.limits, state, consumed);
-  return crossingsOf(policy, key, levels?.[0][0] ?? after.map((used) => used - cost), after);
+  return crossingsOf(part, levels?.[0][0] ?? after.map((used) => used - cost), after, () => state);
 }
 
+/** @param states receives the state of each part, unless the answer is repeated: that changes no level. */
 function readOutcome(
   kind: AnswerKind,
   parts: readonly Part[],
   reply: NumberReader,
+  states: State[],
 ): Outcome | undefined {
-  if (kind === "lease") return readGrant(parts[0]!, reply);
+  if (kind === "lease") return readGrant(parts[0]!, reply, states);
   const now = reply.numbers[0]!;
   const { chosen } = readReplyPrefix(reply);
   const status = next(reply);
   if (status === REUSED_ID) return undefined;
   if (status > REUSED_ID) return readRepeated(kind, parts, status, reply);
   const answers = parts.map(({ policy, cost }) => readPart(reply, policy, cost, now));
+  for (const { state } of answers) states.push(state);
   if (kind === "take") return outcomeOf(parts, answers, now, "store");
   const outcome = standingOf(parts, answers, { done: status === DONE, at: now, source: "store" });
   if (kind === "usage") {
     const holds = Array.from({ length: next(reply) }, () => {
       return { at: next(reply), held: next(reply), until: Number.POSITIVE_INFINITY };
     });
+    const { policy } = parts[0]!;
+    const waits = policy.limits.map(() => next(reply));
+    const { state, blockedUs } = answers[0]!;
+    const limits = usageOf(policy, { state, waits }, holds);
     return {
       ...outcome,
-      usage: {
-        limits: usageOf(parts[0]!.policy, answers[0]!.state, holds),
-        chosen,
-        source: "store",
-      },
+      usage: { limits, blockedUntil: blockedUs && now + blockedUs, chosen, source: "store" },
     };
   }
   if (kind !== "peek") return outcome;
@@ -127,7 +133,7 @@ function readRepeated(
 }
 
 /** Reads the answer to a lease request. Its decision shows the wait for the request's cost. */
-function readGrant({ policy, key, cost }: Part, reply: NumberReader): Outcome {
+function readGrant({ policy, key, cost }: Part, reply: NumberReader, states: State[]): Outcome {
   const { limits } = policy;
   const now = reply.numbers[0]!;
   const { blockedUs } = readReplyPrefix(reply);
@@ -136,6 +142,7 @@ function readGrant({ policy, key, cost }: Part, reply: NumberReader): Outcome {
   const heldByOthers = next(reply);
   const numbers = new Float64Array(policy.width);
   const state = createState(numbers, now);
+  states.push(state);
   let at = 0;
   const firsts = limits.map(({ width }) => {
     const first = now + next(reply);

@@ -58,7 +58,8 @@ function valuesOf(limit: CompiledLimit, nowUs: number): unknown[] {
       return [kind, limit.limit, limit.windowUs, limit.gridUs === 1 && 1];
     case "calendar-window": {
       const [, start, end, following] = limit.calendar.boundariesAround(nowUs - HOUR_US);
-      return [kind, limit.limit, start, end, end! < nowUs + 2 * HOUR_US && following];
+      const next = end! < nowUs + 2 * HOUR_US && following;
+      return ["cw", limit.limit, start, end, next, limit.keepsPrevious === true];
     }
     case "fair-share": {
       const { units, periodUs, weight, guaranteed } = limit;

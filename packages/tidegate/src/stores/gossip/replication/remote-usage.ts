@@ -85,10 +85,12 @@ export class RemoteUsage {
     const before = policy.thresholds && this.#levelsOf(policy, key.name);
     const forgiven = store.addRemoteUnits(policy, key, this.#units, this.#moment.now);
     this.forgivenUnits += forgiven;
-    if (before)
-      reportCrossed(this.#telemetry, {
-        crossed: crossingsOf(policy, key.name, before, this.#levelsOf(policy, key.name)),
-      });
+    if (before) {
+      const part = { policy, key: key.name, cost: 0 };
+      const stateOf = () => store.commands.keys.peek(part, 0, this.#moment.now).state;
+      const crossed = crossingsOf(part, before, this.#levelsOf(policy, key.name), stateOf);
+      reportCrossed(this.#telemetry, { crossed });
+    }
     const isLost = forgiven > 0 && !policy.limits.every(isWindow);
     if (isLost && !keys.isFull) active = keys.activate(key.policyName, key.name);
     if (active === undefined) return;

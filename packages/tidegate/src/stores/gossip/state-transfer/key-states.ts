@@ -2,6 +2,7 @@
 // versions of a key's registers. So the receiver corrects each state by the differences, and then has exactly the
 // units of its own registers, beside those that the sender has compacted.
 
+import { shiftEarlier } from "../../../algorithms/calendar-window/arithmetic.ts";
 import { type CompiledLimit, followClock, windowEnd } from "../../../algorithms/dispatch.ts";
 import { MAX_LIMITS } from "../../../algorithms/limits.ts";
 import { mapLimits, type State, widthOf } from "../../../algorithms/state.ts";
@@ -165,6 +166,7 @@ function moveWindow(limit: CompiledLimit, state: State, us: number): void {
   const { numbers, at } = state;
   const middle = Math.floor((numbers[at]! + windowEnd(limit, state)) / 2) + us;
   numbers[at] = windowStart(limit, middle);
-  if (limit.algorithm === "calendar-window")
-    numbers[at + 2] = limit.calendar.boundariesAround(middle)[2]!;
+  if (limit.algorithm !== "calendar-window") return;
+  numbers[at + 2] = limit.calendar.boundariesAround(middle)[2]!;
+  shiftEarlier(limit, state, us);
 }

@@ -20,8 +20,7 @@
 -- plain-checks.lua. So these call no function of ours, and return from no loop. Each field of its limit is a variable
 -- of the same name in `create`.
 
-local tokenBucket, fixedWindow, slidingWindow, calendarWindow, calendarWithPrevious, slidingLog, concurrency,
-  fairShare = ...
+local tokenBucket, fixedWindow, slidingWindow, calendarWindow, slidingLog, concurrency, fairShare = ...
 
 local knownKinds = { tb = nil }
 
@@ -32,7 +31,6 @@ local function kindOf(name)
     or name == 'fw' and fixedWindow()
     or name == 'sw' and slidingWindow()
     or name == 'cw' and calendarWindow()
-    or name == 'cp' and calendarWithPrevious()
     or name == 'sl' and slidingLog()
     or name == 'cc' and concurrency()
     or name == 'fs' and fairShare()

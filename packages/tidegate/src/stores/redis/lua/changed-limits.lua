@@ -17,7 +17,7 @@ local function usedOf(count)
   local limit, s = count.limit, { unpack(count.s) }
   if limit.kind == 'sl' then return now - s[2] < limit.window and s[1] or 0 end
   if limit.kind == 'cc' or not limit.kind then return 0 end
-  if limit.kind == 'cw' or limit.kind == 'cp' then return now < s[3] and s[2] or 0 end
+  if limit.kind == 'cw' then return (now < s[3] and s[2] - s[5] or 0) + (now < s[6] and s[5] or 0) end
   kindOf(limit.kind).advance(limit, s, 1)
   return kindOf(limit.kind).consumed(limit, s, 1)
 end
@@ -63,11 +63,15 @@ local function continuedCounts(present, limits)
   return from
 end
 
-local function withoutStart(limit) return (string.gsub(limit.rule, '^(c[wp],%l+),[^,]*', '%1')) end
+local function withoutStart(limit) return (string.gsub(limit.rule, '^6?c[wp],(%l+),[^,]*', '%1')) end
+
+-- Whether both are calendar windows of the same length, with different rules.
+local function isMoved(old, limit) return old.rule ~= limit.rule and withoutStart(old) == withoutStart(limit) end
 
 -- Whether a limit continues with a copy of another count.
 local function isCopied(limit, other, own)
   if not other or withoutStart(other.limit) ~= withoutStart(limit) then return false end
+  if isMoved(other.limit, limit) and endOf(other) <= now then return false end
   return not own or (limit.kind == 'cc' and other.s[1] > own.s[1])
 end
 
@@ -120,13 +124,20 @@ local function carryOver(state, position)
   end
   for i, limit in ipairs(limits) do
     local id, at, placed, own, named, isPresent = countId(limits, i), #s + 1, continued[i], nil, nil, false
+    local moved
     for n, count in ipairs(counts) do
       if count.id == id then own, isPresent = count, n <= present end
       if not named and limit.name and count.limit.name == limit.name then named = count end
+      moved = moved or count.limit.name == limit.name and isMoved(count.limit, limit) and endOf(count) > now and count
     end
-    local copied = isCopied(limit, placed, own) and placed or isCopied(limit, named, own) and named or own
+    local copied = isCopied(limit, placed, own) and placed or isCopied(limit, named, own) and named or own or moved
     local used = own and 0 or mergedUnits(merged)
     for n = 1, state.policy.kinds[i].width do s[at + n - 1] = copied and copied.s[n] or 0 end
+    if copied and isMoved(copied.limit, limit) then
+      kindOf('cw').advance(limit, s, at)
+      kindOf('cw').move(limit, s, at)
+      if copied.limit.name == limit.name then copied.isReplaced = true end
+    end
     if limit.entries then copyEntries(limit, copied and copied.limit.entries) end
     if placed and placed ~= copied then used = max(used, usedOf(placed)) end
     if named and named ~= copied then used = max(used, usedOf(named)) end
@@ -135,7 +146,7 @@ local function carryOver(state, position)
   end
   absent = {}
   for _, count in ipairs(counts) do
-    if not isInForce[count.id] and endOf(count) > now then absent[#absent + 1] = count end
+    if not isInForce[count.id] and not count.isReplaced and endOf(count) > now then absent[#absent + 1] = count end
   end
   setAbsent(state.extras, absent, merged)
   return s, after
@@ -163,6 +174,7 @@ local function carryReceipt(layout, policy, cost, marks, lacking)
     local from = continued[i]
     from = from and withoutStart(from.limit) == withoutStart(limit) and from
     newMarks[i] = from and marks[from.index] or 0
+    if newMarks[i] > 0 and isMoved(from.limit, limit) then newMarks[i] = -newMarks[i] end
     newLacking[i] = not from and cost or lacking and lacking[from.index] or 0
   end
   return newMarks, newLacking

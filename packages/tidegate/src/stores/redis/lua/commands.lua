@@ -112,6 +112,8 @@ local function readUsage(i)
     push(held)
   end)
   reply[count] = (filled - count) / 2
+  local _, waits = peek(peekState(list[i]), 1)
+  for n = 1, #policyOf[list[i]].limits do push(waits and waits[n] ~= NEVER and waits[n] or 0) end
 end
 
 -- Runs the commands that plain-checks.lua has left, then those of the list, and writes the keys.

@@ -11,7 +11,8 @@
 --           (a choice is the plan, or the list of limits, that the request has chosen)
 --         for each limit its kind, its capacity, and these values; then "soft" if it is soft:
 --           tb, lb  period in us; units, or false  fw  window in us; 1 if a key's first request starts it, or false
---           sw      window in us                   cw, cp  start and end in us; the next window's end, or false
+--           sw      window in us                   cw  start and end in us; the next window's end, or false;
+--                                                      whether it keeps the previous total
 --           sl, cc  window or ttl in us, suffix    fs  units and period in us, weight, the same two of the guarantee
 --           A bucket's false is one unit. The suffix turns a policy key into the key of its log or permits.
 --         "block" and its `blockFor` in us, if it has one; "watch" if it has thresholds;
@@ -51,7 +52,7 @@
 --       Lease request: twice the granted units, plus 1 if marks follow; the units that others hold; the numbers of each
 --         limit after the grant, the first relative to now; and, if refunds have moved the marks, the mark of each
 --         limit minus its first number.
---       Usage: as below, then the number of holds, and the instant and the units of each.
+--       Usage: as below, then the number of holds, the instant and the units of each, and each limit's wait for 1 unit.
 --       All others: a status, then the answer for each part, see stores/part-answer.ts. Status: 0 denied or not done.
 --         1 allowed or done. 2 the record belongs to another request; nothing follows. 3 and 4: like 0 and 1, but
 --         from the record, with the current numbers. 5 the permit is already held. 6 and 7: like 0 and 1, as recorded.

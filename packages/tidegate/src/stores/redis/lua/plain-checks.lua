@@ -22,14 +22,15 @@ local function decideKey(from, value, cost, isTaking, isCheck, isLease, isHeld)
   while new do
     forPlainKind(given[at], function(kind)
       local limit = kind.create(unpack(given, at + 1))
-      local s = { 0, 0, 0, 0 }
+      local s = { 0, 0, 0, 0, 0, 0 }
       if value then
         if size < offset + (8 * kind.width - 1) then new = nil return end
         s = { unpackNumbers('<' .. kind.format, value, offset) }
         offset = offset + 8 * kind.width
         if not (s[1] >= 0 and s[1] < LARGEST and s[2] >= 0 and s[2] < LARGEST) then new = nil return end
         if kind.width > 2 and not (s[3] >= 0 and s[3] < LARGEST) then new = nil return end
-        if kind.width == 4 and not (s[4] >= 0 and s[4] < LARGEST) then new = nil return end
+        if kind.width == 6 and not (s[4] >= 0 and s[4] < LARGEST and s[5] >= 0 and s[5] < LARGEST and s[6] >= 0
+          and s[6] < LARGEST) then new = nil return end
         local ends = kind.unusedFrom(limit, s, 1)
         if ends > old then old = ends end
       end
@@ -51,7 +52,9 @@ local function decideKey(from, value, cost, isTaking, isCheck, isLease, isHeld)
       if not (isCheck and limit.part == 0) then
         reply[filled + 1], filled = s[2], filled + (kind.width - 1)
         if kind.width == 3 then reply[filled] = s[3] end
-        if kind.width == 4 then reply[filled - 1], reply[filled] = s[3], s[4] end
+        if kind.width == 6 then
+          reply[filled - 3], reply[filled - 2], reply[filled - 1], reply[filled] = s[3], s[4], s[5], s[6]
+        end
       end
       -- Each pack copies and hashes the whole value. To keep two numbers for the next one saves 2,000 instructions.
       if kept1 then new, kept1 = pack('<c0dd' .. kind.format, new, kept1, kept2, unpack(s)), nil
