@@ -17,15 +17,17 @@ test("each frontend reports a crossing, and the service logs it once", async (t)
     threshold: used / 100,
     limit: 100,
     used,
+    periodStart: "1970-01-01T00:00:00.000Z",
+    periodEnd: "2069-12-07T00:00:00.000Z",
   });
   const asked = { ...API, cost: 20 };
 
   assert.deepEqual(((await http("POST", "/v1/check", asked)).json as { crossed: [] }).crossed, [
     at(20),
   ]);
-  const { limitName, ...same } = at(40);
+  const { limitName, periodStart, periodEnd, ...same } = at(40);
   assert.deepEqual((await grpc.call("CheckLimit", asked)).crossed, [
-    { ...same, limit_name: limitName },
+    { ...same, limit_name: limitName, period_start: periodStart, period_end: periodEnd },
   ]);
   assert.deepEqual((await client.check(asked)).crossed, [at(60)]);
   assert.deepEqual((await client.settle(await client.reserve(API), 20)).crossed, [at(80)]);

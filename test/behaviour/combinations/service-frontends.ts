@@ -99,7 +99,15 @@ function grpcFrontend(grpc: GrpcClient, headers: Record<string, string>): Fronte
     async usage(request) {
       const { usages } = await call("GetUsage", { requests: [one(request)] });
       const [{ limits = [], plan }] = usages as [{ limits?: Fields[]; plan?: string }];
-      return { plan, limits: limits.map((limit) => ({ used: 0, held: 0, ...limit })) } as never;
+      return {
+        plan,
+        limits: limits.map((limit) => ({
+          used: 0,
+          held: 0,
+          availableAt: limit.available_at,
+          ...limit,
+        })),
+      } as never;
     },
     async reserve(requests, { id, ttl }) {
       const { decision, reservation } = await call("Reserve", {

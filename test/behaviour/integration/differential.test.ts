@@ -16,6 +16,7 @@ import {
 } from "../../support/histories.ts";
 import { holdEqual } from "../../support/hold-equal.ts";
 import { withLists, withPlainLists, withWaiters } from "../../support/list-histories.ts";
+import { MOVING_PERIODS } from "../../support/moving-histories.ts";
 import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
 import { isRelease, onlyLong, sized } from "../../support/size.ts";
 
@@ -61,6 +62,12 @@ test("memory and Redis keep the same counts, blocks and choices while limits cha
   await holdEqual(await startOwnRedis(context), withSomeEdges(withLists(CHANGING_LIMITS)), {
     numRuns: sized(500, 20),
   });
+});
+
+test("memory and Redis end the same units while periods move", {
+  skip: withoutRedis,
+}, async (context) => {
+  await holdEqual(await startOwnRedis(context), MOVING_PERIODS, { numRuns: sized(200, 20) });
 });
 
 test("memory and Redis give waiters the same turns", { skip: withoutRedis }, async (context) => {

@@ -1,4 +1,4 @@
-// If the start of a calendar window moves, each unit ends with its own period, also on nodes that decide in their memory.
+// If the start of a calendar window moves, each unit ends with its own period, also under hybrid and gossip.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

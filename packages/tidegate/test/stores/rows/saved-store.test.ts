@@ -30,6 +30,7 @@ import {
 import { Side } from "../../../../../test/support/history-side.ts";
 import { answerOf, asksOf, peeksAfter, START_US } from "../../../../../test/support/hold-equal.ts";
 import { withLists } from "../../../../../test/support/list-histories.ts";
+import { MOVING_PERIODS } from "../../../../../test/support/moving-histories.ts";
 import { chance, createSeededRandom } from "../../../../../test/support/seeded-random.ts";
 import { sized } from "../../../../../test/support/size.ts";
 import { windowFromFirstRequest } from "../../../src/algorithms/fixed-window/definition.ts";
@@ -86,6 +87,7 @@ for (const [name, histories] of [
   ...ALGORITHMS.map((one) => [one, withLists(historyArbitrary(one, true))] as const),
   ["refunds and leases", BUSY_LEASES],
   ["changing limits", withLists(CHANGING_LIMITS)],
+  ["moving periods", MOVING_PERIODS],
   ["fair shares", withLists(FAIR_SHARES)],
 ] as const) {
   test(`restarts change no answer of random histories: ${name}`, () =>
