@@ -180,7 +180,11 @@ export function createHinted(
 ): StoreDecision {
   const decision = createWithHeld(policy, key, state, verdict, held);
   if (verdict.wait === 0 || policy.thresholds === undefined) return decision;
-  return withUnreached(decision, unreachedOf({ policy, key, cost: verdict.cost }, state, held));
+  // After a refund or a settlement, a blocked key has a wait, although no limit has denied the cost.
+  const denies = ({ limitName }: Crossing) =>
+    verdict.waits?.[policy.limitNames.indexOf(limitName)] !== 0;
+  const unreached = unreachedOf({ policy, key, cost: verdict.cost }, state, held);
+  return withUnreached(decision, unreached.filter(denies));
 }
 
 function createWithHeld(
