@@ -192,7 +192,7 @@ async function openReference(t: TestContext, name: string): Promise<Page> {
 test("two clicks lead to every option of createLimiter, with its default", async (t) => {
   const page = await openReference(t, "LimiterOptions");
   const rows = await page.locator(".rp-doc tbody tr").allInnerTexts();
-  const source = read("packages/tidegate/src/create-limiter.ts");
+  const source = read("packages/tidegate/src/limiter-options.ts");
   const names = source.slice(0, source.indexOf("@internal")).match(/(?<=^ {2}readonly )\w+\??/gm);
   assert.deepEqual(
     rows.map((row) => row.trim().split(/\s/)[0]),
