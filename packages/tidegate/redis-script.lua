@@ -320,7 +320,12 @@ do
               if not (false and false) then
                 reply[filled + 1], filled = s2, filled + (6 - 1)
                 if true then
-                  reply[filled - 3], reply[filled - 2], reply[filled - 1], reply[filled] = s3, s4, s5, s6
+                  if false and s4 == 0 and s5 == 0 then
+                    filled = filled - 3
+                    reply[filled] = -s3
+                  else
+                    reply[filled - 3], reply[filled - 2], reply[filled - 1], reply[filled] = s3, s4, s5, s6
+                  end
                 end
               end
               if kept1 then new, kept1 = pack('<c0dddddddd', new, kept1, kept2, s1, s2, s3, s4, s5, s6), nil
@@ -615,7 +620,12 @@ do
                 if not (false and false) then
                   reply[filled + 1], filled = s2, filled + (6 - 1)
                   if true then
-                    reply[filled - 3], reply[filled - 2], reply[filled - 1], reply[filled] = s3, s4, s5, s6
+                    if false and s4 == 0 and s5 == 0 then
+                      filled = filled - 3
+                      reply[filled] = -s3
+                    else
+                      reply[filled - 3], reply[filled - 2], reply[filled - 1], reply[filled] = s3, s4, s5, s6
+                    end
                   end
                 end
                 if kept1 then new, kept1 = pack('<c0dddddddd', new, kept1, kept2, s1, s2, s3, s4, s5, s6), nil
@@ -904,7 +914,12 @@ do
               if not (true and false) then
                 reply[filled + 1], filled = s2, filled + (6 - 1)
                 if true then
-                  reply[filled - 3], reply[filled - 2], reply[filled - 1], reply[filled] = s3, s4, s5, s6
+                  if s4 == 0 and s5 == 0 then
+                    filled = filled - 3
+                    reply[filled] = -s3
+                  else
+                    reply[filled - 3], reply[filled - 2], reply[filled - 1], reply[filled] = s3, s4, s5, s6
+                  end
                 end
               end
               if kept1 then new, kept1 = pack('<c0dddddddd', new, kept1, kept2, s1, s2, s3, s4, s5, s6), nil
@@ -1207,7 +1222,12 @@ do
               if not (false and false) then
                 reply[filled + 1], filled = s2, filled + (6 - 1)
                 if true then
-                  reply[filled - 3], reply[filled - 2], reply[filled - 1], reply[filled] = s3, s4, s5, s6
+                  if false and s4 == 0 and s5 == 0 then
+                    filled = filled - 3
+                    reply[filled] = -s3
+                  else
+                    reply[filled - 3], reply[filled - 2], reply[filled - 1], reply[filled] = s3, s4, s5, s6
+                  end
                 end
               end
               if kept1 then new, kept1 = pack('<c0dddddddd', new, kept1, kept2, s1, s2, s3, s4, s5, s6), nil
@@ -3397,4 +3417,4 @@ end
 return reply
 
 -- Written by `npm run lua`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script c3d238cee1307959bcb896441b152f1a8f88a531 and "user_script:12", see line 12.
+-- If an error of Redis names the script 944e47c332647ee815346b8b467b2a0c1d097502 and "user_script:12", see line 12.

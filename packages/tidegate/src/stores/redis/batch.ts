@@ -324,8 +324,13 @@ function readCheck(
     scratch[offset + 1] = 0;
     if (!("partUs" in limit) || limit.partUs > 0) {
       for (let number = 1; number < limit.width; number += 1) {
-        scratch[offset + number] = numbers[reply.position]!;
+        const value = numbers[reply.position]!;
+        scratch[offset + number] = Math.abs(value);
         reply.position += 1;
+        if (value >= 0) continue;
+        // A negated number is followed only by zeros, which the reply leaves out.
+        scratch.fill(0, offset + number + 1, offset + limit.width);
+        break;
       }
     }
     offset += limit.width;

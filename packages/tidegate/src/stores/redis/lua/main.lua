@@ -49,6 +49,7 @@
 --       Check of plain limits: the numbers of each limit. The first is relative to now, and doubled. If the cost was
 --         taken, 1 is added in the first limit. The others are as stored, and left out for buckets whose units return
 --         after whole microseconds.
+--         A calendar window may negate its end, and leave out the zeros after it.
 --       Lease request: twice the granted units, plus 1 if marks follow; the units that others hold; the numbers of each
 --         limit after the grant, the first relative to now; and, if refunds have moved the marks, the mark of each
 --         limit minus its first number.

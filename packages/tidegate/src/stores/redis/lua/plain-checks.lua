@@ -53,7 +53,13 @@ local function decideKey(from, value, cost, isTaking, isCheck, isLease, isHeld)
         reply[filled + 1], filled = s[2], filled + (kind.width - 1)
         if kind.width == 3 then reply[filled] = s[3] end
         if kind.width == 6 then
-          reply[filled - 3], reply[filled - 2], reply[filled - 1], reply[filled] = s[3], s[4], s[5], s[6]
+          -- To leave out three zeros saves 2,000 instructions.
+          if isCheck and s[4] == 0 and s[5] == 0 then
+            filled = filled - 3
+            reply[filled] = -s[3]
+          else
+            reply[filled - 3], reply[filled - 2], reply[filled - 1], reply[filled] = s[3], s[4], s[5], s[6]
+          end
         end
       end
       -- Each pack copies and hashes the whole value. To keep two numbers for the next one saves 2,000 instructions.
