@@ -55,11 +55,16 @@ const credits = (limit: number) => [fixedWindow({ name: "credits", limit, window
 /** An event can repeat. In a real shop, `sent` is a table with a unique index. */
 function mailOnce(sendMail: SaasOptions["sendMail"]) {
   const sent = new Set<string>();
-  return ({ key, used, limit, threshold, periodStart }: Crossing) => {
+  return async ({ key, used, limit, threshold, periodStart }: Crossing) => {
     const id = `${key} ${periodStart} ${limit} ${threshold}`;
     if (sent.has(id)) return;
     sent.add(id);
-    return sendMail(key, `You have used ${used} of ${limit} requests.`);
+    try {
+      await sendMail(key, `You have used ${used} of ${limit} requests.`);
+    } catch (error) {
+      sent.delete(id);
+      throw error;
+    }
   };
 }
 
@@ -140,7 +145,7 @@ export function createSaas({ customers, sendMail, store, clock }: SaasOptions) {
     }
   });
 
-  /** Returns the requests of last month by customer. Run it on the first day, and store the result. */
+  /** Returns the requests of last month by customer. Run it on each billing day, and store the result. */
   async function lastMonth(): Promise<Map<string, number>> {
     const usages = await limiter.usage(
       customers.map((customer) => ({

@@ -29,7 +29,7 @@ export function usagePage(
     <h1>Usage of ${escaped(customer.id)}</h1>
     <section>
       <h2>Requests, ${customer.plan} plan</h2>
-      <p><b>${count(month.used)}</b> of ${count(month.limit)} used since ${day(month.periodStart!)}</p>
+      <p><b>${count(month.used)}</b> of ${count(month.limit)} used in the period from ${day(month.periodStart!)}</p>
       ${meter(month)}
       <p>The quota renews on ${day(month.periodEnd!)}. Last month: ${count(month.previous!)}.</p>
       ${next ? `<p>Your next request is possible on ${new Date(next).toUTCString()}.</p>` : ""}

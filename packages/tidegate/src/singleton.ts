@@ -40,6 +40,10 @@ export function singletonOf(
       store.attach(undefined);
       void store.detach(undefined);
     }
+    if (!Object.keys(options.policies).some((policy) => written.has(policy))) {
+      const message = `All policies of the singleton "${name}" were replaced. Two limiters need different names.`;
+      contextOf(limiter).warn({ code: "TIDEGATE_SINGLETON_REPLACED", message });
+    }
     updatePolicies(limiter, options, written);
     hooks = options.telemetry;
     for (const [option, value] of Object.entries(fixedOptions(options))) {

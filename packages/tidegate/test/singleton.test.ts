@@ -9,6 +9,7 @@ import {
   memoryStore,
   slidingLog,
 } from "tidegate";
+import { betterAuthStorage } from "tidegate/drop-in";
 import { type clientIp, withRateLimit } from "tidegate/fetch";
 import { redisStore } from "tidegate/redis";
 import { eventually } from "../../../test/support/eventually.ts";
@@ -64,6 +65,21 @@ test("a change that needs a restart is reported once", () => {
     });
   assert.equal(messages.length, 1);
   assert.match(messages[0]!, /^2097152 .*keeps its earlier store/);
+});
+
+test("two different limiters with one name are reported", () => {
+  const codes: string[] = [];
+  load({ telemetry: { onWarning: ({ code }) => codes.push(code) } });
+  load({ policies: { login: policyOf(1) } });
+  assert.deepEqual(codes, ["TIDEGATE_SINGLETON_REPLACED"]);
+});
+
+test("a drop-in store that is created again keeps its counts", async (t) => {
+  for (const expected of [true, false]) {
+    const storage = betterAuthStorage({ singleton: "auth", store: memoryStore() });
+    t.after(() => storage.close());
+    assert.equal((await storage.consume("ann", { window: 3_600, max: 1 })).allowed, expected);
+  }
 });
 
 test("each name has its own limiter, and close() frees it", async () => {

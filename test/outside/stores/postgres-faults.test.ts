@@ -7,6 +7,7 @@ import { Socket } from "node:net";
 import { after, test } from "node:test";
 import pg from "pg";
 import { createLimiter, fixedWindow } from "tidegate";
+import { betterAuthStorage } from "tidegate/drop-in";
 import { postgresSchema, postgresStore } from "tidegate/postgres";
 import { InPostgres } from "../../../packages/tidegate/src/stores/sql/in-postgres.ts";
 import {
@@ -260,3 +261,12 @@ for (const [statement, source] of Object.entries({ SELECT: "store", COMMIT: "fai
     assert.equal(await used(limiter, statement), 1);
   });
 }
+
+test("the onStoreFailure of a drop-in store wins over the default of PostgreSQL", async (context) => {
+  const store = postgresStore({ url: "postgres://127.0.0.1:1" });
+  const storage = betterAuthStorage({ store, onStoreFailure: "error" });
+  context.after(() => storage.close());
+  await assert.rejects(storage.consume("ann", { window: 60, max: 1 }), {
+    code: "STORE_UNAVAILABLE",
+  });
+});

@@ -51,7 +51,7 @@ test("a month: two mails, an upgrade, and the total in the next month", async (c
   ]);
   ada.plan = "pro";
   assert.equal(await allowed(1), 1);
-  assert.match(await page(), /101 of 100,000 used since March 1, 2026/);
+  assert.match(await page(), /101 of 100,000 used in the period from March 1, 2026/);
   clock.advanceMs(3_600_000);
   assert.match(await page(), /\s0 of 100,000 .*renews on May 1, 2026. Last month: 101/s);
   assert.deepEqual(Object.fromEntries(await lastMonth()), { ada: 101, grace: 0 });

@@ -49,7 +49,7 @@ export function clientKey(request: object, client: Client): string {
   const wrong = "must come from an IPv4 or IPv6 address";
   const remedy =
     `behind a proxy, trust it, as in ${example}; ` +
-    "without an IP address, as in a test that opens no connection, pass a key function";
+    "without an IP address, as in a test that opens no connection, pass a key function to the middleware";
   throw invalid({ path: ["key"], wrong, got: show(address), remedy }, "INVALID_REQUEST");
 }
 

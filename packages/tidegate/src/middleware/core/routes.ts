@@ -45,8 +45,7 @@ function inherited(
 ): object {
   const hasDefault =
     defaults.policy === undefined ||
-    [policy].flat().includes(defaults.policy) ||
-    policy === defaults.policy;
+    [defaults.policy].flat().some((name) => [policy].flat().includes(name));
   return hasDefault || isByPolicy(defaults.limits) ? defaults : { ...defaults, limits: undefined };
 }
 

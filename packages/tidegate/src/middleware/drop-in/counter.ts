@@ -17,6 +17,8 @@ import type { Store } from "../../ports/handles.ts";
 export interface DropInOptions {
   /** Keeps the counts: `redisStore({ url })` of "tidegate/redis". Several drop-in stores can share one. */
   readonly store: Store;
+  /** As in createLimiter(): a name of its own, so that a dev server opens only one connection. Default: none. */
+  readonly singleton?: string | undefined;
   /** Separates the counts of limiters that have the same numbers. It must be equal on all nodes. Default "". */
   readonly prefix?: string;
   /** Timeout of a call to the store, "1ms" to "1s". Default "1s". */
@@ -59,6 +61,7 @@ export class Counter {
   constructor(name: string, options: DropInOptions, defaultOnFailure: "error" | "local" = "error") {
     validateOptions(`the store for ${name}`, options, [
       "store",
+      "singleton",
       "prefix",
       "timeout",
       "onStoreFailure",
@@ -68,11 +71,11 @@ export class Counter {
     if (typeof prefix !== "string") throw optionError("prefix", "a string", prefix);
     validateWord("onStoreFailure", onStoreFailure, ["error", "allow", "local"]);
     this.#name = name;
-    this.#options = { store, prefix, onStoreFailure };
+    this.#options = { store, prefix, onStoreFailure, singleton: options.singleton };
     this.#policy = {
       limits: [limitOf({ windowMs: 60_000 })],
       timeout,
-      ...(onStoreFailure === "local" && { onStoreFailure }),
+      onStoreFailure: onStoreFailure === "local" ? "local" : "allow",
     };
     this.open();
   }
@@ -81,6 +84,7 @@ export class Counter {
   open(): void {
     if (this.#isOpen) return;
     this.#limiter = createLimiter({
+      singleton: this.#options.singleton,
       store: this.#options.store,
       policies: { [this.#name]: this.#policy },
     });

@@ -51,6 +51,7 @@ export class LeaseKeeper {
   readonly #debts = new Set<Lease>();
   /** By then, the units of all grants are spent or have gone back. */
   #holdsUntil = 0;
+  #sweepHasRef = false;
   #cancelSweep: (() => void) | undefined;
 
   constructor(options: LeaseKeeperOptions) {
@@ -228,8 +229,10 @@ export class LeaseKeeper {
     // No decision has these: the units of other nodes have kept a crossing, or a debt has made it.
     if (lease.policy.thresholds !== undefined)
       reportCrossed(this.#options.telemetry, { crossed: lease.takeCrossed(now) });
-    if (outcome.lease!.units > 0)
+    if (outcome.lease!.units > 0) {
       this.#holdsUntil = Math.max(this.#holdsUntil, now + request.ask.keepUs);
+      this.#sweepLater();
+    }
     this.#passOnUnserved(lease);
     // The waiting checks have taken their units. A dropped lease returns the rest.
     if (lease.isDropped) lease.held.setAside();
@@ -258,7 +261,10 @@ export class LeaseKeeper {
 
   /** One timer serves all leases. It keeps the process alive only while units may have to go back. */
   #sweepLater(ref = true): void {
-    this.#cancelSweep ??= this.#options.timer.after(
+    if (this.#cancelSweep !== undefined && (this.#sweepHasRef || !ref)) return;
+    this.#cancelSweep?.();
+    this.#sweepHasRef = ref;
+    this.#cancelSweep = this.#options.timer.after(
       SWEEP_MS,
       () => {
         this.#cancelSweep = undefined;
