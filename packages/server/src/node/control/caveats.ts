@@ -1,6 +1,6 @@
 // The reasons why a new change does less than its author may expect.
 
-import { looksLikePattern } from "tidegate/internal";
+import { looksLikePattern } from "tidegate/internal/service";
 import { canonicalKey } from "tidegate/validation";
 import type { OverrideDefinition, PolicyDefinition } from "../resources.ts";
 import { sayUnusedOptions } from "../store/store-settings.ts";
