@@ -153,8 +153,9 @@ export const LAYERS: readonly Layer[] = [
   },
   { files: ["middleware/"], may: BELOW_MIDDLEWARE, packages: [] },
   { files: ["opentelemetry/"], may: [...DOWN, "runtime/"], packages: [] },
+  { files: ["internal.ts"], may: [...DOWN, "calls/", "stores/", "runtime/"], packages: [] },
   {
-    files: ["internal.ts", "internal-service.ts"],
+    files: ["internal-service.ts"],
     may: [...DOWN, "calls/", "stores/", "runtime/", "middleware/core/denial-page.ts"],
     packages: [],
   },

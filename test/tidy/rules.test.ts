@@ -263,7 +263,7 @@ describe("directions", () => {
     );
     assert.deepEqual(
       may.flatMap(({ files }) => files).filter((file) => !file.startsWith("middleware/")),
-      ["index.ts"],
+      ["internal-service.ts", "index.ts"],
     );
   });
 });
