@@ -9,7 +9,7 @@ from urllib.request import Request, urlopen
 
 SETTINGS = json.loads(os.environ["SETTINGS"])
 UP, MOUNT = SETTINGS["upstream"], SETTINGS.get("mount")
-OPTIONS = {"policy": SETTINGS.get("policy")}
+OPTIONS = {"policy": SETTINGS.get("policy", "rate")}
 CLIENT = {"url": SETTINGS["service"], "timeout": 20}
 TEXT = "the tide is high\n" * 4000
 PACKED = gzip.compress(TEXT.encode(), mtime=0)
