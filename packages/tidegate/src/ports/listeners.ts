@@ -1,4 +1,4 @@
-import type { InternalTelemetry } from "./telemetry.ts";
+import type { InternalTelemetry, Warning } from "./telemetry.ts";
 
 /** The telemetries of a store's users. */
 export class Listeners {
@@ -10,6 +10,10 @@ export class Listeners {
     if (telemetry !== undefined) this.#ofUsers.push(telemetry);
     this.all = [...new Set(this.#ofUsers)];
   }
+
+  readonly warn = (warning: Warning): void => {
+    for (const telemetry of this.all) telemetry.onWarning?.(warning);
+  };
 
   /** Removes a user of `telemetry`, and the telemetry with its last user. */
   remove(telemetry: InternalTelemetry | undefined): void {

@@ -43,7 +43,7 @@ export const systemScheduler: Scheduler = {
   afterTick(work) {
     const immediate = findImmediate();
     if (immediate === immediateAtLoad) return void immediate(work);
-    // One of the two may be the fake of a test, which never runs by itself.
+    // Either function may be a fake timer, which runs only if a test advances it.
     let calls = 0;
     const once = () => calls++ === 0 && work();
     immediateAtLoad(once);

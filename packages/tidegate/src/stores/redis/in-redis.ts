@@ -16,7 +16,7 @@ import {
   SPLIT_AGAIN,
   type StoreProtocol,
 } from "../../ports/store.ts";
-import type { InternalTelemetry, Warning } from "../../ports/telemetry.ts";
+import type { InternalTelemetry } from "../../ports/telemetry.ts";
 import { type Timer, waitAtMost } from "../../ports/timer.ts";
 import type { PauseWatch } from "../../runtime/system-clock.ts";
 import { ANNOUNCE } from "./announce.ts";
@@ -123,7 +123,7 @@ export class InRedis implements StoreProtocol {
     this.#script = script;
     this.#options = options;
     const { clock, prefix, watchesData } = options;
-    const warn = this.#warn;
+    const warn = this.#listeners.warn;
     const listeners = this.#listeners;
     const shards = new Shards(commands, warn, options.proxy);
     this.#shards = shards;
@@ -271,10 +271,6 @@ export class InRedis implements StoreProtocol {
     this.#flush();
   }
 
-  readonly #warn = (warning: Warning): void => {
-    for (const telemetry of this.#listeners.all) telemetry.onWarning?.(warning);
-  };
-
   split(parts: readonly Part[]): readonly (readonly Part[])[] {
     const { groupOf } = this.#shards;
     if (groupOf === undefined) return [parts];
@@ -353,7 +349,7 @@ export class InRedis implements StoreProtocol {
       if (!this.#calls.isFailing || this.#connecting.pending !== undefined) interrupted();
     };
     this.#pauses = this.#options.watchPauses?.(interrupted);
-    this.#stopWatching = this.#commands.watch?.({ lost, onWarning: this.#warn });
+    this.#stopWatching = this.#commands.watch?.({ lost, onWarning: this.#listeners.warn });
   }
 
   async detach(telemetry: InternalTelemetry | undefined): Promise<void> {

@@ -102,14 +102,7 @@ function serverOf(address: RedisUrl, tls: ConnectionOptions): object {
   if (kind === "single") return { ...nodes[0]!, ...plain };
   const { sentinelUsername, sentinelPassword } = address;
   const secure = address.tls ? { enableTLSForSentinelMode: true, sentinelTLS: tls } : {};
-  return {
-    sentinels: [...nodes],
-
-    name,
-    sentinelUsername,
-    sentinelPassword,
-    ...secure,
-  };
+  return { sentinels: [...nodes], name, sentinelUsername, sentinelPassword, ...secure };
 }
 
 function keepName(name: string, callback: (error: null, address: string) => void): void {

@@ -1,8 +1,7 @@
 // Ends a connection that is silent during its set-up: it was accepted but never answered, or its server is loading data
 // and ioredis would pause for up to ten seconds. Only for connections that Tidegate opens.
 
-import type { Timer } from "../../ports/timer.ts";
-import { BACKGROUND } from "../../ports/timer.ts";
+import { BACKGROUND, type Timer } from "../../ports/timer.ts";
 
 /** Longest silence during set-up. Half of the time for a recovery, because the next attempt starts after it. */
 const SILENT_MS = 500;

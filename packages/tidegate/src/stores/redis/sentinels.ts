@@ -4,8 +4,7 @@
 import type { Redis, RedisOptions } from "ioredis";
 import type { RedisUrl } from "../../options/redis-url.ts";
 import type { Warning } from "../../ports/telemetry.ts";
-import type { Timer } from "../../ports/timer.ts";
-import { BACKGROUND } from "../../ports/timer.ts";
+import { BACKGROUND, type Timer } from "../../ports/timer.ts";
 import { loadIoredis, unrefLink } from "./open-ioredis.ts";
 
 /** Delay before a lost Sentinel is tried again. */
