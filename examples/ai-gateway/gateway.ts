@@ -3,7 +3,7 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import { pipeline } from "node:stream/promises";
 import type { Limiter } from "tidegate";
-import { limitFetch } from "tidegate/ai";
+import { limitModelFetch } from "tidegate/ai";
 import { hideUsage } from "./hide-usage.ts";
 import { bound, CHAT, fieldsOf, MAXIMUMS, problemOf, valuesIn } from "./requests.ts";
 import { type GatewayCaller, type GatewaySettings, hashOf, type Upstream } from "./settings.ts";
@@ -88,7 +88,7 @@ async function forward(
   );
   if (upstream === undefined) return sendError(response, 404, "The model is not in /v1/models.");
 
-  const limitedFetch = limitFetch({
+  const limitedFetch = limitModelFetch({
     limiter,
     budgets: [
       { policy: "user", key: caller.user },

@@ -134,6 +134,7 @@ export const LAYERS: readonly Layer[] = [
   },
   framework("express", ["express"]),
   framework("fastify", ["fastify"]),
+  framework("fetch", []),
   framework("grpc", ["@grpc/grpc-js"]),
   framework("hono", ["hono"]),
   framework("koa", ["koa"]),
@@ -148,7 +149,12 @@ export const LAYERS: readonly Layer[] = [
   },
   {
     files: ["middleware/ai/"],
-    may: [...BELOW_MIDDLEWARE, "middleware/core/"],
+    may: [...BELOW_MIDDLEWARE, "middleware/core/", "middleware/outgoing/"],
+    packages: [],
+  },
+  {
+    files: ["middleware/outgoing/"],
+    may: [...BELOW_MIDDLEWARE, "middleware/core/", "calls/call-context.ts"],
     packages: [],
   },
   { files: ["middleware/"], may: BELOW_MIDDLEWARE, packages: [] },

@@ -8,7 +8,7 @@ import type { AddressInfo } from "node:net";
 import { setTimeout } from "node:timers/promises";
 import OpenAI from "openai";
 import { createLimiter, tokenBucket } from "tidegate";
-import { limitFetch } from "tidegate/ai";
+import { limitModelFetch } from "tidegate/ai";
 import { createModelServer } from "../../../examples/ai-gateway/model-server.ts";
 import { DARK, LIGHT } from "./svg.ts";
 
@@ -33,7 +33,7 @@ async function run(way: (typeof WAYS)[number]): Promise<number[]> {
     apiKey: "none",
     baseURL: `http://127.0.0.1:${(server.address() as AddressInfo).port}/v1`,
     maxRetries: 0,
-    fetch: way === "tidegate/ai" ? limitFetch({ limiter, budgets: KEY }) : undefined,
+    fetch: way === "tidegate/ai" ? limitModelFetch({ limiter, budgets: KEY }) : undefined,
   }).chat;
   let calls = 0;
   async function call() {

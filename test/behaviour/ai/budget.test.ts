@@ -10,7 +10,7 @@ import {
   manualClock,
   tokenBucket,
 } from "tidegate";
-import { limitFetch } from "tidegate/ai";
+import { limitModelFetch } from "tidegate/ai";
 import { connect, serve } from "../../../packages/client/test/support.ts";
 import {
   CHAT,
@@ -271,7 +271,7 @@ it("a Request is counted and sent unchanged; other URLs pass", async (t) => {
     budgets: ({ headers }) => ({ ...USER, key: headers.get("user")! }),
   });
   const sent: string[] = [];
-  const send = limitFetch({
+  const send = limitModelFetch({
     ...budget,
     async fetch(input, init) {
       sent.push(await new Request(input, init).text());
@@ -306,7 +306,7 @@ it("wrong options throw at once", (t) => {
     [{ limiter: undefined }, /^limiter must be/],
   ];
   for (const [options, message] of wrong)
-    assert.throws(() => limitFetch({ ...budget, ...options }), { message });
+    assert.throws(() => limitModelFetch({ ...budget, ...options }), { message });
 });
 
 it("names a limit whose unit no model call has, at the start or at the first call", async (t) => {
@@ -315,7 +315,7 @@ it("names a limit whose unit no model call has, at the start or at the first cal
   const budgets = { policy: "user", key: "ada" } as const;
   const message =
     /or microdollars for the limit "minute" of the budget "user", got "token".*mean tokens/;
-  assert.throws(() => limitFetch({ limiter, budgets }), { message });
+  assert.throws(() => limitModelFetch({ limiter, budgets }), { message });
 
   const errors: unknown[] = [];
   const onError = (error: unknown) => errors.push(error);

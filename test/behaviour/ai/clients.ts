@@ -9,7 +9,12 @@ import { createOpenAI } from "@ai-sdk/openai";
 import Anthropic from "@anthropic-ai/sdk";
 import { generateText, streamText, wrapLanguageModel } from "ai";
 import OpenAI from "openai";
-import { type BudgetOptions, limitAnthropic, limitFetch, limitLanguageModel } from "tidegate/ai";
+import {
+  type BudgetOptions,
+  limitAnthropic,
+  limitLanguageModel,
+  limitModelFetch,
+} from "tidegate/ai";
 
 export const MAX_TOKENS = 100;
 const apiKey = "key-of-ada";
@@ -31,7 +36,7 @@ const openAi = (url: string, budget: BudgetOptions | undefined, maxRetries = 0) 
     baseURL: `${url}/v1`,
     maxRetries,
     logLevel: "off",
-    fetch: budget && limitFetch(budget),
+    fetch: budget && limitModelFetch(budget),
   });
 
 export const chatWith =

@@ -8,7 +8,7 @@ import { text } from "node:stream/consumers";
 import { after, before, describe, it, type TestContext } from "node:test";
 import OpenAI from "openai";
 import { calendarWindow, concurrency, createLimiter, manualClock, tokenBucket } from "tidegate";
-import { type BudgetOptions, limitFetch } from "tidegate/ai";
+import { type BudgetOptions, limitModelFetch } from "tidegate/ai";
 import { type Client, type Connect, listen, model } from "../../behaviour/ai/clients.ts";
 import { eventually } from "../../support/eventually.ts";
 import { FOR_BOTH, FOR_OLLAMA, require } from "./clients.ts";
@@ -68,7 +68,12 @@ function setUp(t: TestContext, options: Partial<BudgetOptions> = {}) {
       return { input: input!.used, output: output!.used };
     });
   const openAi = ({ url }: ModelServer) =>
-    new OpenAI({ apiKey: "none", baseURL: `${url}/v1`, maxRetries: 0, fetch: limitFetch(budget) });
+    new OpenAI({
+      apiKey: "none",
+      baseURL: `${url}/v1`,
+      maxRetries: 0,
+      fetch: limitModelFetch(budget),
+    });
   return { limiter, budget, warnings, charged, openAi };
 }
 
@@ -211,7 +216,10 @@ describe("other cases", () => {
   it("embeddings are charged as each server reports them", async (t) => {
     const { openAi, budget, charged, warnings } = setUp(t);
     const body = { model, input: ["Hi", "there"] };
-    const own = new (require("ollama").Ollama)({ host: ollama.url, fetch: limitFetch(budget) });
+    const own = new (require("ollama").Ollama)({
+      host: ollama.url,
+      fetch: limitModelFetch(budget),
+    });
     let input = (await own.embed(body)).prompt_eval_count;
     for (const server of [llama, ollama])
       input += (await openAi(server).embeddings.create(body)).usage.prompt_tokens;

@@ -1,6 +1,6 @@
 // The clients of the short tests, and those that only a real server can answer.
 
-import { limitFetch } from "tidegate/ai";
+import { limitModelFetch } from "tidegate/ai";
 import {
   aiSdk,
   CLIENTS,
@@ -26,7 +26,7 @@ interface LangChainModel {
 
 function langChain(create: (url: string, send: typeof fetch) => LangChainModel): Connect {
   return (url, budget) => {
-    const chat = create(url, limitFetch(budget!));
+    const chat = create(url, limitModelFetch(budget!));
     return {
       ask: async (prompt) => (await chat.invoke(prompt)).text,
       async *stream(prompt, signal) {
@@ -38,7 +38,7 @@ function langChain(create: (url: string, send: typeof fetch) => LangChainModel):
 
 function ollama(method: "chat" | "generate"): Connect {
   return (host, budget) => {
-    const client = new (require("ollama").Ollama)({ host, fetch: limitFetch(budget!) });
+    const client = new (require("ollama").Ollama)({ host, fetch: limitModelFetch(budget!) });
     const send = (prompt: string, stream: boolean) => {
       const input =
         method === "chat" ? { messages: [{ role: "user", content: prompt }] } : { prompt };

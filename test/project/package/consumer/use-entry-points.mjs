@@ -6,7 +6,7 @@ import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import express from "express";
 import { createLimiter, fixedWindow, TidegateError, tokenBucket } from "tidegate";
-import { limitFetch } from "tidegate/ai";
+import { limitModelFetch } from "tidegate/ai";
 import { rateLimit } from "tidegate/express";
 import { openTelemetry } from "tidegate/opentelemetry";
 import { redisStore } from "tidegate/redis";
@@ -37,7 +37,7 @@ server.closeAllConnections();
 console.log("tidegate/express");
 
 const budgets = { policy: "api", key: "a" };
-const denied = await limitFetch({ limiter, budgets })(`${url}v1/responses`, {
+const denied = await limitModelFetch({ limiter, budgets })(`${url}v1/responses`, {
   method: "POST",
   body: "{}",
 });

@@ -1,5 +1,6 @@
 // The adapter for the Vercel AI SDK.
 
+import type { ResponseHead } from "../outgoing/pauses.ts";
 import { textsOf } from "./apis.ts";
 import { Budget, type Turn } from "./budget.ts";
 import { DeniedCall, type Failure } from "./denied-call.ts";
@@ -44,6 +45,7 @@ export function limitLanguageModel<Name extends string>(
     wrapGenerate: (call) =>
       inTurn(budget, call, false, async (turn) => {
         const result = await call.doGenerate();
+        await turn.follow(responseOf(result));
         turn.record(result, readPart);
         await turn.end(true);
         return result;
@@ -51,6 +53,7 @@ export function limitLanguageModel<Name extends string>(
     wrapStream: (call) =>
       inTurn(budget, call, true, async (turn) => {
         const result = await call.doStream();
+        await turn.follow(responseOf(result));
         const size = (part: Json) => PART_BYTES + (part.delta?.length ?? 0);
         const stream = turn.watch(result.stream, size, (part = {}) => turn.record(part, readPart));
         return { ...result, stream };
@@ -76,9 +79,16 @@ async function inTurn<Result>(
   });
   if (turn instanceof DeniedCall) throw turn;
   return send(turn).catch(async (error: Failure) => {
+    // A denial of another budget, around the same model, is not the provider's.
+    if (error?.statusCode !== undefined && !(error instanceof DeniedCall))
+      await turn.follow({ status: error.statusCode, headers: new Headers(error.responseHeaders) });
     await turn.end(false, error);
     throw error;
   });
+}
+
+function responseOf({ response }: Json): ResponseHead {
+  return { status: 200, headers: new Headers(response?.headers) };
 }
 
 /** Reads a part of a stream, or the result of a call without one. */

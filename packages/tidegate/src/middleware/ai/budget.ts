@@ -8,23 +8,26 @@ import { show } from "../../options/problem.ts";
 import { emitWarning } from "../../runtime/warnings.ts";
 import { reportError } from "../core/call-guard.ts";
 import { type MisuseCode, reportOnce } from "../core/misuse.ts";
-import { DeniedCall, denialOf, type Failure, pauseMsOf } from "./denied-call.ts";
+import { PAUSED, Pauses, type ResponseHead, sleep, UP_TO_A_DAY } from "../outgoing/pauses.ts";
+import { watch } from "../outgoing/watch.ts";
+import { DeniedCall, denialOf, type Failure } from "./denied-call.ts";
 import {
+  type BudgetKey,
   type BudgetOptions,
   describeBudget,
   type ModelCall,
   type Price,
   type TokenUsage,
-  UP_TO_A_DAY,
   validateBudget,
   validatePrice,
 } from "./options.ts";
 import { type Asked, type CallTokens, TokenMeter, type UsageReport } from "./token-meter.ts";
 import { type CallCost, mapUnits, unitsOf } from "./tokens.ts";
-import { watch } from "./watch.ts";
 
 /** An allowed call. */
 export interface Turn {
+  /** Pauses the `provider` key if the response asks for that. Call it before `end`. Never rejects. */
+  follow(response: ResponseHead): Promise<unknown>;
   /** Records an event of the response. Never throws. */
   record<Event>(event: Event, read: (event: Event) => UsageReport): void;
   /** Settles at the first call. Never rejects. */
@@ -44,17 +47,27 @@ const NO_AUDIO_PRICE =
 export class Budget {
   readonly #readTimeoutMs: number;
   readonly #options: BudgetOptions;
+  readonly #pauses: Pauses;
+  readonly #maxWaitMs: number;
 
   constructor(owner: string, options: BudgetOptions, extraOptions?: string[]) {
     validateBudget(owner, options, extraOptions);
     this.#options = options;
+    this.#pauses = new Pauses(options);
+    const { maxWait = 0 } = options;
+    this.#maxWaitMs = maxWait === 0 ? 0 : validateDuration("maxWait", maxWait, UP_TO_A_DAY);
     this.#readTimeoutMs = validateDuration("readTimeout", options.readTimeout ?? "1m", UP_TO_A_DAY);
   }
 
   /** Rejects only if the call's signal aborts. */
   async open(asked: Asked): Promise<Turn | DeniedCall> {
     try {
-      return await this.#open(asked);
+      const { provider } = this.#options;
+      const account = typeof provider === "function" ? await provider(asked.call) : provider;
+      const pauseMs = account ? this.#pauses.localMs(account) : 0;
+      if (pauseMs > this.#maxWaitMs) return new DeniedCall(429, PAUSED, pauseMs);
+      await sleep(pauseMs, asked.signal);
+      return await this.#open(asked, account, this.#maxWaitMs - pauseMs);
     } catch (error) {
       asked.signal?.throwIfAborted();
       this.#report(error);
@@ -76,10 +89,13 @@ export class Budget {
     }
   }
 
-  async #open(asked: Asked): Promise<Turn | DeniedCall> {
-    const { limiter, budgets = [], provider, prices, maxWait } = this.#options;
+  async #open(
+    asked: Asked,
+    account: BudgetKey | undefined,
+    maxWait: number,
+  ): Promise<Turn | DeniedCall> {
+    const { limiter, budgets = [], prices } = this.#options;
     const { call, signal } = asked;
-    const account = typeof provider === "function" ? await provider(call) : provider;
     const chosen = typeof budgets === "function" ? await budgets(call) : budgets;
     const keys = [chosen, account ?? []].flat();
     await limiter.connecting?.();
@@ -102,18 +118,17 @@ export class Budget {
         await scheduled;
       };
       meter.start();
+      const sent = account && this.#pauses.begin(account);
       opened.resolve({
         end,
+        follow: async (response) => sent?.follow(response),
         record: (event, read) => this.#guard(() => meter.record(read(event))),
         watch: (source, size, see) =>
           watch(source, { signal, timeoutMs: this.#readTimeoutMs, size, see, end }),
       });
       const [isComplete, failure] = await ended.promise;
+      sent?.end();
       for (const [code, message] of meter.differences(isComplete)) this.warn(code, message);
-      // The block comes first, because the settlement wakes the next call.
-      const pauseMs = pauseMsOf(failure);
-      if (account !== undefined && pauseMs > 0)
-        await limiter.block(account, pauseMs).catch(this.#report);
       const { likely, least } = this.#costOf(meter.measure(isComplete, failure), call, price);
       // The unknown part of a call stays as it was reserved.
       const used = costs.map((reserved) =>

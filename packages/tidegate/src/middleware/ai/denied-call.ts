@@ -2,10 +2,7 @@
 
 import type { Decision } from "../../decision.ts";
 import { MAX_WAIT_MS } from "../../options/duration.ts";
-import { readRetryAfter } from "../../options/retry-after.ts";
-import { dateAfter } from "../../runtime/system-clock.ts";
 import { denialProblem } from "../core/problem-details.ts";
-import { UP_TO_A_DAY } from "./options.ts";
 
 /** For a longer wait, OpenAI's client and the AI SDK retry at once, and Anthropic's sleeps for up to 24 days. */
 const RETRY_BELOW_MS = 60_000;
@@ -101,13 +98,4 @@ export function isFree(failure: Failure | undefined): boolean {
   return [failure, cause, cause?.cause].some((error) =>
     NOT_SENT.test(`${error?.code} ${error?.syscall}`),
   );
-}
-
-/** Returns the wait that a 429 of the provider states; 0 if there is none. */
-export function pauseMsOf(failure: Failure | undefined): number {
-  // A denial of another budget, around the same model, is not the provider's.
-  if (failure?.statusCode !== 429 || failure instanceof DeniedCall) return 0;
-  const { "retry-after-ms": ms, "retry-after": text } = failure.responseHeaders ?? {};
-  const waitMs = readRetryAfter(Number(ms) || text, dateAfter(0).getTime());
-  return Math.min(waitMs || 0, UP_TO_A_DAY.mostMs);
 }

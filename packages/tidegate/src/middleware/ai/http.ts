@@ -2,6 +2,7 @@
 
 import { validateWord } from "../../options/options.ts";
 import { requireFunction } from "../core/options.ts";
+import { withBody } from "../outgoing/watch.ts";
 import { APIS, type Api, FREE_PATH, outputOf } from "./apis.ts";
 import { Budget } from "./budget.ts";
 import { DeniedCall, type Failure } from "./denied-call.ts";
@@ -14,8 +15,8 @@ export interface HttpBudgetOptions<Name extends string = string> extends BudgetO
   readonly otherPaths?: "pass" | "reject";
 }
 
-/** Options of `limitFetch`. */
-export interface FetchOptions<Name extends string = string> extends HttpBudgetOptions<Name> {
+/** Options of `limitModelFetch`. */
+export interface ModelFetchOptions<Name extends string = string> extends HttpBudgetOptions<Name> {
   /** Sends the requests. Default: the global `fetch`. */
   readonly fetch?: typeof fetch;
 }
@@ -34,15 +35,17 @@ const MAX_EVENT_LENGTH = 2 ** 24;
 const DONE = "[DONE]";
 
 /**
- * Creates a `fetch` with a budget: `new OpenAI({ fetch: limitFetch(options) })`. It counts Chat Completions, Responses,
- * embeddings, Anthropic's Messages and Ollama's own API. A denial is a response with status 429.
+ * Creates a `fetch` with a budget: it counts the tokens of Chat Completions, Responses, embeddings, Anthropic's
+ * Messages and Ollama's own API. A denial is a response with status 429. To count only calls, use `limitFetch`.
  * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
  * @example
- * const openai = new OpenAI({ fetch: limitFetch({ limiter, budgets: { policy: "chat", key: "user:42" } }) });
+ * const openai = new OpenAI({ fetch: limitModelFetch({ limiter, budgets: { policy: "chat", key: "user:42" } }) });
  * @experimental
  */
-export function limitFetch<Name extends string>(options: FetchOptions<Name>): typeof fetch {
-  const exchange = createExchange("limitFetch", options, ["fetch"]);
+export function limitModelFetch<Name extends string>(
+  options: ModelFetchOptions<Name>,
+): typeof fetch {
+  const exchange = createExchange("limitModelFetch", options, ["fetch"]);
   if (options.fetch !== undefined) requireFunction("fetch", options.fetch);
   return async (input, init) => {
     const send = options.fetch ?? fetch;
@@ -123,10 +126,10 @@ async function sendCounted(
   if (turn instanceof DeniedCall) return turn.toResponse(api.isOllama);
   try {
     const response = await send();
+    await turn.follow(response);
     if (!response.ok || response.body === null) {
-      const responseHeaders = Object.fromEntries(response.headers);
       const responseBody = await response.clone().text().catch(String);
-      await turn.end(false, { statusCode: response.status, responseHeaders, responseBody });
+      await turn.end(false, { statusCode: response.status, responseBody });
       return response;
     }
     const read = api.reader(body);
@@ -137,7 +140,7 @@ async function sendCounted(
       event === DONE ? turn.end(true) : turn.record(event, read),
     );
     const watched = turn.watch<Uint8Array>(response.body, (chunk) => chunk.length, see);
-    return Object.defineProperty(new Response(watched, response), "url", { value: response.url });
+    return withBody(response, watched);
   } catch (error) {
     await turn.end(false, error as Failure);
     throw error;

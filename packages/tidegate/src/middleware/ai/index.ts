@@ -3,9 +3,9 @@
 export { type AiSdkCall, type LanguageModelLimit, limitLanguageModel } from "./ai-sdk.ts";
 export {
   type AnthropicRequest,
-  type FetchOptions,
   type HttpBudgetOptions,
   limitAnthropic,
-  limitFetch,
+  limitModelFetch,
+  type ModelFetchOptions,
 } from "./http.ts";
 export type { BudgetKey, BudgetOptions, ModelCall, Price, TokenUsage } from "./options.ts";

@@ -1,7 +1,6 @@
 // The options of all three adapters.
 
 import type { CheckRequest, Limiter, PolicyDescription } from "../../limiter.ts";
-import { validateDuration } from "../../options/duration.ts";
 import {
   didYouMean,
   joinWords,
@@ -62,7 +61,7 @@ export interface BudgetOptions<Name extends string = string> {
     BudgetKey<NoInfer<Name>> | readonly BudgetKey<NoInfer<Name>>[],
     [call: ModelCall]
   >;
-  /** One more budget, for your account at the provider. A 429 of the provider blocks this key for its stated time. */
+  /** One more budget, for your account at the provider. It is blocked while the provider's quota is used up. */
   readonly provider?: ByRequest<BudgetKey<NoInfer<Name>>, [call: ModelCall]>;
   /**
    * Prices by the exact name of the model. If a budget counts money, a model without a price is rejected. A function
@@ -82,6 +81,8 @@ export interface BudgetOptions<Name extends string = string> {
   readonly unansweredCost?: "input" | "estimate";
   /** How long a call may wait for its turn, e.g. "30s". Default: it is denied at once. */
   readonly maxWait?: string | number;
+  /** The longest pause that a response can cause for `provider`, up to "1d". Default "1h". */
+  readonly maxPause?: string | number;
   /** A response is ended if its buffer is full and nobody reads it for this long. Default "1m". */
   readonly readTimeout?: string | number;
   /** Receives the errors of the limiter and of your functions. Default: the console. */
@@ -89,8 +90,6 @@ export interface BudgetOptions<Name extends string = string> {
   /** Called once for each kind of call that is not counted exactly. Default: a process warning. */
   readonly onWarning?: (warning: Warning) => void;
 }
-
-export const UP_TO_A_DAY = { leastMs: 1, mostMs: 86_400_000, range: "from 1ms to 1d" };
 
 const FUNCTIONS = ["countTokens", "onError", "onWarning"];
 const VALUES = [
@@ -121,11 +120,12 @@ export function validateBudget(
   validateOptions(owner, options, [
     ...VALUES,
     "maxWait",
+    "maxPause",
     "readTimeout",
     ...FUNCTIONS,
     ...extraOptions,
   ]);
-  const { limiter, budgets, provider, prices = {}, defaultOutputTokens = 1, maxWait } = options;
+  const { limiter, budgets, provider, prices = {}, defaultOutputTokens = 1 } = options;
   validatePort("limiter", limiter ?? null, "schedule");
   const given = [budgets ?? [], provider ?? []].flat();
   if (given.length === 0) throw optionError("budgets", "a policy with a key, or a list", budgets);
@@ -137,7 +137,6 @@ export function validateBudget(
   for (const [model, price] of Object.entries(prices)) validatePrice(model, price);
   positiveInteger("defaultOutputTokens", defaultOutputTokens, MAX_UNITS);
   validateWord("unansweredCost", options.unansweredCost ?? "input", ["input", "estimate"]);
-  if (maxWait !== undefined && maxWait !== 0) validateDuration("maxWait", maxWait, UP_TO_A_DAY);
 }
 
 /** Describes the limits of a budget. Throws if one has a unit that model calls do not have. */

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { limitFetch, limitLanguageModel } from "tidegate/ai";
+import { limitLanguageModel, limitModelFetch } from "tidegate/ai";
 
 import { CHAT, MESSAGES, said, setUp, sse, streamed, usage } from "./support.ts";
 
@@ -148,7 +148,7 @@ describe("charges", () => {
   it("East Asian characters at about three times the others", async (t) => {
     const { budget, inUse } = setUp(t);
     const { countTokens: _, ...rest } = budget;
-    const send = limitFetch({ ...rest, fetch: async () => streamed("") });
+    const send = limitModelFetch({ ...rest, fetch: async () => streamed("") });
     const body = JSON.stringify({ model: "m", input: `${"人".repeat(1_000)}${"a".repeat(1_000)}` });
     await (await send("http://model.test/v1/responses", { method: "POST", body })).text();
     assert.equal((await inUse()).input, 1_056);

@@ -2,7 +2,12 @@
 
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { type BudgetOptions, limitFetch, limitLanguageModel, type TokenUsage } from "tidegate/ai";
+import {
+  type BudgetOptions,
+  limitLanguageModel,
+  limitModelFetch,
+  type TokenUsage,
+} from "tidegate/ai";
 import { CHAT, MESSAGES, said, setUp, sse, streamed, usage } from "./support.ts";
 
 /** Each word of the answers is one token, and each prompt is estimated at 10. */
@@ -311,7 +316,11 @@ describe("a function for the prices", () => {
 
 it("otherPaths rejects a POST that no budget counts, but none that is free", async (t) => {
   const { budget } = setUp(t);
-  const send = limitFetch({ ...budget, otherPaths: "reject", fetch: async () => new Response() });
+  const send = limitModelFetch({
+    ...budget,
+    otherPaths: "reject",
+    fetch: async () => new Response(),
+  });
   const statusOf = async (path: string, method = "POST") =>
     (await send(`http://model.test${path}`, { method })).status;
   for (const path of ["/v1/images/generations", "/completion", "/api/pull", `${CHAT}/x_tokens`])

@@ -1,6 +1,6 @@
 import type { TestContext } from "node:test";
 import { concurrency, createLimiter, manualClock, type PolicyOptions, tokenBucket } from "tidegate";
-import { type BudgetOptions, limitFetch } from "tidegate/ai";
+import { type BudgetOptions, limitModelFetch } from "tidegate/ai";
 import { createManualTimer } from "../manual-timer.ts";
 
 const bucket = (unit: string, capacity = 500_000) =>
@@ -63,7 +63,7 @@ export function setUp(t: TestContext, options: Partial<BudgetOptions> = {}) {
     path = CHAT,
     signal: AbortSignal | null = null,
   ) =>
-    limitFetch({ ...budget, fetch: async () => answer() })(`http://model.test${path}`, {
+    limitModelFetch({ ...budget, fetch: async () => answer() })(`http://model.test${path}`, {
       method: "POST",
       body: JSON.stringify({ model: "m", ...body }),
       signal,

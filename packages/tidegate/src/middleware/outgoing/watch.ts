@@ -1,5 +1,5 @@
-// Passes a stream on unchanged, and ends its turn however the stream ends. It reads ahead of the caller, because a
-// caller of the AI SDK may leave without any sign, while the provider sends and bills the whole answer.
+// Passes a stream on unchanged, and ends its turn however the stream ends. It reads ahead, because a caller may leave
+// without any sign: it needs only the status, or drops a model's answer that the provider still sends and bills.
 
 import { systemTimer } from "../../runtime/system.ts";
 
@@ -11,9 +11,24 @@ export interface Watcher<Chunk> {
   readonly timeoutMs: number;
   size(chunk: Chunk): number;
   /** Receives each chunk, and undefined after the last. Must not throw. */
-  see(chunk?: Chunk): void;
+  see?(chunk?: Chunk): void;
   /** May be called several times. Must not reject. */
   end(isComplete: boolean): Promise<void>;
+}
+
+/** Returns a response with another body, and with the fields that the constructor of Response cannot set. */
+export function withBody(response: Response, body: ReadableStream<Uint8Array>): Response {
+  const fields = (["status", "statusText", "ok", "url", "redirected", "type"] as const).map(
+    (name) => [name, { value: response[name] }],
+  );
+  const complete = (copy: Response): Response =>
+    Object.defineProperties(copy, {
+      ...Object.fromEntries(fields),
+      clone: { value: () => complete(Response.prototype.clone.call(copy)), writable: true },
+    });
+  // A server may send a status that the constructor rejects.
+  const init = { status: Math.min(response.status, 599), headers: response.headers };
+  return complete(new Response(body, init));
 }
 
 export function watch<Chunk>(
@@ -47,7 +62,7 @@ export function watch<Chunk>(
       return;
     }
     if (isOver) return;
-    watcher.see(next.value);
+    watcher.see?.(next.value);
     if (next.done) return end(true).then(() => output.close());
     output.enqueue(next.value);
     if (output.desiredSize! <= 0) cancelTimeout = systemTimer.after(timeoutMs, timeOut);

@@ -1,0 +1,178 @@
+// A fetch for somebody else's API: it waits for its turn, follows the API's headers, and retries a denial.
+
+import type { CheckRequest, KeyRequest, Reservation } from "../../limiter.ts";
+import { MAX_WAIT_MS, validateDuration } from "../../options/duration.ts";
+import { systemRandom } from "../../runtime/system.ts";
+import type { ByRequest } from "../core/options.ts";
+import { denialProblem, PROBLEM_HEADERS } from "../core/problem-details.ts";
+import { type LimitFetchOptions, validateFetchOptions } from "./options.ts";
+import { nameOf, nowMs, PAUSED, Pauses, sleep, UP_TO_A_DAY } from "./pauses.ts";
+import { watch, withBody } from "./watch.ts";
+
+type FetchArguments = Parameters<typeof fetch>;
+
+interface Call {
+  readonly key: KeyRequest;
+  readonly cost: CheckRequest["cost"];
+  readonly signal: AbortSignal | undefined;
+  readonly send: () => Promise<Response>;
+  /** Returns the rest of `maxWait`. */
+  readonly leftMs: () => number;
+}
+
+interface Attempt {
+  readonly response: Response;
+  /** Set if the API denied the call, and a retry can succeed. */
+  readonly retryAfterMs?: number | undefined;
+}
+
+/** Doubles with each retry. */
+const FIRST_BACKOFF_MS = 1_000;
+const MAX_GIVEN_UP = 10_000;
+
+/**
+ * Creates a `fetch` for somebody else's API. Each call waits for its turn under a policy, and holds its permit until
+ * the body has arrived or is cancelled. If the API denies a call, or its headers show that the calls in flight use up
+ * the quota, the key is blocked until the reset, in all processes. It reads `Retry-After` (RFC 9110), the fields of
+ * draft-ietf-httpapi-ratelimit-headers, and the common forms of `X-RateLimit-Remaining` and `-Reset`.
+ *
+ * A call that gets no turn within `maxWait` is not sent. It resolves with status 429, or 503 if the limiter is
+ * unavailable. A call rejects if `fetch` does, or with a TidegateError if it is invalid or the limiter is closed.
+ * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
+ * @example
+ * const limited = limitFetch({ limiter, policy: "api", key: "our-account" });
+ * const response = await limited("https://api.example.com/contacts");
+ */
+export function limitFetch<Name extends string>(options: LimitFetchOptions<Name>): typeof fetch {
+  validateFetchOptions(options);
+  const { maxWait = Number.POSITIVE_INFINITY, retries = 2 } = options;
+  const maxWaitMs =
+    maxWait === 0 || maxWait === Number.POSITIVE_INFINITY
+      ? maxWait
+      : validateDuration("maxWait", maxWait, UP_TO_A_DAY);
+  const attempt = createAttempt(options);
+  // Requests that were denied to the end. If an SDK retries one, it is sent once, so the retries do not multiply.
+  const givenUp = new Set<string>();
+
+  return async (input, init) => {
+    const untilMs = nowMs() + maxWaitMs;
+    const { url, method, headers, body, signal } = requestOf(input, init);
+    const text = typeof body === "string" ? body : null;
+    const choose = <Value>(option: ByRequest<Value, [Request]>) =>
+      typeof option === "function"
+        ? (option as (request: Request) => Value | Promise<Value>)(
+            new Request(url, { method, headers, body: text }),
+          )
+        : option;
+    const { fetch: send = fetch } = options;
+    const call: Call = {
+      key: {
+        policy: await choose<string | undefined>(options.policy),
+        key: await choose(options.key),
+      },
+      cost: await choose<Call["cost"]>(options.cost),
+      signal,
+      send: () => send(input, init),
+      leftMs: () => Math.max(untilMs - nowMs(), 0),
+    };
+    const fingerprint = `${method} ${url} ${text?.length} ${nameOf(call.key)}`;
+    const maxRetries = isStream(body) || givenUp.delete(fingerprint) ? 0 : retries;
+    for (let retry = 0; ; retry++) {
+      const backoffMs = FIRST_BACKOFF_MS * 2 ** retry;
+      const { response, retryAfterMs } = await attempt(call, backoffMs);
+      if (retryAfterMs === undefined) return response;
+      // The key is blocked for `retryAfterMs`, so the rest of that time passes in the wait queue.
+      const sleepMs = backoffMs * (0.5 + systemRandom.next());
+      if (retry === maxRetries || Math.max(retryAfterMs, sleepMs) > call.leftMs()) {
+        if (givenUp.add(fingerprint).size > MAX_GIVEN_UP)
+          givenUp.delete(givenUp.values().next().value!);
+        return response;
+      }
+      await response.body?.cancel().catch(() => undefined);
+      await sleep(sleepMs, signal);
+    }
+  };
+}
+
+/** Returns a function that waits for a turn and sends a call once. It resolves with the headers; the turn goes on. */
+function createAttempt(options: LimitFetchOptions) {
+  const { limiter, readTimeout = "1m" } = options;
+  const timeoutMs = validateDuration("readTimeout", readTimeout, UP_TO_A_DAY);
+  const pauses = new Pauses(options);
+
+  return async function attempt(call: Call, backoffMs: number): Promise<Attempt> {
+    const { key, cost, signal } = call;
+    const pauseMs = pauses.localMs(key);
+    if (pauseMs > call.leftMs()) return notSent({ status: 429, detail: PAUSED }, pauseMs);
+    await sleep(pauseMs, signal);
+    const answered = Promise.withResolvers<Attempt>();
+    const work = async (reservation: Reservation) => {
+      // A pause of this process began while the call waited. It needs a new turn after that.
+      if (pauses.localMs(key) > 0) return void (await limiter.settle(reservation, 0));
+      const sent = pauses.begin(key);
+      try {
+        const response = await call.send();
+        const retryAfterMs = await sent.follow(response, backoffMs);
+        const arrived = Promise.withResolvers<void>();
+        const end = async () => arrived.resolve();
+        const body =
+          response.body &&
+          watch(response.body, { signal, timeoutMs, size: (chunk) => chunk.length, end });
+        answered.resolve({ response: body ? withBody(response, body) : response, retryAfterMs });
+        if (body) await arrived.promise;
+        // An adaptive limit reads its status.
+        return response;
+      } finally {
+        sent.end();
+      }
+    };
+    const maxWait = Number.isFinite(call.leftMs()) ? call.leftMs() : undefined;
+    const scheduled = limiter
+      .schedule({ ...key, cost }, work, { maxWait, ...(signal && { signal }) })
+      .then((turn) => {
+        if (!turn.allowed) return notSent(denialProblem(turn), turn.retryAfterMs);
+        return turn.value === undefined ? attempt(call, backoffMs) : answered.promise;
+      });
+    return Promise.race([answered.promise, scheduled]);
+  };
+}
+
+/** Merges the arguments as `fetch` does, without using up the body. */
+function requestOf(input: FetchArguments[0], init: FetchArguments[1]) {
+  const given = typeof input === "object" && "url" in input ? input : undefined;
+  const {
+    method = given?.method ?? "GET",
+    headers = given?.headers ?? {},
+    signal = given?.signal,
+  } = init ?? {};
+  return {
+    url: given?.url ?? String(input),
+    method,
+    headers,
+    body: init?.body ?? given?.body,
+    signal: signal ?? undefined,
+  };
+}
+
+/** A stream can be sent only once. The body of a Request is always one. */
+function isStream(body: unknown): boolean {
+  return body instanceof ReadableStream || Symbol.asyncIterator in Object(body);
+}
+
+function notSent(
+  problem: { status: number; detail: string },
+  retryAfterMs: number | null,
+): Attempt {
+  // The caller has set the longest wait. Without x-should-retry, many SDKs would wait again.
+  const headers = new Headers({ ...PROBLEM_HEADERS, "X-Should-Retry": "false" });
+  if (retryAfterMs !== null)
+    headers.set("Retry-After", `${Math.ceil(Math.min(retryAfterMs, MAX_WAIT_MS) / 1_000)}`);
+  // SDKs show one of these fields as the message of their error.
+  const message = `Tidegate did not send the request. ${problem.detail}`;
+  return {
+    response: Response.json(
+      { ...problem, message, error: { message } },
+      { status: problem.status, headers },
+    ),
+  };
+}

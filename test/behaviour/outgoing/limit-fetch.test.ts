@@ -1,0 +1,267 @@
+// limitFetch against a real HTTP server, with the library and with clients of the service.
+
+import assert from "node:assert/strict";
+import { createServer, type OutgoingHttpHeaders, type ServerResponse } from "node:http";
+import { text } from "node:stream/consumers";
+import { describe, type TestContext, test } from "node:test";
+import OpenAI from "openai";
+import { concurrency, createLimiter, type Limiter, tokenBucket } from "tidegate";
+import { type LimitFetchOptions, limitFetch } from "tidegate/fetch";
+import { connect, serve } from "../../../packages/client/test/support.ts";
+import { eventually } from "../../support/eventually.ts";
+import { CLIENTS, listen } from "../ai/clients.ts";
+
+const limits = [
+  concurrency({ name: "open", limit: 3, ttl: "10m" }),
+  tokenBucket({ name: "calls", capacity: 20, refill: "1/1d" }),
+];
+const policies = { api: { limits } };
+const KEY = { policy: "api", key: "us" };
+const left = (remaining: number, reset = 600) => ({
+  "X-RateLimit-Remaining": remaining,
+  "X-RateLimit-Reset": reset,
+});
+
+/** Each returns a function that connects one more process. */
+const LIMITERS: Record<string, (t: TestContext) => Promise<() => Limiter | Promise<Limiter>>> = {
+  async library(t) {
+    const limiter = createLimiter({ policies });
+    t.after(() => limiter.close());
+    return () => Object.create(limiter);
+  },
+  async client(t) {
+    const { url } = await serve(t, {
+      policies,
+      auth: { anonymous: { permissions: ["check", "hold", "block"] } },
+    });
+    return () => connect(t, { url });
+  },
+};
+
+async function setUp(t: TestContext, kind: string, options: Partial<LimitFetchOptions> = {}) {
+  const calls: { body: string; response: ServerResponse }[] = [];
+  let answer: [number, OutgoingHttpHeaders] | undefined;
+  const server = createServer(async (request, response) => {
+    calls.push({ body: await text(request), response });
+    if (answer) response.writeHead(...answer).end("{}");
+  });
+  const url = `${await listen(t, server)}/`;
+  const join = await LIMITERS[kind]!(t);
+  const [limiter, other] = [await join(), await join()];
+  const pauses: unknown[] = [];
+  const { block } = limiter;
+  const blocks = t.mock.method(limiter, "block", (key: typeof KEY, ms: number) => {
+    pauses.push(ms);
+    return block(key, ms);
+  });
+  const reports: string[] = [];
+  const fetch = limitFetch({
+    limiter,
+    ...KEY,
+    onError: (error) => reports.push(String(error)),
+    onWarning: ({ code }) => reports.push(code),
+    ...options,
+  });
+  return {
+    url,
+    calls,
+    pauses,
+    blocks,
+    reports,
+    limiter,
+    other,
+    fetch,
+    answerAll(status: number, headers = {}) {
+      answer = [status, headers];
+    },
+    received: (index: number) => eventually(() => calls[index]!.response),
+    holds: (permits: number) =>
+      eventually(async () =>
+        assert.equal(3 - (await other.peek(KEY)).limits[0]!.remaining, permits),
+      ),
+  };
+}
+
+for (const kind of Object.keys(LIMITERS)) {
+  describe(`permits of limitFetch: ${kind}`, { concurrency: true }, () => {
+    for (const ending of ["read", "cancelled", "aborted", "cut", "never read"])
+      test(`a permit is held until the body is ${ending}`, async (t) => {
+        const { fetch, url, received, holds } = await setUp(t, kind, { readTimeout: 1 });
+        const abort = new AbortController();
+        const pending = fetch(new Request(url), { signal: abort.signal });
+        const served = await received(0);
+        served.write("a");
+        const response = await pending;
+        await holds(1);
+        if (ending === "read") served.end("b");
+        if (ending === "cancelled") await response.body!.cancel();
+        if (ending === "aborted") abort.abort();
+        if (ending === "cut") served.destroy();
+        if (ending === "never read") served.write(Buffer.alloc(2 ** 21));
+        await holds(0);
+        if (ending !== "read") return assert.rejects(response.text());
+        assert.deepEqual([response.clone().url, await response.text()], [url, "ab"]);
+      });
+
+    test("a failed call rejects, and a response without a body needs no reader", async (t) => {
+      const { fetch, url, received, holds, answerAll } = await setUp(t, kind);
+      const failed = assert.rejects(fetch(url), /fetch failed/);
+      (await received(0)).destroy();
+      await failed;
+      answerAll(204);
+      assert.equal((await fetch(url)).body, null);
+      await holds(0);
+    });
+
+    test("headers never allow more than the policy, whose key and cost may depend on the request", async (t) => {
+      const { fetch, url, calls, answerAll } = await setUp(t, kind, {
+        key: (request) => request.headers.get("account")!,
+        cost: async (request) => Number(await request.text()),
+        maxWait: "1m",
+      });
+      answerAll(200, left(5_000));
+      const statuses = [];
+      for (const account of "aaaaaaab")
+        statuses.push(
+          (await fetch(url, { method: "POST", body: "3", headers: { account } })).status,
+        );
+      assert.deepEqual([statuses.slice(5), calls.length], [[200, 429, 200], 7]);
+    });
+  });
+
+  describe(`pauses of limitFetch: ${kind}`, { concurrency: true }, () => {
+    test("all processes pause once the calls in flight use up the quota, whatever a late response says", async (t) => {
+      const { fetch, url, received, other, pauses, answerAll, holds, calls } = await setUp(t, kind);
+      const elsewhere = limitFetch({ limiter: other, ...KEY, maxWait: "1m" });
+      const late = elsewhere(url);
+      const served = await received(0);
+      answerAll(200, left(2));
+      await fetch(url);
+      await holds(1);
+      assert.deepEqual(pauses, []);
+      answerAll(200, left(1));
+      await fetch(url);
+      assert.deepEqual(pauses, [600_000]);
+      served.writeHead(200, left(50)).end();
+      await late;
+      const openAi = new OpenAI({ apiKey: "key", baseURL: url, fetch: elsewhere });
+      await assert.rejects(openAi.models.list(), /429 Tidegate did not send the request/);
+      assert.equal(calls.length, 3);
+    });
+
+    test("a late response of the window before does not pause the new one", async (t) => {
+      const { fetch, url, received, pauses, answerAll } = await setUp(t, kind);
+      const late = fetch(url);
+      const served = await received(0);
+      const resetAt = Date.now() + 1_000;
+      await eventually(() => assert.ok(Date.now() > resetAt));
+      answerAll(200, left(50));
+      await fetch(url);
+      served.writeHead(200, left(0, 1)).end();
+      await late;
+      assert.deepEqual(pauses, []);
+    });
+
+    test("trap 61: a pause beyond the maximum is cut and reported, and the call is not retried", async (t) => {
+      const { fetch, url, pauses, reports, answerAll } = await setUp(t, kind);
+      answerAll(429, { "Retry-After": 900_000 });
+      assert.equal((await fetch(url)).headers.get("retry-after"), "900000");
+      assert.deepEqual([pauses, reports], [[3_600_000], ["TIDEGATE_MAX_PAUSE"]]);
+    });
+
+    test("if block fails, this process still pauses, also with calls that already wait", async (t) => {
+      const { fetch, url, blocks, reports, answerAll, calls } = await setUp(t, kind, {
+        maxWait: "1m",
+      });
+      blocks.mock.mockImplementation(() => Promise.reject(new Error("down")));
+      answerAll(200, left(0));
+      const responses = await Promise.all([1, 2, 3, 4].map(() => fetch(url)));
+      assert.equal(responses[3]!.status, 429);
+      assert.ok(calls.length <= 3);
+      assert.match(reports[0]!, /Only this process pauses/);
+    });
+
+    test("readQuota reads other headers, and its errors fail no call", async (t) => {
+      const readQuota = (headers: Headers) => JSON.parse(headers.get("quota")!);
+      const { fetch, url, pauses, reports, answerAll } = await setUp(t, kind, { readQuota });
+      for (const quota of ["{", "{}", '{ "remaining": 0, "resetAfterMs": 7 }']) {
+        answerAll(200, { quota });
+        assert.equal((await fetch(url)).status, 200);
+      }
+      assert.deepEqual([pauses, reports.length], [[7], 2]);
+    });
+  });
+}
+
+describe("retries of limitFetch", { concurrency: true }, () => {
+  test("a denial without a usable time backs off, and ends with the API's response", async (t) => {
+    const { fetch, url, calls, pauses, answerAll } = await setUp(t, "library");
+    answerAll(429, { "Retry-After": 0 });
+    const response = await fetch(url, { method: "POST", body: new Blob(["x"]) });
+    assert.deepEqual([response.status, await response.text()], [429, "{}"]);
+    assert.deepEqual(
+      [calls.map(({ body }) => body).join(""), pauses],
+      ["xxx", [1_000, 2_000, 4_000]],
+    );
+  });
+
+  test("the retries of an SDK are added to ours", async (t) => {
+    const { fetch, url, calls, answerAll } = await setUp(t, "client");
+    answerAll(429, { "Retry-After-Ms": 5 });
+    await assert.rejects(new OpenAI({ apiKey: "key", baseURL: url, fetch }).models.list(), {
+      status: 429,
+    });
+    assert.equal(calls.length, 1 + 2 + 2);
+  });
+
+  const stream = () => ({
+    method: "POST",
+    body: new Blob(["x"]).stream(),
+    duplex: "half" as const,
+  });
+  const cases: [string, number, OutgoingHttpHeaders, number, RequestInit?][] = [
+    ["GitHub's 403", 403, left(0, 1), 2],
+    ["a 403 for a missing permission", 403, left(50), 1],
+    ["a 503, which may have run", 503, { "Retry-After": 1 }, 1],
+    ["a wait beyond maxWait", 429, { "Retry-After": 600 }, 1],
+    ["a stream", 429, {}, 1, stream()],
+  ];
+  for (const [name, status, headers, attempts, init] of cases)
+    test(`${name}: ${attempts === 1 ? "no" : "a"} retry`, async (t) => {
+      const { fetch, url, calls, answerAll } = await setUp(t, "library", {
+        retries: 1,
+        maxWait: "5m",
+      });
+      answerAll(status, headers);
+      const response = await fetch(url, init);
+      assert.deepEqual(
+        [response.status, await response.text(), calls.length],
+        [status, "{}", attempts],
+      );
+    });
+});
+
+for (const [name, connectModel] of Object.entries(CLIENTS))
+  test(`a provider's headers pause the callers of a model: ${name}`, async (t) => {
+    const { limiter, url, pauses, answerAll } = await setUp(t, "library");
+    answerAll(200, { "x-ratelimit-remaining-requests": 0, "x-ratelimit-reset-requests": "6m0s" });
+    const client = connectModel(url, { limiter, provider: KEY, onWarning() {} });
+    for await (const _ of client.stream("Hello", t.signal));
+    assert.deepEqual(pauses, [360_000]);
+    await assert.rejects(client.ask("Hello"), /blocked/);
+  });
+
+test("a wrong option of limitFetch is rejected by name", () => {
+  const limiter = createLimiter({ policies });
+  const wrong = {
+    key: "",
+    policy: "apo",
+    retries: -1,
+    maxPause: "2d",
+    maxWait: "soon",
+    readQuota: 1,
+    retry: 1,
+  };
+  for (const [name, value] of Object.entries(wrong))
+    assert.throws(() => limitFetch({ limiter, ...KEY, [name]: value } as never), new RegExp(name));
+});
