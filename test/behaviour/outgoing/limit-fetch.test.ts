@@ -32,7 +32,7 @@ const LIMITERS: Record<string, (t: TestContext) => Promise<() => Limiter | Promi
   async client(t) {
     const { url } = await serve(t, {
       policies,
-      auth: { anonymous: { permissions: ["check", "hold", "block"] } },
+      access: { callers: {}, anonymous: { permissions: ["check", "hold", "block"] } },
     });
     return () => connect(t, { url });
   },
