@@ -132,6 +132,14 @@ cases:
     - usage: { policy: month }
       expect: { blockedUntil: /^2.*T/, limits.0.availableAt: /^2.*-01T/, limits.0.resetAt: /^2.*-01T/ }
 
+  a block of no length blocks nothing, and one of an absurd length lasts a day:
+    - open: {}
+    - { block: { policy: api, durationMs: 0 }, expect: {} }
+    - { block: { policy: api, durationMs: -5000 }, expect: {} }
+    - { check: { policy: api }, expect: { allowed: true } }
+    - { block: { policy: api, durationMs: 9000000000000 }, expect: {} }
+    - { check: { policy: api }, expect: { limitName: blocked, retryAfterMs: '/^86\d{6}$/' } }
+
   refund, block and reset change a key:
     - open: {}
     - { check: { policy: api, cost: 2 }, expect: { remaining: 0 } }

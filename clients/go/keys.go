@@ -61,7 +61,7 @@ func (c *Client) Reset(ctx context.Context, request Request) error {
 // Block denies a key on all nodes for some time. It ignores the cost.
 func (c *Client) Block(ctx context.Context, request Request, length time.Duration) error {
 	block := keyBody(request)
-	block.Duration = durationText(length)
+	block.Duration = durationText(max(length, 0))
 	c.warnOfPattern(request.Key)
 	_, err := fetch[any](ctx, c, "block", block)
 	return err

@@ -1,6 +1,6 @@
 // createClient(): a Limiter whose decisions come from a Tidegate service.
 
-import { type Limiter, TidegateError } from "tidegate";
+import { type Limiter, TidegateError, type Warning } from "tidegate";
 import {
   abortable,
   createQueuePositions,
@@ -43,11 +43,9 @@ export function createClient<Name extends string = string>(options: ClientOption
   };
   const clock = createSystemClock();
   const waiting: Turns = new Turns(calls, { timer, clock }, createQueuePositions());
-  let hasWarned = false;
+  const warnOnce = oncePerCode(remote);
   const warnOfPattern = (key: string) => {
-    if (hasWarned || !looksLikePattern(key)) return;
-    hasWarned = true;
-    remote.telemetry.onWarning?.(EXACT_KEY_WARNING);
+    if (looksLikePattern(key)) warnOnce(EXACT_KEY_WARNING);
   };
   const client: Limiter = {
     ...calls,
@@ -70,7 +68,7 @@ export function createClient<Name extends string = string>(options: ClientOption
       }),
     block: (request, duration, options) =>
       abortable(options?.signal, async () => {
-        const ms = readBlockMs(duration, clock);
+        const ms = readBlockMs(duration, clock, warnOnce);
         const body = { ...keyBody(request), duration: ms === 0 ? "0" : durationBody(ms) };
         await remote
           .call({ method: "block", body })
@@ -90,6 +88,15 @@ export function createClient<Name extends string = string>(options: ClientOption
     },
   };
   return client as Limiter<Name>;
+}
+
+/** Returns a function that reports the first warning with each code. */
+function oncePerCode(remote: Remote): (warning: Warning) => void {
+  const reported = new Set<string>();
+  return (warning) => {
+    if (!reported.has(warning.code)) remote.telemetry.onWarning?.(warning);
+    reported.add(warning.code);
+  };
 }
 
 /** Repeats a change for the fallback, which rejects it if it has no counts of that policy. */

@@ -71,7 +71,11 @@ const STEPS: readonly ((limiter: Limiter) => unknown)[] = [
   (limiter) => limiter.check(API),
   (limiter) => limiter.block(API, 4_000),
   (limiter) => limiter.check(API),
+  (limiter) => limiter.block(API, "5, 5"),
+  (limiter) => limiter.check(API),
   (limiter) => limiter.block(API, "172800"),
+  (limiter) => limiter.check(API),
+  (limiter) => limiter.block(API, "30d"),
   (limiter) => limiter.check(API),
 ];
 const MISTAKES: readonly ((limiter: Limiter) => Promise<unknown>)[] = [
@@ -89,6 +93,18 @@ const MISTAKES: readonly ((limiter: Limiter) => Promise<unknown>)[] = [
   (limiter) => limiter.check(API, { signal: AbortSignal.abort() }),
   (limiter) => limiter.close().then(() => limiter.check(API)),
 ];
+
+test("the client warns once if it shortens a block", async (t) => {
+  const { url } = await serve(t, { access });
+  const codes: string[] = [];
+  const client = connect(t, {
+    url,
+    token: "root",
+    telemetry: { onWarning: ({ code }) => void codes.push(code) },
+  });
+  for (const seconds of ["172800", "172801"]) await client.block(API, seconds);
+  assert.deepEqual(codes, ["TIDEGATE_BLOCK_SHORTENED"]);
+});
 
 test("a reservation is settled after a reload has removed its plan", async (t) => {
   const { url, service } = await serve(t, { access });

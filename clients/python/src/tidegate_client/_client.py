@@ -183,7 +183,7 @@ class Client:
         self._change_key("reset", body_of(policy, key, choice))
 
     def block(self, policy: str, key: str, seconds: float | str, **choice: Unpack[Choice]) -> None:
-        """Denies a key on all nodes. `seconds` may be the text of a Retry-After."""
+        """Denies a key on all nodes. `seconds` may be the text of a Retry-After, which blocks for a day at most."""
         self._change_key("block", body_of(policy, key, choice) | {"duration": duration(seconds)})
 
     def ping(self) -> None:
@@ -302,7 +302,7 @@ def advance(steps: Steps) -> float | Decision:
 
 
 def duration(seconds: float | str | None) -> str | None:
-    return seconds if seconds is None or isinstance(seconds, str) else f"{round(seconds * 1000)}ms"
+    return seconds if seconds is None or isinstance(seconds, str) else f"{max(round(seconds * 1000), 0)}ms"
 
 
 def outcome_of(end: BaseException | int) -> Outcome:

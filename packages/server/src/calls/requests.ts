@@ -175,7 +175,9 @@ export const reserveRequest = resource(
 
 export const blockRequest = resource("BlockRequest", {
   ...keyRequest.entries,
-  duration: duration("How long the key is denied: such as 4s, or the text of a Retry-After"),
+  duration: duration(
+    "How long the key is denied: such as 4s, or the text of a Retry-After, which blocks for a day at most",
+  ),
 });
 
 const isTtl = (value: unknown) => isNumber(value) && value >= 0 && value <= MAX_RECORD_MS;

@@ -15,9 +15,9 @@ const RFC_3339_DATE = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:
 /** A duration as Go prints it. Unlike a duration in our options, it may be 0 or a fraction of a millisecond. */
 const GO_DURATION = /^(?=\d)(?:(\d+)h)?(?:(\d+)m)?(?:([\d.]+)s)?(?:([\d.]+)ms)?$/;
 
-/** Returns the values of a header that may be repeated. */
+/** Returns the values of a header that may be repeated; the first 32 at most. */
 export function splitHeader(text: string | null): string[] {
-  return text === null ? [] : text.split(SEPARATOR).map((value) => value.trim());
+  return text === null ? [] : text.split(SEPARATOR, 32).map((value) => value.trim());
 }
 
 /** Reads "60" or "0.5". Returns NaN for anything else, also for a negative number. */

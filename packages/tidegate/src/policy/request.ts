@@ -5,7 +5,6 @@ import type { Limit } from "../algorithms/algorithms.ts";
 import type { TidegateError } from "../errors.ts";
 import { MAX_UNITS, unknownKey } from "../options/options.ts";
 import { type FieldName, invalid, pathOf, show, withPath } from "../options/problem.ts";
-import { readRetryAfter } from "../options/retry-after.ts";
 import { countedKey, MAX_COUNTED } from "./counted-key.ts";
 
 /**
@@ -248,13 +247,6 @@ export function validateId(id: unknown): void {
   if (id === undefined) return;
   if (typeof id === "string" && id.length > 0 && id.length <= MAX_ID_LENGTH) return;
   throw textError("id", MAX_ID_LENGTH, id);
-}
-
-/** Reads the duration of `block`, in whole milliseconds. */
-export function readBlockMs(duration: unknown, clock: { now(): number }): number {
-  const ms = readRetryAfter(duration, clock.now() / 1_000);
-  if (!Number.isNaN(ms)) return ms;
-  throw requestError("duration", 'a duration such as "4s", or the text of a Retry-After', duration);
 }
 
 /** Creates the error for an invalid request: "cost must be a whole number, got 1.5". */

@@ -2,18 +2,23 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { tokenBucket } from "tidegate";
+import { inspect } from "node:util";
+import { tokenBucket, type Warning } from "tidegate";
 import { createTestLimiter } from "../support/test-limiter.ts";
 
 const request = { policy: "api", key: "k" };
+const DAY_MS = 86_400_000;
 const NOW_MS = Date.UTC(2026, 9, 21, 7, 28);
 // A date without a zone must not be read as local time.
 process.env.TZ = "Asia/Tokyo";
 
-function create() {
-  const { limiter, clock } = createTestLimiter({
-    api: { limits: [tokenBucket({ capacity: 5, refill: "1/s" })] },
-  });
+function create(warnings: Warning[] = []) {
+  const { limiter, clock } = createTestLimiter(
+    {
+      api: { limits: [tokenBucket({ capacity: 5, refill: "1/s" })] },
+    },
+    { telemetry: { onWarning: (warning) => void warnings.push(warning) } },
+  );
   clock.setUs(1_000 * NOW_MS);
   return limiter;
 }
@@ -24,8 +29,23 @@ for (const [duration, ms] of [
   ["2.007", 2_007],
   ["2.0071", 2_008],
   ["2d", 172_800_000],
-  ["172800", 172_800_000],
-  ["9".repeat(30), 36_500 * 86_400_000],
+  ["720h", 30 * DAY_MS],
+  [21 * DAY_MS, 21 * DAY_MS],
+  ["36500d", 36_500 * DAY_MS],
+  [Number.POSITIVE_INFINITY, 36_500 * DAY_MS],
+  ["86400", DAY_MS],
+  ["2, 3, 2", 3_000],
+  ["6m0s", 360_000],
+  ["1.0005s", 1_001],
+  [`${NOW_MS / 1_000 + 120}`, 120_000],
+  [`${NOW_MS + 120_000}`, 120_000],
+  [NOW_MS + 120_000, 120_000],
+  // The clients for Python and Go send a number in this form.
+  [`${NOW_MS + 120_000}ms`, 120_000],
+  [NOW_MS - 1_000, 0],
+  ["0ms", 0],
+  ["2026-10-21T09:30:00+02:00", 120_000],
+  ["Wed, 21 Oct 2026 07:29:00 GMT, Wed, 21 Oct 2026 07:30:00 GMT", 120_000],
   ["Wed, 21 Oct 2026 07:30:00 GMT", 120_000],
   ["Wednesday, 21-Oct-26 07:30:00 GMT", 120_000],
   ["Wed Oct 21 07:30:00 2026", 120_000],
@@ -34,14 +54,47 @@ for (const [duration, ms] of [
   [-3, 0],
   ["Wed, 21 Oct 2026 07:27:00 GMT", 0],
 ] as const) {
-  test(`a block for ${JSON.stringify(duration)} lasts ${ms} ms`, async () => {
-    const limiter = create();
+  test(`a block for ${inspect(duration)} lasts ${ms} ms`, async () => {
+    const warnings: Warning[] = [];
+    const limiter = create(warnings);
     await limiter.block(request, duration);
     assert.equal((await limiter.check(request)).retryAfterMs, ms);
+    assert.deepEqual(warnings, []);
+  });
+}
+
+for (const duration of [
+  "86401",
+  "9".repeat(30),
+  "2083-01-01T00:00:00Z",
+  "720h0m0s",
+  NOW_MS + 2 * DAY_MS,
+  1_000 * NOW_MS,
+]) {
+  test(`a block for ${inspect(duration)} is shortened to a day, with one warning`, async () => {
+    const warnings: Warning[] = [];
+    const limiter = create(warnings);
+    await limiter.block(request, duration);
+    assert.equal((await limiter.check(request)).retryAfterMs, DAY_MS);
+    await limiter.block(request, "90000");
+    assert.deepEqual(
+      warnings.map(({ code }) => code),
+      ["TIDEGATE_BLOCK_SHORTENED"],
+    );
+    assert.ok(warnings[0]!.message.includes(String(duration)));
   });
 }
 
 test("a block without a valid time is rejected", async () => {
-  for (const duration of ["", "soon", "May 5", "-1", "1,5", Number.NaN, null])
+  for (const duration of [
+    "",
+    "soon",
+    "May 5",
+    "-1",
+    "1,5",
+    "2026-10-21T07:30:00",
+    Number.NaN,
+    null,
+  ])
     await assert.rejects(create().block(request, duration as never), { field: "duration" });
 });

@@ -23,8 +23,6 @@ const WAITS_IN_MS = ["retry-after-ms", "x-ms-retry-after-ms"];
 
 /** Returns each quota that has a valid remainder and a valid reset. `nowMs` is the wall-clock time. */
 export function readQuotas(headers: Headers, nowMs: number): ApiQuota[] {
-  // A response from a cache has old numbers.
-  if (Number(headers.get("age")) > 0) return [];
   const serverNowMs = serverTime(headers, nowMs);
   const quotas: ApiQuota[] = [];
   headers.forEach((value, name) => {
