@@ -1,6 +1,6 @@
 // The options of createClient(), and their checks.
 
-import type { OnStoreFailure, PolicyOptions, Telemetry } from "tidegate";
+import type { Clock, OnStoreFailure, PolicyOptions, Telemetry } from "tidegate";
 import type { Timer } from "tidegate/internal";
 import { positiveInteger, validateOptions, validateTelemetry } from "tidegate/internal";
 import {
@@ -40,10 +40,10 @@ export interface ClientOptions {
   /** Sends the requests, for example with a client certificate or through a proxy. Not for Unix sockets. */
   readonly fetch?: (url: string, init: RequestInit) => Promise<Response>;
   /**
-   * For the tests of Tidegate: the timer of schedule() and of pending settlements. Any release may change it.
+   * For the tests of Tidegate: the clock of schedule(), and its timer, also for settlements. Any release may change it.
    * @internal
    */
-  readonly internal?: { readonly timer?: Timer };
+  readonly internal?: { readonly clock?: Clock | undefined; readonly timer?: Timer };
 }
 
 /** Checked options. */

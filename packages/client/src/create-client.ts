@@ -32,7 +32,7 @@ import { createTiming, IS_PROCESS } from "./runtime/platform.ts";
  * const { allowed } = await limiter.check({ policy: "api", key: "user:42" });
  */
 export function createClient<Name extends string = string>(options: ClientOptions): Limiter<Name> {
-  const { timer = systemTimer } = options?.internal ?? {};
+  const { timer = systemTimer, clock = createSystemClock() } = options?.internal ?? {};
   const remote = new Remote(readSettings(options), timer);
   const { mirror } = remote;
   const reads = new PatientReads();
@@ -41,7 +41,6 @@ export function createClient<Name extends string = string>(options: ClientOption
     ...createReservations(remote, (held, result) => waiting.settling(held, result)),
     describe: remote.describe.bind(remote),
   };
-  const clock = createSystemClock();
   const waiting: Turns = new Turns(calls, { timer, clock }, createQueuePositions());
   const warnOnce = oncePerCode(remote);
   const warnOfPattern = (key: string) => {
@@ -81,11 +80,12 @@ export function createClient<Name extends string = string>(options: ClientOption
     setOverride: rejectChange,
     deletePolicy: rejectChange,
     ping: () => remote.ping(),
-    close() {
-      const closed = remote.close();
-      waiting.close();
-      return closed;
-    },
+    close: (closeOptions = {}) =>
+      waiting.close(
+        closeOptions,
+        (warning) => remote.telemetry.onWarning?.(warning),
+        () => remote.close(),
+      ),
   };
   return client as Limiter<Name>;
 }

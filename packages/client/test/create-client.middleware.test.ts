@@ -27,7 +27,11 @@ async function clientOf(limiter: Limiter): Promise<Limiter> {
     access.update(ALL_PERMISSIONS);
     clients.set(
       limiter,
-      createClient({ url, timeout: "1m", internal: { timer: options.internal!.timer! } }),
+      createClient({
+        url,
+        timeout: "1m",
+        internal: { timer: options.internal!.timer!, clock: options.clock },
+      }),
     );
   }
   return clients.get(limiter)!;

@@ -6,7 +6,7 @@
  * - "INVALID_REQUEST": a request is wrong, such as an empty key, or does not fit its policy.
  * - "UNKNOWN_POLICY": the limiter has no policy of this name.
  * - "STORE_UNAVAILABLE": the call needs the store, which does not answer or is overloaded.
- * - "LIMITER_CLOSED": the call came after `close()`.
+ * - "LIMITER_CLOSED": the call came after `close()`, or was still waiting in `schedule()`.
  */
 export type ErrorCode =
   | "INVALID_OPTION"

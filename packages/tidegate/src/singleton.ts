@@ -55,9 +55,9 @@ export function singletonOf(
   };
   singletons.set(name, update);
   const { close } = limiter;
-  limiter.close = () => {
+  limiter.close = (options) => {
     if (singletons.get(name) === update) singletons.delete(name);
-    return close();
+    return close(options);
   };
   return limiter;
 }

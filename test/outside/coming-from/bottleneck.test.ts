@@ -218,5 +218,5 @@ row("`stop`", async (t) => {
     return [(work) => old.schedule(work), ours(limiter)];
   });
   assert.deepEqual(starts, [[0], [0]]);
-  assert.ok(stoppedMs[0]! >= 1_000 && stoppedMs[1] === 500, `${stoppedMs}`);
+  assert.ok(stoppedMs[0]! >= 1_000 && stoppedMs[1] === 1_000, `${stoppedMs}`);
 });

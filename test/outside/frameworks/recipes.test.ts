@@ -81,16 +81,23 @@ test("better-auth.md leads to its output, with Redis and without", () =>
     assert.equal(await terminal.run(`${NODE} try.ts`), block("429 true"));
   }));
 
-for (const [page, output] of [
-  ["docs/recipes/trpc.md", "TOO_MANY_REQUESTS true"],
-  ["docs/recipes/bullmq.md", "ada delayed"],
-] as const) {
-  test(`${page} leads to its output`, () =>
-    followPage(page, async (terminal, block) => {
-      await setUp(page, terminal, block);
-      assert.equal(await terminal.run(`${NODE} try.ts`), block(output));
-    }));
-}
+test("trpc.md leads to its output", () =>
+  followPage("docs/recipes/trpc.md", async (terminal, block) => {
+    await setUp("docs/recipes/trpc.md", terminal, block);
+    assert.equal(await terminal.run(`${NODE} try.ts`), block("TOO_MANY_REQUESTS true"));
+  }));
+
+test("bullmq.md leads to its output, and its workers pause and stop as it describes", () =>
+  followPage("docs/recipes/bullmq.md", async (terminal, block) => {
+    await setUp("docs/recipes/bullmq.md", terminal, block);
+    assert.equal(await terminal.run(`${NODE} try.ts`), block("ada delayed"));
+    // A report ends when the test allows it, however slow the machine is.
+    const work = 'process.send(job.id); await new Promise((end) => process.once("message", end));';
+    await terminal.write("reports.ts", block("SIGTERM").replace("// Write the report here.", work));
+    const file = "bullmq-workers.mjs";
+    copyFileSync(join(import.meta.dirname, "claims", file), join(terminal.directory, file));
+    await terminal.run(`${NODE} ${file}`);
+  }));
 
 test("mcp.md leads to its output, with both versions of the SDK", () =>
   followPage("docs/recipes/mcp.md", async (terminal, block) => {

@@ -126,6 +126,47 @@ test("workers that block their key after a 429 make at most one call each during
   assert.deepEqual([calls.made, Math.max(...calls.banned)], [80, 1]);
 });
 
+for (const [name, busyMs, options, expected] of [
+  ["a short delay moves no later job", 110, {}, "b 110, c 200, d 300, e 400"],
+  ["jobs stay apart, and return to their slots", 125, {}, "b 125, c 215, d 305, e 400"],
+  ["the next job waits although the bucket is empty", 900, {}, "b 900, c 990, d 1080, e 1170"],
+  ["jobs that all have slots stay in order", 900, { retry: false }, "b 900, c 990, d 1080, e 1170"],
+  ["maxWait holds", 900, { retry: false, maxWait: 1_100 }, "b 900, c 990, d 1080, e denied 1100"],
+] as const) {
+  test(`after a busy moment, ${name}`, async () => {
+    const { clock, timer, log, schedule } = create();
+    schedule("abcde", queue, options);
+    await settled();
+    clock.advanceMs(busyMs);
+    await timer.advanceMs(1_000);
+    assert.deepEqual([log.join(", "), timer.size], [`a 0, ${expected}`, 0]);
+  });
+}
+
+test("a late job holds back only its own key, for the time of its cost, and a block still applies", async () => {
+  const { limiter, clock, timer, log, schedule } = create();
+  schedule("abc", { ...queue, cost: 3 });
+  await settled();
+  clock.advanceMs(900);
+  await timer.advanceMs(0);
+  schedule("d", { ...queue, key: "other" });
+  await timer.advanceMs(200);
+  await limiter.block(queue, "1s");
+  await timer.advanceMs(2_000);
+  assert.deepEqual(log, ["a 0", "b 900", "d 900", "c 2100"]);
+});
+
+test("a process that is always late holds a job back for the time of the queue at most", async () => {
+  const { clock, timer, log, schedule } = create();
+  schedule("abcde", queue, { retry: false });
+  await settled();
+  for (const busyMs of [900, 600]) {
+    clock.advanceMs(busyMs);
+    await timer.advanceMs(0);
+  }
+  assert.deepEqual(log, ["a 0", "b 900", "c 1500", "d 1500", "e 1500"]);
+});
+
 test("permits and a leaky bucket of one policy both apply", async () => {
   const { timer, log, schedule } = create({ workMs: 60_000 });
   schedule("abcdef", { policy: "both", key: "k" });
@@ -253,7 +294,7 @@ test("an abort ends the wait, with or without a turn, and the others move up", a
   assert.equal(timer.size, 0);
 });
 
-test("when the limiter closes, a turn that was handed out is kept, and the other requests are rejected", async () => {
+test("when the limiter closes, waiting jobs are rejected, also one that has its slot", async () => {
   const { limiter, timer, log, schedule } = create();
   schedule("ab", queue);
   schedule("cde", { policy: "hour", key: "k" });
@@ -261,7 +302,7 @@ test("when the limiter closes, a turn that was handed out is kept, and the other
   await limiter.close();
   await timer.advanceMs(100);
   const closed = "the limiter is closed 0";
-  assert.deepEqual(log.sort(), ["a 0", "b 100", "c 0", `d ${closed}`, `e ${closed}`]);
+  assert.deepEqual(log.sort(), ["a 0", `b ${closed}`, "c 0", `d ${closed}`, `e ${closed}`]);
   assert.equal(timer.size, 0);
 });
 

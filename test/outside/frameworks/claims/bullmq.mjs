@@ -8,8 +8,13 @@ const connection = { host: "127.0.0.1", port: Number(process.env.REDIS_PORT) };
 const HOUR_MS = 3_600_000;
 
 /** Adds a job for each customer, and runs `test` with a worker. */
-async function withWorker(name, { customers, pauseMs, work = async () => {}, ...options }, test) {
+async function withWorker(
+  name,
+  { customers, pauseMs, globalMax, work = async () => {}, ...options },
+  test,
+) {
   const queue = new Queue(name, { connection });
+  if (globalMax) await queue.setGlobalRateLimit(globalMax, HOUR_MS);
   if (pauseMs) await queue.rateLimit(pauseMs);
   const jobs = await queue.addBulk(customers.map((customer) => ({ name: customer, data: {} })));
   const worker = new Worker(name, work, { connection, ...options });
@@ -28,10 +33,18 @@ await withWorker(
   },
 );
 
-await withWorker("paused", { customers: ["ada"], pauseMs: HOUR_MS }, async ({ worker }) => {
-  // Without the option `limiter`, the job runs during the pause.
-  await once(worker, "completed");
-});
+for (const [name, options, expected] of [
+  ["no-limit", {}, "ada"],
+  ["worker-limit", { limiter }, undefined],
+  ["global-limit", { globalMax: 100 }, undefined],
+  ["no-pause", { limiter, globalMax: 100, pauseMs: 0 }, "ada"],
+]) {
+  const paused = { customers: ["ada"], pauseMs: HOUR_MS, autorun: false, ...options };
+  await withWorker(name, paused, async ({ worker }) => {
+    const job = await worker.getNextJob("token", { block: false });
+    assert.equal(job?.name, expected, `the job during a pause, with ${name}`);
+  });
+}
 
 const runs = [];
 async function work(job, token) {

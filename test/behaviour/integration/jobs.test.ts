@@ -1,0 +1,162 @@
+// Jobs of schedule() at shutdown and after a busy moment: the same cases for the library and for the client.
+
+import assert from "node:assert/strict";
+import { describe, type TestContext, test } from "node:test";
+import {
+  concurrency,
+  createLimiter,
+  type Limiter,
+  leakyBucket,
+  memoryStore,
+  type Requests,
+  type Reservation,
+  type Warning,
+} from "tidegate";
+import { unwrapStore } from "tidegate/internal";
+import { connect, serve, upTo } from "../../../packages/client/test/support.ts";
+import { PERMISSIONS } from "../../../packages/server/src/access/caller.ts";
+import { hashToken } from "../../../packages/server/src/access/token.ts";
+import { createManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
+import { createManualTimer } from "../../../packages/tidegate/test/support/manual-timer.ts";
+import { eventually } from "../../support/eventually.ts";
+
+const policies = {
+  permits: { limits: [concurrency({ limit: 1, ttl: "1h" })] },
+  units: { limits: upTo(9) },
+  paced: { limits: [leakyBucket({ rate: "1/s", queue: 9 })] },
+};
+const token = "worker";
+const access = { callers: { worker: { permissions: PERMISSIONS, tokenHash: [hashToken(token)] } } };
+const PERMIT = { policy: "permits", key: "k" };
+const UNITS = { policy: "units", key: "k" };
+const PACED = { policy: "paced", key: "k" };
+const CLOSED = { code: "LIMITER_CLOSED" };
+
+/** Opens a limiter, and another one that reads its counts. */
+async function open(t: TestContext, kind: string) {
+  const clock = createManualClock();
+  const store = memoryStore({ clock });
+  const warnings: Warning[] = [];
+  const telemetry = { onWarning: (warning: Warning) => void warnings.push(warning) };
+  // A job needs up to three calls before it starts or sleeps again.
+  const timer = createManualTimer(clock, async () => {
+    for (let call = 0; call < 6; call += 1)
+      await limiter.peek(UNITS).then(() => new Promise(setImmediate));
+  });
+  const service =
+    kind === "client" && (await serve(t, { policies, access }, { store: unwrapStore(store) }));
+  const create = (singleton: string): Limiter => {
+    if (service)
+      return connect(t, { url: service.url, token, telemetry, internal: { timer, clock } });
+    const created = createLimiter({
+      singleton,
+      store,
+      clock,
+      policies,
+      telemetry,
+      internal: { timer },
+    });
+    t.after(() => created.close());
+    return created;
+  };
+  const [limiter, other] = [create("jobs"), create("other")];
+  const left = async (request: typeof UNITS) =>
+    (await other.peek({ ...request, cost: 0 })).remaining;
+  return { limiter, clock, timer, warnings, left };
+}
+
+/** Starts a job that runs until `finish` is called. */
+async function start(limiter: Limiter, requests: Requests) {
+  const started = Promise.withResolvers<{ held: Reservation; signal: AbortSignal }>();
+  const { promise, resolve: finish } = Promise.withResolvers<string>();
+  const result = limiter.schedule(requests, (held, signal) => {
+    started.resolve({ held, signal });
+    return promise;
+  });
+  return { ...(await started.promise), result, finish };
+}
+
+const neverRuns = (limiter: Limiter, requests: Requests, retry = true) =>
+  assert.rejects(
+    limiter.schedule(requests, () => assert.fail("the job ran"), { retry }),
+    CLOSED,
+  );
+
+for (const kind of ["library", "client"]) {
+  describe(`close() of the ${kind}`, () => {
+    test("rejects waiting and new jobs, while running ones make calls, finish and settle", async (t) => {
+      const { limiter, timer, left, warnings } = await open(t, kind);
+      const [first, second] = [await start(limiter, PERMIT), await start(limiter, UNITS)];
+      const waiting = [neverRuns(limiter, PERMIT), neverRuns(limiter, PERMIT)];
+      await timer.advanceMs(0);
+      const closed = limiter.close({ timeout: "1m" });
+      await Promise.all([...waiting, neverRuns(limiter, UNITS)]);
+      assert.equal(await limiter.extend(first.held), true);
+      await limiter.block(PACED, "1m");
+      assert.equal((await limiter.peek(PACED)).allowed, false);
+      await limiter.settle(second.held, 4);
+      for (const job of [first, second]) job.finish("done");
+      await closed;
+      assert.deepEqual([await left(PERMIT), await left(UNITS)], [1, 5]);
+      assert.partialDeepStrictEqual(await first.result, { value: "done" });
+      assert.deepEqual([first.signal.aborted, warnings, timer.size], [false, [], 0]);
+      await assert.rejects(limiter.peek(UNITS), CLOSED);
+    });
+
+    for (const moment of ["is in flight", "waits for its slot"]) {
+      test(`gives back a reservation that ${moment}`, async (t) => {
+        const { limiter, timer, left } = await open(t, kind);
+        if (moment !== "is in flight") await limiter.check(PACED);
+        const job = neverRuns(limiter, [PACED, PERMIT, UNITS], false);
+        if (moment !== "is in flight")
+          await eventually(async () => assert.equal(await left(PERMIT), 0));
+        await Promise.all([limiter.close({ timeout: "1m" }), job]);
+        assert.deepEqual([await left(PERMIT), await left(UNITS), timer.size], [1, 9, 0]);
+      });
+    }
+
+    for (const timeout of [0, 1]) {
+      test(`aborts a job after a timeout of ${timeout} ms, releases its permit and keeps its charge`, async (t) => {
+        const { limiter, timer, left, warnings } = await open(t, kind);
+        const job = await start(limiter, [PERMIT, UNITS]);
+        await limiter.close({ timeout });
+        assert.equal(job.signal.reason.code, CLOSED.code);
+        assert.deepEqual([await left(PERMIT), await left(UNITS), timer.size], [1, 8, 0]);
+        assert.deepEqual(
+          warnings.map(({ code }) => code),
+          timeout === 0 ? [] : ["TIDEGATE_CLOSE_TIMEOUT"],
+        );
+        job.finish("late");
+        assert.partialDeepStrictEqual(await job.result, { value: "late" });
+      });
+    }
+
+    test("ends at its timeout if a job awaits it", async (t) => {
+      const { limiter, warnings } = await open(t, kind);
+      await limiter.schedule(PERMIT, () => limiter.close({ timeout: 1 }));
+      assert.match(warnings[0]!.message, /1 job or request after 1 ms.*inside a job/);
+    });
+
+    test("rejects wrong options, and stays open", async (t) => {
+      const { limiter } = await open(t, kind);
+      await assert.rejects(limiter.close({ timeout: "soon" }), /timeout.*"soon"/);
+      await assert.rejects(limiter.close({ wait: 1 } as object), /wait/);
+      assert.equal((await limiter.schedule(UNITS)).allowed, true);
+    });
+  });
+
+  test(`the ${kind} keeps jobs apart whose slots became due in a busy moment`, async (t) => {
+    const { limiter, clock, timer } = await open(t, kind);
+    await limiter.check(PACED);
+    const [startUs, starts] = [clock.now(), [] as number[]];
+    const work = () => starts.push((clock.now() - startUs) / 1_000);
+    const jobs = [1, 2].map(() => limiter.schedule(PACED, work));
+    await eventually(() => assert.ok(timer.size > 0));
+    clock.advanceMs(5_000);
+    await timer.advanceMs(0);
+    await jobs[0];
+    await timer.advanceMs(900);
+    await jobs[1];
+    assert.deepEqual(starts, [5_000, 5_900]);
+  });
+}

@@ -1,0 +1,57 @@
+// The claims of docs/recipes/bullmq.md about its own two workers. It runs beside their files.
+
+import assert from "node:assert/strict";
+import { fork } from "node:child_process";
+import { once } from "node:events";
+import { setTimeout } from "node:timers/promises";
+import { Queue } from "bullmq";
+import { concurrency, tokenBucket } from "tidegate";
+
+const { connection, limiter, worker } = await import(`${process.cwd()}/worker.ts`);
+const [mail, reports] = ["mail", "reports"].map((name) => new Queue(name, { connection }));
+
+function addThree(queue, customer) {
+  return queue.addBulk(["a", "b", "c"].map((name) => ({ name, data: { customer, mails: 1 } })));
+}
+
+/** Waits until all jobs have a state, and returns their current data. */
+async function until(queue, jobs, state) {
+  for (const job of jobs) {
+    for (let tries = 0; (await job.getState()) !== state; tries += 1) {
+      assert.ok(tries < 1_000, `job ${job.name} of ${queue.name} is not ${state}`);
+      await setTimeout(20);
+    }
+  }
+  return Promise.all(jobs.map(({ id }) => queue.getJob(id)));
+}
+
+// A block pauses all jobs of its key. When they return together, the third does not fit and is delayed again.
+const all = { policy: "mail", key: "all" };
+limiter.setPolicy("mail", { timeout: "1s", limits: [tokenBucket({ capacity: 2, refill: "1/h" })] });
+await limiter.block(all, "10m");
+const paused = await until(mail, await addThree(mail, all.key), "delayed");
+await limiter.reset(all);
+for (const job of paused) await job.promote();
+await until(mail, paused.slice(0, 2), "completed");
+const [third] = await until(mail, paused.slice(2), "delayed");
+assert.deepEqual([third.attemptsStarted, third.attemptsMade], [2, 0]);
+
+// SIGTERM arrives while one job runs and two wait.
+limiter.setPolicy("reports", { timeout: "1s", limits: [concurrency({ limit: 1, ttl: "1m" })] });
+const isFree = async () => (await limiter.peek({ policy: "reports", key: "ada" })).allowed;
+const jobs = await addThree(reports, "ada");
+const child = fork("reports.ts");
+const [runningId] = await once(child, "message");
+const { running, waiting } = Object.groupBy(jobs, ({ id }) =>
+  id === runningId ? "running" : "waiting",
+);
+await until(reports, jobs, "active");
+child.kill("SIGTERM");
+for (const job of await until(reports, waiting, "delayed")) assert.equal(job.attemptsMade, 0);
+assert.equal(await isFree(), false, "the running job keeps its permit");
+child.send("finish");
+assert.deepEqual(await once(child, "exit"), [0, null]);
+await until(reports, running, "completed");
+assert.equal(await isFree(), true);
+
+await Promise.all([worker.close(), mail.close(), reports.close(), limiter.close()]);
