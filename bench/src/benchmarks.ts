@@ -20,6 +20,7 @@ import { instructionsBenchmark } from "./instructions/benchmark.ts";
 import { memoryBenchmark } from "./memory/benchmark.ts";
 import { overridesBenchmark } from "./memory/overrides.ts";
 import { middlewareBenchmark } from "./middleware/benchmark.ts";
+import { outgoingBenchmark } from "./outgoing/benchmark.ts";
 import { quotaBenchmark } from "./quota/benchmark.ts";
 import { quotaReportBenchmark } from "./quota/large-report.ts";
 import { quotaRestartBenchmark } from "./quota/rolling-restart.ts";
@@ -64,5 +65,6 @@ export const LONG_SCENARIOS: readonly Benchmark[] = [
   savedCountsBenchmark,
   restartsBenchmark,
   turnsBenchmark,
+  outgoingBenchmark,
   bundleBenchmark,
 ];
