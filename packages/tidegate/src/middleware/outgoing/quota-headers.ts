@@ -6,7 +6,7 @@ import { readDecimal, readHeaderTime, roundWait, splitHeader } from "../../optio
 /**
  * The state of a quota of another API, as one of its responses states it.
  * @example
- * const quota: ApiQuota = { remaining: 3, resetAfterMs: 20_000 };
+ * const quota = { remaining: 3, resetAfterMs: 20_000 };
  */
 export interface ApiQuota {
   /** The units that are left after this response: usually calls, but tokens in a quota of tokens. */
