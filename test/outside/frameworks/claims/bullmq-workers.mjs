@@ -41,17 +41,19 @@ limiter.setPolicy("reports", { timeout: "1s", limits: [concurrency({ limit: 1, t
 const isFree = async () => (await limiter.peek({ policy: "reports", key: "ada" })).allowed;
 const jobs = await addThree(reports, "ada");
 const child = fork("reports.ts");
+process.once("exit", () => child.kill("SIGKILL"));
 const [runningId] = await once(child, "message");
 const { running, waiting } = Object.groupBy(jobs, ({ id }) =>
   id === runningId ? "running" : "waiting",
 );
 await until(reports, jobs, "active");
 child.kill("SIGTERM");
-for (const job of await until(reports, waiting, "delayed")) assert.equal(job.attemptsMade, 0);
+for (const job of await until(reports, waiting, "waiting")) assert.equal(job.attemptsMade, 0);
 assert.equal(await isFree(), false, "the running job keeps its permit");
 child.send("finish");
 assert.deepEqual(await once(child, "exit"), [0, null]);
 await until(reports, running, "completed");
+await until(reports, waiting, "waiting");
 assert.equal(await isFree(), true);
 
 await Promise.all([worker.close(), mail.close(), reports.close(), limiter.close()]);
