@@ -25,6 +25,10 @@ async function until(queue, jobs, state) {
   return Promise.all(jobs.map(({ id }) => queue.getJob(id)));
 }
 
+// On a busy machine, the first connection can take longer than a call may.
+for (let tries = 0; tries < 20 && (await limiter.ping().catch(() => true)); tries += 1)
+  await setTimeout(500);
+
 // A block pauses all jobs of its key. When they return together, the third does not fit and is delayed again.
 const all = { policy: "mail", key: "all" };
 limiter.setPolicy("mail", { timeout: "1s", limits: [tokenBucket({ capacity: 2, refill: "1/h" })] });
