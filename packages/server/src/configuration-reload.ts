@@ -4,9 +4,9 @@
 import { isDeepStrictEqual } from "node:util";
 import type { OverrideOptions } from "tidegate";
 import { messageOf, show } from "tidegate/validation";
+import { inSlices, nextTick, type Steps } from "tidegate-control/base";
 import { type FileProblem, formatProblem, notesOf } from "tidegate-schema";
 import { hasOwnAccess } from "./access/access-settings.ts";
-import { inSlices, nextTick, type Steps } from "./base/timers.ts";
 import { valueAt } from "./config/settings.ts";
 import { SETTLE_MS } from "./config/watch-files.ts";
 import { type Configuration, configurationSchema, SETTINGS } from "./configuration.ts";

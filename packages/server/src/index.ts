@@ -1,7 +1,7 @@
 // The entry point "tidegate-server".
 
+export type { Logger } from "tidegate-control/base";
 export { type Configuration, createConfiguration } from "./configuration.ts";
 export type { Address } from "./net/listen-error.ts";
 export { type Service, type ServicePorts, startService } from "./service.ts";
-export type { Logger } from "./telemetry/logger.ts";
 export type { LogLevel } from "./telemetry/telemetry-settings.ts";

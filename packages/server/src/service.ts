@@ -3,10 +3,9 @@
 
 import type { Clock } from "tidegate";
 import type { StoreProtocol, Timer } from "tidegate/internal";
+import { createQueue, type Logger, systemTimers, type Timers, within } from "tidegate-control/base";
 import { Access } from "./access/access.ts";
 import { watchCertificates } from "./access/certificates.ts";
-import { createQueue } from "./base/queue.ts";
-import { systemTimers, type Timers, within } from "./base/timers.ts";
 import type { Configuration } from "./configuration.ts";
 import { createReloads, type Reloaded, type Reloads } from "./configuration-reload.ts";
 import type { Frontend, FrontendContext, OpenFrontend } from "./frontends/frontend.ts";
@@ -15,7 +14,7 @@ import { ConnectionBudget } from "./net/connection-budget.ts";
 import type { Address } from "./net/listen-error.ts";
 import { openNode } from "./node/service-node.ts";
 import { createFaultLog } from "./telemetry/fault-log.ts";
-import { createLogger, type Logger } from "./telemetry/logger.ts";
+import { createLogger } from "./telemetry/logger.ts";
 import { MetricRegistry } from "./telemetry/metric-registry.ts";
 
 /** A running service. */

@@ -2,10 +2,10 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { findMisfit } from "../../control/src/changes/policy-rules.ts";
 import { forwardAuthKey } from "../src/frontends/forward-auth/forward-auth-key.ts";
 import { policyRulesOf } from "../src/frontends/frontends.ts";
 import type { KeyPart } from "../src/frontends/key-forms.ts";
-import { findMisfit } from "../src/node/control/policy-rules.ts";
 import { accepted, load, POLICIES, rejected } from "./config/support.ts";
 import { adminOf, bucket } from "./frontends/admin/support.ts";
 import { serveFiles } from "./frontends/envoy/support.ts";

@@ -2,14 +2,14 @@
 
 import type { TestContext } from "node:test";
 import type { Decision, Limiter, PolicyDescription } from "tidegate";
+import { systemTimers } from "../../control/src/base/timers.ts";
+import type { PolicySet } from "../../control/src/changes/live-policies.ts";
 import { Access } from "../src/access/access.ts";
 import { PERMISSIONS } from "../src/access/caller.ts";
-import { systemTimers } from "../src/base/timers.ts";
 import type { FrontendContext } from "../src/frontends/frontend.ts";
 import { startGrpcServer } from "../src/frontends/grpc/grpc-server.ts";
 import { startHttpServer } from "../src/frontends/http/http-server.ts";
 import { ConnectionBudget } from "../src/net/connection-budget.ts";
-import type { PolicySet } from "../src/node/control/live-policies.ts";
 import type { ServiceNode } from "../src/node/service-node.ts";
 import { MetricRegistry } from "../src/telemetry/metric-registry.ts";
 import { withoutUndefined } from "./frontends/grpc/without-undefined.ts";

@@ -1,4 +1,4 @@
-import { systemTimers, type Timers } from "../src/base/timers.ts";
+import { systemTimers, type Timers } from "../../control/src/base/timers.ts";
 
 /** Returns timers on virtual time. A tick adds `tickMs` if `afterTick` waits for it. Tests may add to `nowMs`. */
 export function timersWithTicksOf(tickMs: number) {

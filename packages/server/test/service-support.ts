@@ -8,10 +8,10 @@ import { fileURLToPath } from "node:url";
 import { Client, credentials, Metadata, type ServiceError } from "@grpc/grpc-js";
 import { type Decision, fixedWindow, tokenBucket } from "tidegate";
 import { type Policy, type StoreProtocol, shareStore } from "tidegate/internal";
-import { systemTimers, type Timers } from "../src/base/timers.ts";
+import type { Logger } from "../../control/src/base/logger.ts";
+import { systemTimers, type Timers } from "../../control/src/base/timers.ts";
 import { type Configuration, createConfiguration } from "../src/configuration.ts";
 import { type Service, type ServicePorts, startService } from "../src/service.ts";
-import type { Logger } from "../src/telemetry/logger.ts";
 
 const require = createRequire(import.meta.url);
 

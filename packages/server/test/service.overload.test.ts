@@ -16,8 +16,8 @@ import {
 } from "../../../test/support/flood.ts";
 import { freePort } from "../../../test/support/free-port.ts";
 import { onlyLong } from "../../../test/support/size.ts";
+import { systemTimers } from "../../control/src/base/timers.ts";
 import { settled } from "../../tidegate/test/support/manual-timer.ts";
-import { systemTimers } from "../src/base/timers.ts";
 import { FRAME } from "../src/net/http2/frames.ts";
 import type { Service } from "../src/service.ts";
 import { encode } from "./frontends/resp/support.ts";

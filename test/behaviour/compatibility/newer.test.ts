@@ -7,7 +7,7 @@ import { brotliCompressSync, crc32 } from "node:zlib";
 import { createLimiter } from "tidegate";
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
 import { createClient, localFallback } from "tidegate-client";
-import { VERSION_LENGTH } from "../../../packages/server/src/node/cluster/cluster.ts";
+import { VERSION_LENGTH } from "../../../packages/control/src/cluster/cluster.ts";
 import { InObjects } from "../../../packages/tidegate/src/stores/sql/in-objects.ts";
 import { eventually } from "../../support/eventually.ts";
 import { patient } from "../../support/patient.ts";

@@ -5,11 +5,7 @@ import { createHash } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { type TestContext, test } from "node:test";
 import type { Page } from "playwright-core";
-import {
-  at,
-  createClock,
-  startRecording,
-} from "../../../packages/server/test/node/history/support.ts";
+import { at, createClock, startRecording } from "../../../packages/control/test/history/support.ts";
 import { eventually } from "../../support/eventually.ts";
 import { startFaultProxy } from "../../support/fault-proxy.ts";
 import { extendTimeouts } from "../../support/patient.ts";

@@ -16,8 +16,8 @@ import {
 import { unwrapStore } from "tidegate/internal";
 import { connectRedis } from "tidegate/internal/redis";
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
-import { systemTimers } from "../../../packages/server/src/base/timers.ts";
-import { ThroughRedis } from "../../../packages/server/src/node/cluster/through-redis.ts";
+import { systemTimers } from "../../../packages/control/src/base/timers.ts";
+import { ThroughRedis } from "../../../packages/control/src/cluster/through-redis.ts";
 import { startNode } from "../../../packages/server/test/frontends/admin/support.ts";
 import { eventually } from "../../support/eventually.ts";
 import { extendTimeouts, patient } from "../../support/patient.ts";

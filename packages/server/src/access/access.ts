@@ -4,12 +4,12 @@ import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import type { Limiter } from "tidegate";
 import { show } from "tidegate/validation";
+import type { Logger } from "tidegate-control/base";
 import { ProblemError } from "../base/problem.ts";
 import { RANK } from "../net/account.ts";
 import type { ConnectionBudget } from "../net/connection-budget.ts";
 import type { ListenSettings } from "../net/listen-settings.ts";
 import { by } from "../telemetry/exposition.ts";
-import type { Logger } from "../telemetry/logger.ts";
 import type { Surroundings } from "../telemetry/surroundings.ts";
 import { type AccessSettings, hasOwnAccess, OPEN_GRANT } from "./access-settings.ts";
 import {

@@ -2,7 +2,7 @@
 // one message allows no pause.
 
 import { type MessagePort, receiveMessageOnPort } from "node:worker_threads";
-import type { Steps } from "./timers.ts";
+import type { Steps } from "tidegate-control/base";
 
 type Container = Record<string, unknown>;
 /** Entries to add to the list or object at a path. */

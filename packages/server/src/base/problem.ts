@@ -1,6 +1,7 @@
 // The errors that callers receive, the same at every frontend. Over HTTP they are problem details (RFC 9457).
 
 import { TidegateError } from "tidegate";
+import { NotStoredError } from "tidegate-control/base";
 import * as v from "valibot";
 import { count, resource, text } from "./json-schemas.ts";
 
@@ -62,6 +63,7 @@ export class ProblemError extends Error {
 /** Converts an error for the caller. Internal errors and store failures also go to `unexpected`, with their details. */
 export function problemOf(error: unknown, unexpected: (error: unknown) => void): ProblemError {
   if (error instanceof ProblemError) return error;
+  if (error instanceof NotStoredError) return new ProblemError(error.kind, error.message);
   const { code, message = "", field } = error instanceof TidegateError ? error : {};
   if (code === "INVALID_REQUEST") return new ProblemError("invalid-request", message, field);
   if (code === "UNKNOWN_POLICY") return new ProblemError("unknown-policy", message, field);

@@ -1,8 +1,8 @@
 // Counts the calls and connections that are shed because there are too many. Logs when that begins and ends.
 
+import type { Logger } from "tidegate-control/base";
 import { by } from "../telemetry/exposition.ts";
 import { createConditionLog } from "../telemetry/fault-log.ts";
-import type { Logger } from "../telemetry/logger.ts";
 import type { MetricRegistry } from "../telemetry/metric-registry.ts";
 
 /** Intervals of ten seconds in a minute. */

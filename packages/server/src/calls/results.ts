@@ -1,25 +1,13 @@
 // The results of the calls, as JSON.
 
-import type { Crossing, Decision, KeyUsage, LimitStatus, LimitUsage, Source } from "tidegate";
+import type { Crossing, Decision, KeyUsage, LimitStatus, LimitUsage } from "tidegate";
+import { SOURCES } from "tidegate-control";
 import * as v from "valibot";
 import { about, count, flag, listOf, resource, text } from "../base/json-schemas.ts";
 import { problemDetails } from "../base/problem.ts";
 import { requests, ttlMs } from "./requests.ts";
 
 type EntriesOf<T> = { readonly [Name in keyof Required<T>]: v.GenericSchema<unknown, T[Name]> };
-
-/** A number for each source of decisions, for counters. */
-export const SOURCE_INDEX: Readonly<Record<Source, number>> = {
-  local: 0,
-  store: 1,
-  cache: 2,
-  "fail-open": 3,
-  "fail-closed": 4,
-  fallback: 5,
-  lease: 6,
-  overload: 7,
-};
-export const SOURCES = Object.keys(SOURCE_INDEX) as Source[];
 
 export const decisionEntries = {
   allowed: flag(),

@@ -2,7 +2,7 @@
 // configuration, unless the terminal of the service was closed.
 
 import { isatty } from "node:tty";
-import { systemTimers, type Timers } from "../base/timers.ts";
+import { systemTimers, type Timers } from "tidegate-control/base";
 import { EXIT } from "./context.ts";
 
 /**

@@ -2,10 +2,10 @@
 
 import type { PolicyOptions } from "tidegate";
 import { formatPeerAddress, parseDuration, redactRedisUrl } from "tidegate/validation";
+import { summarizeLimits } from "tidegate-control";
 import { sayDuration, sayFirst, sayNumber, sayPercent } from "../base/words.ts";
 import type { Configuration } from "../configuration.ts";
 import { type FrontendName, NAMED_FRONTENDS } from "../frontends/frontends.ts";
-import { summarizeLimits } from "../node/control/definitions.ts";
 
 /** A label with its lines. A row without lines is not shown. */
 type TableRow = readonly [label: string, lines: readonly string[]];

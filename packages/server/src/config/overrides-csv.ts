@@ -4,7 +4,7 @@ import { isUtf8 } from "node:buffer";
 import { CsvError, parse } from "csv-parse/sync";
 import type { OverrideOptions } from "tidegate";
 import { show } from "tidegate/validation";
-import { toIso } from "../base/dates.ts";
+import { toIso } from "tidegate-control/base";
 
 const COLUMNS = ["key", "plan", "until"] as const;
 

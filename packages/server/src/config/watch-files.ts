@@ -3,7 +3,7 @@
 
 import { type BigIntStats, statSync } from "node:fs";
 import { stat } from "node:fs/promises";
-import type { Timers } from "../base/timers.ts";
+import type { Timers } from "tidegate-control/base";
 
 export const POLL_FILES_MS = 250;
 /** Files that have stayed the same for this long count as complete. */

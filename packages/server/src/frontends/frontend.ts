@@ -2,6 +2,7 @@
 // answer. It never decides anything.
 
 import type { FieldProblem } from "tidegate/validation";
+import type { KeyForm, ProposedPolicy } from "tidegate-control";
 import type { Entries, SectionOf } from "tidegate-schema";
 import type { Access } from "../access/access.ts";
 import type { CallParts } from "../calls/calls.ts";
@@ -11,7 +12,6 @@ import type { Method } from "../net/http2/method.ts";
 import type { Address } from "../net/listen-error.ts";
 import type { ListenSettings } from "../net/listen-settings.ts";
 import type { Listening } from "../net/tcp-server.ts";
-import type { KeyForm, ProposedPolicy } from "../node/control/policy-rules.ts";
 import type { LimiterSettings } from "../node/policy-settings.ts";
 import type { Readiness } from "../node/readiness.ts";
 import type { ServiceNode } from "../node/service-node.ts";

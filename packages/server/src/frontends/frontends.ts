@@ -1,9 +1,9 @@
 // The list of frontends.
 
 import { invalid } from "tidegate/validation";
+import { findMisfit, type PolicyRules, type ProposedPolicy } from "tidegate-control";
 import type { SectionOf } from "tidegate-schema";
 import type { Feature } from "../config/loading.ts";
-import { findMisfit, type PolicyRules, type ProposedPolicy } from "../node/control/policy-rules.ts";
 import { coordinationOf } from "../node/store/store-settings.ts";
 import { adminFrontend } from "./admin/admin-frontend.ts";
 import { envoyFrontend } from "./envoy/envoy-frontend.ts";

@@ -2,7 +2,7 @@
 
 import { posix } from "node:path";
 import { addressKey, countedKey, DEFAULT_IPV6_PREFIX, MAX_KEY_LENGTH } from "tidegate/validation";
-import type { KeyForm } from "../node/control/policy-rules.ts";
+import type { KeyForm } from "tidegate-control";
 
 /** A part of a key. The name of a header is in lower case. */
 export type KeyPart = "ip" | "path" | "method" | `header:${string}`;

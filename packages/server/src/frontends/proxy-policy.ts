@@ -1,8 +1,7 @@
 // The policies that a proxy can enforce, through forward auth or through Envoy's rate limit filter.
 
 import { didYouMean, type FieldPath, type FieldProblem, hasTrait, show } from "tidegate/validation";
-import type { ProposedPolicy } from "../node/control/policy-rules.ts";
-import { allLimitsOf } from "../node/policy-settings.ts";
+import { allLimitsOf, type ProposedPolicy } from "tidegate-control";
 
 /** The settings with which a forward auth endpoint or a rule uses its policy. */
 export interface ProxyUse {

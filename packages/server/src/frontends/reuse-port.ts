@@ -1,9 +1,8 @@
 // The demands of `reusePort`. The kernel gives each connection to any of the services, so all must answer alike.
 
 import type { FieldProblem } from "tidegate/validation";
+import { allLimitsOf, type ProposedPolicy } from "tidegate-control";
 import type { Feature } from "../config/loading.ts";
-import type { ProposedPolicy } from "../node/control/policy-rules.ts";
-import { allLimitsOf } from "../node/policy-settings.ts";
 import { needsStore } from "../node/store/store-settings.ts";
 import type { TelemetrySettings } from "../telemetry/telemetry-settings.ts";
 import type { CommonSettings } from "./frontend.ts";

@@ -4,7 +4,7 @@
 import type { Server, Socket } from "node:net";
 import { Server as TlsServer } from "node:tls";
 import { getHeapStatistics } from "node:v8";
-import type { Timers } from "../base/timers.ts";
+import type { Timers } from "tidegate-control/base";
 import { Account, type Ledger, type PortRules, RANK } from "./account.ts";
 
 /** Memory of an idle connection. During a TLS handshake, OpenSSL may hold a message of 128 KiB. */

@@ -7,7 +7,7 @@ import {
   type TlsOptions,
   type Server as TlsServer,
 } from "node:tls";
-import type { Timers } from "../base/timers.ts";
+import type { Timers } from "tidegate-control/base";
 import { type Account, ARRIVAL_MS, HIGH_WATER_MARK, type PortRules } from "./account.ts";
 import type { ConnectionBudget } from "./connection-budget.ts";
 import { type Address, ListenError, type PortSettings } from "./listen-error.ts";

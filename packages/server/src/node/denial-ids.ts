@@ -3,8 +3,7 @@
 
 import { createCipheriv, createDecipheriv, hash } from "node:crypto";
 import type { Cost, Decision } from "tidegate";
-import { toIso, toMs } from "../base/dates.ts";
-import { drawBytes } from "../base/random.ts";
+import { drawBytes, toIso, toMs } from "tidegate-control/base";
 import type { Denial } from "./resources.ts";
 
 /** A denial with its request. */

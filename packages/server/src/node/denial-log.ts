@@ -6,8 +6,7 @@ import { appendFile } from "node:fs/promises";
 import { promisify } from "node:util";
 import type { Cost, Decision } from "tidegate";
 import { messageOf } from "tidegate/validation";
-import { inSlices, mapSteps, type Timers, within } from "../base/timers.ts";
-import { withoutOverlap } from "../base/without-overlap.ts";
+import { inSlices, mapSteps, type Timers, within, withoutOverlap } from "tidegate-control/base";
 import { printable } from "../base/words.ts";
 import type { DeniedRequest } from "./denial-ids.ts";
 

@@ -2,12 +2,12 @@
 
 import type { CheckRequest, Cost, Decision } from "tidegate";
 import { countedKey } from "tidegate/validation";
-import type { Timers } from "../base/timers.ts";
+import type { ServiceTelemetry } from "tidegate-control";
+import type { Timers } from "tidegate-control/base";
 import type { TelemetrySettings } from "../telemetry/telemetry-settings.ts";
 import type { Control } from "./control/control.ts";
 import { type DeniedRequest, writeDenialId } from "./denial-ids.ts";
 import { DenialLog } from "./denial-log.ts";
-import type { ServiceTelemetry } from "./traffic/service-telemetry.ts";
 
 interface DenialParts {
   readonly configuration: TelemetrySettings;

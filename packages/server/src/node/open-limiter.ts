@@ -11,21 +11,24 @@ import {
 import type { StoreProtocol, Timer } from "tidegate/internal";
 import { unwrapStore, wrapStore } from "tidegate/internal/service";
 import { reasonOf, redactRedisUrl } from "tidegate/validation";
-import { within } from "../base/timers.ts";
+import {
+  factsOf,
+  ROTATE_EVERY_MS,
+  ServiceTelemetry,
+  SharedClock,
+  StoreCircuits,
+} from "tidegate-control";
+import { within } from "tidegate-control/base";
 import { Overload } from "../calls/overload.ts";
 import type { Surroundings } from "../telemetry/surroundings.ts";
-import { SharedClock } from "./cluster/shared-clock.ts";
-import type { NodeSettings } from "./control/live-policies.ts";
 import type { SavedCounts } from "./counts/saved-counts.ts";
+import type { NodeSettings } from "./node-settings.ts";
 import type { ServiceGossip } from "./peers/service-gossip.ts";
 import { Readiness } from "./readiness.ts";
 import { createCircuitLog } from "./store/circuit-log.ts";
-import { StoreCircuits } from "./store/store-circuits.ts";
 import { needsStore } from "./store/store-settings.ts";
 import { type StoreWatch, watchStore } from "./store/store-watch.ts";
-import { ROTATE_EVERY_MS } from "./traffic/distinct-keys.ts";
 import { createMemoryLog } from "./traffic/memory-log.ts";
-import { factsOf, ServiceTelemetry } from "./traffic/service-telemetry.ts";
 
 export interface NodeSurroundings extends Surroundings {
   /** Replaces the store of the configuration. */

@@ -2,6 +2,8 @@
 
 import type { CoordinationName, Limit, PolicyOptions } from "tidegate";
 import { didYouMean, parseDuration, show } from "tidegate/validation";
+import type { PolicySource } from "tidegate-control";
+import { systemTimers, toMs } from "tidegate-control/base";
 import {
   checkPolicy,
   LIMIT_EXAMPLE,
@@ -13,8 +15,6 @@ import {
   type SectionOf,
   text,
 } from "tidegate-schema";
-import { toMs } from "../base/dates.ts";
-import { systemTimers } from "../base/timers.ts";
 import { fileName } from "../config/file-name.ts";
 import type { Feature, Loading } from "../config/loading.ts";
 import type { SettingPath } from "../config/settings.ts";
@@ -58,13 +58,6 @@ const schema = {
   }),
 };
 
-/** The parts of a policy that are not written in the file itself. */
-export interface PolicySource {
-  /** Whether the whole policy is from `envoy.files` or `envoy.xds`. */
-  readonly isImported?: true;
-  readonly overridesFile?: string;
-}
-
 /** The load adds `sources`, by policy. */
 export type LimiterSettings = SectionOf<typeof schema> &
   StoreSettings & { readonly sources?: Readonly<Record<string, PolicySource>> };
@@ -90,15 +83,6 @@ export function requirePolicy(
 
 export function hasImportedPolicies(loading: Loading): boolean {
   return loading.isSet("envoy.files") || loading.isSet("envoy.xds");
-}
-
-/** Returns the limits of a policy, and of all its plans and overrides. */
-export function allLimitsOf({ limits, plans = {}, overrides = [] }: PolicyOptions): Limit[] {
-  return [
-    ...limits,
-    ...Object.values(plans).flat(),
-    ...overrides.flatMap((override) => override.limits ?? []),
-  ];
 }
 
 export const policyFeature = {

@@ -1,9 +1,9 @@
 // The readiness of this node, the same for HTTP, gRPC and the log. A store that fails does not change it, because the
 // policies then decide by `onStoreFailure`. A readiness check never waits for the store.
 
+import { hasOutage, type StoreCircuits } from "tidegate-control";
 import type { ServiceGossip } from "./peers/service-gossip.ts";
 import type { ReadinessAnswer } from "./resources.ts";
-import type { StoreCircuits } from "./store/store-circuits.ts";
 import type { StoreWatch } from "./store/store-watch.ts";
 
 /**
@@ -73,9 +73,4 @@ export class Readiness {
   update(): void {
     for (const changed of this.#watchers) changed(this.check().ready);
   }
-}
-
-/** Returns whether a node cannot use its store, or one of the store's servers. */
-export function hasOutage({ store, circuits }: ReadinessAnswer): boolean {
-  return store === "unavailable" || circuits.some(({ state }) => state !== "closed");
 }

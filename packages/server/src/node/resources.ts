@@ -2,6 +2,7 @@
 
 import type { Limit } from "tidegate";
 import { COORDINATIONS } from "tidegate/validation";
+import { CHANGE_KINDS } from "tidegate-control";
 import { limit, overrideEntries, policyEntries, section } from "tidegate-schema";
 import * as v from "valibot";
 import {
@@ -81,9 +82,6 @@ const origin = resource(
 );
 
 const definition = v.union([policyDefinition, overrideDefinition]);
-
-/** A change with a new meaning needs a new kind, which earlier versions report and do not apply. */
-export const CHANGE_KINDS = ["policy", "plan", "override", "reset"] as const;
 
 export const change = resource("Change", {
   ...origin.entries,
@@ -267,12 +265,9 @@ export const explanation = resource("Explanation", {
   denial: v.optional(denial),
 });
 
-export type NodeCircuit = v.InferOutput<typeof circuit>;
 export type PeerReadiness = v.InferOutput<typeof peer>;
 export type GossipReadiness = v.InferOutput<typeof gossip>;
 export type ReadinessAnswer = v.InferOutput<typeof readiness>;
-export type PolicyDefinition = v.InferOutput<typeof policyDefinition>;
-export type OverrideDefinition = v.InferOutput<typeof overrideDefinition>;
 export type Origin = v.InferOutput<typeof origin>;
 export type ChangeEntry = v.InferOutput<typeof change>;
 export type ChangeList = v.InferOutput<typeof changeList>;

@@ -3,23 +3,26 @@
 import { mkdir } from "node:fs/promises";
 import { hostname } from "node:os";
 import type { CheckRequest, Decision } from "tidegate";
+import {
+  type Cluster,
+  type OwnNode,
+  type PolicyRules,
+  type PolicyTally,
+  type Recorder,
+  singleNode,
+} from "tidegate-control";
+import { inSlices, lastOf, type Timers, withoutOverlap } from "tidegate-control/base";
 import type { ClaimLog } from "tidegate-quota";
-import { inSlices, lastOf, type Timers } from "../base/timers.ts";
 import { readVersion } from "../base/version.ts";
-import { withoutOverlap } from "../base/without-overlap.ts";
-import { type Cluster, type OwnNode, singleNode } from "./cluster/cluster.ts";
 import { type Control, openControl } from "./control/control.ts";
-import type { NodeSettings } from "./control/live-policies.ts";
-import type { PolicyRules } from "./control/policy-rules.ts";
 import { SavedCounts } from "./counts/saved-counts.ts";
 import { type DataSettings, ownFolderOf, withChangesFile } from "./data-settings.ts";
 import { openDenials } from "./denials.ts";
 import type { HistorySettings } from "./history/history-settings.ts";
 import { openHistory } from "./history/open-history.ts";
-import type { Recorder } from "./history/recorder.ts";
+import type { NodeSettings } from "./node-settings.ts";
 import { type NodeSurroundings, openLimiter, type WatchedLimiter } from "./open-limiter.ts";
 import type { NodeStatus } from "./resources.ts";
-import type { PolicyTally } from "./traffic/tally.ts";
 
 export interface NodeReport {
   /** REPORT_FORMAT of its node. */
@@ -178,7 +181,7 @@ async function openCluster(
   const { store, redis } = configuration;
   if (store !== "memory") {
     const { connectRedis } = await import("tidegate/internal/redis");
-    const { ThroughRedis } = await import("./cluster/through-redis.ts");
+    const { ThroughRedis } = await import("tidegate-control/redis");
     const connection = connectRedis(store, redis.tls);
     return new ThroughRedis(connection, redis.prefix, node, timers, readiness.hasOutage);
   }

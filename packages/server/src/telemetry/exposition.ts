@@ -1,6 +1,6 @@
 // Writes metrics in the text format of Prometheus.
 
-import type { PlainHistogram } from "./plain-histogram.ts";
+import type { PlainHistogram } from "tidegate-control/base";
 
 export const METRICS_TYPE = "text/plain; version=0.0.4; charset=utf-8";
 

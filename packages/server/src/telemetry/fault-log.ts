@@ -3,8 +3,7 @@
 
 import { TidegateError } from "tidegate";
 import { reasonOf } from "tidegate/validation";
-import type { Timers } from "../base/timers.ts";
-import type { Logger } from "./logger.ts";
+import type { Logger, Timers } from "tidegate-control/base";
 
 const QUIET_MS = 10_000;
 

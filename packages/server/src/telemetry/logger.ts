@@ -3,15 +3,8 @@
 
 import { writeSync } from "node:fs";
 import { pino, stdTimeFunctions } from "pino";
+import type { Logger } from "tidegate-control/base";
 import type { LogLevel } from "./telemetry-settings.ts";
-
-/** The log methods that the service uses. A pino logger has them. */
-export interface Logger {
-  debug(fields: object, message: string): void;
-  info(fields: object, message: string): void;
-  warn(fields: object, message: string): void;
-  error(fields: object, message: string): void;
-}
 
 /**
  * Writes synchronously, so that the last lines before an exit are not lost. The cost is low, because there are few

@@ -1,8 +1,7 @@
 // Collects the metrics of all features for a scrape. Their names are public: they do not change.
 
-import { createSlicer, type TickTimers } from "../base/timers.ts";
+import { createSlicer, PlainHistogram, type TickTimers } from "tidegate-control/base";
 import { histogramSamples, type Metric, writeMetric } from "./exposition.ts";
-import { PlainHistogram } from "./plain-histogram.ts";
 
 /** Reads the metrics of a feature from its counters. */
 export type MetricSource = () => Iterable<Metric> | AsyncIterable<Metric>;

@@ -1,8 +1,7 @@
 // The parts that the service creates first, and passes to every feature.
 
-import type { Timers } from "../base/timers.ts";
+import type { Logger, Timers } from "tidegate-control/base";
 import type { ConnectionBudget } from "../net/connection-budget.ts";
-import type { Logger } from "./logger.ts";
 import type { MetricRegistry } from "./metric-registry.ts";
 
 export interface Surroundings {

@@ -16,12 +16,11 @@ import { OTLPTraceExporter } from "@opentelemetry/exporter-trace-otlp-http";
 import { detectResources, envDetector, resourceFromAttributes } from "@opentelemetry/resources";
 import { BatchSpanProcessor, type SpanExporter, TracerProvider } from "@opentelemetry/sdk-trace";
 import type { Decision } from "tidegate";
-import { type Timers, within } from "../base/timers.ts";
+import { type Logger, type Timers, within } from "tidegate-control/base";
 import { readVersion } from "../base/version.ts";
 import type { HeaderField } from "../net/http2/hpack.ts";
 import { STATUS } from "../net/http2/status.ts";
 import { createConditionLog } from "./fault-log.ts";
-import type { Logger } from "./logger.ts";
 
 /** Ends a span with the status of HTTP or gRPC, and the result of the limiter. */
 export type EndSpan = (status: number, result?: unknown) => void;

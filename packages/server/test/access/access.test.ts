@@ -3,11 +3,11 @@
 import assert from "node:assert/strict";
 import type { IncomingMessage } from "node:http";
 import { test } from "node:test";
+import type { Logger } from "../../../control/src/base/logger.ts";
 import { Access } from "../../src/access/access.ts";
 import { hashToken } from "../../src/access/token.ts";
 import type { ProblemError } from "../../src/base/problem.ts";
 import type { Configuration } from "../../src/configuration.ts";
-import type { Logger } from "../../src/telemetry/logger.ts";
 import { MetricRegistry } from "../../src/telemetry/metric-registry.ts";
 import { createFakeLimiter, startFrontends } from "../frontend-support.ts";
 import {

@@ -5,7 +5,7 @@ import { test } from "node:test";
 import type { Decision } from "tidegate";
 import { eventually } from "../../../../test/support/eventually.ts";
 import { temporaryFolder } from "../../../../test/support/temporary-folder.ts";
-import { nextTick } from "../../src/base/timers.ts";
+import { nextTick } from "../../../control/src/base/timers.ts";
 import type { DeniedRequest } from "../../src/node/denial-ids.ts";
 import { DenialLog } from "../../src/node/denial-log.ts";
 import { accepted, load } from "../config/support.ts";

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { tokenBucket } from "tidegate";
-import { hashOf } from "../../src/node/traffic/distinct-keys.ts";
-import { addKeys } from "../../src/node/traffic/tally.ts";
-import { TopKeys } from "../../src/node/traffic/top-keys.ts";
+import { hashOf } from "../../../control/src/traffic/distinct-keys.ts";
+import { addKeys } from "../../../control/src/traffic/tally.ts";
+import { TopKeys } from "../../../control/src/traffic/top-keys.ts";
 import { startNode } from "../frontends/admin/support.ts";
 import { createHttpClient, createManualTimers, POLICIES } from "../service-support.ts";
 

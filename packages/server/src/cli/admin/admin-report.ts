@@ -1,6 +1,6 @@
 // Formats the answers of the admin API for a terminal.
 
-import { toLocal, toMs } from "../../base/dates.ts";
+import { toLocal, toMs } from "tidegate-control/base";
 import { printable, sayDuration, sayFirst, sayNumber } from "../../base/words.ts";
 import type {
   ChangeEntry,

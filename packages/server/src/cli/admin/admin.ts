@@ -4,8 +4,8 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
 import type { Cost, Limit } from "tidegate";
 import { messageOf, optionError, unknownName } from "tidegate/validation";
+import { systemTimers } from "tidegate-control/base";
 import { parse } from "yaml";
-import { systemTimers } from "../../base/timers.ts";
 import { printable } from "../../base/words.ts";
 import type { History } from "../../node/history-resources.ts";
 import type {

@@ -2,8 +2,7 @@
 
 import { type Command, InvalidArgumentError } from "commander";
 import { parseDuration } from "tidegate/validation";
-import { toIso, toMs } from "../../base/dates.ts";
-import { systemTimers } from "../../base/timers.ts";
+import { systemTimers, toIso, toMs } from "tidegate-control/base";
 
 const FORMS = "03:00 in your time zone, 2h for two hours ago, or 2027-01-31T03:00:00Z";
 const DAY_MS = 86_400_000;

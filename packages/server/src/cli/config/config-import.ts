@@ -1,9 +1,9 @@
 // `tidegate config import PATH…`: prints files of envoyproxy/ratelimit as a tidegate.yaml with the same meaning.
 
 import { resolve } from "node:path";
+import { defineWithOverrides } from "tidegate-control";
 import { Document, isScalar, visit } from "yaml";
 import { readRatelimitFiles } from "../../frontends/envoy/ratelimit/ratelimit-files.ts";
-import { defineWithOverrides } from "../../node/control/definitions.ts";
 import { type Context, EXIT } from "../context.ts";
 import { reportProblems, reportWarnings } from "../report-problems.ts";
 

@@ -1,8 +1,8 @@
 // Makes the Envoy frontend behave like envoyproxy/ratelimit: its errors, metadata and metrics, /json and
 // /healthcheck.
 
+import { withoutOverlap } from "tidegate-control/base";
 import { ProblemError } from "../../base/problem.ts";
-import { withoutOverlap } from "../../base/without-overlap.ts";
 import type { Configuration } from "../../configuration.ts";
 import { RateLimitService } from "../../frontends/envoy/rate-limit-service.ts";
 import type { FrontendContext, OpenFrontend } from "../../frontends/frontend.ts";

@@ -1,8 +1,7 @@
 // Loads the configuration again whenever one of its files changes.
 
 import { messageOf } from "tidegate/validation";
-import { createQueue } from "../../base/queue.ts";
-import type { Timers } from "../../base/timers.ts";
+import { createQueue, type Timers } from "tidegate-control/base";
 import type { LoadOptions } from "../../config/find-file.ts";
 import { watchFiles } from "../../config/watch-files.ts";
 import type { LoadedConfiguration } from "../../configuration.ts";

@@ -3,8 +3,8 @@
 import { once } from "node:events";
 import { setFlagsFromString } from "node:v8";
 import { MessageChannel, Worker } from "node:worker_threads";
+import { inSlices, systemTimers } from "tidegate-control/base";
 import { receivePieces } from "../../base/pieces.ts";
-import { inSlices, systemTimers } from "../../base/timers.ts";
 import { findFile, type LoadOptions } from "../../config/find-file.ts";
 import { type LoadedConfiguration, loadConfiguration } from "../../configuration.ts";
 

@@ -2,14 +2,14 @@
 
 import { access, constants } from "node:fs/promises";
 import { TidegateError } from "tidegate";
+import { type Logger, systemTimers } from "tidegate-control/base";
 import { formatProblem } from "tidegate-schema";
-import { systemTimers } from "../../base/timers.ts";
 import { readVersion } from "../../base/version.ts";
 import { type Configuration, type LoadedConfiguration, SETTINGS } from "../../configuration.ts";
 import { ListenError } from "../../net/listen-error.ts";
 import { findUnread, ownFolderOf, withDataPaths } from "../../node/data-settings.ts";
 import type { FrontendList, Service } from "../../service.ts";
-import { createLogger, type Logger } from "../../telemetry/logger.ts";
+import { createLogger } from "../../telemetry/logger.ts";
 import { type Context, EXIT } from "../context.ts";
 import { reportProblems, reportWarnings } from "../report-problems.ts";
 import { stopSignal } from "../stop-signal.ts";

@@ -1,8 +1,8 @@
 // `tidegate token new`: prints a token, and the lines that configure it. It stores nothing.
 
+import { drawBytes } from "tidegate-control/base";
 import { PERMISSIONS } from "../../access/caller.ts";
 import { hashToken } from "../../access/token.ts";
-import { drawBytes } from "../../base/random.ts";
 import { type Context, EXIT } from "../context.ts";
 
 /** Standard output has only the token, so that a script can read it. */

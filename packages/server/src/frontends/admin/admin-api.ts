@@ -3,8 +3,8 @@
 import { readFile } from "node:fs/promises";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { TidegateError } from "tidegate";
+import { withoutOverlap } from "tidegate-control/base";
 import { ProblemError } from "../../base/problem.ts";
-import { withoutOverlap } from "../../base/without-overlap.ts";
 import { NO_STORE, sendBody } from "../../net/http/answer.ts";
 import { receiveJson } from "../../net/http/receive-json.ts";
 import { type HttpHandler, pathOf, queryOf, wrongMethod } from "../../net/http/router.ts";

@@ -1,14 +1,19 @@
 // The routes under /admin/v1. A caller needs the permission `read` to see a policy, and `admin` to change it.
 
 import { countedKey, requestError, validateName } from "tidegate/validation";
+import {
+  type Change,
+  type ChangeLog,
+  type ChangeTarget,
+  defineOverride,
+  definePolicy,
+  isPlanOnly,
+} from "tidegate-control";
+import { inSlices, mapSteps, type Steps, toMs } from "tidegate-control/base";
 import type { OutputOf, Schema } from "tidegate-schema";
 import type { GenericSchema } from "valibot";
-import { toMs } from "../../base/dates.ts";
 import { ProblemError } from "../../base/problem.ts";
-import { inSlices, mapSteps, type Steps } from "../../base/timers.ts";
 import { readQuery } from "../../net/http/read-json.ts";
-import type { Change, ChangeLog, ChangeTarget } from "../../node/control/change-log.ts";
-import { defineOverride, definePolicy, isPlanOnly } from "../../node/control/definitions.ts";
 import {
   type Authorship,
   changesOf,

@@ -3,8 +3,8 @@
 import type { IncomingMessage } from "node:http";
 import { promisify } from "node:util";
 import { gzip } from "node:zlib";
+import { withoutOverlap } from "tidegate-control/base";
 import { readVersion } from "../../base/version.ts";
-import { withoutOverlap } from "../../base/without-overlap.ts";
 import { NO_STORE, sendBody } from "../../net/http/answer.ts";
 import {
   createRouter,

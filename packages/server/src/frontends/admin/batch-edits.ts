@@ -3,15 +3,21 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { canonicalKey, invalid, show } from "tidegate/validation";
+import {
+  type Change,
+  type ChangeLog,
+  defineOverride,
+  isBlockedSince,
+  isPlanOnly,
+  type LivePolicies,
+  type OverrideDefinition,
+  untilOf,
+} from "tidegate-control";
+import type { Steps } from "tidegate-control/base";
 import { override } from "tidegate-schema";
-import type { Steps } from "../../base/timers.ts";
-import type { Change, ChangeLog } from "../../node/control/change-log.ts";
-import { defineOverride, isPlanOnly, untilOf } from "../../node/control/definitions.ts";
 import { type Authorship, type Edit, subjectOf } from "../../node/control/edits.ts";
-import { isBlockedSince } from "../../node/control/layers.ts";
-import type { LivePolicies } from "../../node/control/live-policies.ts";
 import type { RecentBatch } from "../../node/control/recent-batches.ts";
-import type { BatchResult, OverrideDefinition } from "../../node/resources.ts";
+import type { BatchResult } from "../../node/resources.ts";
 import { readBody } from "./read-edits.ts";
 
 /** The size of a remembered request, besides its text. */

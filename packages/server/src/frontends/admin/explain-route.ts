@@ -1,7 +1,7 @@
 // GET /admin/v1/explain.
 
 import { requestError } from "tidegate/validation";
-import { toMs } from "../../base/dates.ts";
+import { toMs } from "tidegate-control/base";
 import { ProblemError } from "../../base/problem.ts";
 import { readQuery } from "../../net/http/read-json.ts";
 import { readDenialId } from "../../node/denial-ids.ts";

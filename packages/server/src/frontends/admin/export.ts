@@ -1,14 +1,18 @@
 // Writes the policies in force as a configuration file, and the plans of many keys as an `overridesFile`.
 
 import type { OverrideOptions } from "tidegate";
-import type { Steps } from "../../base/timers.ts";
+import {
+  defineOverride,
+  endOf,
+  layered,
+  type OverrideDefinition,
+  optionsOf,
+  untilOf,
+} from "tidegate-control";
+import type { Steps } from "tidegate-control/base";
 import { CSV_HEADER, fitsCsv, writeCsvRows } from "../../config/overrides-csv.ts";
-import { endOf } from "../../node/control/change-log.ts";
 import type { Control } from "../../node/control/control.ts";
-import { defineOverride, untilOf } from "../../node/control/definitions.ts";
-import { layered, optionsOf } from "../../node/control/layers.ts";
 import { overridesAt } from "../../node/insight/pages.ts";
-import type { OverrideDefinition } from "../../node/resources.ts";
 
 /** If more keys of a policy have only a plan, they go into a file of their own. */
 const MAX_PLANS_IN_YAML = 100;

@@ -1,8 +1,9 @@
 // The remedy for a change that cannot be stored: the same change in the configuration file, which needs no Redis.
 
+import type { LivePolicies } from "tidegate-control";
+import { NotStoredError } from "tidegate-control/base";
 import { ProblemError } from "../../base/problem.ts";
 import type { Edit } from "../../node/control/edits.ts";
-import type { LivePolicies } from "../../node/control/live-policies.ts";
 
 const FILE = "the configuration file of each node, which reloads it within seconds";
 
@@ -12,7 +13,7 @@ export function withFileRemedy(
   policies: LivePolicies,
   editOf: () => Edit,
 ): unknown {
-  if (!(error instanceof ProblemError) || error.kind !== "not-stored") return error;
+  if (!(error instanceof NotStoredError) || error.kind !== "not-stored") return error;
   const remedy = remedyOf(editOf(), policies);
   return remedy ? new ProblemError(error.kind, `${error.message}\n${remedy}`) : error;
 }

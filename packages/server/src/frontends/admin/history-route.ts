@@ -1,8 +1,8 @@
 // GET /admin/v1/history.
 
 import { requestError } from "tidegate/validation";
+import { toMs } from "tidegate-control/base";
 import * as v from "valibot";
-import { toMs } from "../../base/dates.ts";
 import { parameter } from "../../base/json-schemas.ts";
 import { readQuery } from "../../net/http/read-json.ts";
 import type { History } from "../../node/history-resources.ts";

@@ -3,6 +3,7 @@
 
 import type { OverrideOptions, PolicyOptions } from "tidegate";
 import { describeProblem, type FieldPath, formatPath, requestError } from "tidegate/validation";
+import { toIso, toMs } from "tidegate-control/base";
 import {
   described,
   duration,
@@ -23,7 +24,6 @@ import {
   withRun,
 } from "tidegate-schema";
 import * as v from "valibot";
-import { toIso, toMs } from "../../base/dates.ts";
 import { about, optionalOf, parameter } from "../../base/json-schemas.ts";
 import { ProblemError } from "../../base/problem.ts";
 import { requestQuery } from "../../calls/requests.ts";

@@ -2,10 +2,10 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { show } from "tidegate/validation";
+import { summarizeLimits } from "tidegate-control";
 import type { Path } from "tidegate-schema";
 import type { Loading } from "../../config/loading.ts";
 import { checkPemFiles } from "../../config/pem-files.ts";
-import { summarizeLimits } from "../../node/control/definitions.ts";
 import {
   hasImportedPolicies,
   type LimiterSettings,

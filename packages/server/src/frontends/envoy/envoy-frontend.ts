@@ -1,7 +1,7 @@
 // The Envoy frontend: its rate limit service and its quota service, on the gRPC port.
 
+import type { KeyForm } from "tidegate-control";
 import { sayFirst } from "../../base/words.ts";
-import type { KeyForm } from "../../node/control/policy-rules.ts";
 import type { Frontend } from "../frontend.ts";
 import { joinedForm, type KeyPart, singleForm } from "../key-forms.ts";
 import { proxyProblems } from "../proxy-policy.ts";

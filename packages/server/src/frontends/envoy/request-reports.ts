@@ -2,7 +2,7 @@
 // once. Under a budget, Envoy makes two calls for a request: a cost of 0, and after the response the charge. Nothing
 // marks the second call. See docs/decisions/0085-two-calls-for-one-request.md.
 
-import type { ServiceTelemetry } from "../../node/traffic/service-telemetry.ts";
+import type { ServiceTelemetry } from "tidegate-control";
 import type { DescriptorCall } from "./ask-limiter.ts";
 import { isStricter } from "./write-response.ts";
 

@@ -2,10 +2,10 @@
 
 import { hash } from "node:crypto";
 import type { Limiter, PolicyOptions } from "tidegate";
+import type { PolicySet } from "tidegate-control";
 import * as v from "valibot";
 import { type Caller, PERMISSIONS } from "../../access/caller.ts";
 import { about, optionalOf, resource, text } from "../../base/json-schemas.ts";
-import type { PolicySet } from "../../node/control/live-policies.ts";
 
 export const catalog = resource(
   "Catalog",

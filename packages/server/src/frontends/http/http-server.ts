@@ -2,8 +2,8 @@
 
 import type { Server as HttpListener } from "node:http";
 import { Server, type Socket } from "node:net";
+import { type Timers, within } from "tidegate-control/base";
 import { PROBLEM_TYPE, ProblemError, type ProblemName } from "../../base/problem.ts";
-import { type Timers, within } from "../../base/timers.ts";
 import { KEEP_ALIVE_MS } from "../../net/http/fast-path.ts";
 import type { Router } from "../../net/http/router.ts";
 import { createWebServer, MAX_HEADER_BYTES } from "../../net/http/web-server.ts";

@@ -3,9 +3,9 @@
 
 import type { Socket } from "node:net";
 import { show } from "tidegate/validation";
+import type { Timers } from "tidegate-control/base";
 import type { Access } from "../../access/access.ts";
 import type { Caller } from "../../access/caller.ts";
-import type { Timers } from "../../base/timers.ts";
 import { type Account, ARRIVAL_MS, CALL_WORK, type Tenant } from "../../net/account.ts";
 import type { TcpConnection } from "../../net/tcp-server.ts";
 import type { RespClient, RespCommand } from "./command.ts";

@@ -3,8 +3,7 @@
 // in docs/decisions/0054-a-fast-path-in-front-of-node-http.md.
 
 import type { Socket } from "node:net";
-import { httpDate } from "../../base/dates.ts";
-import type { Timers } from "../../base/timers.ts";
+import { httpDate, type Timers } from "tidegate-control/base";
 import { type Account, ARRIVAL_MS, CALL_WORK } from "../account.ts";
 import { fieldsOf, type HttpAnswer } from "./answer.ts";
 import { type HttpTenant, http, REQUEST_BYTES } from "./http-connection.ts";

@@ -1,7 +1,7 @@
 // The life of one HTTP/2 connection: its settings, its timeouts and its end. It hands each frame to its receiver.
 
 import type { Socket } from "node:net";
-import type { TickTimers } from "../../base/timers.ts";
+import type { TickTimers } from "tidegate-control/base";
 import { type Account, ARRIVAL_MS, type Tenant } from "../account.ts";
 import type { Http2Stream } from "./call.ts";
 import { ControlFrames, checkControlFrame } from "./control-frames.ts";

@@ -2,7 +2,7 @@
 // event loop go to the socket together.
 
 import type { Socket } from "node:net";
-import type { Timers } from "../../base/timers.ts";
+import type { Timers } from "tidegate-control/base";
 import { type Account, PIECE_BYTES } from "../account.ts";
 import { HEAD_BYTES } from "./frames.ts";
 

@@ -5,10 +5,16 @@ import { createHmac, timingSafeEqual } from "node:crypto";
 import type { HttpTransport } from "tidegate/gossip";
 import type { Peer } from "tidegate/internal";
 import { messageOf } from "tidegate/validation";
+import type {
+  Cluster,
+  LogReplica,
+  LogWrite,
+  OwnNode,
+  PeerAnswers,
+  StepPage,
+} from "tidegate-control";
+import { drawBytes, type Timers } from "tidegate-control/base";
 import type { ClaimLog, ClaimPage } from "tidegate-quota";
-import { drawBytes } from "../../base/random.ts";
-import type { Timers } from "../../base/timers.ts";
-import type { Cluster, LogReplica, LogWrite, OwnNode, PeerAnswers, StepPage } from "./cluster.ts";
 
 export interface ThroughPeersOptions {
   readonly transport: Pick<HttpTransport, "address" | "request" | "serve">;

@@ -2,10 +2,14 @@
 
 import { looksLikePattern } from "tidegate/internal/service";
 import { canonicalKey } from "tidegate/validation";
-import type { OverrideDefinition, PolicyDefinition } from "../resources.ts";
+import type {
+  Change,
+  ChangeTarget,
+  LivePolicies,
+  OverrideDefinition,
+  PolicyDefinition,
+} from "tidegate-control";
 import { sayUnusedOptions } from "../store/store-settings.ts";
-import type { Change, ChangeTarget } from "./change-log.ts";
-import type { LivePolicies } from "./live-policies.ts";
 
 export function findCaveat(
   policies: LivePolicies,

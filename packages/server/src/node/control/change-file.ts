@@ -10,10 +10,9 @@ import { type FileHandle, link, mkdir, open, rename, rm, stat } from "node:fs/pr
 import { basename, dirname, join } from "node:path";
 import { TidegateError } from "tidegate";
 import { messageOf } from "tidegate/validation";
+import { type Change, ChangeLog, DAMAGED, PAGE_BYTES, parseChange } from "tidegate-control";
+import { drawBytes } from "tidegate-control/base";
 import { namesIn } from "../../base/names-in.ts";
-import { drawBytes } from "../../base/random.ts";
-import { PAGE_BYTES } from "../cluster/cluster.ts";
-import { type Change, ChangeLog, DAMAGED, parseChange } from "./change-log.ts";
 
 const FORMAT = 2;
 /** A read starts again if another process has renamed a file. */

@@ -1,30 +1,30 @@
 // Changes a running service: by a new configuration file, or by the log of changes that all nodes share.
 
-import { withoutOverlap } from "../../base/without-overlap.ts";
+import {
+  type Change,
+  type Follower,
+  type FollowerOptions,
+  followChanges,
+  type LivePolicies,
+  POLL_MS,
+  type PolicyRules,
+  type Problems,
+  TOPICS,
+} from "tidegate-control";
+import { withoutOverlap } from "tidegate-control/base";
 import type { Metric } from "../../telemetry/exposition.ts";
-import type { Logger } from "../../telemetry/logger.ts";
 import type { MetricRegistry } from "../../telemetry/metric-registry.ts";
-import { POLL_MS } from "../cluster/cluster.ts";
 import { ChangeFile } from "./change-file.ts";
-import { type Change, isKnown } from "./change-log.ts";
-import { LivePolicies, type LivePoliciesOptions } from "./live-policies.ts";
-import type { PolicyRules } from "./policy-rules.ts";
-import { Problems, TOPICS } from "./problems.ts";
+import type { ChangesSettings } from "./changes-settings.ts";
 import { RecentBatches } from "./recent-batches.ts";
-import { SharedLog } from "./shared-log.ts";
 
-export interface Control {
-  readonly policies: LivePolicies;
-  readonly changes: SharedLog;
+export interface Control extends Follower {
   readonly batches: RecentBatches;
-  readonly problems: Problems;
-  stop(): Promise<void>;
 }
 
-type ControlOptions = Omit<LivePoliciesOptions, "problems" | "log"> & {
-  readonly logger: Logger;
+type ControlOptions = Omit<FollowerOptions, "applied"> & {
+  readonly configuration: ChangesSettings;
   readonly metrics: MetricRegistry;
-  readonly readiness: { readonly hasOutage: () => boolean };
 };
 
 /** More lines at once would hide the rest of the log. */
@@ -40,42 +40,31 @@ export async function openControl(options: ControlOptions, rules: PolicyRules): 
       "the file of changes was deleted, or changed by another process; the changes are saved again",
     );
   const file = path === undefined ? undefined : new ChangeFile(path, rewritten);
-  const problems = new Problems(logger, timers);
   const batches = new RecentBatches();
-  let isStopped = false;
-  const changed = async (added: readonly Change[], dropped: readonly Change[]) => {
-    if (isStopped) return;
+  const applied = (added: readonly Change[]) => {
     batches.arrived(added);
-    reportUnknown(problems, added);
-    await policies.apply([...added, ...dropped]);
-    report(options, policies, added.filter(isKnown));
+    report(options, policies, added);
   };
   const saved = await file?.read();
-  reportUnknown(problems, saved?.changes ?? []);
-  const { hasOutage } = options.readiness;
-  const changes = new SharedLog({ file, timers, sharedClock, problems, changed, hasOutage }, saved);
-  const policies = new LivePolicies({ ...options, problems, log: changes.log }, rules);
-  await policies.setFile(configuration, rules);
+  const follower = followChanges({ ...options, file, saved, applied }, rules);
+  const { policies, changes, problems } = follower;
+  await policies.setFile(configuration, rules).catch(async (error) => {
+    await follower.stop();
+    throw error;
+  });
   options.metrics.add(() => controlMetrics(policies, problems));
   if (saved)
     logger.info({ file: path, revision: policies.revision }, "applied the saved changes of limits");
   const repeatBatches = withoutOverlap(() =>
     batches.repeat(changes, policies, sharedClock.nowMs()),
   );
-  const stopExpiry = timers.every(POLL_MS, () => {
-    repeatBatches();
-    policies.expire();
-    problems.expire();
-  });
+  const stopBatches = timers.every(POLL_MS, repeatBatches);
   return {
-    policies,
-    changes,
+    ...follower,
     batches,
-    problems,
     stop() {
-      isStopped = true;
-      stopExpiry();
-      return Promise.all([policies.stop(), changes.stop()]).then(() => undefined);
+      stopBatches();
+      return follower.stop();
     },
   };
 }
@@ -99,14 +88,6 @@ function* controlMetrics(
     help: "Current problems with the configuration of this node, such as a wrong file. The log describes them.",
     samples: TOPICS.map((topic) => ({ labels: { topic }, value: problems.of(topic).length })),
   };
-}
-
-/** The log keeps a change of a newer version, and passes it on. The problem lasts until the node is upgraded. */
-function reportUnknown(problems: Problems, changes: readonly Change[]): void {
-  const unknown = changes.findLast((change) => !isKnown(change));
-  if (unknown === undefined) return;
-  const cause = `its kind "${unknown.kind}" needs a newer version of Tidegate`;
-  problems.set("version", [`change #${unknown.revision} has no effect on this node: ${cause}`]);
 }
 
 /** Logs new changes, and carries out their resets. */

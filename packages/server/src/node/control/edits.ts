@@ -2,22 +2,25 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { show } from "tidegate/validation";
-import { ProblemError } from "../../base/problem.ts";
-import { drawBytes } from "../../base/random.ts";
-import type { Steps } from "../../base/timers.ts";
-import type { ChangeEntry, Origin, OverrideDefinition, PolicyDefinition } from "../resources.ts";
-import { findCaveat } from "./caveats.ts";
 import {
   type Change,
   type ChangeLog,
   type ChangeTarget,
+  digestOf,
   endOf,
   isKnown,
+  isPlanOnly,
+  type LivePolicies,
+  type OverrideDefinition,
+  type PolicyDefinition,
   sizeOf,
-} from "./change-log.ts";
-import { isPlanOnly, summarizeOverride, summarizePolicy } from "./definitions.ts";
-import { digestOf } from "./file-policies.ts";
-import type { LivePolicies } from "./live-policies.ts";
+  summarizeOverride,
+  summarizePolicy,
+} from "tidegate-control";
+import { drawBytes, type Steps } from "tidegate-control/base";
+import { ProblemError } from "../../base/problem.ts";
+import type { ChangeEntry, Origin } from "../resources.ts";
+import { findCaveat } from "./caveats.ts";
 
 export interface Edit extends ChangeTarget {
   /** The new definition; null returns to the file's. */

@@ -3,12 +3,9 @@
 // node repeats the batch for that key, with the batch's own time. So the later request still wins. A removal counts
 // as a batch of one.
 
-import { ProblemError } from "../../base/problem.ts";
-import type { Steps } from "../../base/timers.ts";
-import type { Change, ChangeLog } from "./change-log.ts";
+import type { Change, ChangeLog, LivePolicies, SharedLog } from "tidegate-control";
+import { NotStoredError, type Steps } from "tidegate-control/base";
 import { type Authorship, changesOf, type Edit } from "./edits.ts";
-import type { LivePolicies } from "./live-policies.ts";
-import type { SharedLog } from "./shared-log.ts";
 
 export interface RecentBatch {
   /** Its time in the order of changes. All changes that were made after its answer have a later one. */
@@ -68,8 +65,7 @@ export class RecentBatches {
         });
       } catch (error) {
         // Other errors last, such as a plan that no longer exists.
-        const kind = error instanceof ProblemError && error.kind;
-        if (kind === "not-stored" || kind === "overloaded") return void this.#due.add(batch);
+        if (error instanceof NotStoredError) return void this.#due.add(batch);
       }
     }
   }

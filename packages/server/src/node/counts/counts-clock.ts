@@ -4,7 +4,7 @@
 
 import type { Clock } from "tidegate";
 import { createSystemClock, withSteady } from "tidegate/internal/service";
-import { toIso } from "../../base/dates.ts";
+import { toIso } from "tidegate-control/base";
 
 export interface SaveTimes {
   readonly savedMs: number;

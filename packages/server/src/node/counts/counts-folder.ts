@@ -15,9 +15,7 @@ import {
 } from "node:fs/promises";
 import { hostname } from "node:os";
 import { basename, join } from "node:path";
-import { toMs } from "../../base/dates.ts";
-import { drawBytes } from "../../base/random.ts";
-import type { Timers } from "../../base/timers.ts";
+import { drawBytes, type Timers, toMs } from "tidegate-control/base";
 
 /** The content of the file `owner`. After an orderly stop, it has only the name and the files. */
 interface Owner {

@@ -5,9 +5,14 @@ import { rename, rm } from "node:fs/promises";
 import type { Clock } from "tidegate";
 import { type SavedLines, SavedStore } from "tidegate/internal/service";
 import { messageOf } from "tidegate/validation";
-import { createPause, nextTick, type Timers, within } from "../../base/timers.ts";
-import { withoutOverlap } from "../../base/without-overlap.ts";
-import type { Logger } from "../../telemetry/logger.ts";
+import {
+  createPause,
+  type Logger,
+  nextTick,
+  type Timers,
+  within,
+  withoutOverlap,
+} from "tidegate-control/base";
 import { CountsClock } from "./counts-clock.ts";
 import {
   CountsFile,

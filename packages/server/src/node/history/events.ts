@@ -1,10 +1,8 @@
 // The events of a range, from the spans of the nodes and the log of changes.
 
-import { toIso } from "../../base/dates.ts";
-import type { Steps } from "../../base/timers.ts";
-import type { ChangeLog } from "../control/change-log.ts";
+import { type ChangeLog, MINUTE_MS, type Span } from "tidegate-control";
+import { type Steps, toIso } from "tidegate-control/base";
 import type { HistoryEvent } from "../history-resources.ts";
-import { MINUTE_MS, type Span } from "./step.ts";
 
 /** A node writes at least once a minute. */
 const SILENT_MS = 3 * MINUTE_MS;

@@ -1,13 +1,11 @@
 // Chooses where a node keeps its history, and starts to record it.
 
 import { messageOf } from "tidegate/validation";
-import { toMs } from "../../base/dates.ts";
-import type { StepStore } from "../cluster/cluster.ts";
+import { expiryOf, Recorder, type RecorderOptions, type StepStore } from "tidegate-control";
+import { toMs } from "tidegate-control/base";
 import type { ChangesSettings } from "../control/changes-settings.ts";
 import type { HistorySettings } from "./history-settings.ts";
 import { removeExpired, stepsInFiles, stepsInMemory } from "./own-steps.ts";
-import { Recorder, type RecorderOptions } from "./recorder.ts";
-import { expiryOf } from "./step.ts";
 
 interface HistoryOptions extends Omit<RecorderOptions, "settings" | "store"> {
   readonly configuration: HistorySettings & ChangesSettings;

@@ -3,9 +3,9 @@
 import { existsSync } from "node:fs";
 import { mkdir, readFile, rename, rm, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
+import type { StepStore } from "tidegate-control";
+import { drawBytes } from "tidegate-control/base";
 import { namesIn } from "../../base/names-in.ts";
-import { drawBytes } from "../../base/random.ts";
-import type { StepStore } from "../cluster/cluster.ts";
 
 type IsExpired = (name: string) => boolean;
 

@@ -11,7 +11,7 @@ import {
 } from "tidegate";
 import { rememberedChoice } from "tidegate/internal/service";
 import { describeLimit, hasTrait, writtenLimits } from "tidegate/validation";
-import { toIso } from "../../base/dates.ts";
+import { toIso } from "tidegate-control/base";
 import { sayCost, sayDuration, sayNumber } from "../../base/words.ts";
 import type { History } from "../history-resources.ts";
 import type { Explanation, Outlook, OverrideEntry } from "../resources.ts";

@@ -1,20 +1,24 @@
 // Answers a question about the past, from the steps of this node, of Redis and of the peers.
 
-import { toIso, toMs } from "../../base/dates.ts";
-import { inSlices, mapSteps } from "../../base/timers.ts";
-import { changesIn, eventsOf, MAX_CHANGES } from "../history/events.ts";
-import { addSpans, addSteps, type Step, startOf, TIERS, unpack } from "../history/step.ts";
-import type { History, PolicyHistory } from "../history-resources.ts";
-import type { ServiceNode } from "../service-node.ts";
 import {
   addKeys,
+  addSpans,
+  addSteps,
   addTallies,
   emptyTally,
   type KeyTally,
   type PolicyTally,
+  type Step,
+  startOf,
   sumOf,
+  TIERS,
   totalsOf,
-} from "../traffic/tally.ts";
+  unpack,
+} from "tidegate-control";
+import { inSlices, mapSteps, toIso, toMs } from "tidegate-control/base";
+import { changesIn, eventsOf, MAX_CHANGES } from "../history/events.ts";
+import type { History, PolicyHistory } from "../history-resources.ts";
+import type { ServiceNode } from "../service-node.ts";
 import { showKey, showTraffic } from "./show-traffic.ts";
 
 const MAX_STEPS = 180;

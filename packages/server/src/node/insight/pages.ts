@@ -1,9 +1,8 @@
 // Pages of the overrides and of the changes. Each searches all of them, in slices.
 
 import type { OverrideOptions } from "tidegate";
-import type { Steps } from "../../base/timers.ts";
-import { type Change, type ChangeLog, inOrder } from "../control/change-log.ts";
-import type { LivePolicy } from "../control/live-policy.ts";
+import { type Change, type ChangeLog, inOrder, type LivePolicy } from "tidegate-control";
+import type { Steps } from "tidegate-control/base";
 
 interface Found<Item> {
   readonly items: Item[];

@@ -1,9 +1,13 @@
 // The policies in force, as the admin API shows them.
 
 import type { OverrideOptions } from "tidegate";
-import type { Change } from "../control/change-log.ts";
-import { defineOverride, summarizeLimits, summarizeOverride } from "../control/definitions.ts";
-import type { LivePolicies } from "../control/live-policies.ts";
+import {
+  type Change,
+  defineOverride,
+  type LivePolicies,
+  summarizeLimits,
+  summarizeOverride,
+} from "tidegate-control";
 import type { Origin, OverrideEntry, PolicyEntry } from "../resources.ts";
 
 export function showPolicy(policies: LivePolicies, name: string): PolicyEntry {

@@ -1,14 +1,14 @@
 // Turns tallies into the JSON that the status and the history share.
 
-import { toIso } from "../../base/dates.ts";
-import type { RankedKey } from "../history-resources.ts";
 import {
   highestKeys,
   type KeyCountName,
   type KeyTally,
   type PolicyTally,
   totalsOf,
-} from "../traffic/tally.ts";
+} from "tidegate-control";
+import { toIso } from "tidegate-control/base";
+import type { RankedKey } from "../history-resources.ts";
 
 export function showTraffic(tally: PolicyTally) {
   return {

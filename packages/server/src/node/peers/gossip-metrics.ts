@@ -1,8 +1,8 @@
 // The metrics of gossip, read from its counters and its state when they are scraped.
 
-import { lastOf, type Timers } from "../../base/timers.ts";
+import type { GossipCounts } from "tidegate-control";
+import { lastOf, type Timers } from "tidegate-control/base";
 import { by, type Metric } from "../../telemetry/exposition.ts";
-import type { GossipCounts } from "./gossip-counts.ts";
 
 const HELP = {
   messages_total: "Messages between nodes.",

@@ -1,9 +1,8 @@
 // Logs changes of other nodes and of their DNS name, and rejected messages at most once in ten seconds for each reason.
 
 import type { PeerChange } from "tidegate/internal";
-import type { Timers } from "../../base/timers.ts";
+import type { Logger, Timers } from "tidegate-control/base";
 import { seldom } from "../../telemetry/fault-log.ts";
-import type { Logger } from "../../telemetry/logger.ts";
 
 const ADVICE: Readonly<Record<string, string>> = {
   unsigned: "a node with a different peers.secret, or another program",

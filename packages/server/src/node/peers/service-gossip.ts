@@ -11,15 +11,15 @@ import {
 import type { GossipStatus, Peer, PeerChange } from "tidegate/internal";
 import { unwrapGossip, wrapGossip } from "tidegate/internal/service";
 import { formatPeerAddress } from "tidegate/validation";
+import { GossipCounts } from "tidegate-control";
+import type { Logger } from "tidegate-control/base";
 import { readPemFiles } from "../../config/pem-files.ts";
 import { RANK } from "../../net/account.ts";
 import { watchHttp } from "../../net/http/http-connection.ts";
 import { ListenError } from "../../net/listen-error.ts";
-import type { Logger } from "../../telemetry/logger.ts";
 import type { Surroundings } from "../../telemetry/surroundings.ts";
 import type { SavedCounts } from "../counts/saved-counts.ts";
 import type { GossipReadiness, PeerReadiness } from "../resources.ts";
-import { GossipCounts } from "./gossip-counts.ts";
 import { gossipMetrics } from "./gossip-metrics.ts";
 import { createPeersLog, type PeersLog } from "./peers-log.ts";
 import type { PeersSettings } from "./peers-settings.ts";

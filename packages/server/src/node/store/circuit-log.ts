@@ -1,8 +1,7 @@
 // Logs when the circuit to a store node opens or closes. For a circuit that flaps, it writes a few lines per minute.
 
-import type { Timers } from "../../base/timers.ts";
-import type { Logger } from "../../telemetry/logger.ts";
-import type { NodeChange } from "./store-circuits.ts";
+import type { NodeChange } from "tidegate-control";
+import type { Logger, Timers } from "tidegate-control/base";
 
 /** Lines about one node that are written immediately in each span. One line at its end sums up further changes. */
 const LINES_AT_ONCE = 6;

@@ -1,7 +1,7 @@
 // Checks once per second whether the store answers, for readiness and the log. Requests never wait for these pings.
 
 import { reasonOf } from "tidegate/validation";
-import type { Timers } from "../../base/timers.ts";
+import type { Timers } from "tidegate-control/base";
 
 /** Interval between pings. */
 export const PING_EVERY_MS = 1_000;

@@ -1,8 +1,8 @@
 // Logs when new keys find no room in memory, and when they find room again.
 
+import type { ServiceTelemetry } from "tidegate-control";
+import type { Logger } from "tidegate-control/base";
 import { createConditionLog } from "../../telemetry/fault-log.ts";
-import type { Logger } from "../../telemetry/logger.ts";
-import type { ServiceTelemetry } from "./service-telemetry.ts";
 
 /** Creates the function that logs a change since its last call. Call it every few seconds. */
 export function createMemoryLog(

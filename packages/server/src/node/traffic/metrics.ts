@@ -1,16 +1,16 @@
 // The metrics of the limiter, read from its counters when they are scraped.
 
 import { type CountedFeature, DEGRADED_MODES, listCounters } from "tidegate/validation";
-import { lastOf, type TickTimers } from "../../base/timers.ts";
-import { SOURCES } from "../../calls/results.ts";
-import { by, histogramSamples, type Metric, type Sample } from "../../telemetry/exposition.ts";
-import { CIRCUIT_LEVELS } from "../store/store-circuits.ts";
 import {
+  CIRCUIT_LEVELS,
   isStored,
   type PolicyCounts,
   type PolicyFacts,
   type ServiceTelemetry,
-} from "./service-telemetry.ts";
+  SOURCES,
+} from "tidegate-control";
+import { lastOf, type TickTimers } from "tidegate-control/base";
+import { by, histogramSamples, type Metric, type Sample } from "../../telemetry/exposition.ts";
 
 export async function* trafficMetrics(
   telemetry: ServiceTelemetry,

@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import type { Limit } from "tidegate";
+import { at, createClock, startRecording } from "../../../../control/test/history/support.ts";
 import { parseTime } from "../../../src/cli/admin/time-range.ts";
 import type { Configuration } from "../../../src/configuration.ts";
 import type { Explanation } from "../../../src/node/resources.ts";
-import { at, createClock, startRecording } from "../../node/history/support.ts";
 import { runHere } from "../support.ts";
 
 process.env.TZ = "UTC";

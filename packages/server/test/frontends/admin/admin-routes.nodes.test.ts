@@ -12,9 +12,9 @@ import {
 } from "../../../../../test/support/redis-server.ts";
 import { onlyLong } from "../../../../../test/support/size.ts";
 import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
+import { systemTimers, type Timers } from "../../../../control/src/base/timers.ts";
+import { WRITE_BACK_MS } from "../../../../control/src/changes/shared-log.ts";
 import { TIMEOUT_MS } from "../../../../tidegate/src/stores/gossip/http/peer-link.ts";
-import { systemTimers, type Timers } from "../../../src/base/timers.ts";
-import { WRITE_BACK_MS } from "../../../src/node/control/shared-log.ts";
 import { gossipOf } from "../../node/peers/support.ts";
 import { PATIENT_POLICIES, POLICIES } from "../../service-support.ts";
 import { startNode } from "./support.ts";

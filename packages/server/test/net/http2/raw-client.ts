@@ -3,7 +3,7 @@
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import type { TestContext } from "node:test";
-import { systemTimers } from "../../../src/base/timers.ts";
+import { systemTimers } from "../../../../control/src/base/timers.ts";
 import { ConnectionBudget } from "../../../src/net/connection-budget.ts";
 import { FLAG, FRAME, HEAD_BYTES, PREFACE } from "../../../src/net/http2/frames.ts";
 import { literal } from "../../../src/net/http2/hpack.ts";

@@ -6,7 +6,7 @@ import { eventually } from "../../../../../test/support/eventually.ts";
 import { fc } from "../../../../../test/support/fast-check.ts";
 import { extendTimeouts } from "../../../../../test/support/patient.ts";
 import { startRedis, withoutRedis } from "../../../../../test/support/redis-server.ts";
-import { systemTimers, type Timers } from "../../../src/base/timers.ts";
+import { systemTimers, type Timers } from "../../../../control/src/base/timers.ts";
 import { createConfiguration } from "../../../src/configuration.ts";
 import { api, keysOf, onPlan } from "../../frontends/admin/many-support.ts";
 import { bucket, startNode } from "../../frontends/admin/support.ts";

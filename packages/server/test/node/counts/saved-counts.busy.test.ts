@@ -7,7 +7,7 @@ import { createLimiter, fixedWindow, manualClock } from "tidegate";
 import { wrapStore } from "tidegate/internal";
 import { eventually } from "../../../../../test/support/eventually.ts";
 import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
-import { nextTick } from "../../../src/base/timers.ts";
+import { nextTick } from "../../../../control/src/base/timers.ts";
 import { CountsFile } from "../../../src/node/counts/counts-file.ts";
 import { CountsFolder } from "../../../src/node/counts/counts-folder.ts";
 import { SavedCounts } from "../../../src/node/counts/saved-counts.ts";

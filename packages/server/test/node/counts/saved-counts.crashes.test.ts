@@ -17,8 +17,8 @@ import {
   type SeededRandom,
 } from "../../../../../test/support/seeded-random.ts";
 import { sized } from "../../../../../test/support/size.ts";
+import { systemTimers, type Timers } from "../../../../control/src/base/timers.ts";
 import { settled } from "../../../../tidegate/test/support/manual-timer.ts";
-import { systemTimers, type Timers } from "../../../src/base/timers.ts";
 import { SavedCounts } from "../../../src/node/counts/saved-counts.ts";
 import { createLogLines } from "../../service-support.ts";
 import { MemoryDisk } from "./memory-disk.ts";

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { CircuitState } from "tidegate";
+import { StoreCircuits } from "../../../../control/src/traffic/store-circuits.ts";
 import { createCircuitLog } from "../../../src/node/store/circuit-log.ts";
-import { StoreCircuits } from "../../../src/node/store/store-circuits.ts";
 import { createLogLines, createManualTimers } from "../../service-support.ts";
 
 function logOf() {

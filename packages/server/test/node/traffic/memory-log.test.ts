@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { ServiceTelemetry } from "../../../../control/src/traffic/service-telemetry.ts";
 import { createMemoryLog } from "../../../src/node/traffic/memory-log.ts";
-import { ServiceTelemetry } from "../../../src/node/traffic/service-telemetry.ts";
 import { createLogLines } from "../../service-support.ts";
 
 test("full memory is logged once, and once when there is room again", () => {

@@ -1,11 +1,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
+import { systemTimers } from "../../../../control/src/base/timers.ts";
+import type { PolicyFacts } from "../../../../control/src/traffic/policy-facts.ts";
+import { ServiceTelemetry } from "../../../../control/src/traffic/service-telemetry.ts";
+import { StoreCircuits } from "../../../../control/src/traffic/store-circuits.ts";
 import { watchCertificates } from "../../../src/access/certificates.ts";
-import { systemTimers } from "../../../src/base/timers.ts";
-import { StoreCircuits } from "../../../src/node/store/store-circuits.ts";
 import { trafficMetrics } from "../../../src/node/traffic/metrics.ts";
-import { type PolicyFacts, ServiceTelemetry } from "../../../src/node/traffic/service-telemetry.ts";
 import { MetricRegistry } from "../../../src/telemetry/metric-registry.ts";
 import { createLogLines, decisionWith } from "../../service-support.ts";
 import { readSeries } from "../../telemetry/read-series.ts";

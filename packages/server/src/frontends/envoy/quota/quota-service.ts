@@ -1,9 +1,8 @@
 // envoy.service.rate_limit_quota.v3.RateLimitQuotaService: Envoy reports its usage, and receives its share of a limit.
 
 import { countedKey, messageOf, show } from "tidegate/validation";
+import { drawBytes, within } from "tidegate-control/base";
 import { type ClaimLog, QuotaNode } from "tidegate-quota";
-import { drawBytes } from "../../../base/random.ts";
-import { within } from "../../../base/timers.ts";
 import { CALLS } from "../../../calls/calls.ts";
 import { statusOf } from "../../../net/http2/error-status.ts";
 import type { ServerCall, StreamHandler } from "../../../net/http2/method.ts";

@@ -1,8 +1,8 @@
 // The metrics and the problems of the quota service. Envoy reports no error if it gets no limit, so this side does.
 
 import { messageOf } from "tidegate/validation";
+import { OTHER_POLICIES } from "tidegate-control";
 import type { QuotaNode } from "tidegate-quota";
-import { OTHER_POLICIES } from "../../../node/traffic/busiest-policies.ts";
 import { by, type Metric } from "../../../telemetry/exposition.ts";
 import type { FrontendContext } from "../../frontend.ts";
 

@@ -4,7 +4,7 @@
 import { hash } from "node:crypto";
 import { addAbortListener } from "node:events";
 import { messageOf, show } from "tidegate/validation";
-import { inSlices, within } from "../../../base/timers.ts";
+import { inSlices, within } from "tidegate-control/base";
 import type { FrontendContext } from "../../frontend.ts";
 import type { ImportedLimits } from "../ratelimit/ratelimit-import.ts";
 import type { XdsSettings } from "../xds-settings.ts";

@@ -2,8 +2,8 @@
 // cannot be used is skipped, and the others apply.
 
 import { describeProblem, messageOf, show } from "tidegate/validation";
+import type { Steps } from "tidegate-control/base";
 import { parse, type SchemaProblem } from "tidegate-schema";
-import type { Steps } from "../../../base/timers.ts";
 import { type ImportedLimits, RatelimitImport } from "../ratelimit/ratelimit-import.ts";
 import { ratelimitFile } from "../ratelimit/ratelimit-schema.ts";
 import {

@@ -1,7 +1,7 @@
 // One stream of the aggregated discovery service, on a connection of its own.
 
 import { connect, type Http2Session, type IncomingHttpHeaders } from "node:http2";
-import type { Timers } from "../../../base/timers.ts";
+import type { Timers } from "tidegate-control/base";
 import { readPemFiles } from "../../../config/pem-files.ts";
 import { PREFIX_BYTES, prefixed } from "../../../net/http2/message-prefix.ts";
 import { describeFailure } from "../../../net/http2/status.ts";

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { formatProblem } from "tidegate-schema";
 import { eventually } from "../../../../../../test/support/eventually.ts";
-import { systemTimers } from "../../../../src/base/timers.ts";
+import { systemTimers } from "../../../../../control/src/base/timers.ts";
 import { importConfig } from "../../../../src/cli/config/config-import.ts";
 import { followFile } from "../../../../src/cli/serve/follow-file.ts";
 import { loadConfiguration } from "../../../../src/configuration.ts";

@@ -1,0 +1,240 @@
+// The log of changes made at run time: a set, in which the last change of each target counts. Logs are merged by their
+// union, in any order. So every copy, in Redis, in a file or on a peer, can restore every other.
+
+import { hash } from "node:crypto";
+import type { LimitStatus } from "tidegate";
+import { canonicalKey, LargeMap } from "tidegate/validation";
+import { toIso, toMs } from "../base/dates.ts";
+import type { Steps } from "../base/timers.ts";
+import { DIGEST_RANGE, type LogEntry, type LogPage, PAGE_BYTES } from "../cluster/cluster.ts";
+import { type OverrideDefinition, type PolicyDefinition, untilOf } from "./definitions.ts";
+
+/** A change with a new meaning needs a new kind, which earlier versions report and do not apply. */
+export const CHANGE_KINDS = ["policy", "plan", "override", "reset"] as const;
+
+export interface Change {
+  readonly id: string;
+  readonly revision: number;
+  readonly at: string;
+  readonly author: string;
+  /** Name of the token or certificate. */
+  readonly caller: string;
+  readonly reason: string;
+  readonly kind: (typeof CHANGE_KINDS)[number];
+  readonly policy: string;
+  /** Absent for a policy. */
+  readonly key?: string | undefined;
+  /** For a reset: the numbers of the key. */
+  readonly before: Change["after"] | readonly Omit<LimitStatus, "unit">[];
+  readonly after: PolicyDefinition | OverrideDefinition | null;
+  readonly summary: string;
+  /** Id of the change that this one undoes. */
+  readonly undoes?: string | undefined;
+  /** Whether `before` and `after` were set at run time. Otherwise they are from the file. */
+  readonly wasSet: boolean;
+  readonly isSet: boolean;
+  /** Id of the previous change of the same target. */
+  readonly replaces?: string | undefined;
+  /** Hash of the definition that the file had for the target then. */
+  readonly fileDigest?: string | undefined;
+}
+
+/** What a change is about. A key has a plan and another override, which change apart. */
+export type ChangeTarget = Pick<Change, "kind" | "policy" | "key">;
+
+export class ChangeLog {
+  /** A time and random characters, to encrypt the ids of denials. The oldest secret wins a merge. */
+  secret: string;
+  /** Up to this time, the log has only the changes that were still in force then. */
+  compactedAt = "";
+  revision = 0;
+  /** The sum of the weights of all changes. */
+  digest = 0;
+  /** The size of all changes, as JSON. */
+  bytes = 0;
+  /** In the order of their arrival. */
+  changes: Change[] = [];
+  /** The time of the last change, or of the last update that found nothing to change. */
+  lastAt = "";
+  readonly #byId = new LargeMap<Change>();
+  /** By policy, and by the name of the target. */
+  readonly #latest = new Map<string, LargeMap<Change>>();
+  /** By id: when a change was replaced by an author who had seen it. */
+  readonly #replaced = new Map<string, string>();
+
+  constructor(secret: string) {
+    this.secret = secret;
+  }
+
+  find(id: string): Change | undefined {
+    return this.#byId.get(id);
+  }
+
+  /** Returns the last change of a target. */
+  latest(target: ChangeTarget): Change | undefined {
+    return this.#latest.get(target.policy)?.get(nameOfTarget(target));
+  }
+
+  /** Returns the last change of a target, if it is in force at a time. */
+  inForce(target: ChangeTarget, ms: number): Change | undefined {
+    const last = this.latest(target);
+    return last !== undefined && endOf(last) > ms ? last : undefined;
+  }
+
+  /** Returns the last change of each target in a policy. */
+  latestIn(policy: string): Iterable<Change> {
+    return this.#latest.get(policy)?.values() ?? [];
+  }
+
+  policies(): Iterable<string> {
+    return this.#latest.keys();
+  }
+
+  /** Whether the author of a later change has seen this one. */
+  isReplaced({ id }: Change): boolean {
+    return this.#replaced.has(id);
+  }
+
+  /** Returns a time after that of all changes, even if the clock of this node is behind. */
+  nextTime(nowMs: number): string {
+    const last = this.lastAt > this.compactedAt ? this.lastAt : this.compactedAt;
+    return toIso(Math.max(nowMs, toMs(last || 0) + 1));
+  }
+
+  /** Whether the log neither has a change, nor has dropped it. */
+  lacks({ id, at }: Change): boolean {
+    return at > this.compactedAt && this.#byId.get(id) === undefined;
+  }
+
+  /** Adds a change that the log lacks. */
+  add(change: Change): void {
+    const { at, replaces } = change;
+    this.#count(change, 1);
+    this.#byId.set(change.id, change);
+    this.changes.push(change);
+    this.revision = Math.max(this.revision, change.revision);
+    if (at > this.lastAt) this.lastAt = at;
+    if (replaces !== undefined) this.#replaced.set(replaces, at);
+    this.#index(change);
+  }
+
+  #index(change: Change): void {
+    const latest = this.#latest.get(change.policy) ?? new LargeMap<Change>();
+    const name = nameOfTarget(change);
+    const last = latest.get(name);
+    if (last === undefined || inOrder(change, last) > 0) latest.set(name, change);
+    this.#latest.set(change.policy, latest);
+  }
+
+  /** Drops the changes for which `isOver` returns true. Returns those that were the last of their target. */
+  *drop(isOver: (change: Change) => boolean): Steps<Change[]> {
+    const kept: Change[] = [];
+    const ended: Change[] = [];
+    for (const change of this.changes) {
+      yield;
+      if (!isOver(change)) {
+        kept.push(change);
+        continue;
+      }
+      this.#count(change, -1);
+      this.#byId.delete(change.id);
+      this.#replaced.delete(change.replaces ?? "");
+      if (this.latest(change) !== change) continue;
+      const latest = this.#latest.get(change.policy)!;
+      latest.delete(nameOfTarget(change));
+      if (latest.size === 0) this.#latest.delete(change.policy);
+      ended.push(change);
+    }
+    this.changes = kept;
+    // An earlier change may be the last of its target again.
+    for (const change of ended.length > 0 ? kept : []) {
+      this.#index(change);
+      yield;
+    }
+    return ended;
+  }
+
+  /** Returns the time from which a change is only history, in milliseconds since the epoch. */
+  overAt(change: Change): number {
+    if (this.latest(change) === change) return Math.max(toMs(change.at), endOf(change));
+    return toMs(this.#replaced.get(change.id) ?? change.at);
+  }
+
+  /** Returns the changes after a position, or none if the digest is `known`. */
+  read(known: number, after: number): Omit<LogPage, "wallMs"> {
+    const { digest, secret, compactedAt, lastAt, changes } = this;
+    const entries: string[] = [];
+    let position = known === digest ? changes.length : Math.min(after, changes.length);
+    for (let bytes = 0; position < changes.length && bytes < PAGE_BYTES; position += 1) {
+      entries.push(JSON.stringify(changes[position]));
+      bytes += entries.at(-1)!.length;
+    }
+    const isLast = position === changes.length;
+    return { digest, secret, compactedAt, lastAt, entries, position, isLast };
+  }
+
+  #count(change: Change, sign: 1 | -1): void {
+    this.digest = (this.digest + sign * weightOf(change) + DIGEST_RANGE) % DIGEST_RANGE;
+    this.bytes += sign * sizeOf(change);
+  }
+}
+
+function nameOfTarget({ kind, key = "" }: ChangeTarget): string {
+  // Most targets are plans. Their name needs no memory of its own. Only a removal can name a key with two stars.
+  return kind === "plan" && !key.startsWith("**")
+    ? canonicalKey(key)
+    : `**${kind} ${canonicalKey(key)}`;
+}
+
+/** A newer version may have written a change of another kind. */
+export function isKnown({ kind }: ChangeTarget): boolean {
+  return CHANGE_KINDS.includes(kind);
+}
+
+/** Orders changes by time. */
+export function inOrder(a: Change, b: Change): number {
+  if (a.at !== b.at) return a.at < b.at ? -1 : 1;
+  return a.revision - b.revision || (a.id < b.id ? -1 : 1);
+}
+
+/** Returns when the last change of a target stops being in force, in milliseconds since the epoch. */
+export function endOf({ isSet, after }: Change): number {
+  return isSet ? untilOf(after as OverrideDefinition) : 0;
+}
+
+export function sizeOf(change: Change): number {
+  return Buffer.byteLength(JSON.stringify(change));
+}
+
+/** Returns the part of a change in the digest of a log. */
+export function weightOf({ id }: Change): number {
+  return Number.parseInt(hash("sha1", id).slice(0, 12), 16);
+}
+
+export function entryOf(change: Change): LogEntry {
+  return [weightOf(change), JSON.stringify(change)];
+}
+
+/** @throws Error if the text is no change. Its message has no part of the text, which may be personal. */
+export function parseChange(text: string): Change {
+  const change = tryParseChange(text);
+  if (change === undefined) throw new Error(DAMAGED);
+  return change;
+}
+
+export function tryParseChange(text: string): Change | undefined {
+  try {
+    const change = JSON.parse(text) as Change;
+    return isChange(change) ? change : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+export const DAMAGED = "the log of changes is damaged, or from a newer version";
+
+function isChange({ id, at, kind, policy, key = "", revision, isSet, after }: Change): boolean {
+  const hasValue = !isSet || (typeof after === "object" && after !== null);
+  const areStrings = [id, at, kind, policy, key].every((value) => typeof value === "string");
+  return areStrings && toMs(at) > 0 && Number.isInteger(revision) && hasValue;
+}

@@ -1,0 +1,99 @@
+// Policies and overrides as the admin API shows them: without the overrides of a policy or the key of an override, and
+// in words.
+
+import type { Limit, OverrideOptions, PolicyOptions } from "tidegate";
+import { describeLimit, validateLimit, writtenLimits } from "tidegate/validation";
+import { toIso, toMs } from "../base/dates.ts";
+
+export type PolicyDefinition = Omit<PolicyOptions, "overrides">;
+export type OverrideDefinition = Omit<OverrideOptions, "key" | "until"> & {
+  readonly until?: string;
+};
+
+export function definePolicy({ overrides: _, ...definition }: PolicyOptions): PolicyDefinition {
+  return definition;
+}
+
+export function defineOverride({
+  plan,
+  limits,
+  only,
+  unlimited,
+  until,
+}: OverrideOptions): OverrideDefinition {
+  // Absent, not undefined: the result is compared with definitions that were read from JSON.
+  const end = until === undefined ? {} : { until: toIso(toMs(until)) };
+  if (plan !== undefined || limits !== undefined)
+    return { ...(plan && { plan }), ...(limits && { limits }), ...(only && { only }), ...end };
+  return unlimited === true ? { unlimited, ...end } : { blocked: true, ...end };
+}
+
+/** Whether an override only assigns a plan, as a row of an `overridesFile` does. */
+export function isPlanOnly({ plan, limits }: Pick<OverrideOptions, "plan" | "limits">): boolean {
+  return plan !== undefined && limits === undefined;
+}
+
+/** Returns the end of an override, in milliseconds since the epoch. */
+export function untilOf({ until }: Pick<OverrideOptions, "until">): number {
+  return toMs(until ?? Number.POSITIVE_INFINITY);
+}
+
+/** Returns a policy with its overrides, as a file has it. */
+export function defineWithOverrides(options: PolicyOptions): object {
+  const overrides = (options.overrides ?? []).map((override) => ({
+    key: override.key,
+    ...defineOverride(override),
+  }));
+  return { ...definePolicy(options), ...(overrides.length > 0 && { overrides }) };
+}
+
+export function summarizeLimits(limits: readonly Limit[]): string {
+  return limits.map(describeLimit).join("; ");
+}
+
+export function summarizePolicy({ limits, plans = {}, shadow }: PolicyOptions): string {
+  const remarks = [
+    ...(shadow === true ? ["shadow"] : []),
+    ...Object.entries(plans).map(
+      ([plan, planLimits]) => `plan ${plan}: ${summarizeLimits(planLimits)}`,
+    ),
+  ];
+  return [summarizeLimits(limits), ...remarks.map((remark) => `(${remark})`)].join(" ");
+}
+
+/** @param policy undefined if it no longer exists. */
+export function summarizeOverride(
+  override: OverrideOptions,
+  name: string,
+  policy: PolicyOptions | undefined,
+): string {
+  const { until } = override;
+  const effect = sayEffect(override, name, policy);
+  return until === undefined ? effect : `${effect} until ${toIso(toMs(until))}`;
+}
+
+function sayEffect(
+  override: OverrideOptions,
+  name: string,
+  policy: PolicyOptions | undefined,
+): string {
+  const { plan, limits, only, unlimited } = override;
+  if (limits === undefined)
+    return plan !== undefined ? `plan ${plan}` : unlimited === true ? "unlimited" : "blocked";
+  const summary = summarizeLimits(limits);
+  if (only) return `only ${summary}`;
+  if (plan !== undefined) return `plan ${plan} with ${summary}`;
+  // The limits that stay depend on the plan of each request.
+  if (policy?.plans !== undefined) return `${summary} (the other limits stay)`;
+  const below = policy?.limits.flatMap(validateLimit) ?? [];
+  // A fair share may leave out the unit of the one that it replaces.
+  const shares = below.filter(({ algorithm }) => algorithm === "fair-share");
+  const replaced =
+    shares.length === 1 && limits.some(({ algorithm }) => algorithm === "fair-share")
+      ? shares[0]
+      : undefined;
+  const kept = writtenLimits(name, below, override).filter(
+    (limit) => below.includes(limit) && limit !== replaced,
+  );
+  return kept.length === 0 ? summary : `${summary} (still in force: ${summarizeLimits(kept)})`;
+}

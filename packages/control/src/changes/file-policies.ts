@@ -1,0 +1,50 @@
+// The policies of the configuration file, indexed for the changes that replace parts of them.
+
+import { createHash, hash } from "node:crypto";
+import type { OverrideOptions, PolicyOptions } from "tidegate";
+import { canonicalKey, LargeMap } from "tidegate/validation";
+import type { Steps } from "../base/timers.ts";
+import type { Change } from "./change-log.ts";
+import { defineOverride, definePolicy, type PolicyDefinition } from "./definitions.ts";
+
+export interface FilePolicy {
+  readonly definition: PolicyDefinition;
+  /** By canonical key. */
+  readonly overrides: LargeMap<OverrideOptions>;
+  /** Equal for policies with the same meaning. */
+  readonly digest: string;
+}
+
+export function* indexPolicy(options: PolicyOptions): Steps<FilePolicy> {
+  const definition = definePolicy(options);
+  const overrides = new LargeMap<OverrideOptions>();
+  const digest = createHash("sha256").update(JSON.stringify(definition));
+  for (const override of options.overrides ?? []) {
+    overrides.set(canonicalKey(override.key), override);
+    digest.update(JSON.stringify([override.key, defineOverride(override)]));
+    yield;
+  }
+  return { definition, overrides, digest: digest.digest("base64") };
+}
+
+/** Returns the definition of a policy, or of its override for `key`; null if there is none. */
+export function definitionIn(
+  file: FilePolicy | undefined,
+  key: string | undefined,
+): Change["after"] {
+  if (key === undefined) return file?.definition ?? null;
+  const override = file?.overrides.get(canonicalKey(key));
+  return override === undefined ? null : defineOverride(override);
+}
+
+/** Returns a short hash of a definition; undefined for none. */
+export function digestOf(definition: unknown): string | undefined {
+  return definition === null ? undefined : hash("sha256", JSON.stringify(definition)).slice(0, 8);
+}
+
+/** The parts of a policy that are not written in the file itself. */
+export interface PolicySource {
+  /** Whether the whole policy is from `envoy.files` or `envoy.xds`. */
+  readonly isImported?: true;
+  readonly overridesFile?: string;
+}

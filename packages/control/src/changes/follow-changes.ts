@@ -1,0 +1,65 @@
+// Applies the log of changes to the limiter of a node: a service, or an application.
+
+import type { Logger } from "../base/logger.ts";
+import { POLL_MS } from "../cluster/cluster.ts";
+import { type Change, type ChangeLog, isKnown } from "./change-log.ts";
+import { LivePolicies, type LivePoliciesOptions } from "./live-policies.ts";
+import type { PolicyRules } from "./policy-rules.ts";
+import { Problems } from "./problems.ts";
+import { SharedLog, type SharedLogOptions } from "./shared-log.ts";
+
+export interface Follower {
+  readonly policies: LivePolicies;
+  readonly changes: SharedLog;
+  readonly problems: Problems;
+  stop(): Promise<void>;
+}
+
+export interface FollowerOptions extends Omit<LivePoliciesOptions, "problems" | "log"> {
+  readonly logger: Logger;
+  readonly readiness: { readonly hasOutage: () => boolean };
+  readonly file?: SharedLogOptions["file"];
+  /** The log from that file. */
+  readonly saved?: ChangeLog | undefined;
+  /** Receives new changes once they are in force. */
+  readonly applied: (changes: readonly Change[]) => void;
+}
+
+/** The node has no policies at first. Set them, and then call `changes.follow()`. */
+export function followChanges(options: FollowerOptions, rules: PolicyRules): Follower {
+  const { timers, sharedClock, file, saved } = options;
+  const problems = new Problems(options.logger, timers);
+  let isStopped = false;
+  const changed = async (added: readonly Change[], dropped: readonly Change[]) => {
+    if (isStopped) return;
+    reportUnknown(problems, added);
+    await policies.apply([...added, ...dropped]);
+    options.applied(added.filter(isKnown));
+  };
+  reportUnknown(problems, saved?.changes ?? []);
+  const { hasOutage } = options.readiness;
+  const changes = new SharedLog({ file, timers, sharedClock, problems, changed, hasOutage }, saved);
+  const policies = new LivePolicies({ ...options, problems, log: changes.log }, rules);
+  const stopExpiry = timers.every(POLL_MS, () => {
+    policies.expire();
+    problems.expire();
+  });
+  return {
+    policies,
+    changes,
+    problems,
+    async stop() {
+      isStopped = true;
+      stopExpiry();
+      await Promise.all([policies.stop(), changes.stop()]);
+    },
+  };
+}
+
+/** The log keeps a change of a newer version, and passes it on. The problem lasts until the node is upgraded. */
+function reportUnknown(problems: Problems, changes: readonly Change[]): void {
+  const unknown = changes.findLast((change) => !isKnown(change));
+  if (unknown === undefined) return;
+  const cause = `its kind "${unknown.kind}" needs a newer version of Tidegate`;
+  problems.set("version", [`change #${unknown.revision} has no effect on this node: ${cause}`]);
+}

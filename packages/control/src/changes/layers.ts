@@ -1,0 +1,73 @@
+// How changes lie over the file: which override results for a key, and which edit of the file a change hides.
+
+import { isDeepStrictEqual } from "node:util";
+import type { OverrideOptions } from "tidegate";
+import type { Change, ChangeTarget } from "./change-log.ts";
+import { isPlanOnly, type OverrideDefinition, untilOf } from "./definitions.ts";
+import { definitionIn, digestOf, type FilePolicy } from "./file-policies.ts";
+
+/**
+ * Returns the override in force for a key. Its plan and its other override each come from a change, or else from the
+ * file. So a block or a higher limit for an hour takes no plan away, and a new plan lifts no block.
+ */
+export function layered(
+  written: OverrideOptions | undefined,
+  plan: OverrideOptions | undefined,
+  other: OverrideOptions | undefined,
+): OverrideOptions | undefined {
+  const top = other ?? (written && !isPlanOnly(written) ? written : undefined);
+  const below = plan ?? written;
+  if (top === undefined || top === below) return below;
+  if (
+    top.limits === undefined ||
+    top.only ||
+    other?.plan !== undefined ||
+    below?.plan === undefined
+  )
+    return top;
+  const { until } = untilOf(below) < untilOf(top) ? below : top;
+  return { ...top, plan: below.plan, ...(until !== undefined && { until }) };
+}
+
+/** Whether a change is about the override of a key: its plan, or the rest. */
+export function isAboutOverride({ kind }: ChangeTarget): boolean {
+  return kind === "override" || kind === "plan";
+}
+
+/** Returns the override that a change has set. */
+export function optionsOf({ key, after }: Change): OverrideOptions {
+  return { key: key!, ...(after as OverrideDefinition) };
+}
+
+export function* overriddenKeys(changes: Iterable<ChangeTarget>): Generator<string> {
+  for (const change of changes) if (isAboutOverride(change)) yield change.key!;
+}
+
+/** Whether the file has blocked the key after this change. That block wins: without Redis, no change can be removed. */
+export function isBlockedSince({ fileDigest }: Change, written: Change["after"]): boolean {
+  return written !== null && "blocked" in written && digestOf(written) !== fileDigest;
+}
+
+/** Reports an edit of the file that has no effect, because an older change replaces it. */
+export function findHidden(
+  { kind, policy, key, after, fileDigest, author }: Change,
+  file: FilePolicy | undefined,
+): string | undefined {
+  const written = definitionIn(file, key);
+  if (digestOf(written) === fileDigest || isDeepStrictEqual(written, after)) return undefined;
+  // A plan and another override replace only their own kind.
+  if (
+    key !== undefined &&
+    written &&
+    isPlanOnly(written as OverrideDefinition) !== (kind === "plan")
+  )
+    return undefined;
+  const [subject, command] =
+    kind === "policy"
+      ? [`policy ${policy}`, "policy revert"]
+      : [
+          `the override for ${JSON.stringify(key)} in ${policy}`,
+          `override remove${kind === "plan" ? " --plan" : ""}`,
+        ];
+  return `${subject} was edited in the file, but a change by ${author} replaces it; \`tidegate ${command}\` ends that`;
+}

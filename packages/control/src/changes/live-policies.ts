@@ -1,0 +1,303 @@
+// The policies in force: those of the file, with the changes made at run time on top. An override changes in place. A
+// changed policy is built beside the old one, in slices, and then replaces it at once.
+
+import type { CoordinationName, Limiter, PolicyOptions } from "tidegate";
+import { canonicalKey, optionError } from "tidegate/validation";
+import { createQueue } from "../base/queue.ts";
+import { inSlices, type Steps, type Timers } from "../base/timers.ts";
+import type { SharedClock } from "../cluster/shared-clock.ts";
+import { factsOf } from "../traffic/policy-facts.ts";
+import type { ServiceTelemetry } from "../traffic/service-telemetry.ts";
+import type { Change, ChangeLog, ChangeTarget } from "./change-log.ts";
+import type { OverrideDefinition, PolicyDefinition } from "./definitions.ts";
+import { definitionIn, digestOf, indexPolicy, type PolicySource } from "./file-policies.ts";
+import { overriddenKeys } from "./layers.ts";
+import { LivePolicy } from "./live-policy.ts";
+import { type BuildContext, PolicyBuild } from "./policy-build.ts";
+import { findMisfit, type KeyForm, type PolicyRules } from "./policy-rules.ts";
+import type { Problems } from "./problems.ts";
+
+/** The policies that a node's own configuration has. */
+export interface PolicyFile {
+  readonly policies: Readonly<Record<string, PolicyOptions>>;
+  readonly sources?: Readonly<Record<string, PolicySource>>;
+}
+
+export interface LivePoliciesOptions {
+  /** The configuration that the service has started with. */
+  readonly configuration: PolicyFile & PolicySet & { readonly peers?: object | undefined };
+  readonly isShared: boolean;
+  readonly defaultCoordination: CoordinationName;
+  readonly limiter: Limiter;
+  readonly telemetry: ServiceTelemetry;
+  readonly timers: Timers;
+  readonly sharedClock: SharedClock;
+  readonly problems: Problems;
+  readonly log: ChangeLog;
+}
+
+/** The policies in force. */
+export interface PolicySet {
+  readonly policies: Readonly<Record<string, PolicyOptions>>;
+  readonly defaultPolicy?: string | undefined;
+  readonly region?: string | undefined;
+}
+
+const MAX_PROBLEMS = 20;
+/** A smaller step of the clock is not worth building all policies again. */
+const STEP_BACK_MS = 1_000;
+
+export class LivePolicies {
+  readonly byName = new Map<string, LivePolicy>();
+  revision = 0;
+  /** Equal on nodes with the same policies in their files. */
+  fileHash = "";
+  /** Those of the file in force. */
+  sources: PolicyFile["sources"];
+  #inForce: PolicySet | undefined;
+  #rules: PolicyRules;
+  #isStopped = false;
+  /** The latest time by which overrides may have ended. */
+  #latestMs = 0;
+  readonly #builds = new Map<string, PolicyBuild>();
+  readonly #context: BuildContext;
+  readonly #options: LivePoliciesOptions;
+  readonly #queue = createQueue();
+
+  /** Call setFile() next. */
+  constructor(options: LivePoliciesOptions, rules: PolicyRules) {
+    this.#options = options;
+    this.#rules = rules;
+    this.#context = {
+      log: options.log,
+      nowMs: () => {
+        const nowMs = options.sharedClock.nowMs();
+        this.#latestMs = Math.max(this.#latestMs, nowMs);
+        return nowMs;
+      },
+      compile: (name, definition, change) => this.#compile(name, definition, change),
+    };
+  }
+
+  /** The same object until a policy changes. */
+  get inForce(): PolicySet {
+    const { defaultPolicy, region } = this.#options.configuration;
+    this.#inForce ??= {
+      policies: Object.fromEntries(
+        Array.from(this.byName, ([name, policy]) => [name, policy.definition]),
+      ),
+      defaultPolicy,
+      region,
+    };
+    return this.#inForce;
+  }
+
+  /** Brings the policies up to date with the log, for these targets. */
+  apply(targets: readonly ChangeTarget[]): Promise<unknown> {
+    return this.#run(this.#apply(targets));
+  }
+
+  /**
+   * Replaces the policies of the file, and returns the names of those that differ.
+   * @throws TidegateError INVALID_OPTION if one does not fit the running service. Nothing is changed then.
+   */
+  async setFile(configuration: PolicyFile, rules: PolicyRules): Promise<string[]> {
+    const changed = await this.#run(this.#setFile(configuration.policies, rules));
+    this.sources = configuration.sources;
+    return changed ?? [];
+  }
+
+  /**
+   * Removes overrides that have ended, so that an override of the file for the same key applies again. Resolves when
+   * the policies fit the present time.
+   */
+  expire(): Promise<void> {
+    const nowMs = this.#context.nowMs();
+    // The clock was set back, so overrides that had ended may be in force again.
+    if (nowMs < this.#latestMs - STEP_BACK_MS) {
+      this.#latestMs = nowMs;
+      this.apply(Array.from(this.#builds.keys(), (policy) => ({ kind: "policy", policy })));
+    }
+    if (this.#dueBuilds().length > 0) this.#run(this.#expire());
+    return this.#queue(async () => undefined);
+  }
+
+  /** Resolves when no change is being applied. Later ones are ignored. */
+  stop(): Promise<void> {
+    this.#isStopped = true;
+    return this.#queue(async () => undefined);
+  }
+
+  coordinationOf({ coordination }: Partial<PolicyOptions> = {}): CoordinationName {
+    return coordination ?? this.#options.defaultCoordination;
+  }
+
+  /** Returns the file's definition of a policy, or of its override for `key`; null if it has none. */
+  inFile(policy: string, key: string | undefined): Change["after"] {
+    return definitionIn(this.#builds.get(policy)?.file, key);
+  }
+
+  /** Whether a change is in force for a target. */
+  hasChange(target: ChangeTarget): boolean {
+    return this.#options.log.inForce(target, this.#context.nowMs()) !== undefined;
+  }
+
+  /** Returns the change that has set the override in force for a key; undefined if it is from the file. */
+  changeOf(policy: string, key: string): Change | undefined {
+    const build = this.#builds.get(policy);
+    const written = build?.file?.overrides.get(canonicalKey(key));
+    if (build === undefined || build.policy?.overrides.get(key) === written) return undefined;
+    const { plan, other } = build.changesOf(key, this.#context.nowMs());
+    return other ?? plan;
+  }
+
+  /** @throws TidegateError INVALID_OPTION if the policy does not work with a new definition; null is the file's. */
+  *validate({ kind, policy: name, key = "" }: ChangeTarget, value: Change["after"]): Steps {
+    const rules = this.#rules;
+    if (kind === "policy") {
+      const build = this.#builds.get(name) ?? this.#newBuild(name);
+      const definition = (value as PolicyDefinition | null) ?? build.file?.definition;
+      if (definition !== undefined) yield* build.checkDefinition(definition, rules);
+    } else if (value !== null)
+      this.byName.get(name)?.checkOverride(rules, { key, ...(value as OverrideDefinition) });
+  }
+
+  /** Returns the keys that forward auth and Envoy build for a policy. */
+  keyFormsOf(policy: string): readonly KeyForm[] {
+    return this.#rules.keyForms.get(policy) ?? [];
+  }
+
+  /** Describes the keys that forward auth and Envoy build for a policy, if `key` fits none of them. */
+  findMisfit(policy: string, key: string, isOverride: boolean): string | undefined {
+    return findMisfit(this.#rules.keyForms.get(policy), key, isOverride);
+  }
+
+  /** Runs changes one after another, in slices. Then it publishes the revision and the problems. */
+  #run<Result>(steps: Steps<Result>): Promise<Result | undefined> {
+    const { timers, problems, log } = this.#options;
+    return this.#queue(async () => {
+      if (this.#isStopped) return undefined;
+      const { revision } = log;
+      const result = await inSlices(steps, timers);
+      this.revision = revision;
+      const all = [...this.#builds.values()].flatMap((build) => [...build.problems.values()]);
+      const messages = all.slice(0, MAX_PROBLEMS).map(({ text }) => text);
+      problems.set("changes", messages);
+      return result;
+    });
+  }
+
+  *#apply(targets: readonly ChangeTarget[]): Steps {
+    for (const [name, policyTargets] of Map.groupBy(targets, ({ policy }) => policy)) {
+      const build = this.#builds.get(name);
+      if (build?.policy === undefined || policyTargets.some(({ kind }) => kind === "policy"))
+        this.#publish(yield* this.#newBuild(name).build());
+      else {
+        yield* build.update(overriddenKeys(policyTargets));
+        this.#updateTelemetry(build.policy);
+      }
+    }
+  }
+
+  #dueBuilds(): PolicyBuild[] {
+    const nowMs = this.#context.nowMs();
+    return [...this.#builds.values()].filter(({ nextEndMs }) => nextEndMs <= nowMs);
+  }
+
+  *#expire(): Steps {
+    for (const build of this.#dueBuilds()) {
+      if (build.policy !== undefined) yield* build.expire();
+      else this.#publish(yield* this.#newBuild(build.name).build());
+    }
+  }
+
+  *#setFile(policies: PolicyFile["policies"], rules: PolicyRules): Steps<string[]> {
+    // First all that can fail, so that a wrong file changes nothing.
+    const { builds, changed } = yield* this.#buildAll(policies, rules);
+    this.#rules = rules;
+    for (const build of builds.filter(({ policy }) => policy !== undefined)) {
+      build.rules = rules;
+      // A policy that stays keeps its leases and cached denials. But its overrides must fit the new rules.
+      if (build === this.#builds.get(build.name))
+        yield* build.update(overriddenKeys(this.#options.log.latestIn(build.name)));
+      else this.#publish(build);
+      yield;
+    }
+    // Removals last, and without a pause after them: the frontends use these policies until this returns.
+    for (const build of builds) if (build.policy === undefined) this.#publish(build);
+    const digests = builds.flatMap(({ name, file }) => (file ? name + file.digest : []));
+    this.fileHash = digestOf(digests.join())!;
+    return changed;
+  }
+
+  /** Returns a build of each policy for a new file, and the names of the policies that the file has changed. */
+  *#buildAll(
+    policies: PolicyFile["policies"],
+    rules: PolicyRules,
+  ): Steps<{ builds: PolicyBuild[]; changed: string[] }> {
+    const { configuration, log } = this.#options;
+    const { defaultPolicy } = configuration;
+    if (defaultPolicy !== undefined && !Object.hasOwn(policies, defaultPolicy)) {
+      const expected = `kept with the defaultPolicy "${defaultPolicy}" until a restart`;
+      throw optionError("policies", expected, Object.keys(policies));
+    }
+    const builds: PolicyBuild[] = [];
+    const changed: string[] = [];
+    const names = new Set([...Object.keys(policies), ...this.#builds.keys(), ...log.policies()]);
+    for (const name of names) {
+      const old = this.#builds.get(name);
+      const file = Object.hasOwn(policies, name) ? yield* indexPolicy(policies[name]!) : undefined;
+      const isChanged = file?.digest !== old?.file?.digest;
+      if (isChanged) changed.push(name);
+      // A frontend may need the policy that the file drops.
+      if (isChanged && file === undefined)
+        rules.validate({ name, options: undefined, coordination: this.coordinationOf() });
+      if (!isChanged && old !== undefined && (yield* old.canStayUnder(rules))) builds.push(old);
+      else
+        builds.push(yield* new PolicyBuild(this.#context, { name, file, rules }).build(isChanged));
+      yield;
+    }
+    return { builds, changed };
+  }
+
+  /** Returns an empty build with the present file and rules. */
+  #newBuild(name: string): PolicyBuild {
+    const file = this.#builds.get(name)?.file;
+    return new PolicyBuild(this.#context, { name, file, rules: this.#rules });
+  }
+
+  #compile(name: string, definition: PolicyDefinition, change: Change | undefined): LivePolicy {
+    const { configuration, isShared } = this.#options;
+    const { peers, region = "" } = configuration;
+    const coordination = this.coordinationOf(definition);
+    const isPossible = coordination === "gossip" ? peers !== undefined : isShared;
+    if (coordination !== "local" && !isPossible) {
+      const field = ["policies", name, "coordination"];
+      const remedy = `restart it with ${coordination === "gossip" ? "peers" : "a Redis as its store"}`;
+      throw optionError(field, "one that the running service has", coordination, remedy);
+    }
+    return new LivePolicy(name, { definition, change, coordination, region });
+  }
+
+  /** Puts the policy of a new build in force, or removes the old one if the build has none. */
+  #publish(build: PolicyBuild): void {
+    const { limiter, telemetry } = this.#options;
+    const { name, policy, problems } = build;
+    if (policy !== undefined) {
+      policy.putInForce(limiter);
+      this.byName.set(name, policy);
+      this.#updateTelemetry(policy);
+    } else if (this.byName.delete(name)) {
+      limiter.deletePolicy(name);
+      telemetry.setPolicy(name, undefined);
+    }
+    this.#inForce = undefined;
+    if (policy !== undefined || problems.size > 0) this.#builds.set(name, build);
+    else this.#builds.delete(name);
+  }
+
+  #updateTelemetry({ name, definition, coordination, hasSoftOverride }: LivePolicy): void {
+    const facts = factsOf(definition, coordination);
+    this.#options.telemetry.setPolicy(name, { ...facts, soft: facts.soft || hasSoftOverride });
+  }
+}

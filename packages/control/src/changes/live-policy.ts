@@ -1,0 +1,87 @@
+// One version of a policy, from the file or from a change. It is filled with overrides first, and put in force then.
+
+import type { CoordinationName, Limiter, OverrideOptions } from "tidegate";
+import { setCompiledPolicy } from "tidegate/internal/service";
+import { type CompiledPolicy, compilePolicy } from "tidegate/validation";
+import type { Steps } from "../base/timers.ts";
+import type { Change } from "./change-log.ts";
+import type { PolicyDefinition } from "./definitions.ts";
+import type { FilePolicy } from "./file-policies.ts";
+import type { PolicyRules } from "./policy-rules.ts";
+
+export interface LivePolicyOptions {
+  readonly definition: PolicyDefinition;
+  /** The change that has set the definition; undefined if it is from the file. */
+  readonly change: Change | undefined;
+  readonly coordination: CoordinationName;
+  readonly region: string;
+}
+
+/** The constructor and all methods throw TidegateError INVALID_OPTION if something does not fit. */
+export class LivePolicy {
+  readonly name: string;
+  readonly definition: PolicyDefinition;
+  readonly change: Change | undefined;
+  readonly coordination: CoordinationName;
+  readonly compiled: CompiledPolicy;
+  /** The limiter's table, to read. Change it with setOverride(). */
+  readonly overrides: Pick<CompiledPolicy["overrides"], "size" | "get" | "entries">;
+  /** Whether an override has, or had, a soft limit. */
+  hasSoftOverride = false;
+  /** Undefined until the policy is in force. */
+  #limiter: Limiter | undefined;
+
+  constructor(name: string, { definition, change, coordination, region }: LivePolicyOptions) {
+    this.name = name;
+    this.definition = definition;
+    this.change = change;
+    this.coordination = coordination;
+    this.compiled = compilePolicy(name, definition, { coordination, region, hasClients: true });
+    this.overrides = this.compiled.overrides;
+  }
+
+  *addOverridesOf(file: FilePolicy | undefined): Steps<this> {
+    for (const override of file?.overrides.values() ?? []) {
+      this.setOverride(override.key, [override]);
+      yield;
+    }
+    return this;
+  }
+
+  /** Checks that the frontends can enforce the policy, and the overrides of the file. */
+  *checkFrontends(rules: PolicyRules, file: FilePolicy | undefined): Steps {
+    this.#checkFrontendsWith(rules, []);
+    for (const override of file?.overrides.values() ?? []) {
+      if (override.limits !== undefined) this.#checkFrontendsWith(rules, [override]);
+      yield;
+    }
+  }
+
+  /** Checks that an override fits the policy and its frontends. */
+  checkOverride(rules: PolicyRules, override: OverrideOptions): void {
+    this.compiled.overrides.check(override.key, [override]);
+    if (override.limits !== undefined) this.#checkFrontendsWith(rules, [override]);
+  }
+
+  /** Replaces the overrides of a key. Each applies when the one before it has ended. */
+  setOverride(key: string, overrides: readonly OverrideOptions[]): void {
+    // The limiter copies an override that is not frozen, and those of the file are recognised by their identity.
+    for (const override of overrides) Object.freeze(override);
+    if (this.#limiter === undefined) this.compiled.overrides.set(key, overrides);
+    else this.#limiter.setOverride(this.name, key, overrides);
+    for (const { limits } of overrides)
+      if (limits?.some((limit) => "soft" in limit && limit.soft)) this.hasSoftOverride = true;
+  }
+
+  /** Replaces the limiter's policy of this name, with all its overrides at once. */
+  putInForce(limiter: Limiter): void {
+    setCompiledPolicy(limiter, this.name, this.compiled);
+    this.#limiter = limiter;
+  }
+
+  #checkFrontendsWith(rules: PolicyRules, overrides: readonly OverrideOptions[]): void {
+    const { name, definition, coordination, compiled } = this;
+    const otherUnits = Array.from(compiled.overrides.units.values(), ({ unit }) => unit);
+    rules.validate({ name, options: { ...definition, overrides }, coordination, otherUnits });
+  }
+}

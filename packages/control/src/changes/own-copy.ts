@@ -1,0 +1,126 @@
+// This node's copy of the log of changes, in memory and in its file. Its operations run one after another, so none of
+// them sees a half of another.
+
+import { messageOf } from "tidegate/validation";
+import { toMs } from "../base/dates.ts";
+import { createQueue } from "../base/queue.ts";
+import { inSlices, mapSteps, type Steps, type Timers } from "../base/timers.ts";
+import type { LogHead, LogPage, LogWrite } from "../cluster/cluster.ts";
+import type { SharedClock } from "../cluster/shared-clock.ts";
+import { type Change, type ChangeLog, parseChange } from "./change-log.ts";
+import type { Problems } from "./problems.ts";
+
+export interface OwnCopyOptions {
+  /** Undefined if this node keeps no file. */
+  readonly file: { save(log: ChangeLog, coming?: readonly Change[]): Promise<void> } | undefined;
+  readonly timers: Timers;
+  readonly sharedClock: SharedClock;
+  readonly problems: Problems;
+  /** Gets the changes that were added, and those that were dropped as the last of their target. Never rejects. */
+  readonly changed: (added: readonly Change[], dropped: readonly Change[]) => Promise<void>;
+}
+
+export class OwnCopy {
+  readonly #log: ChangeLog;
+  readonly #options: OwnCopyOptions;
+  readonly #queue = createQueue();
+
+  constructor(log: ChangeLog, options: OwnCopyOptions) {
+    this.#log = log;
+    this.#options = options;
+  }
+
+  /** See LogReplica.read(). */
+  read(known: number, after: number): Promise<LogPage> {
+    return this.#queue(async () => ({
+      ...this.#log.read(known, after),
+      ...this.#options.sharedClock.own(),
+    }));
+  }
+
+  /** See LogReplica.write(). New changes reach the file first, so that a failure changes nothing. */
+  write({ head, added, removed }: LogWrite): Promise<boolean> {
+    return this.#queue(async () => {
+      const log = this.#log;
+      const { file, timers } = this.#options;
+      if (head !== undefined && head.digest !== log.digest) return false;
+      const received = await inSlices(
+        mapSteps(added, ([, text]) => parseChange(text)),
+        timers,
+      );
+      const changes = received.filter((change) => log.lacks(change));
+      if (changes.length > 0) await file?.save(log, changes);
+      await this.#add(changes);
+      const ids = new Set(removed.map(([, text]) => parseChange(text).id));
+      if (ids.size > 0) await this.#drop(({ id }) => ids.has(id));
+      if (head !== undefined) await this.#adopt(head);
+      return true;
+    });
+  }
+
+  /** Adds the changes that this copy lacks, in memory. */
+  add(changes: readonly Change[]): Promise<void> {
+    return this.#queue(() => this.#add(changes));
+  }
+
+  /**
+   * Takes over the secret of another copy, and its compaction.
+   * @param head that of a copy whose changes this one has, all of them.
+   * @param isDeleted selects the changes that the other copy has dropped in its compaction.
+   */
+  adopt(head: LogHead, isDeleted?: (change: Change) => boolean): Promise<void> {
+    return this.#queue(async () => {
+      if (isDeleted !== undefined && head.compactedAt !== "") await this.#drop(isDeleted);
+      await this.#adopt(head);
+    });
+  }
+
+  /** Like adopt(), but takes the compaction only from an equal copy: it would shut out missing changes for good. */
+  adoptIfEqual(head: LogHead): Promise<void> {
+    return this.#queue(() =>
+      this.#adopt(head.digest === this.#log.digest ? head : { ...head, compactedAt: "" }),
+    );
+  }
+
+  /** Writes the file. Reports a failure as a problem of the node, and never rejects. */
+  save(): Promise<void> {
+    const { problems, file } = this.#options;
+    return this.#queue(async () => file?.save(this.#log)).then(
+      () => problems.set("save", []),
+      (error: unknown) => problems.set("save", [messageOf(error)]),
+    );
+  }
+
+  async #add(changes: readonly Change[]): Promise<void> {
+    const added = await inSlices(addAll(this.#log, changes), this.#options.timers);
+    if (added.length > 0) await this.#options.changed(added, []);
+  }
+
+  async #drop(isOver: (change: Change) => boolean): Promise<void> {
+    const dropped = await inSlices(this.#log.drop(isOver), this.#options.timers);
+    if (dropped.length > 0) await this.#options.changed([], dropped);
+  }
+
+  async #adopt({ secret, compactedAt, lastAt }: LogHead): Promise<void> {
+    const log = this.#log;
+    // A secret starts with its time, and the oldest one wins.
+    if (secret !== "" && secret < log.secret) log.secret = secret;
+    if (lastAt > log.lastAt && toMs(lastAt) > 0) log.lastAt = lastAt;
+    if (compactedAt <= log.compactedAt) return;
+    log.compactedAt = compactedAt;
+    const ms = toMs(compactedAt);
+    await this.#drop((change) => log.overAt(change) <= ms);
+  }
+}
+
+/** Adds the changes that a log lacks, and returns them. */
+function* addAll(log: ChangeLog, changes: readonly Change[]): Steps<Change[]> {
+  const added: Change[] = [];
+  for (const change of changes) {
+    if (!log.lacks(change)) continue;
+    log.add(change);
+    added.push(change);
+    yield;
+  }
+  return added;
+}

@@ -1,0 +1,246 @@
+// Builds one policy from the file and from the changes that fit it. Keeps the problems with the other changes.
+
+import type { OverrideOptions } from "tidegate";
+import { canonicalKey, messageOf } from "tidegate/validation";
+import type { Steps } from "../base/timers.ts";
+import { type Change, type ChangeLog, endOf } from "./change-log.ts";
+import { defineOverride, type PolicyDefinition, untilOf } from "./definitions.ts";
+import type { FilePolicy } from "./file-policies.ts";
+import {
+  findHidden,
+  isAboutOverride,
+  isBlockedSince,
+  layered,
+  optionsOf,
+  overriddenKeys,
+} from "./layers.ts";
+import type { LivePolicy } from "./live-policy.ts";
+import { findMisfit, type PolicyRules } from "./policy-rules.ts";
+
+export interface BuildContext {
+  readonly log: ChangeLog;
+  nowMs(): number;
+  /** @throws TidegateError INVALID_OPTION if the definition does not fit the running service. */
+  compile(name: string, definition: PolicyDefinition, change?: Change): LivePolicy;
+}
+
+interface ChangeProblem {
+  readonly text: string;
+  /** Whether the change is not in force. */
+  readonly isRejected: boolean;
+}
+
+/** The changes of one key: that of its plan, and that of its other override. */
+interface KeyChanges {
+  readonly plan: Change | undefined;
+  readonly other: Change | undefined;
+}
+
+/** Most problems of one policy. Further ones are found when it is built again. */
+const MAX_PROBLEMS = 1_000;
+/** In place of a key: a problem of the whole policy. */
+const WHOLE_POLICY = "";
+
+export class PolicyBuild {
+  readonly name: string;
+  readonly file: FilePolicy | undefined;
+  rules: PolicyRules;
+  /** Undefined if neither the file nor a change defines the policy. */
+  policy: LivePolicy | undefined;
+  /** By canonical key. */
+  readonly problems = new Map<string, ChangeProblem>();
+  /** The earliest time at which an override or a problem may end. */
+  nextEndMs = Number.POSITIVE_INFINITY;
+  readonly #context: BuildContext;
+
+  /** Call build() next. */
+  constructor(
+    context: BuildContext,
+    { name, file, rules }: Pick<PolicyBuild, "name" | "file" | "rules">,
+  ) {
+    this.#context = context;
+    this.name = name;
+    this.file = file;
+    this.rules = rules;
+  }
+
+  /** @throws TidegateError INVALID_OPTION if the file is new, and does not fit the running service. */
+  *build(isNewFile = false): Steps<this> {
+    const { name, file, rules } = this;
+    const { log, compile } = this.#context;
+    // A new file must work alone, even if a change replaces its policy for now.
+    const ofNewFile = isNewFile && file ? yield* this.#prepare(file.definition, rules) : undefined;
+    this.policy = (yield* this.#prepareChanged()) ?? ofNewFile;
+    // The frontends have already checked an older file.
+    if (file !== undefined)
+      this.policy ??= yield* compile(name, file.definition).addOverridesOf(file);
+    // Overrides of the file may have ended.
+    if (file?.overrides.size) this.nextEndMs = 0;
+    if (this.policy === undefined) yield* this.#reportOrphans();
+    else yield* this.update(overriddenKeys(log.latestIn(name)));
+    return this;
+  }
+
+  /** @throws TidegateError INVALID_OPTION if a new definition does not work with the overrides in force. */
+  *checkDefinition(definition: PolicyDefinition, rules: PolicyRules): Steps {
+    const policy = yield* this.#prepare(definition, rules);
+    if (this.policy === undefined) return;
+    const nowMs = this.#context.nowMs();
+    for (const change of this.#context.log.latestIn(this.name)) {
+      // A rejected override must not prevent the new definition.
+      const isRejected = this.problems.get(canonicalKey(change.key ?? ""))?.isRejected;
+      if (isAboutOverride(change) && endOf(change) > nowMs && !isRejected)
+        policy.checkOverride(rules, optionsOf(change));
+      yield;
+    }
+  }
+
+  /** Whether the policy can stay as it is under new rules. A rejected change may fit these, so it needs a new build. */
+  *canStayUnder(rules: PolicyRules): Steps<boolean> {
+    if (this.policy === undefined || this.problems.size > 0) return false;
+    try {
+      yield* this.policy.checkFrontends(rules, this.file);
+      return true;
+    } catch {
+      return false;
+    }
+  }
+
+  /** Returns the changes in force for a key. */
+  changesOf(key: string, nowMs: number): KeyChanges {
+    const { log } = this.#context;
+    return {
+      plan: log.inForce({ kind: "plan", policy: this.name, key }, nowMs),
+      other: log.inForce({ kind: "override", policy: this.name, key }, nowMs),
+    };
+  }
+
+  /** Gives each key the override of its last changes, or else that of the file. */
+  *update(keys: Iterable<string>): Steps {
+    const nowMs = this.#context.nowMs();
+    for (const key of keys) {
+      this.problems.delete(canonicalKey(key));
+      const overrides = this.#overridesFrom(nowMs, key);
+      this.policy!.setOverride(key, overrides);
+      for (const override of overrides) this.#wakeAt(untilOf(override));
+      // A change that does not fit ends too, and so does its problem.
+      for (const change of Object.values(this.changesOf(key, nowMs)))
+        if (change !== undefined) this.#wakeAt(endOf(change));
+      yield;
+    }
+  }
+
+  /** Updates the keys whose override has ended, and those with a problem. */
+  *expire(): Steps {
+    const nowMs = this.#context.nowMs();
+    const keys = [...this.problems.keys()].filter((key) => key !== WHOLE_POLICY);
+    this.nextEndMs = Number.POSITIVE_INFINITY;
+    for (const { options, untilUs } of this.policy!.overrides.entries()) {
+      if (untilUs <= 1_000 * nowMs) keys.push(options.key);
+      else this.#wakeAt(untilUs / 1_000);
+      yield;
+    }
+    yield* this.update(keys);
+  }
+
+  /** Returns a policy with the overrides of the file, if it fits the running service and its frontends. */
+  *#prepare(definition: PolicyDefinition, rules: PolicyRules, change?: Change): Steps<LivePolicy> {
+    const policy = this.#context.compile(this.name, definition, change);
+    yield* policy.addOverridesOf(this.file);
+    yield* policy.checkFrontends(rules, this.file);
+    return policy;
+  }
+
+  /** Returns the policy that a change has set; undefined if there is none, or if it does not fit. */
+  *#prepareChanged(): Steps<LivePolicy | undefined> {
+    const change = this.#context.log.latest({ kind: "policy", policy: this.name });
+    if (!change?.isSet) return undefined;
+    try {
+      const policy = yield* this.#prepare(change.after as PolicyDefinition, this.rules, change);
+      this.#report(WHOLE_POLICY, findHidden(change, this.file));
+      return policy;
+    } catch (error) {
+      this.#reject(change, error);
+      return undefined;
+    }
+  }
+
+  /** Returns the overrides that a key has one after another, so that it is never without its plan in between. */
+  #overridesFrom(ms: number, key: string): OverrideOptions[] {
+    const inFile = this.file?.overrides.get(canonicalKey(key));
+    const written = inFile && untilOf(inFile) > ms ? inFile : undefined;
+    const first = this.#join(written, this.changesOf(key, ms));
+    if (first?.until === undefined) return first ? [first] : [];
+    return [first, ...this.#overridesFrom(untilOf(first), key)];
+  }
+
+  /** Returns the override that results from the file's and from those changes that fit. */
+  #join(written: OverrideOptions | undefined, changes: KeyChanges): OverrideOptions | undefined {
+    const plan = changes.plan && this.#overrideOf(changes.plan);
+    const isBlocked =
+      written && changes.other && isBlockedSince(changes.other, defineOverride(written));
+    const other = isBlocked ? undefined : changes.other && this.#overrideOf(changes.other);
+    const joined = layered(written, plan, other);
+    try {
+      // The limits were not checked with this plan yet.
+      if (plan && joined!.limits) this.policy!.checkOverride(this.rules, joined!);
+      return joined;
+    } catch (error) {
+      this.#reject(changes.plan!, error);
+      return layered(written, undefined, other);
+    }
+  }
+
+  /**
+   * Returns undefined if the change does not fit. Reports that, and keys that no forward auth endpoint or Envoy rule
+   * builds.
+   */
+  #overrideOf(change: Change): OverrideOptions | undefined {
+    const override = optionsOf(change);
+    const { key, plan } = override;
+    // A reload may remove the plan of 100,000 keys. An error for each would hold up all changes for seconds.
+    const { plans = {} } = this.policy!.definition;
+    if (this.problems.size >= MAX_PROBLEMS && plan && !Object.hasOwn(plans, plan)) return undefined;
+    try {
+      this.policy!.checkOverride(this.rules, override);
+    } catch (error) {
+      this.#reject(change, error);
+      return undefined;
+    }
+    const misfit = findMisfit(this.rules.keyForms.get(this.name), key, true);
+    const unreached = misfit && `change #${change.revision} has no effect on ${misfit}`;
+    this.#report(key, findHidden(change, this.file) ?? unreached);
+    return override;
+  }
+
+  /** Reports the overrides of a policy that no longer exists. */
+  *#reportOrphans(): Steps {
+    const nowMs = this.#context.nowMs();
+    let count = 0;
+    for (const change of this.#context.log.latestIn(this.name)) {
+      if (isAboutOverride(change) && endOf(change) > nowMs) {
+        count += 1;
+        this.#wakeAt(endOf(change));
+      }
+      yield;
+    }
+    const problem =
+      `policy ${this.name} no longer exists, so its blocks and overrides (${count}) have no effect; ` +
+      "restore it, or find them with `tidegate changes`, set them for its successor, and undo them";
+    // No override has a key with two stars.
+    if (count > 0) this.#report("**", problem);
+  }
+
+  #wakeAt(ms: number): void {
+    this.nextEndMs = Math.min(this.nextEndMs, ms);
+  }
+
+  #reject({ revision, key = WHOLE_POLICY }: Change, error: unknown): void {
+    this.#report(key, `change #${revision} is not in force; undo it: ${messageOf(error)}`, true);
+  }
+
+  #report(key: string, text: string | undefined, isRejected = false): void {
+    if (text !== undefined && this.problems.size < MAX_PROBLEMS)
+      this.problems.set(canonicalKey(key), { text, isRejected });
+  }
+}

@@ -1,0 +1,91 @@
+// The current problems of a node, for the dashboard. Each is logged once when it begins.
+
+import type { Logger } from "../base/logger.ts";
+import type { Timers } from "../base/timers.ts";
+
+/** The dashboard folds all problems but the first. Those of Envoy go first, because they switch limits off. */
+export const TOPICS = [
+  "xds",
+  "envoy",
+  "forward-auth",
+  "file",
+  "restart",
+  "changes",
+  "version",
+  "sync",
+  "lost",
+  "clock",
+  "save",
+  "counts",
+  "quota",
+  "denials",
+] as const;
+type Topic = (typeof TOPICS)[number];
+
+/** A problem of requests has ended if it has not recurred for this long. */
+const RECUR_MS = 30_000;
+
+export class Problems {
+  readonly #byTopic = new Map<Topic, readonly string[]>();
+  /** The start of each current problem, oldest first. */
+  readonly #starts = new Map<string, string>();
+  /** By topic and kind. */
+  readonly #recurring = new Map<string, { topic: Topic; text: string; atMs: number }>();
+  readonly #logger: Logger;
+  readonly #timers: Pick<Timers, "now" | "timestamp">;
+
+  constructor(logger: Logger, timers: Pick<Timers, "now" | "timestamp">) {
+    this.#logger = logger;
+    this.#timers = timers;
+  }
+
+  /** Reports a problem of a request. Each kind keeps its first message while it recurs, so that it is logged once. */
+  recur(topic: Topic, kind: string, text: string): void {
+    const known = this.#recurring.get(`${topic} ${kind}`);
+    this.#recurring.set(`${topic} ${kind}`, {
+      topic,
+      text: known?.text ?? text,
+      atMs: this.#timers.now(),
+    });
+    if (known === undefined) this.set(topic, [...this.of(topic), text]);
+  }
+
+  /** Ends the problems that no longer recur. Call it every second, or more often. */
+  expire(): void {
+    for (const [name, { topic, text, atMs }] of this.#recurring) {
+      if (this.#timers.now() - atMs <= RECUR_MS) continue;
+      this.#recurring.delete(name);
+      this.set(
+        topic,
+        this.of(topic).filter((other) => other !== text),
+      );
+    }
+  }
+
+  /** Replaces the problems of a topic. */
+  set(topic: Topic, problems: readonly string[]): void {
+    const before = this.of(topic);
+    this.#byTopic.set(topic, problems);
+    for (const problem of before) if (!problems.includes(problem)) this.#starts.delete(problem);
+    for (const problem of problems.filter((problem) => !before.includes(problem))) {
+      this.#starts.set(problem, this.#timers.timestamp());
+      this.#logger.warn({ topic }, problem);
+    }
+    if (before.length > 0 && problems.length === 0) {
+      this.#logger.info({ topic, problem: before[0] }, "the problem has ended");
+    }
+  }
+
+  of(topic: Topic): readonly string[] {
+    return this.#byTopic.get(topic) ?? [];
+  }
+
+  /** The start of the oldest problem. */
+  get since(): string | undefined {
+    return this.#starts.values().next().value;
+  }
+
+  all(): string[] {
+    return TOPICS.flatMap((topic) => this.of(topic));
+  }
+}

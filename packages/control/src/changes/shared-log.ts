@@ -1,0 +1,366 @@
+// Keeps this node's copy of the log of changes equal to the other copies. One of them is the primary: the one in Redis,
+// or that of a peer. Every new change is stored there first.
+//
+// A sync reads only the changes after the last position. If the digests still differ, for example after a restart of
+// Redis, the node compares all changes, and writes back those that the other copy lacks. A damaged copy in Redis counts
+// as lost: the node keeps the changes that it can read, and deletes the copy.
+
+import { messageOf } from "tidegate/validation";
+import { toIso } from "../base/dates.ts";
+import { NotStoredError } from "../base/not-stored.ts";
+import { createQueue } from "../base/queue.ts";
+import { drawBytes } from "../base/random.ts";
+import { inSlices, mapSteps, type Steps } from "../base/timers.ts";
+import { withoutOverlap } from "../base/without-overlap.ts";
+import {
+  type Cluster,
+  DIGEST_RANGE,
+  type LogEntry,
+  type LogHead,
+  type LogPage,
+  type LogReplica,
+  type LogWrite,
+  PAGE_BYTES,
+  POLL_MS,
+} from "../cluster/cluster.ts";
+import {
+  type Change,
+  ChangeLog,
+  entryOf,
+  parseChange,
+  sizeOf,
+  tryParseChange,
+  weightOf,
+} from "./change-log.ts";
+import { OwnCopy, type OwnCopyOptions } from "./own-copy.ts";
+
+export interface SharedLogOptions extends OwnCopyOptions {
+  /** Most bytes of changes that are no longer in force. Beyond it, the older half is dropped. */
+  readonly historyBytes?: number;
+  /** Successful polls of the primary between the choice of that half and its drop. */
+  readonly gracePolls?: number;
+  /** An outage of Redis has a warning of its own. */
+  readonly hasOutage?: () => boolean;
+}
+
+/** About 50,000 changes. */
+const HISTORY_BYTES = 2 ** 24;
+/** Half a minute. */
+const GRACE_POLLS = 30_000 / POLL_MS;
+const ANTI_ENTROPY_MS = 1_000;
+/** Shorter failures are no problem: a peer restarts, or Redis fails over. */
+const PATIENCE_MS = 5_000;
+/** An attempt fails only if that of another node succeeds. */
+const MAX_ATTEMPTS = 50;
+/** More copies than there are peers. */
+const MAX_CURSORS = 4_096;
+/** Time for the other nodes to notice a lost log, and to write their changes back. */
+export const WRITE_BACK_MS = 8 * POLL_MS;
+/** No copy has this digest, so each sends all its changes. */
+const NO_DIGEST = -1;
+
+export class SharedLog implements LogReplica {
+  readonly name = "";
+  readonly log: ChangeLog;
+  #cluster: Cluster | undefined;
+  #syncedAtMs: number;
+  #hasDiscarded = false;
+  #stops: (() => void)[] = [];
+  /** The size of the log at which its history may have outgrown its bound. */
+  #compactAtBytes = 0;
+  /** The time up to which the history will be dropped, and the polls until then. */
+  #cut: { readonly at: string; pollsLeft: number } | undefined;
+  /** By the name of a copy: how far it has been read, and both digests after the last read. */
+  readonly #cursors = new Map<string, { position: number; digests: string }>();
+  readonly #options: SharedLogOptions;
+  readonly #own: OwnCopy;
+  /** One exchange with the primary at a time. */
+  readonly #withPrimary = createQueue();
+
+  /** @param saved the log from the file. */
+  constructor(options: SharedLogOptions, saved?: ChangeLog) {
+    this.log =
+      saved ??
+      new ChangeLog(`${options.timers.timestamp()} ${drawBytes(32).toString("base64url")}`);
+    this.#syncedAtMs = options.timers.now();
+    this.#options = options;
+    this.#own = new OwnCopy(this.log, options);
+  }
+
+  /** Starts to follow the other copies. */
+  follow(cluster: Cluster): void {
+    this.#cluster = cluster;
+    const { timers } = this.#options;
+    this.#stops = [
+      timers.every(
+        POLL_MS,
+        withoutOverlap(() => this.#followPrimary()),
+      ),
+      timers.every(
+        ANTI_ENTROPY_MS,
+        withoutOverlap(() => this.#repair()),
+      ),
+    ];
+  }
+
+  /** Exchanges changes with the other copies now. Never rejects. */
+  async catchUp(): Promise<void> {
+    await this.#followPrimary();
+    await this.#repair();
+  }
+
+  /** Like catchUp(), for the start. After a damaged copy, it waits for the changes that other nodes write back. */
+  async catchUpFirst(): Promise<void> {
+    await this.catchUp();
+    if (!this.#hasDiscarded) return;
+    await new Promise<void>((resolve) => this.#options.timers.after(WRITE_BACK_MS, resolve));
+    await this.catchUp();
+  }
+
+  /** Resolves when the file is written. */
+  async stop(): Promise<void> {
+    for (const stop of this.#stops) stop();
+    await this.#own.save();
+  }
+
+  /**
+   * Stores changes in the primary, all or none, applies them, and returns them. If another node was faster, calls
+   * `changesOf` again.
+   * @throws NotStoredError if the primary does not answer, or the error of `changesOf`.
+   */
+  update(changesOf: (log: ChangeLog) => Steps<Change[]>): Promise<Change[]> {
+    return this.#withPrimary(async () => {
+      for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt += 1) {
+        // After a failure, another peer is the primary.
+        const primary = await this.#syncPrimary()
+          .catch(() => this.#syncPrimary())
+          .catch(reject("Nothing was changed"));
+        const seen = this.#head();
+        const changes = await this.#run(changesOf(this.log));
+        // An update without changes gets a timestamp too, so that later changes follow it whatever their node's clock
+        // shows.
+        const lastAt = changes[0]?.at ?? this.log.nextTime(this.#options.sharedClock.nowMs());
+        const head = { ...seen, lastAt };
+        const added = await this.#run(mapSteps(changes, entryOf));
+        const outcome = primary === this || added.length === 0 ? "Nothing was changed" : UNCERTAIN;
+        // The primary rejects the write if its head is no longer this one.
+        const isStored = await primary.write({ head, added, removed: [] }).catch(reject(outcome));
+        if (!isStored) continue;
+        await this.#own.add(changes);
+        await this.#own.adopt(head);
+        await this.#own.save();
+        return changes;
+      }
+      throw new NotStoredError(
+        "overloaded",
+        "Too many changes at once. Nothing was changed; try again.",
+      );
+    });
+  }
+
+  read(known: number, after: number): Promise<LogPage> {
+    return this.#own.read(known, after);
+  }
+
+  write(write: LogWrite): Promise<boolean> {
+    return this.#own.write(write);
+  }
+
+  async #followPrimary(): Promise<void> {
+    const { timers, problems } = this.#options;
+    try {
+      await this.#withPrimary(async () => this.#compact(await this.#syncPrimary()));
+      this.#syncedAtMs = timers.now();
+      problems.set("sync", []);
+    } catch (error) {
+      if (this.#options.hasOutage?.()) {
+        this.#syncedAtMs = timers.now();
+        return problems.set("sync", []);
+      }
+      if (timers.now() - this.#syncedAtMs < PATIENCE_MS || problems.of("sync").length > 0) return;
+      const problem = `cannot exchange changes of limits; the known ones stay in force: ${messageOf(error)}`;
+      problems.set("sync", [problem]);
+    }
+  }
+
+  /** Reaches peers that have another primary, and retries a failed write of the file. */
+  async #repair(): Promise<void> {
+    const replica = this.#cluster!.next();
+    if (replica !== undefined) await this.#sync(replica, false).catch(() => undefined);
+    await this.#own.save();
+  }
+
+  async #syncPrimary(): Promise<LogReplica> {
+    if (this.#cluster === undefined) throw new Error("the service is starting");
+    const primary = this.#cluster.primary();
+    if (primary !== this) await this.#sync(primary, true);
+    return primary;
+  }
+
+  /** Reads the new changes of a copy. Compares all changes if that does not make both equal. */
+  async #sync(replica: LogReplica, isPrimary: boolean): Promise<void> {
+    const { log } = this;
+    const before = this.#cursors.get(replica.name);
+    let page = await this.#pull(replica, log.digest, before?.position ?? 0);
+    const isWiped = page.secret === "" && log.changes.length > 0;
+    if (isWiped) this.#options.problems.recur("lost", "", LOST);
+    const digests = `${log.digest} ${page.digest}`;
+    // Another peer may only be behind its primary. So wait until the same difference shows twice.
+    const isLasting = isPrimary || digests === before?.digests;
+    if (log.digest !== page.digest && isLasting) page = await this.#compare(replica);
+    if (this.#cursors.size >= MAX_CURSORS) this.#cursors.clear();
+    this.#cursors.set(replica.name, { position: page.position, digests });
+    if (page.secret !== log.secret || page.compactedAt !== log.compactedAt)
+      await replica.write({ head: this.#head(), added: [], removed: [] });
+  }
+
+  /** A wrong clock must not go unnoticed: the shared one may be the wrong one. */
+  #compareClocks({ name }: LogReplica, page: LogPage, askedAtMs: number): void {
+    const { sharedClock, problems } = this.#options;
+    const aheadMs = sharedClock.record(name, page, askedAtMs);
+    if (aheadMs === 0) return;
+    const seconds = `${Math.round(Math.abs(aheadMs) / 1_000)} s`;
+    const problem =
+      `the clock of this node is ${seconds} ${aheadMs > 0 ? "ahead of" : "behind"} that of ${name}; blocks and ` +
+      "overrides end by the clock of Redis, or of most peers; correct the wrong clock, for example by NTP";
+    problems.recur("clock", "", problem);
+  }
+
+  /**
+   * Adds the changes of a copy after a position, and then its head. Returns the last page.
+   * @param known a copy with this digest sends no changes.
+   */
+  async #pull(
+    replica: LogReplica,
+    known: number,
+    after: number,
+    visit?: (changes: readonly Change[], page: LogPage) => void,
+  ): Promise<LogPage> {
+    const parse = replica.discard ? tryParseChange : parseChange;
+    const askedAtMs = this.#options.timers.now();
+    let page = await replica.read(known, after);
+    this.#compareClocks(replica, page, askedAtMs);
+    for (;;) {
+      const parsed = await this.#run(mapSteps(page.entries, parse));
+      const changes = parsed.filter((change) => change !== undefined);
+      await this.#own.add(changes);
+      visit?.(changes, page);
+      if (page.isLast) break;
+      page = await replica.read(known, page.position);
+    }
+    await this.#own.adoptIfEqual(page);
+    return page;
+  }
+
+  /** Makes a copy and this one equal. It costs time for all changes. Returns the last page of the copy. */
+  async #compare(replica: LogReplica, isAgain = false): Promise<LogPage> {
+    const { log } = this;
+    const theirIds = new Set<string>();
+    const onlyTheirs: Change[] = [];
+    let digest = 0;
+    const stated = new Set<number>();
+    const page = await this.#pull(replica, NO_DIGEST, 0, (changes, pulled) => {
+      stated.add(pulled.digest);
+      for (const change of changes) {
+        theirIds.add(change.id);
+        digest = (digest + weightOf(change)) % DIGEST_RANGE;
+        if (log.find(change.id) === undefined) onlyTheirs.push(change);
+      }
+    });
+    // The copy has not changed meanwhile, and still its changes do not add up to its digest.
+    if (digest !== page.digest && stated.size === 1 && replica.discard !== undefined && !isAgain) {
+      await replica.discard(page.digest);
+      this.#hasDiscarded = true;
+      this.#options.problems.recur("lost", "", LOST);
+      return this.#compare(replica, true);
+    }
+    // The copy was compacted or replaced meanwhile. The next attempt starts again.
+    if (digest !== page.digest) return page;
+    // A change that one side lacks was deleted if it is older than that side's compaction. Otherwise it is missing.
+    await this.#own.adopt(page, ({ id, at }) => at <= page.compactedAt && !theirIds.has(id));
+    for (const deleted of pagesOf(onlyTheirs.filter(({ at }) => at <= log.compactedAt)))
+      await replica.write({ added: [], removed: deleted });
+    for (const missing of pagesOf(log.changes.filter(({ id }) => !theirIds.has(id))))
+      await replica.write({ added: missing, removed: [] });
+    return page;
+  }
+
+  /**
+   * Drops the older half of the history if it is too large. The others follow the head of the primary.
+   *
+   * It waits first. If the primary has lost its log, another node may have the only copy of a change. That node must
+   * write it back before the cut: afterwards, the change would count as deleted.
+   */
+  async #compact(primary: LogReplica): Promise<void> {
+    const cut = this.#cut;
+    if (cut === undefined || cut.at <= this.log.compactedAt) return this.#chooseCut();
+    cut.pollsLeft -= 1;
+    if (cut.pollsLeft > 0) return;
+    const next = { ...this.#head(), compactedAt: cut.at };
+    if (await primary.write({ head: next, added: [], removed: [] })) await this.#own.adopt(next);
+  }
+
+  async #chooseCut(): Promise<void> {
+    const { log } = this;
+    const { historyBytes = HISTORY_BYTES, gracePolls = GRACE_POLLS, sharedClock } = this.#options;
+    if (log.bytes < Math.max(this.#compactAtBytes, historyBytes)) return;
+    const history = await this.#run(historyOf(log, sharedClock.nowMs()));
+    const untilMs = findCut(history, historyBytes);
+    // Changes in force count for the size of the log too. Measure again only after it has grown.
+    this.#compactAtBytes = untilMs === undefined ? log.bytes + historyBytes / 16 : 0;
+    if (untilMs !== undefined) this.#cut = { at: toIso(untilMs), pollsLeft: gracePolls };
+  }
+
+  #head(): LogHead {
+    const { digest, secret, compactedAt, lastAt } = this.log;
+    return { digest, secret, compactedAt, lastAt };
+  }
+
+  #run<Result>(steps: Steps<Result>): Promise<Result> {
+    return inSlices(steps, this.#options.timers);
+  }
+}
+
+const LOST =
+  "Redis has lost the log of changes, or it was damaged; this node writes its blocks and overrides back. " +
+  "Check that Redis has persistence and maxmemory-policy noeviction, or set changes.file";
+const UNCERTAIN = "The change may not be stored; look at the list of changes before you repeat it";
+
+function reject(outcome: string): (error: unknown) => never {
+  return (error) => {
+    throw new NotStoredError("not-stored", `${outcome}: ${messageOf(error)}.`);
+  };
+}
+
+/** Returns the bytes of the changes that are no longer in force, by the millisecond since which they are history. */
+function* historyOf(log: ChangeLog, nowMs: number): Steps<Map<number, number>> {
+  const history = new Map<number, number>();
+  for (const change of log.changes) {
+    const ms = log.overAt(change);
+    if (ms <= nowMs) history.set(ms, (history.get(ms) ?? 0) + sizeOf(change));
+    yield;
+  }
+  return history;
+}
+
+/** Returns the time up to which a history must go to shrink to half of `maxBytes`; undefined if it is within these. */
+function findCut(history: ReadonlyMap<number, number>, maxBytes: number): number | undefined {
+  let bytes = [...history.values()].reduce((sum, size) => sum + size, 0);
+  if (bytes <= maxBytes) return undefined;
+  for (const ms of Float64Array.from(history.keys()).sort()) {
+    bytes -= history.get(ms)!;
+    if (bytes <= maxBytes / 2) return ms;
+  }
+  return undefined;
+}
+
+function* pagesOf(changes: readonly Change[]): Generator<LogEntry[]> {
+  for (let index = 0; index < changes.length; ) {
+    const page: LogEntry[] = [];
+    for (let bytes = 0; index < changes.length && bytes < PAGE_BYTES; index += 1) {
+      page.push(entryOf(changes[index]!));
+      bytes += page.at(-1)![1].length;
+    }
+    yield page;
+  }
+}

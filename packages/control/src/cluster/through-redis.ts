@@ -1,0 +1,294 @@
+// Nodes that share a Redis. It has the primary copy of the log, and the names of the nodes. Nodes store their reports
+// only while somebody watches them. All keys are in one slot.
+
+import type { RedisCommands } from "tidegate/internal/redis";
+import { messageOf } from "tidegate/validation";
+import { type ClaimPage, PAGE_ENTRIES, RETENTION_MS } from "tidegate-quota";
+import { type Timers, within } from "../base/timers.ts";
+import {
+  type Cluster,
+  DIGEST_RANGE,
+  type LogPage,
+  type LogReplica,
+  type LogWrite,
+  type OwnNode,
+  PAGE_BYTES,
+  POLL_MS,
+  type StepStore,
+  VERSION_LENGTH,
+} from "./cluster.ts";
+
+/** The longest wait for a connection. */
+const WAIT_MS = 1_000;
+const LEAVE_MS = 200;
+const HEARTBEAT_MS = 10_000;
+const REPORT_MS = 1_000;
+const REPORT_TTL_MS = 5_000;
+const WATCH_TTL_MS = 30_000;
+/** A node without a heartbeat stays on the list for this long. */
+const NODE_TTL_MS = 60_000;
+
+/** Counts the sorted set that is the last key. Deletes a value of another type, which would make all calls fail. */
+const COUNT = `
+local count = redis.pcall('ZCARD', KEYS[#KEYS])
+if type(count) == 'table' then
+  if not string.find(count.err, 'WRONGTYPE') then return count end
+  redis.call('DEL', KEYS[#KEYS])
+  count = 0
+end`;
+
+/**
+ * The log is a head, and a sorted set of changes by position. The head has the digest, the last position, the count,
+ * the secret, `compactedAt` and `lastAt`. Both are read by a script, so that a proxy finds them on one server.
+ *
+ * If either is evicted or damaged, the log is lost. Its remaining changes can still be read, but do not fit its digest.
+ */
+const HEAD = `${COUNT}
+local text = redis.call('MGET', KEYS[1])[1] or ''
+local head = { string.match(text, '^(%d+)|(%d+)|(%d+)|([^|]*)|([%d:.TZ-]*)|([%d:.TZ-]*)$') }
+local isLost = tonumber(head[3] or -1) ~= count
+if isLost then head = { count, 0, 0, '', '', '' } end
+local digest, position = tonumber(head[1]), tonumber(head[2])`;
+
+/** Ends with the position of the next page, or "" after the last one. */
+const READ = `${HEAD}
+local entries, bytes, rest = {}, 0, ''
+if digest ~= tonumber(ARGV[1]) then
+  local found = redis.call('ZRANGEBYSCORE', KEYS[2], '(' .. ARGV[2], '(+inf', 'WITHSCORES', 'LIMIT', 0, 500)
+  for i = 1, #found, 2 do
+    entries[#entries + 1], bytes = found[i], bytes + #found[i]
+    if bytes >= ${PAGE_BYTES} or #entries == 500 then
+      rest = found[i + 1]
+      break
+    end
+  end
+end
+return { string.format('%.0f', digest), head[4], head[5], head[6], redis.call('TIME'), position, entries, rest }`;
+
+const DISCARD = `${HEAD}
+if digest == tonumber(ARGV[1]) then redis.call('DEL', KEYS[1], KEYS[2]) end
+return 1`;
+
+/** Arguments: the expected digest or "", the rest of the head, the number of changes to add, and the entries. */
+const WRITE = `${HEAD}
+if ARGV[1] ~= '' then
+  if digest ~= tonumber(ARGV[1]) then return 0 end
+  head[4], head[5] = ARGV[2], ARGV[3] > head[5] and ARGV[3] or head[5]
+  if ARGV[4] > head[6] then head[6] = ARGV[4] end
+end
+if isLost then
+  redis.call('DEL', KEYS[2])
+  digest = 0
+end
+for i = 6, #ARGV, 2 do
+  if i < 6 + 2 * ARGV[5] then
+    position = position + 1
+    digest = digest + ARGV[i] * redis.call('ZADD', KEYS[2], 'NX', position, ARGV[i + 1])
+  else
+    digest = digest - ARGV[i] * redis.call('ZREM', KEYS[2], ARGV[i + 1])
+  end
+  digest = digest % ${DIGEST_RANGE}
+end
+head[1], head[2], head[3] = string.format('%.0f', digest), position, redis.call('ZCARD', KEYS[2])
+redis.call('SET', KEYS[1], table.concat(head, '|'))
+return 1`;
+
+const HEARTBEAT = `${COUNT}
+local now = redis.call('TIME')[1] * 1000
+redis.call('ZADD', KEYS[1], now, ARGV[1])
+redis.call('ZREMRANGEBYSCORE', KEYS[1], 0, now - ARGV[2])
+redis.call('PEXPIRE', KEYS[1], ARGV[2])
+return redis.call('ZRANGE', KEYS[1], 0, -1)`;
+
+/** The ClaimLog, as a sorted set. The position of an entry is its time in microseconds. */
+const CLAIMS = `${COUNT}
+local time = redis.call('TIME')
+local now = time[1] * 1000000 + time[2]
+local last = tonumber(redis.call('ZREVRANGE', KEYS[1], 0, 0, 'WITHSCORES')[2] or 0)
+local after = tonumber(ARGV[2]) > last and '0' or ARGV[2]
+if ARGV[1] ~= '' then
+  redis.call('ZADD', KEYS[1], math.max(now, last + 1), ARGV[1])
+  redis.call('PEXPIRE', KEYS[1], ${RETENTION_MS})
+end
+redis.call('ZREMRANGEBYSCORE', KEYS[1], 0, now - ${RETENTION_MS} * 1000)
+local found = redis.call('ZRANGEBYSCORE', KEYS[1], '(' .. after, '+inf', 'WITHSCORES', 'LIMIT', 0, ${PAGE_ENTRIES})
+local page = {}
+for i = 1, #found, 2 do
+  local position = tonumber(found[i + 1])
+  page[#page + 1] = { position, math.max(0, now - position) / 1000, found[i] }
+end
+return page`;
+
+/** Arguments: the expected version or "", the new text, and its time to live. Only hex digits count as a version. */
+const SWAP = `
+if string.sub(redis.call('MGET', KEYS[1])[1] or '', 1, ${VERSION_LENGTH}):match('^%x*') ~= ARGV[1] then return 0 end
+redis.call('SET', KEYS[1], ARGV[2], 'PX', ARGV[3])
+return 1`;
+
+/** A script, because twemproxy closes the connection on INFO. */
+const MEMORY = "return redis.call('INFO', 'memory')";
+/** The history leaves the rest of `maxmemory` to the counts. */
+const HISTORY_PERCENT = 75;
+
+type Values = (string | null)[];
+
+export class ThroughRedis implements Cluster, LogReplica {
+  readonly name = "Redis";
+  readonly #redis: RedisCommands;
+  readonly #prefix: string;
+  readonly #node: OwnNode;
+  readonly #timers: Timers;
+  readonly #hasOutage: () => boolean;
+  #heartbeatAtMs = Number.NEGATIVE_INFINITY;
+  #reportAtMs = Number.NEGATIVE_INFINITY;
+  /** The nodes at the last contact with Redis. */
+  #names: readonly string[] = [];
+
+  constructor(
+    redis: RedisCommands,
+    prefix: string,
+    node: OwnNode,
+    timers: Timers,
+    hasOutage = () => false,
+  ) {
+    this.#hasOutage = hasOutage;
+    this.#redis = redis;
+    this.#prefix = prefix;
+    this.#node = node;
+    this.#timers = timers;
+  }
+
+  primary(): LogReplica {
+    return this;
+  }
+
+  next(): undefined {}
+
+  async read(known: number, after: number): Promise<LogPage> {
+    const [[watched], reply] = await Promise.all([
+      this.#get("watched"),
+      this.#onLog<[string, string, string, string, string[], number, string[], string]>(READ, [
+        known,
+        after,
+      ]),
+    ]);
+    const [digest, secret, compactedAt, lastAt, [seconds, us], position, entries, rest] = reply;
+    // If this fails, the other nodes show this one as silent.
+    this.#announce(watched !== null).catch(() => undefined);
+    return {
+      digest: Number(digest),
+      secret,
+      compactedAt,
+      lastAt,
+      entries,
+      position: Number(rest || position),
+      isLast: rest === "",
+      wallMs: 1_000 * Number(seconds) + Number(us) / 1_000,
+    };
+  }
+
+  async write({ head, added, removed }: LogWrite): Promise<boolean> {
+    const { digest = "", secret = "", compactedAt = "", lastAt = "" } = head ?? {};
+    const entries = [...added, ...removed].flat();
+    const args = [digest, secret, compactedAt, lastAt, added.length, ...entries];
+    return (await this.#onLog(WRITE, args)) === 1;
+  }
+
+  async discard(digest: number): Promise<void> {
+    await this.#onLog(DISCARD, [digest]);
+  }
+
+  /** Runs a script on the two keys of the log. */
+  #onLog<Reply>(script: string, args: readonly (string | number)[]): Promise<Reply> {
+    return this.#send("EVAL", script, 2, this.#key("head"), this.#key("log"), ...args);
+  }
+
+  async reports(): ReturnType<Cluster["reports"]> {
+    const asked = await Promise.all([
+      this.#get("watched"),
+      this.#send<string[]>("ZRANGE", this.#key("nodes"), 0, -1),
+      this.#send("SET", this.#key("watched"), 1, "PX", WATCH_TTL_MS),
+    ]).catch((error: unknown) => {
+      if (this.#names.length === 0) throw error;
+    });
+    this.#names = asked?.[1] ?? this.#names;
+    const names = this.#names.filter((name) => name !== this.#node.name);
+    // Without Redis, the other nodes are unknown, not gone.
+    if (asked === undefined) return new Map(names.map((name) => [name, undefined]));
+    const [[watched]] = asked;
+    if (names.length === 0) return new Map();
+    // If the watch has just begun, the other nodes need a moment for their first report.
+    for (let retries = watched === null ? 4 : 0; ; retries -= 1) {
+      const reports = await this.#get(...names.map((name) => `report:${name}`));
+      if (retries === 0 || !reports.includes(null)) {
+        return new Map(names.map((name, index) => [name, reports[index] ?? undefined]));
+      }
+      await new Promise<void>((resolve) => this.#timers.after(POLL_MS, resolve));
+    }
+  }
+
+  claims(text: string, after: number): Promise<ClaimPage> {
+    return this.#send("EVAL", CLAIMS, 1, this.#key("claims"), text, after);
+  }
+
+  readonly steps: StepStore = {
+    get: (names) => this.#get(...names.map((name) => `history:${name}`)),
+    swap: async (name, { before, after, ttlMs }) => {
+      const key = this.#key(`history:${name}`);
+      const version = before?.slice(0, VERSION_LENGTH).replace(/[^\da-f].*/is, "") ?? "";
+      if (before === null) await this.#requireRoom(key);
+      return (await this.#send("EVAL", SWAP, 1, key, version, after, ttlMs)) === 1;
+    },
+  };
+
+  /** Does nothing if the user may not call INFO. */
+  async #requireRoom(key: string): Promise<void> {
+    const info = String(await this.#send("EVAL", MEMORY, 1, key).catch(() => ""));
+    const bytesOf = (name: string) => Number(new RegExp(`^${name}:(\\d+)`, "m").exec(info)?.[1]);
+    const most = bytesOf("maxmemory");
+    if (most > 0 && 100 * bytesOf("used_memory") > HISTORY_PERCENT * most) {
+      throw new Error(
+        `Redis uses over ${HISTORY_PERCENT} % of its maxmemory, and the rest is for the counts: ` +
+          "raise maxmemory, or shorten history.keep",
+      );
+    }
+  }
+
+  async close(): Promise<void> {
+    this.#heartbeatAtMs = Number.POSITIVE_INFINITY;
+    const key = this.#key("nodes");
+    const left = this.#redis.send(key, ["ZREM", key, this.#node.name], 0).catch(() => undefined);
+    await within(LEAVE_MS, this.#timers, left);
+    this.#redis.close?.();
+  }
+
+  async #announce(isWatched: boolean): Promise<void> {
+    const { name, report } = this.#node;
+    const nowMs = this.#timers.now();
+    if (isWatched && nowMs - this.#reportAtMs >= REPORT_MS) {
+      this.#reportAtMs = nowMs;
+      await this.#send("SET", this.#key(`report:${name}`), await report(), "PX", REPORT_TTL_MS);
+    }
+    if (nowMs - this.#heartbeatAtMs >= (isWatched ? REPORT_MS : HEARTBEAT_MS)) {
+      this.#heartbeatAtMs = nowMs;
+      this.#names = await this.#send("EVAL", HEARTBEAT, 1, this.#key("nodes"), name, NODE_TTL_MS);
+    }
+  }
+
+  #key(name: string): string {
+    return `${this.#prefix}:{admin}:${name}`;
+  }
+
+  #get(...names: string[]): Promise<Values> {
+    return this.#send("MGET", ...names.map((name) => this.#key(name)));
+  }
+
+  async #send<Reply>(...args: (string | number)[]): Promise<Reply> {
+    try {
+      return (await this.#redis.send(this.#key(""), args.map(String), WAIT_MS)) as Reply;
+    } catch (cause) {
+      const failed = `a call to Redis failed: ${messageOf(cause)}`;
+      throw new Error(this.#hasOutage() ? "Redis is unavailable" : failed, { cause });
+    }
+  }
+}

@@ -1,0 +1,282 @@
+// Records the history of this node. Every ten seconds, its traffic and events become a part, which is added to the
+// stored steps. Parts wait in memory while that fails. No check waits for any of this.
+
+import { createHmac } from "node:crypto";
+import { countedKey, messageOf } from "tidegate/validation";
+import { toMs } from "../base/dates.ts";
+import type { Logger } from "../base/logger.ts";
+import { drawBytes } from "../base/random.ts";
+import { inSlices, mapSteps, type Timers, within } from "../base/timers.ts";
+import { withoutOverlap } from "../base/without-overlap.ts";
+import type { StepPage, StepStore } from "../cluster/cluster.ts";
+import type { ServiceTelemetry } from "../traffic/service-telemetry.ts";
+import { hasOutage, type StoreHealth } from "../traffic/store-circuits.ts";
+import { type PolicyTally, TALLY_KEYS, trimKeys } from "../traffic/tally.ts";
+import {
+  addSteps,
+  EMPTY,
+  expiryOf,
+  MINUTE_MS,
+  nameOf,
+  pack,
+  type Span,
+  type Step,
+  startOf,
+  TIERS,
+  unpack,
+} from "./step.ts";
+
+/** A day, as waiting parts of the same minute are joined. */
+const MAX_PARTS = 1_440;
+/** After so many conflicts with other nodes, a part waits for the next ten seconds. */
+const MAX_TRIES = 8;
+/** Fewer failures may be conflicts, or the start of an outage. */
+const LOGGED_FAILURES = 3;
+const WATCH_MS = 1_000;
+const CLOSE_MS = 2_000;
+const MAX_REASON = 200;
+
+interface HistoryPart {
+  readonly number: number;
+  readonly minuteMs: number;
+  /** A step with the tallies. It is packed if it must wait behind another part. */
+  readonly traffic: Promise<Step | string>;
+  /** Not packed, so that an outage gets its end while the part waits. */
+  readonly spans: readonly Span[];
+  /** The store may have the part, so it must not change. */
+  isSent?: true;
+}
+
+export interface RecorderSettings {
+  /** In milliseconds. */
+  readonly keep: number;
+  readonly keys: "plain" | "hashed" | "off";
+  readonly secret?: string | undefined;
+}
+
+export interface RecorderOptions {
+  readonly node: string;
+  readonly settings: RecorderSettings;
+  readonly store: StepStore;
+  readonly telemetry: Pick<ServiceTelemetry, "tallies" | "rotated">;
+  readonly readiness: { check(): StoreHealth };
+  readonly timers: Timers;
+  readonly logger: Pick<Logger, "info" | "warn">;
+}
+
+export class Recorder {
+  /** Why the last write failed; undefined if it did not. */
+  failure: string | undefined;
+  readonly #options: RecorderOptions;
+  readonly #writer = drawBytes(6).toString("base64");
+  readonly #stopWatching: () => void;
+  readonly #parts: HistoryPart[] = [];
+  #number = 0;
+  /** In a row. */
+  #failures = 0;
+  #lastMinuteMs = 0;
+  /** The start of the current ten seconds. */
+  #sinceMs: number;
+  /** The spans that last, or have ended since `#sinceMs`. */
+  #spans: Span[] = [];
+
+  constructor(options: RecorderOptions) {
+    this.#options = options;
+    this.#sinceMs = this.#now();
+    this.#begin("node");
+    this.#stopWatching = options.timers.every(WATCH_MS, () => this.#watch());
+    options.telemetry.rotated = (tallies) => {
+      this.#record(tallies);
+      this.flush();
+    };
+  }
+
+  reloaded(): void {
+    this.#begin("reload").isOver = true;
+  }
+
+  /** Returns a key as the history keeps it. */
+  keyOf(key: string): string {
+    const { keys, secret } = this.#options.settings;
+    if (keys !== "hashed") return countedKey(key);
+    return `hash:${createHmac("sha256", secret!).update(countedKey(key)).digest("hex").slice(0, 16)}`;
+  }
+
+  /** Returns steps with all that this node has not written yet. If the store fails, they have only that. */
+  async read({ stepMs, starts }: StepPage, asksStore = true) {
+    const { store, telemetry, timers } = this.#options;
+    const isAsked = (ms: number) => starts.includes(startOf(ms, stepMs));
+    const sinceMs = this.#sinceMs;
+    const tallies = isAsked(sinceMs) && (await inSlices(telemetry.tallies(), timers));
+    const parts = this.#parts.filter(({ minuteMs }) => isAsked(minuteMs));
+    // After a rotation, these tallies are in a part already.
+    if (tallies && sinceMs === this.#sinceMs) parts.push(this.#partOf(tallies));
+    let failure: string | undefined;
+    const names = starts.map((atMs) => nameOf(stepMs, atMs));
+    const packed = await (asksStore ? store.get(names) : Promise.resolve([])).catch((error) => {
+      failure = messageOf(error);
+      return [];
+    });
+    const steps: Step[] = [];
+    for (const [index, atMs] of starts.entries()) {
+      const stored = await unpack(packed[index] ?? null);
+      const all = [stored];
+      for (const part of parts) {
+        if (startOf(part.minuteMs, stepMs) === atMs && !this.#isIn(stored, part))
+          all.push(await this.#stepOf(part));
+      }
+      steps.push(all.length === 1 ? stored : await inSlices(addSteps(all), timers));
+    }
+    return { steps, failure };
+  }
+
+  /** Like read(), for a peer. */
+  async readPacked(page: StepPage): Promise<string[]> {
+    const { steps, failure } = await this.read(page);
+    if (failure !== undefined) throw new Error(failure);
+    const packed: string[] = [];
+    for (const step of steps) packed.push(await pack(step, this.#options.timers));
+    return packed;
+  }
+
+  /** Writes the waiting parts. Never rejects. */
+  readonly flush = withoutOverlap(async () => {
+    const { logger } = this.#options;
+    try {
+      for (let part = this.#parts[0]; part !== undefined; part = this.#parts[0]) {
+        part.isSent = true;
+        const step = await this.#stepOf(part);
+        for (const { stepMs } of TIERS)
+          await this.#write(nameOf(stepMs, startOf(part.minuteMs, stepMs)), part, step);
+        if (this.#parts[0] === part) this.#parts.shift();
+      }
+      if (this.#failures >= LOGGED_FAILURES) logger.info({}, "the history is written again");
+      this.#failures = 0;
+      this.failure = undefined;
+    } catch (error) {
+      this.failure = messageOf(error);
+      // An outage has lines of its own.
+      if (this.#outage() !== undefined) return;
+      this.#failures += 1;
+      if (this.#failures !== LOGGED_FAILURES) return;
+      logger.warn(
+        { reason: this.failure },
+        "cannot write the history: up to a day waits in memory",
+      );
+    }
+  });
+
+  async close(): Promise<void> {
+    const { telemetry, timers } = this.#options;
+    this.#stopWatching();
+    const sinceMs = this.#sinceMs;
+    const tallies = await inSlices(telemetry.tallies(), timers);
+    telemetry.rotated = undefined;
+    const isDown = this.#outage() !== undefined;
+    for (const span of this.#spans)
+      if (!span.isOver) Object.assign(span, { seenMs: this.#now(), isOver: true });
+    this.#record(sinceMs === this.#sinceMs ? tallies : []);
+    // A store that is down must not delay the end of the process. A flush in flight may miss the last part.
+    await within(isDown ? CLOSE_MS / 10 : CLOSE_MS, timers, this.flush().then(this.flush));
+  }
+
+  #record(tallies: readonly PolicyTally[]): void {
+    const part = this.#partOf(tallies);
+    const hasEnded = this.#spans.some((span) => span.isOver);
+    this.#spans = this.#spans.filter((span) => !span.isOver);
+    this.#sinceMs = this.#now();
+    // An idle node writes once a minute, which shows that it is alive.
+    if (tallies.length === 0 && !hasEnded && part.minuteMs === this.#lastMinuteMs) return;
+    this.#lastMinuteMs = part.minuteMs;
+    this.#number = part.number;
+    const last = this.#parts.at(-1);
+    const joined = last?.minuteMs === part.minuteMs && !last.isSent ? this.#parts.splice(-1) : [];
+    this.#parts.push(last === undefined ? part : this.#packParts([...joined, part]));
+    if (this.#parts.length > MAX_PARTS) this.#parts.shift();
+  }
+
+  #partOf(tallies: readonly PolicyTally[]): HistoryPart {
+    const { settings, timers } = this.#options;
+    const sinceMs = this.#sinceMs;
+    for (const span of this.#spans) if (!span.isOver) span.seenMs = this.#now();
+    const steps = mapSteps(tallies, (tally) => ({
+      ...tally,
+      keys: (settings.keys === "off" ? [] : trimKeys(tally, TALLY_KEYS).keys).map((keyTally) => ({
+        ...keyTally,
+        key: this.keyOf(keyTally.key),
+        sinceMs: keyTally.denials && sinceMs,
+      })),
+    }));
+    return {
+      number: this.#number + 1,
+      minuteMs: startOf(sinceMs, MINUTE_MS),
+      traffic: inSlices(steps, timers).then((kept) => ({ ...EMPTY, tallies: kept })),
+      spans: [...this.#spans],
+    };
+  }
+
+  /** Joins parts of one minute into a packed one. */
+  #packParts(parts: readonly HistoryPart[]): HistoryPart {
+    const traffic = Promise.all(parts.map(trafficOf)).then((steps) => this.#packSum(steps));
+    return { ...parts.at(-1)!, spans: [...new Set(parts.flatMap((part) => part.spans))], traffic };
+  }
+
+  async #packSum(steps: readonly Step[]): Promise<string> {
+    const { timers } = this.#options;
+    return pack(await inSlices(addSteps(steps), timers), timers);
+  }
+
+  async #stepOf(part: HistoryPart): Promise<Step> {
+    return {
+      ...(await trafficOf(part)),
+      spans: part.spans,
+      writers: [[this.#writer, part.number]],
+    };
+  }
+
+  #isIn({ writers }: Step, { number }: HistoryPart): boolean {
+    return writers.some(([writer, last]) => writer === this.#writer && last >= number);
+  }
+
+  async #write(name: string, part: HistoryPart, step: Step): Promise<void> {
+    const { store, settings } = this.#options;
+    const ttlMs = expiryOf(name, settings.keep) - this.#now();
+    if (ttlMs <= 0) return;
+    for (let tries = 0; tries < MAX_TRIES; tries += 1) {
+      const [before = null] = await store.get([name]);
+      const stored = await unpack(before);
+      if (stored.isNewer || this.#isIn(stored, part)) return;
+      const after = await this.#packSum([stored, step]);
+      if (await store.swap(name, { before, after, ttlMs })) return;
+    }
+    throw new Error("other nodes were writing at the same time");
+  }
+
+  #watch(): void {
+    const readiness = this.#options.readiness.check();
+    const isDown = hasOutage(readiness);
+    const outage = this.#outage();
+    if (outage !== undefined) Object.assign(outage, { seenMs: this.#now(), isOver: !isDown });
+    else if (isDown) this.#begin("outage", readiness.reason?.slice(0, MAX_REASON));
+  }
+
+  #outage(): Span | undefined {
+    return this.#spans.find(({ kind, isOver }) => kind === "outage" && !isOver);
+  }
+
+  #begin(kind: Span["kind"], reason?: string): Span {
+    const atMs = this.#now();
+    const span = { kind, node: this.#options.node, atMs, reason, seenMs: atMs, isOver: false };
+    this.#spans.push(span);
+    return span;
+  }
+
+  #now(): number {
+    return toMs(this.#options.timers.timestamp());
+  }
+}
+
+async function trafficOf(part: HistoryPart): Promise<Step> {
+  const traffic = await part.traffic;
+  return typeof traffic === "string" ? unpack(traffic) : traffic;
+}

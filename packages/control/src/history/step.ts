@@ -1,0 +1,139 @@
+// A step of the history: the traffic of all policies and the events in a minute, ten minutes or an hour. It is stored
+// as one compressed string of a bounded size.
+
+import { hash } from "node:crypto";
+import { promisify } from "node:util";
+import { brotliCompress, brotliDecompress, constants } from "node:zlib";
+import { inSlices, mapSteps, type Steps, type Timers } from "../base/timers.ts";
+import { VERSION_LENGTH } from "../cluster/cluster.ts";
+import { addTallies, groupBy, type PolicyTally, TALLY_KEYS, trimKeys } from "../traffic/tally.ts";
+
+export const MINUTE_MS = 60_000;
+const DAY_MS = 1_440 * MINUTE_MS;
+
+/** Each request is counted in one step of each length. */
+export const TIERS = [
+  { stepMs: MINUTE_MS, keepMs: 2 * DAY_MS },
+  { stepMs: 10 * MINUTE_MS, keepMs: 7 * DAY_MS },
+  { stepMs: 60 * MINUTE_MS, keepMs: 7 * DAY_MS },
+] as const;
+
+/** Just under a size class of Redis's allocator, 20 KiB. */
+export const MAX_STEP_BYTES = 20_000;
+export const MAX_SPANS = 200;
+/** Raise it if an earlier version would misread a step, or drop a field when it adds to one. */
+const FORMAT = 1;
+const MAX_WRITERS = 256;
+const MAX_POLICIES = 1_000;
+const MAX_JSON_BYTES = 2 ** 24;
+
+/** A step that is too large goes to the next level. After the last one, each level halves its policies and events. */
+const LEVELS = [
+  TALLY_KEYS,
+  { denied: 20, used: 5 },
+  { denied: 10, used: 3 },
+  { denied: 10, used: 1 },
+  { denied: 5, used: 1 },
+  { denied: 2, used: 1 },
+  { denied: 1, used: 0 },
+];
+
+/** An outage, a reload, or the life of a node. It is in each step that it lasts into. */
+export interface Span {
+  readonly kind: "outage" | "reload" | "node";
+  readonly node: string;
+  readonly atMs: number;
+  readonly reason?: string | undefined;
+  /** It has lasted at least until then. */
+  seenMs: number;
+  isOver: boolean;
+}
+
+export interface Step {
+  readonly tallies: readonly PolicyTally[];
+  readonly spans: readonly Span[];
+  /** The last part of each process that this step contains, so that a repeated write adds nothing. */
+  readonly writers: readonly (readonly [writer: string, part: number])[];
+  readonly level: number;
+  /** Whether policies or events were dropped. */
+  readonly isCut: boolean;
+  /** Whether it lacks a stored step of a newer format. That step is neither read nor replaced. */
+  readonly isNewer?: boolean | undefined;
+}
+
+export const EMPTY: Step = { tallies: [], spans: [], writers: [], level: 0, isCut: false };
+
+export const startOf = (ms: number, stepMs: number) => ms - (ms % stepMs);
+
+export const nameOf = (stepMs: number, atMs: number) => `${stepMs / MINUTE_MS}-${atMs / MINUTE_MS}`;
+
+/** Returns the time at which the step of a name expires. */
+export function expiryOf(name: string, keepMs: number): number {
+  const [stepMs, atMs] = name.split("-").map((minutes) => Number.parseInt(minutes, 10) * MINUTE_MS);
+  const tier = TIERS.find((candidate) => candidate.stepMs === stepMs);
+  return atMs! + stepMs! + Math.min(keepMs, tier?.keepMs ?? keepMs);
+}
+
+/** Keeps the latest state of each span. */
+export function addSpans(spans: readonly Span[]): Span[] {
+  return groupBy(spans, ({ kind, node, atMs }) => `${kind} ${node} ${atMs}`).map((same) =>
+    same.reduce((a, b) => (a.isOver || a.seenMs > b.seenMs ? a : b)),
+  );
+}
+
+export function* addSteps(all: readonly Step[]): Steps<Step> {
+  const tallies = all.flatMap((step) => step.tallies);
+  return {
+    tallies: yield* mapSteps(
+      groupBy(tallies, (tally) => tally.policy),
+      addTallies,
+    ),
+    spans: addSpans(all.flatMap((step) => step.spans)),
+    writers: [...new Map(all.flatMap((step) => step.writers))].slice(-MAX_WRITERS),
+    level: Math.max(0, ...all.map((step) => step.level)),
+    isCut: all.some((step) => step.isCut),
+    isNewer: all.some((step) => step.isNewer) || undefined,
+  };
+}
+
+function* trim(step: Step, level: number): Steps<Step> {
+  const halvings = Math.max(0, level + 1 - LEVELS.length);
+  const busiest = step.tallies
+    .toSorted((a, b) => b.denied - a.denied || b.allowed - a.allowed)
+    .slice(0, MAX_POLICIES >> halvings);
+  const spans = step.spans
+    .toSorted((a, b) => Number(b.kind === "outage") - Number(a.kind === "outage"))
+    .slice(0, MAX_SPANS >> halvings);
+  const most = LEVELS[level - halvings]!;
+  const tallies = yield* mapSteps(busiest, (tally) => trimKeys(tally, most));
+  const isCut = tallies.length < step.tallies.length || spans.length < step.spans.length;
+  return { ...step, tallies, spans, level, isCut: isCut || step.isCut };
+}
+
+/** Also a checksum, because Brotli has none. */
+const versionOf = (bytes: Buffer) => hash("sha256", bytes).slice(0, VERSION_LENGTH);
+
+/** Returns at most MAX_STEP_BYTES of ASCII that start with a version. Compresses on another thread. */
+export async function pack(step: Step, timers: Timers): Promise<string> {
+  const params = { [constants.BROTLI_PARAM_QUALITY]: 5, [constants.BROTLI_PARAM_LGWIN]: 18 };
+  for (let { level } = step; ; level += 1) {
+    const json = JSON.stringify({ format: FORMAT, ...(await inSlices(trim(step, level), timers)) });
+    const bytes = await promisify(brotliCompress)(json, { params });
+    const text = versionOf(bytes) + bytes.toString("base64");
+    if (text.length <= MAX_STEP_BYTES) return text;
+  }
+}
+
+/** A damaged string counts as a step that has lost everything. */
+export async function unpack(text: string | null): Promise<Step> {
+  if (text === null) return EMPTY;
+  try {
+    const bytes = Buffer.from(text.slice(VERSION_LENGTH), "base64");
+    if (!text.startsWith(versionOf(bytes))) return { ...EMPTY, isCut: true };
+    const json = await promisify(brotliDecompress)(bytes, { maxOutputLength: MAX_JSON_BYTES });
+    const { format = FORMAT, ...step } = JSON.parse(json.toString());
+    return { ...EMPTY, ...(format > FORMAT ? { isNewer: true } : step) };
+  } catch {
+    return { ...EMPTY, isCut: true };
+  }
+}

@@ -1,0 +1,87 @@
+// The entry point "tidegate-control": the log of changes, the traffic and the history of a node.
+
+export {
+  CHANGE_KINDS,
+  type Change,
+  ChangeLog,
+  type ChangeTarget,
+  DAMAGED,
+  endOf,
+  inOrder,
+  isKnown,
+  parseChange,
+  sizeOf,
+} from "./changes/change-log.ts";
+export {
+  defineOverride,
+  definePolicy,
+  defineWithOverrides,
+  isPlanOnly,
+  type OverrideDefinition,
+  type PolicyDefinition,
+  summarizeLimits,
+  summarizeOverride,
+  summarizePolicy,
+  untilOf,
+} from "./changes/definitions.ts";
+export { digestOf, type PolicySource } from "./changes/file-policies.ts";
+export { type Follower, type FollowerOptions, followChanges } from "./changes/follow-changes.ts";
+export { isBlockedSince, layered, optionsOf } from "./changes/layers.ts";
+export { LivePolicies, type LivePoliciesOptions, type PolicySet } from "./changes/live-policies.ts";
+export { LivePolicy } from "./changes/live-policy.ts";
+export {
+  findMisfit,
+  type KeyForm,
+  type PolicyRules,
+  type ProposedPolicy,
+} from "./changes/policy-rules.ts";
+export { Problems, TOPICS } from "./changes/problems.ts";
+export { SharedLog } from "./changes/shared-log.ts";
+export {
+  type Cluster,
+  type LogReplica,
+  type LogWrite,
+  type OwnNode,
+  PAGE_BYTES,
+  type PeerAnswers,
+  POLL_MS,
+  type StepPage,
+  type StepStore,
+  singleNode,
+} from "./cluster/cluster.ts";
+export { SharedClock } from "./cluster/shared-clock.ts";
+export { Recorder, type RecorderOptions } from "./history/recorder.ts";
+export {
+  addSpans,
+  addSteps,
+  expiryOf,
+  MINUTE_MS,
+  type Span,
+  type Step,
+  startOf,
+  TIERS,
+  unpack,
+} from "./history/step.ts";
+export { OTHER_POLICIES } from "./traffic/busiest-policies.ts";
+export { ROTATE_EVERY_MS } from "./traffic/distinct-keys.ts";
+export { GossipCounts } from "./traffic/gossip-counts.ts";
+export { allLimitsOf, factsOf, isStored, type PolicyFacts } from "./traffic/policy-facts.ts";
+export { PolicyCounts, ServiceTelemetry } from "./traffic/service-telemetry.ts";
+export { SOURCE_INDEX, SOURCES } from "./traffic/sources.ts";
+export {
+  CIRCUIT_LEVELS,
+  hasOutage,
+  type NodeChange,
+  StoreCircuits,
+} from "./traffic/store-circuits.ts";
+export {
+  addKeys,
+  addTallies,
+  emptyTally,
+  highestKeys,
+  type KeyCountName,
+  type KeyTally,
+  type PolicyTally,
+  sumOf,
+  totalsOf,
+} from "./traffic/tally.ts";

@@ -1,0 +1,47 @@
+import type { CoordinationName, Limit, OnStoreFailure, PolicyOptions, Source } from "tidegate";
+
+/** Properties of a policy that decide which of its series exist before their first event. */
+export interface PolicyFacts {
+  /** Source of its decisions in normal operation. */
+  readonly source: Source;
+  /** Whether the policy or one of its overrides has a soft limit. */
+  readonly soft: boolean;
+  readonly shadow: boolean;
+  /** Has no effect if the policy does not use the store. */
+  readonly onStoreFailure: OnStoreFailure;
+  /** Whether `maxOvershoot` lets the policy allow requests without a lease. */
+  readonly lends: boolean;
+}
+
+/** The usual source of decisions, by coordination. */
+const USUAL_SOURCES = {
+  local: "local",
+  central: "store",
+  hybrid: "lease",
+  gossip: "local",
+} as const;
+
+export function factsOf(policy: PolicyOptions, coordination: CoordinationName): PolicyFacts {
+  const { shadow = false, onStoreFailure = "allow", maxOvershoot = 0 } = policy;
+  return {
+    source: USUAL_SOURCES[coordination],
+    soft: allLimitsOf(policy).some((limit) => "soft" in limit && limit.soft),
+    shadow,
+    onStoreFailure,
+    lends: maxOvershoot > 0,
+  };
+}
+
+/** Returns whether the policy uses the store in normal operation, for each decision or for leases. */
+export function isStored({ source }: PolicyFacts): boolean {
+  return source === "store" || source === "lease";
+}
+
+/** Returns the limits of a policy, and of all its plans and overrides. */
+export function allLimitsOf({ limits, plans = {}, overrides = [] }: PolicyOptions): Limit[] {
+  return [
+    ...limits,
+    ...Object.values(plans).flat(),
+    ...overrides.flatMap((override) => override.limits ?? []),
+  ];
+}

@@ -1,0 +1,14 @@
+import type { Source } from "tidegate";
+
+/** A number for each source of decisions, for counters. */
+export const SOURCE_INDEX: Readonly<Record<Source, number>> = {
+  local: 0,
+  store: 1,
+  cache: 2,
+  "fail-open": 3,
+  "fail-closed": 4,
+  fallback: 5,
+  lease: 6,
+  overload: 7,
+};
+export const SOURCES = Object.keys(SOURCE_INDEX) as Source[];

@@ -1,0 +1,34 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Histogram, Registry } from "prom-client";
+import { fc } from "../../../../test/support/fast-check.ts";
+import { PlainHistogram } from "../../src/base/plain-histogram.ts";
+
+test("buckets, sum and count equal those of prom-client", async () => {
+  const bounds = [0, 1, 2.5, 10, 1_000];
+  const value = fc.oneof(fc.constantFrom(...bounds), fc.nat({ max: 2_000 }));
+  await fc.assert(
+    fc.asyncProperty(fc.array(value, { maxLength: 50 }), async (values) => {
+      const plain = new PlainHistogram(bounds);
+      const oracle = new Histogram({
+        name: "oracle",
+        help: "oracle",
+        buckets: bounds,
+        registers: [new Registry()],
+      });
+      oracle.zero({});
+      for (const each of values) {
+        plain.observe(each);
+        oracle.observe(each);
+      }
+      const read = (await oracle.get()).values;
+      const buckets = read.filter(({ metricName }) => metricName === "oracle_bucket");
+      assert.deepEqual(
+        plain.cumulative(),
+        buckets.map((bucket) => bucket.value),
+      );
+      assert.equal(plain.sum, read.find(({ metricName }) => metricName === "oracle_sum")!.value);
+    }),
+    { numRuns: 200 },
+  );
+});

@@ -1,0 +1,50 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { MetricRegistry } from "../../../server/src/telemetry/metric-registry.ts";
+import { timersWithTicksOf } from "../../../server/test/long-ticks.ts";
+import { inSlices, lastOf, type Steps } from "../../src/base/timers.ts";
+
+function* work(timers: { nowMs: number }, ms: number): Steps {
+  for (let step = 0; step < ms; step += 1) {
+    timers.nowMs += 1;
+    yield;
+  }
+}
+
+for (const run of [inSlices, lastOf]) {
+  for (const [tickMs, ticks] of [
+    [1, 500],
+    [200, 21],
+  ] as const) {
+    test(`${run.name}: a second of work takes ${ticks} ticks of ${tickMs} ms`, async () => {
+      const timers = timersWithTicksOf(tickMs);
+      await run(work(timers, 1_000), timers);
+      assert.equal(timers.ticks, ticks);
+    });
+  }
+}
+
+test("one long tick does not lengthen a slice", async () => {
+  const timers = timersWithTicksOf(1);
+  const done = inSlices(work(timers, 1_000), timers);
+  timers.nowMs += 700;
+  await done;
+  assert.equal(timers.ticks, 500);
+});
+
+test("many calculations do not lengthen each other's slices", async () => {
+  const timers = timersWithTicksOf(200);
+  await Promise.all(Array.from({ length: 10 }, () => inSlices(work(timers, 1_000), timers)));
+  assert.ok(10_000 / timers.ticks < 200 / 2, `${timers.ticks} ticks`);
+});
+
+test("a scrape under overload does not take a tick for each metric", async () => {
+  const timers = timersWithTicksOf(200);
+  const metrics = new MetricRegistry();
+  metrics.add(function* () {
+    let count = 0;
+    for (const _ of work(timers, 100)) yield { name: `m${count++}`, help: "", samples: 1 };
+  });
+  assert.match(await metrics.write(timers), /^m99 1$/m);
+  assert.equal(timers.ticks, 3);
+});

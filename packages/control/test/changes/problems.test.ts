@@ -1,0 +1,22 @@
+// The problems of a node.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { createLogLines } from "../../../server/test/service-support.ts";
+import { Problems } from "../../src/changes/problems.ts";
+
+test("the problems date from the oldest one that lasts", () => {
+  let time = "01:00";
+  const problems = new Problems(createLogLines(), { now: () => 0, timestamp: () => time });
+  problems.set("file", ["old"]);
+  time = "02:00";
+  problems.set("save", ["new"]);
+  time = "03:00";
+  problems.set("file", ["old"]);
+  const starts = [problems.since];
+  for (const topic of ["file", "save"] as const) {
+    problems.set(topic, []);
+    starts.push(problems.since);
+  }
+  assert.deepEqual(starts, ["01:00", "02:00", undefined]);
+});

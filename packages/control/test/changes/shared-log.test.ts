@@ -1,0 +1,397 @@
+// Copies of the log: peers on a network that the test cuts, nodes on a Redis that loses its data, and files.
+
+import assert from "node:assert/strict";
+import { appendFile, copyFile, readFile, rm, stat, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
+import { connectRedis } from "tidegate/internal/redis";
+import { fc } from "../../../../test/support/fast-check.ts";
+import { startRedis } from "../../../../test/support/redis-server.ts";
+import { sized } from "../../../../test/support/size.ts";
+import { temporaryFolder } from "../../../../test/support/temporary-folder.ts";
+import { throughPeers } from "../../../server/src/node/cluster/through-peers.ts";
+import { ChangeFile } from "../../../server/src/node/control/change-file.ts";
+import { showChange } from "../../../server/src/node/control/edits.ts";
+import { createLogLines, createManualTimers } from "../../../server/test/service-support.ts";
+import { type Change, type ChangeLog, inOrder } from "../../src/changes/change-log.ts";
+import { Problems } from "../../src/changes/problems.ts";
+import { SharedLog } from "../../src/changes/shared-log.ts";
+import { singleNode } from "../../src/cluster/cluster.ts";
+import { SharedClock } from "../../src/cluster/shared-clock.ts";
+import { ThroughRedis } from "../../src/cluster/through-redis.ts";
+
+let lastId = 0;
+let lastMs = 1_000;
+
+/** Returns an update that blocks keys, or removes their blocks. */
+function edit(keys: Iterable<string>, isSet = true) {
+  return function* (log: ChangeLog) {
+    yield;
+    lastMs += 10;
+    const at = log.nextTime(lastMs);
+    return Array.from(keys, (key, index): Change => {
+      lastId += 1;
+      const target = { kind: "override", policy: "api", key } as const;
+      const origin = { id: String(lastId), author: "", caller: "", reason: "", summary: "", at };
+      const values = {
+        before: null,
+        after: isSet ? { blocked: true } : null,
+        wasSet: false,
+        isSet,
+      };
+      const order = { revision: log.revision + index + 1, replaces: log.latest(target)?.id };
+      return { ...target, ...origin, ...values, ...order };
+    });
+  };
+}
+
+function createLog(file?: ChangeFile, saved?: ChangeLog) {
+  const timers = createManualTimers();
+  const problems = new Problems(createLogLines(), timers);
+  /** Built only from the calls of `changed`, as the policies in force are. */
+  const blocked = new Set<string>();
+  const changed = async (added: readonly Change[], dropped: readonly Change[]) => {
+    for (const change of [...added, ...dropped]) {
+      if (replica.log.latest(change)?.isSet) blocked.add(change.key!);
+      else blocked.delete(change.key!);
+    }
+  };
+  const replica: SharedLog = new SharedLog(
+    {
+      file,
+      timers,
+      sharedClock: new SharedClock(timers),
+      problems,
+      changed,
+      historyBytes: 4_000,
+      gracePolls: 1,
+    },
+    saved,
+  );
+  return Object.assign(replica, { blocked });
+}
+
+const keysOf = (log: ChangeLog) =>
+  log.changes
+    .toSorted(inOrder)
+    .map(({ key }) => key)
+    .join("");
+
+function createPeers(secrets = ["s", "s", "s"]) {
+  const timers = createManualTimers();
+  const handlers: ((bytes: Uint8Array) => Promise<Uint8Array>)[] = [];
+  const network = { isCut: (_a: number, _b: number) => false };
+  const logs = secrets.map((secret, own) => {
+    const replica = createLog();
+    const transport = {
+      address: String(own),
+      serve: (handler: (typeof handlers)[number]) => void handlers.push(handler),
+      async request(to: string, bytes: Uint8Array) {
+        if (network.isCut(own, Number(to))) throw new Error("cut");
+        return handlers[Number(to)]!(bytes);
+      },
+    };
+    const peers = () =>
+      secrets.flatMap((_, index) =>
+        index === own ? [] : { address: String(index), state: "reachable" as const },
+      );
+    replica.follow(
+      throughPeers(
+        { name: "", replica, claims: async () => [], report: async () => "" },
+        { transport, peers, secret, timers },
+      ),
+    );
+    return replica;
+  });
+  const exchange = async () => {
+    for (const log of [...logs, ...logs, ...logs]) await log.catchUp();
+    return logs.map(({ log }) => keysOf(log));
+  };
+  return { logs, network, exchange };
+}
+
+test("changes through different peers at once get different revisions", async () => {
+  const { logs, exchange } = createPeers();
+  await Promise.all(logs.map((log) => log.update(edit("a"))));
+  await exchange();
+  for (const { log } of logs)
+    assert.deepEqual(
+      log.changes.map(({ revision }) => revision),
+      [1, 2, 3],
+    );
+});
+
+test("both sides of a partition accept changes, and a replaced one is marked", async () => {
+  const { logs, network, exchange } = createPeers();
+  network.isCut = (a, b) => a === 0 || b === 0;
+  await logs[0]!.update(edit("ab"));
+  await logs[2]!.update(edit("a"));
+  assert.deepEqual(await exchange(), ["ab", "a", "a"]);
+  // The nodes 0 and 1 still reach each other only through node 2.
+  network.isCut = (a, b) => a + b === 1;
+  assert.deepEqual(await exchange(), ["aba", "aba", "aba"]);
+  assert.deepEqual(
+    logs[1]!.log.changes.toSorted(inOrder).map((one) => showChange(logs[1]!.log, one).conflict),
+    [true, false, false],
+  );
+});
+
+test("a peer with another secret can neither read nor write changes", async () => {
+  const { logs, exchange } = createPeers(["s", "other"]);
+  await logs[0]!.update(edit("a"));
+  await logs[1]!.update(edit("b"));
+  assert.deepEqual(await exchange(), ["a", "b"]);
+});
+
+test("old history is dropped, changes in force stay, and an old copy brings back no removed one", async () => {
+  const { logs, network, exchange } = createPeers();
+  await logs[1]!.update(edit("kr"));
+  await exchange();
+  network.isCut = (a, b) => a === 0 || b === 0;
+  await logs[1]!.update(edit("r", false));
+  for (let count = 0; count < 40; count += 1) await logs[1]!.update(edit("b"));
+  assert.match((await exchange()).join(), /^kr,kb{5,15},kb{5,15}$/);
+  network.isCut = () => false;
+  assert.match((await exchange()).join(), /^(kb+),\1,\1$/);
+  for (const { blocked } of logs) assert.deepEqual([...blocked].sort(), ["b", "k"]);
+});
+
+type Steps = { kind: "set" | "remove" | "read" | "fault"; node: number; keys: string[] }[];
+
+const steps: fc.Arbitrary<Steps> = fc.array(
+  fc.record({
+    kind: fc.constantFrom("set", "set", "remove", "remove", "read", "fault"),
+    node: fc.nat(2),
+    keys: fc.uniqueArray(fc.constantFrom(..."abcdefghijkl"), { minLength: 1 }),
+  }),
+  { maxLength: 40, size: "max" },
+);
+
+test("after any partitions, peers have the same changes in force", async () => {
+  const converges = fc.asyncProperty(steps, async (all) => {
+    const { logs, network, exchange } = createPeers();
+    for (const { kind, node, keys } of all) {
+      if (kind === "fault") network.isCut = (a, b) => keys.length < 4 && (a === node || b === node);
+      else if (kind === "read") await logs[node]!.catchUp();
+      // It fails if both other peers are cut off, and this one has not noticed yet.
+      else await logs[node]!.update(edit(keys, kind === "set")).catch(() => undefined);
+    }
+    network.isCut = () => false;
+    for (let round = 0; round < 3; round += 1) await exchange();
+    for (const { log, blocked } of logs) {
+      assert.equal(log.digest, logs[0]!.log.digest);
+      assert.deepEqual(blocked, logs[0]!.blocked);
+    }
+  });
+  await fc.assert(converges, { numRuns: sized(300) });
+});
+
+async function createNodes(context: TestContext) {
+  const redis = await startRedis();
+  const connection = connectRedis(`redis://127.0.0.1:${redis.port}`);
+  context.after(() => {
+    connection.close?.();
+    return redis.stop();
+  });
+  const send = (...command: string[]) => connection.send("", command, 10_000);
+  await send("PING");
+  const reads = { changes: 0 };
+  const open = () => {
+    const replica = createLog();
+    const node = { name: "", replica, claims: async () => [], report: async () => "" };
+    const cluster = new ThroughRedis(connection, "t", node, createManualTimers());
+    const read = cluster.read.bind(cluster);
+    cluster.read = async (known, after) => {
+      const page = await read(known, after);
+      reads.changes += page.entries.length;
+      return page;
+    };
+    replica.follow(cluster);
+    return replica;
+  };
+  return { send, open, reads };
+}
+
+test("nodes lose no change if Redis loses its head, its changes or both", async (context) => {
+  const { send, open } = await createNodes(context);
+  const keeps = fc.asyncProperty(steps, async (all) => {
+    await send("FLUSHALL");
+    const logs = [open(), open(), open()];
+    const expected = new Set<string>();
+    const exchange = async () => {
+      for (const log of [...logs, ...logs]) await log.catchUp();
+    };
+    for (const { kind, node, keys } of all) {
+      if (kind === "read") await logs[node]!.catchUp();
+      else if (kind === "fault")
+        await send("DEL", ...["t:{admin}:head", "t:{admin}:log"].toSpliced(node, 1));
+      else {
+        await logs[node]!.update(edit(keys, kind === "set"));
+        for (const key of keys) expected[kind === "set" ? "add" : "delete"](key);
+      }
+      // Only a partition makes a node miss a whole half of the history.
+      if (logs.some(({ log }) => log.bytes > 3_000)) await exchange();
+    }
+    await exchange();
+    logs.push(open());
+    // The new node may compact: it takes one poll each to choose the cut, to make it, and to delete in Redis.
+    await exchange();
+    await exchange();
+    for (const { blocked } of logs) assert.deepEqual(blocked, expected);
+    assert.equal(await send("ZCARD", "t:{admin}:log"), logs[3]!.log.changes.length);
+  });
+  // Only node 1 has "a" when Redis loses it. Node 0 fills the history before node 1 polls again.
+  const compactsAtOnce: Steps = [
+    { kind: "set", node: 0, keys: [..."cjd"] },
+    { kind: "set", node: 1, keys: ["a"] },
+    { kind: "fault", node: 0, keys: [] },
+    { kind: "set", node: 0, keys: [..."kcedlbf"] },
+    { kind: "remove", node: 0, keys: [..."lkfdecbj"] },
+  ];
+  await fc.assert(keeps, { numRuns: sized(100) + 1, examples: [[compactsAtOnce]] });
+});
+
+const [HEAD, LOG] = ["t:{admin}:head", "t:{admin}:log"];
+/** Replaces the second change. */
+const entry = (text: string, score = "2") => [
+  ["ZREMRANGEBYSCORE", LOG, "2", "2"],
+  ["ZADD", LOG, score, text],
+];
+/** The commands that cause a damage, and the keys that Redis alone still knows as blocked after it. */
+const DAMAGES: Record<string, [commands: string[][], left: string]> = {
+  "a string as the log": [[["SET", LOG, "text"]], ""],
+  "a string as the head": [[["SET", HEAD, "text"]], "abc"],
+  "JSON as the head": [[["SET", HEAD, '[1,2,3,{},"z"]']], "abc"],
+  "a head with another digest": [[["SET", HEAD, "7|3|3|s||"]], "abc"],
+  "a list as the head": [
+    [
+      ["DEL", HEAD],
+      ["RPUSH", HEAD, "text"],
+    ],
+    "abc",
+  ],
+  "no head": [[["DEL", HEAD]], "abc"],
+  "a string as a change": [entry("text"), "ac"],
+  "JSON as a change": [entry("null"), "ac"],
+  "a change at no position": [entry("text", "inf"), "ac"],
+  "a missing change": [entry("").slice(0, 1), "ac"],
+  "a further entry": [[["ZADD", LOG, "-1.5", "text"]], "abc"],
+};
+
+test("a damaged log counts as lost, and keeps the changes that can be read", async (context) => {
+  const { send, open } = await createNodes(context);
+  const blockedOn = ({ blocked }: ReturnType<typeof open>) => [...blocked].sort().join("");
+  for (const [name, [commands, left]] of Object.entries(DAMAGES)) {
+    for (const isFirst of ["the new node", "the old node"]) {
+      await send("FLUSHALL");
+      const [old, fresh] = [open(), open()];
+      await old.update(edit("abc"));
+      for (const command of commands) await send(...command);
+      if (isFirst === "the new node") {
+        await fresh.catchUp();
+        assert.equal(blockedOn(fresh), left, name);
+      }
+      await old.update(edit("d"));
+      await fresh.update(edit("e"));
+      const all = [old, fresh, open()];
+      for (const log of [...all, ...all]) await log.catchUp();
+      assert.deepEqual(all.map(blockedOn), ["abcde", "abcde", "abcde"], `${name}, ${isFirst}`);
+      assert.equal(await send("ZCARD", LOG), 5, name);
+    }
+  }
+});
+
+test("among thousands of changes, a node reads only the new one", async (context) => {
+  const { open, reads } = await createNodes(context);
+  const [writer, reader] = [open(), open()];
+  await writer.update(edit(Array.from({ length: 3_000 }, (_, index) => `${index}`)));
+  for (const log of [writer, reader]) await log.catchUp();
+  assert.equal(reader.blocked.size, 3_000);
+  reads.changes = 0;
+  await writer.update(edit("a"));
+  for (const log of [writer, reader]) await log.catchUp();
+  assert.deepEqual([reads.changes, reader.blocked.has("a")], [1, true]);
+});
+
+/** Returns the log of a single node with a file. */
+async function openLog(path: string) {
+  const file = new ChangeFile(path);
+  const replica = createLog(file, await file.read());
+  replica.follow(singleNode({ name: "", replica, claims: async () => [], report: async () => "" }));
+  return replica;
+}
+
+test("the file gets a line for a change, and survives a cut line and its deletion", async () => {
+  const path = join(temporaryFolder("admin"), "changes.jsonl");
+  const open = () => openLog(path);
+  const first = await open();
+  await first.update(edit("ab"));
+  const { ino } = await stat(path);
+  await first.update(edit("c"));
+  assert.equal((await stat(path)).ino, ino);
+  await appendFile(path, '{"id":"cut');
+  const second = await open();
+  await second.update(edit("d"));
+  assert.equal(keysOf((await open()).log), "abcd");
+  await rm(path);
+  await second.update(edit("e"));
+  for (let count = 0; count < 40; count += 1) await second.update(edit("e"));
+  // The first poll chooses the cut, and the second makes it.
+  for (let poll = 0; poll < 2; poll += 1) await second.catchUp();
+  assert.match(keysOf((await open()).log), /^abcde{5,15}$/);
+});
+
+test("a file that lacks a confirmed change is damaged, wherever it was cut", async () => {
+  const path = join(temporaryFolder("admin"), "changes.jsonl");
+  const log = await openLog(path);
+  for (const keys of ["ab", "c"]) await log.update(edit(keys));
+  const text = await readFile(path, "utf8");
+  for (const lost of [/.{9}\n$/, /.*\n$/, /\n.*/]) {
+    await writeFile(path, text.replace(lost, ""));
+    await assert.rejects(openLog(path), /damaged.* Restore it/);
+  }
+});
+
+test("writers that share a path lose no change, also while others start", async () => {
+  const path = join(temporaryFolder("admin"), "changes.jsonl");
+  const saved: string[] = [];
+  const write = async (keys: string) => {
+    for (const three of keys.match(/.../g)!) {
+      const before = [...saved];
+      const replica = await openLog(path);
+      assert.deepEqual(
+        before.filter((key) => !keysOf(replica.log).includes(key)),
+        [],
+      );
+      for (const key of three) await replica.update(edit(key)).then(() => saved.push(key));
+    }
+  };
+  await Promise.all(["abcdefghi", "jklmnopqr", "stuvwxyz0"].map(write));
+  assert.deepEqual([...keysOf((await openLog(path)).log)].sort(), saved.sort());
+});
+
+test("the file of another writer brings no dropped change back", async () => {
+  const path = join(temporaryFolder("admin"), "changes.jsonl");
+  const first = await openLog(path);
+  await first.update(edit("e"));
+  await copyFile(path, `${path}.part-old`);
+  for (let count = 0; count < 40; count += 1) await first.update(edit("e"));
+  for (let poll = 0; poll < 2; poll += 1) await first.catchUp();
+  assert.equal((await openLog(path)).log.digest, first.log.digest);
+});
+
+test("a node that stops saves the changes that it has just received", async () => {
+  const path = join(temporaryFolder("admin"), "changes.jsonl");
+  const [primary, follower] = [createLog(), createLog(new ChangeFile(path))];
+  const cluster = singleNode({
+    name: "",
+    replica: primary,
+    claims: async () => [],
+    report: async () => "",
+  });
+  for (const log of [primary, follower]) log.follow(cluster);
+  await primary.update(edit("a"));
+  await follower.update(edit(""));
+  await follower.stop();
+  assert.equal(keysOf((await new ChangeFile(path).read())!), "a");
+});

@@ -1,0 +1,97 @@
+// Trap 15: a node whose clock is wrong reports that, and still holds each block for its duration.
+
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import { test } from "node:test";
+import { eventually } from "../../../../test/support/eventually.ts";
+import { extendTimeouts } from "../../../../test/support/patient.ts";
+import { startRedis, withoutRedis } from "../../../../test/support/redis-server.ts";
+import { temporaryFolder } from "../../../../test/support/temporary-folder.ts";
+import { startNode } from "../../../server/test/frontends/admin/support.ts";
+import { gossipOf } from "../../../server/test/node/peers/support.ts";
+import { PATIENT_POLICIES as policies } from "../../../server/test/service-support.ts";
+import { systemTimers, type Timers } from "../../src/base/timers.ts";
+import { POLL_MS } from "../../src/cluster/cluster.ts";
+
+extendTimeouts();
+
+const HOUR_MS = 3_600_000;
+
+/** Returns the ports of a service whose clock is ahead by `skew.aheadMs`. */
+function portsWith(skew: { aheadMs: number }) {
+  const timestamp = (agoMs = 0) => systemTimers.timestamp(agoMs - skew.aheadMs);
+  const clock = { now: () => 1_000 * (Date.now() + skew.aheadMs) };
+  return { timers: { ...systemTimers, timestamp }, clock };
+}
+
+const linesOf = ({ log }: Awaited<ReturnType<typeof startNode>>) =>
+  log.lines.flatMap(({ message }) => (message.startsWith("the clock") ? message : []));
+
+/** Each node blocks a key for an hour. Each must deny all of them for that long, and list the right end. */
+async function assertBlocksLast(nodes: Awaited<ReturnType<typeof startNode>>[]): Promise<void> {
+  const isAnHour = (ms: number) => ms > 0.9 * HOUR_MS && ms < HOUR_MS + 1_000;
+  for (const [at, author] of nodes.entries()) {
+    const key = `${at} of ${nodes.length}`;
+    const { after } = await author.override({ key, blocked: true, for: "1h" });
+    assert.ok(isAnHour(Date.parse((after as { until: string }).until) - Date.now()));
+    for (const node of nodes)
+      await eventually(async () => assert.ok(isAnHour((await node.check(key, 0)).retryAfterMs!)));
+  }
+}
+
+test("a node reports a clock that differs from that of Redis once, and blocks last as long there", {
+  skip: withoutRedis,
+}, async (context) => {
+  const redis = await startRedis();
+  context.after(() => redis.stop());
+  const start = (aheadMs: number) =>
+    startNode(context, { policies, store: redis.url }, portsWith({ aheadMs }));
+  const [right, ahead, behind] = await Promise.all([0, 2 * HOUR_MS, -2 * HOUR_MS].map(start));
+  await eventually(() => {
+    assert.match(linesOf(ahead!).join(), /^the clock .* 7\d{3} s ahead of that of Redis.* NTP/);
+    assert.match(linesOf(behind!).join(), /^the clock .* 7\d{3} s behind that of Redis.* NTP/);
+  });
+  assert.deepEqual([linesOf(right!).length, linesOf(ahead!).length], [0, 1]);
+  await assertBlocksLast([right!, ahead!, behind!]);
+});
+
+test("peers report clocks that differ, and blocks last as long on each", async (context) => {
+  const [first, second, third] = await gossipOf(3);
+  const right = await startNode(context, { policies, ...first });
+  const ahead = await startNode(context, { policies, ...second }, portsWith({ aheadMs: HOUR_MS }));
+  await eventually(() => {
+    assert.match(linesOf(ahead).join(), /ahead of that of 127.0.0.1:/);
+    assert.match(linesOf(right).join(), /behind that of 127.0.0.1:/);
+  });
+  await assertBlocksLast([right, ahead]);
+  const behind = await startNode(context, { policies, ...third }, portsWith({ aheadMs: -HOUR_MS }));
+  await eventually(() => assert.match(linesOf(behind).join(), /behind that of 127.0.0.1:/));
+  await assertBlocksLast([right, ahead, behind]);
+});
+
+test("a node whose clock is ahead has the blocks of its file as soon as it is ready", async (context) => {
+  const [first, second] = await gossipOf(2);
+  const changes = { file: join(temporaryFolder("admin"), "changes.jsonl") };
+  const right = await startNode(context, { policies, changes, ...first });
+  await right.override({ key: "file", blocked: true, for: "1h" });
+  const settings = { policies, changes, ...second };
+  const { timers, clock } = portsWith({ aheadMs: 2 * HOUR_MS });
+  // No later poll may repair it.
+  const every: Timers["every"] = (ms, work) =>
+    ms === POLL_MS ? () => undefined : timers.every(ms, work);
+  const ahead = await startNode(context, settings, { timers: { ...timers, every }, clock });
+  assert.equal((await ahead.check("file", 0)).limitName, "blocked");
+});
+
+test("blocks that a wrong clock has ended apply again once it is right", async (context) => {
+  const skew = { aheadMs: 0 };
+  const overrides = [{ key: "file", blocked: true, until: Date.now() + HOUR_MS }] as const;
+  const settings = { policies: { api: { ...policies.api!, overrides } } };
+  const node = await startNode(context, settings, portsWith(skew));
+  await node.override({ key: "change", blocked: true, for: "1h" });
+  skew.aheadMs = 2 * HOUR_MS;
+  await eventually(async () => assert.equal((await node.policies())[0]!.overrideCount, 0));
+  skew.aheadMs = 0;
+  for (const key of ["file", "change"])
+    await eventually(async () => assert.equal((await node.check(key, 0)).limitName, "blocked"));
+});

@@ -1,0 +1,158 @@
+// Three nodes record a night with an incident and an outage, and are then all replaced.
+
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import { test } from "node:test";
+import { eventually } from "../../../../test/support/eventually.ts";
+import { startFaultProxy } from "../../../../test/support/fault-proxy.ts";
+import { extendTimeouts } from "../../../../test/support/patient.ts";
+import {
+  startRedis,
+  startRedisCluster,
+  withoutRedis,
+} from "../../../../test/support/redis-server.ts";
+import { onlyLong } from "../../../../test/support/size.ts";
+import { temporaryFolder } from "../../../../test/support/temporary-folder.ts";
+import type { History } from "../../../server/src/node/history-resources.ts";
+import { gossipOf } from "../../../server/test/node/peers/support.ts";
+import { PATIENT_POLICIES, POLICIES } from "../../../server/test/service-support.ts";
+import { at, createClock, startRecording } from "./support.ts";
+
+extendTimeouts();
+
+test("a night in Redis outlasts an outage and all nodes", {
+  skip: withoutRedis,
+}, async (context) => {
+  const redis = await startRedis();
+  const proxy = await startFaultProxy({ target: redis.port });
+  context.after(() => proxy.stop().then(redis.stop));
+  const { timers, jump } = createClock(at("22:00", 1));
+  const login = { ...PATIENT_POLICIES.login!, onStoreFailure: "deny" as const };
+  const settings = {
+    store: `redis://127.0.0.1:${proxy.port}`,
+    policies: { ...PATIENT_POLICIES, login },
+  };
+  const start = () => startRecording(context, settings, timers);
+  const nodes = [await start(), await start(), await start()];
+  const onAll = (work: (node: (typeof nodes)[0]) => Promise<unknown>) =>
+    Promise.all(nodes.map(work));
+  for (const time of [at("23:00", 1), at("01:00"), at("03:00")]) {
+    await onAll((node) => node.check("calm"));
+    jump(time);
+  }
+  for (let round = 0; round < 10; round += 1) await onAll((node) => node.check("greedy", 5));
+  await nodes[0]!.override({ key: "other", blocked: true });
+  jump(at("04:00"));
+  await proxy.turn({ kind: "refuse" });
+  const outageOf = async (node: (typeof nodes)[0]) =>
+    (await node.history()).events.filter(({ kind }) => kind === "outage");
+  await eventually(() => onAll(async (node) => assert.equal((await outageOf(node)).length, 1)));
+  for (let round = 0; round < 60; round += 1) {
+    await onAll((node) => node.check("ann", 1, "login"));
+    jump(10_000);
+  }
+  const during = await nodes[0]!.history({ policy: "login" });
+  assert.equal(during.policies[0]!.denied, 60);
+  assert.match(during.gaps.join(), /^The history has only the last minutes of this node, because/);
+  await proxy.turn({ kind: "pass" });
+  await eventually(() =>
+    onAll(async (node) => {
+      await node.check("calm", 0, "login");
+      jump(0);
+      assert.equal((await outageOf(node))[0]?.until, at("04:10"));
+    }),
+  );
+  jump(at("09:00"));
+  await onAll((node) => node.service.drain());
+
+  jump(at("09:05"));
+  const { history } = await start();
+  await assertNight(history);
+  for (const key of await redis.client.keys("*history*"))
+    assert.ok((await redis.client.pttl(key)) > 0);
+});
+
+async function assertNight(history: (query: Record<string, string>) => Promise<History>) {
+  const day = await history({ from: at("12:00", 1) });
+  assert.deepEqual([day.stepMs, day.gaps], [600_000, []]);
+  const { allowed, denied, deniedBy, distinctKeys, mostDenied } = day.policies[0]!;
+  assert.deepEqual([allowed, denied, deniedBy, distinctKeys], [29, 10, { api: 10 }, 2]);
+  // A slow first connection is an outage that takes no time on this clock.
+  const events = day.events.filter((one) => one.until !== one.at);
+  const greedy = {
+    key: "greedy",
+    units: 100,
+    allowed: 20,
+    denied: 10,
+    shadowDenied: 0,
+    limitName: "api",
+    cost: 5,
+  };
+  assert.deepEqual(mostDenied, [{ ...greedy, count: 10, since: at("03:00") }]);
+  assert.deepEqual(
+    events.map((one) => `${one.at.slice(11, 16)} ${one.text.replace(/Node \S+ |:.*/, "")}`),
+    [
+      ...Array(3).fill("22:00 started."),
+      "03:00 User local changed other in api",
+      "04:00 Redis did not answer",
+      ...Array(3).fill("09:00 stopped."),
+      "09:05 started.",
+    ],
+  );
+  const inside = await history({ policy: "login", key: "ann", from: at("04:03"), to: at("04:05") });
+  assert.deepEqual(inside.policies[0]!.deniedBy, { "(fail-closed)": 36 });
+  assert.deepEqual(
+    inside.policies[0]!.points.map((one) => one.degraded),
+    [18, 18],
+  );
+  assert.deepEqual(
+    inside.key!.points.map((one) => one.denied),
+    [18, 18],
+  );
+  assert.deepEqual(
+    inside.events.map((one) => [one.at, one.until]),
+    [[at("04:00"), at("04:10")]],
+  );
+  assert.equal((await history({ policy: "api", key: "nobody", from: at("00:00") })).key, undefined);
+}
+
+for (const kind of ["files of peers", "Redis Cluster"]) {
+  const skip = kind === "Redis Cluster" && (onlyLong || withoutRedis);
+  test(`${kind}: the history of all nodes is added up, and outlasts them`, {
+    skip,
+  }, async (context) => {
+    const directory = temporaryFolder("admin");
+    const redis = kind === "Redis Cluster" ? await startRedisCluster() : undefined;
+    context.after(() => redis?.stop());
+    const { timers, jump } = createClock(at("03:00"));
+    const policies = {
+      login: { ...POLICIES.login!, coordination: "local" as const },
+      api: POLICIES.api!,
+    };
+    const peers = await gossipOf(2);
+    const start = (name: string, index: number) => {
+      const changes = { file: join(directory, `${name}.jsonl`) };
+      const asPeer = { ...peers[index], changes };
+      return startRecording(
+        context,
+        { policies, ...(redis ? { store: redis.url } : asPeer) },
+        timers,
+      );
+    };
+    for (const denied of [2, 4]) {
+      const first = await start("a", 0);
+      const nodes = [first, await start("b", 1)];
+      for (const node of [...nodes, ...nodes, ...nodes]) await node.check("ann", 1, "login");
+      if (redis) jump(10_000);
+      await eventually(async () => {
+        const { key, gaps } = await first.history({ policy: "login", key: "ann" });
+        assert.deepEqual(
+          [key?.denied, key?.limitName, key?.since, gaps],
+          [denied, "short", at("03:00"), []],
+        );
+      });
+      await Promise.all(nodes.map(({ service }) => service.drain()));
+      jump(600_000);
+    }
+  });
+}

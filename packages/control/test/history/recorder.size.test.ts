@@ -1,0 +1,94 @@
+// The bytes in Redis for a week of 100 policies. An hour is recorded, and its steps are copied to fill the week.
+
+import assert from "node:assert/strict";
+import { hash } from "node:crypto";
+import { test } from "node:test";
+import { connectRedis } from "tidegate/internal/redis";
+import { eventually } from "../../../../test/support/eventually.ts";
+import { startRedis, withoutRedis } from "../../../../test/support/redis-server.ts";
+import { onlyLong } from "../../../../test/support/size.ts";
+import { decisionWith, TEST_CONFIGURATION } from "../../../server/test/service-support.ts";
+import { ThroughRedis } from "../../src/cluster/through-redis.ts";
+import { Recorder } from "../../src/history/recorder.ts";
+import { nameOf, TIERS, unpack } from "../../src/history/step.ts";
+import { factsOf } from "../../src/traffic/policy-facts.ts";
+import { ServiceTelemetry } from "../../src/traffic/service-telemetry.ts";
+import { at, createClock } from "./support.ts";
+
+const POLICIES = Array.from({ length: 100 }, (_, index) => `policy-${index}`);
+const HEALTHY = { ready: true, draining: false, store: "reachable" as const, circuits: [] };
+
+test("a Redis that is nearly full gets no new step, and keeps room for the counts", {
+  skip: withoutRedis,
+}, async (context) => {
+  const redis = await startRedis({ args: ["--maxmemory", "8mb"] });
+  const { timers } = createClock(at("03:00"));
+  const cluster = new ThroughRedis(connectRedis(redis.url), "t", { name: "a" } as never, timers);
+  context.after(() => cluster.close().then(redis.stop));
+  await eventually(() => cluster.steps.get(["1-0"]));
+  const step = { before: null, after: "x".repeat(100_000), ttlMs: 60_000 };
+  await assert.rejects(async () => {
+    for (let minute = 0; minute < 100; minute += 1) await cluster.steps.swap(`1-${minute}`, step);
+  }, /over 75 % of its maxmemory/);
+  await redis.client.set("counts", "x".repeat(300_000));
+  await redis.client.config("SET", "maxmemory", "0");
+  assert.ok(await cluster.steps.swap("1-100", step));
+});
+
+test("a week of 100 busy policies is within the bound", {
+  skip: onlyLong || withoutRedis,
+}, async (context) => {
+  const redis = await startRedis();
+  const { timers, jump } = createClock(at("03:00"));
+  const cluster = new ThroughRedis(connectRedis(redis.url), "t", { name: "a" } as never, timers);
+  context.after(() => cluster.close().then(redis.stop));
+  const facts = factsOf({ limits: [] }, "local");
+  const telemetry = new ServiceTelemetry(Object.fromEntries(POLICIES.map((name) => [name, facts])));
+  const settings = TEST_CONFIGURATION.history;
+  const readiness = { check: () => HEALTHY };
+  const recorder = new Recorder({
+    node: "a",
+    settings,
+    store: cluster.steps,
+    telemetry,
+    readiness,
+    logger: console,
+    timers,
+  });
+  for (let round = 0; round < 12; round += 1) {
+    for (const [index, policy] of POLICIES.entries()) {
+      // Zipf's law over 5,000 keys. Each policy denies half the requests of its three busiest keys.
+      for (let count = 0; count < 1_000; count += 1) {
+        const rank =
+          Math.floor(5_000 ** (((round * 1_000 + count + index * 12_000) * 0.618_034) % 1)) - 1;
+        const key = `user:${hash("sha1", `${index} ${rank}`).slice(0, 8)}`;
+        telemetry.onDecision(decisionWith({ policy, key, allowed: rank > 2 || count % 2 === 0 }));
+      }
+    }
+    jump(300_000);
+    telemetry.rotate();
+    await recorder.flush();
+  }
+  const used = async () => Number(/used_memory:(\d+)/.exec(await redis.client.info("memory"))![1]);
+  const texts = await cluster.steps.get(
+    TIERS.map(({ stepMs }) => nameOf(stepMs, Date.parse(at("03:00")))),
+  );
+  const before = await used();
+  for (const [index, { stepMs, keepMs }] of TIERS.entries()) {
+    const { tallies, isCut } = await unpack(texts[index]!);
+    assert.deepEqual([tallies.length, isCut], [100, false]);
+    for (const { keys } of tallies) assert.equal(keys.filter((one) => one.denied > 0).length, 3);
+    context.diagnostic(
+      `${stepMs} ms: ${texts[index]!.length} bytes, ${tallies[0]!.keys.length} keys per policy`,
+    );
+    for (let atMs = 0; atMs <= keepMs; atMs += stepMs)
+      await cluster.steps.swap(nameOf(stepMs, atMs), {
+        before: null,
+        after: texts[index]!,
+        ttlMs: keepMs,
+      });
+  }
+  const bytes = (await used()) - before;
+  context.diagnostic(`${(bytes / 1e6).toFixed(1)} MB`);
+  assert.ok(bytes < 85e6);
+});

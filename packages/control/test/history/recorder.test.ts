@@ -1,0 +1,327 @@
+import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
+import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
+import { eventually } from "../../../../test/support/eventually.ts";
+import { temporaryFolder } from "../../../../test/support/temporary-folder.ts";
+import { hashToken } from "../../../server/src/access/token.ts";
+import { writeTop } from "../../../server/src/cli/admin/top-report.ts";
+import { createConfiguration } from "../../../server/src/configuration.ts";
+import { eventsOf } from "../../../server/src/node/history/events.ts";
+import { stepsInFiles, stepsInMemory } from "../../../server/src/node/history/own-steps.ts";
+import type { History } from "../../../server/src/node/history-resources.ts";
+import { adminOf, bucket } from "../../../server/test/frontends/admin/support.ts";
+import {
+  decisionWith,
+  POLICIES,
+  TEST_CONFIGURATION,
+} from "../../../server/test/service-support.ts";
+import { systemTimers } from "../../src/base/timers.ts";
+import type { StepStore } from "../../src/cluster/cluster.ts";
+import { Recorder } from "../../src/history/recorder.ts";
+import { EMPTY, MAX_STEP_BYTES, nameOf, pack, TIERS, unpack } from "../../src/history/step.ts";
+import { factsOf } from "../../src/traffic/policy-facts.ts";
+import { ServiceTelemetry } from "../../src/traffic/service-telemetry.ts";
+import { totalsOf } from "../../src/traffic/tally.ts";
+import { at, createClock, startRecording } from "./support.ts";
+
+const facts = factsOf({ limits: [] }, "local");
+
+async function withFile(context: TestContext, own: object = {}) {
+  const parent = temporaryFolder("admin");
+  const clock = createClock(at("03:00"));
+  const { history } = await createConfiguration({ policies: POLICIES, history: own });
+  const settings = { history, changes: { file: join(parent, "tidegate.changes.jsonl") } };
+  const start = (changed: object = {}) =>
+    startRecording(context, { ...settings, history: { ...history, ...changed } }, clock.timers);
+  const node = await start();
+  for (let count = 0; count < 3; count += 1) await node.check("ann@example.com", 1, "login");
+  const directory = join(parent, "tidegate.history");
+  const read = (name: string) => unpack(readFileSync(join(directory, name), "utf8"));
+  const stored = async () => JSON.stringify(await Promise.all(readdirSync(directory).map(read)));
+  return { ...clock, node, start, parent, directory, stored };
+}
+
+const ANN = { policy: "login", key: "ann@example.com" };
+
+test("the files keep the unfinished minute over a restart, and get coarser with age", async (context) => {
+  const { node, start, jump, stored } = await withFile(context);
+  assert.equal((await node.history(ANN)).key?.denied, 1);
+  await node.service.reload({
+    configuration: { ...TEST_CONFIGURATION, policies: { api: POLICIES.api! } },
+  });
+  assert.deepEqual(
+    (await node.history()).events.map((one) => one.kind),
+    ["node", "reload"],
+  );
+  await node.check("bob");
+  await node.service.drain();
+  assert.match(await stored(), /"bob"/);
+  const next = await start();
+  const ask = async () => {
+    const { stepMs, key } = await next.history({
+      policy: "api",
+      key: "bob",
+      from: at("03:00"),
+      to: at("03:05"),
+    });
+    return [stepMs, key?.allowed];
+  };
+  jump(at("02:00", 4));
+  assert.deepEqual(await ask(), [60_000, 1]);
+  jump(at("04:00", 4));
+  assert.deepEqual(await ask(), [600_000, 1]);
+  assert.equal((await next.history({ from: at("00:00", 1) })).policies[0]!.allowed, 1);
+  jump(at("05:00", 9));
+  assert.equal((await ask())[1], undefined);
+  await next.service.drain();
+  assert.doesNotMatch(await stored(), /"bob"/);
+});
+
+test("hashed keys are not stored, and can be looked up", async (context) => {
+  const { node, stored } = await withFile(context, {
+    keys: "hashed",
+    secret: "sixteen characters",
+  });
+  const { key, policies } = await node.history(ANN);
+  assert.deepEqual([key?.key, key?.denied], [ANN.key, 1]);
+  assert.match(policies[0]!.mostDenied[0]!.key, /^hash:[0-9a-f]{16}$/);
+  await node.service.drain();
+  assert.doesNotMatch(await stored(), /ann@/);
+  await assert.rejects(
+    createConfiguration({ policies: POLICIES, history: { keys: "hashed" } }),
+    /history.secret is missing/,
+  );
+});
+
+test("the history can be without keys, shorter, or off", async (context) => {
+  const short = await withFile(context, { keys: "off", keep: "1h" });
+  const { key, policies, keptFrom } = await short.node.history(ANN);
+  assert.deepEqual([key, policies[0]!.denied, keptFrom], [undefined, 1, at("02:00")]);
+  short.jump(at("04:02"));
+  assert.deepEqual((await short.node.history({ from: at("00:00") })).policies, []);
+  const off = await withFile(context, { enabled: false });
+  assert.equal((await off.node.history()).isOn, false);
+  await off.node.service.drain();
+  assert.deepEqual(readdirSync(off.parent), []);
+});
+
+test("a start deletes the files that are too old now, or all if the history is off", async (context) => {
+  const { node, start, jump, directory } = await withFile(context);
+  jump(at("06:00"));
+  await node.check("bob");
+  await node.service.drain();
+  writeFileSync(join(directory, "notes.txt"), "");
+  const namesAt = (time: string) => TIERS.map(({ stepMs }) => nameOf(stepMs, Date.parse(at(time))));
+  const hasOnly = (names: string[]) =>
+    eventually(() => assert.deepEqual(readdirSync(directory).sort(), [...names, "notes.txt"]));
+  const shorter = await start({ keep: 3_600_000 });
+  await hasOnly(namesAt("06:00"));
+  await shorter.service.drain();
+  await start({ enabled: false });
+  await hasOnly([]);
+});
+
+test("a reader sees only its policies, with the denials of shadow mode", async (context) => {
+  const { policies, access } = await createConfiguration({
+    policies: { ...POLICIES, api: { limits: bucket(1), shadow: true } },
+    access: {
+      callers: {
+        all: { permissions: ["check", "admin"], tokenHash: hashToken("all") },
+        api: { permissions: ["read"], policies: ["api"], tokenHash: hashToken("api") },
+      },
+    },
+  });
+  const { service, http } = await startRecording(
+    context,
+    { policies, access: access! },
+    systemTimers,
+  );
+  const headers = { authorization: "Bearer all" };
+  for (const policy of ["api", "api", "login"])
+    await http("POST", "/v1/check", { policy, key: "a" }, { headers });
+  await adminOf(service.addresses.admin.port, "all").override({ key: "a", blocked: true }, "login");
+  const { call } = adminOf(service.addresses.admin.port, "api");
+  const seen = await call<History>("GET", "/history");
+  assert.deepEqual(
+    seen.policies.map((one) => [one.policy, one.shadowDenied]),
+    [["api", 1]],
+  );
+  assert.deepEqual(
+    seen.events.map((one) => one.kind),
+    ["node"],
+  );
+  await assert.rejects(call("GET", "/history?policy=login&key=a"), /403/);
+});
+
+test("a wrong question names its field", async (context) => {
+  const { history } = await startRecording(context, {}, systemTimers);
+  await assert.rejects(history({ key: "a" }), /400 policy must be/);
+  await assert.rejects(history({ from: "03:00" }), /400 from must be a time with its zone/);
+  await assert.rejects(
+    history({ from: at("04:00"), to: at("03:00") }),
+    /400 from must be a time before/,
+  );
+});
+
+function record(store: StepStore) {
+  const { timers, jump } = createClock(at("03:00"));
+  const telemetry = new ServiceTelemetry({ api: facts });
+  const readiness = {
+    check: () => ({ ready: true, draining: false, store: "reachable" as const, circuits: [] }),
+  };
+  const settings = TEST_CONFIGURATION.history;
+  const lines: string[] = [];
+  const log = (_: object, line: string) => void lines.push(line);
+  const logger = { info: log, warn: log };
+  const recorder = new Recorder({
+    node: "a",
+    settings,
+    store,
+    telemetry,
+    readiness,
+    timers,
+    logger,
+  });
+  const deny = (key: string, times = 1, limitName = "api") => {
+    for (let count = 0; count < times; count += 1)
+      telemetry.onDecision(decisionWith({ key, allowed: false, limitName }));
+  };
+  const rotate = async () => {
+    jump(10_000);
+    telemetry.rotate();
+    await recorder.flush();
+  };
+  const read = async (stepMs = 3_600_000) =>
+    (await recorder.read({ stepMs, starts: [Date.parse(at("03:00"))] })).steps[0]!;
+  return { recorder, deny, rotate, read, lines };
+}
+
+test("a disk that cannot be written is logged once, and loses nothing", async () => {
+  const directory = join(temporaryFolder("admin"), "history");
+  writeFileSync(directory, "");
+  const { deny, rotate, read, recorder, lines } = record(stepsInFiles(directory, () => false));
+  for (let count = 0; count < 3; count += 1) {
+    deny("a");
+    await rotate();
+  }
+  rmSync(directory);
+  await recorder.flush().then(recorder.flush);
+  assert.match(lines.join("|"), /^cannot write the history[^|]*\|the history is written again$/);
+  assert.equal((await read()).tallies[0]!.denied, 3);
+});
+
+test("nodes that share a directory do not mix up their steps", async () => {
+  const directory = temporaryFolder("admin");
+  const open = () => stepsInFiles(directory, () => false);
+  const names = ["1-0", "10-0", "60-0"];
+  await Promise.all(
+    names.map((name) => open().swap(name, { before: null, after: name, ttlMs: 1 })),
+  );
+  assert.equal(await open().swap("1-0", { before: null, after: "late", ttlMs: 1 }), false);
+  assert.deepEqual(await open().get(names), names);
+});
+
+test("a changed key reaches no terminal, and no history without plain keys", async (context) => {
+  for (const keys of ["plain", "off"]) {
+    const { node } = await withFile(context, { keys });
+    await node.override({ key: "eve\u001b[2J\n", blocked: true });
+    const text = writeTop({ title: "", ...(await node.history()) }, 5);
+    assert.ok(
+      text.includes(keys === "off" ? "changed a key in" : "changed eve\\u001b[2J\\u000a in"),
+    );
+  }
+});
+
+test("a write whose answer is lost counts once", async () => {
+  const store = stepsInMemory(() => false);
+  let calls = 0;
+  const { deny, rotate, read, recorder } = record({
+    get: store.get,
+    async swap(name, change) {
+      await store.swap(name, change);
+      calls += 1;
+      if (calls % 2 === 0) throw new Error("no answer");
+      return true;
+    },
+  });
+  for (let count = 1; count <= 6; count += 1) {
+    deny("a");
+    await rotate();
+    for (const { stepMs } of TIERS) assert.equal((await read(stepMs)).tallies[0]!.denied, count);
+  }
+  await eventually(async () => {
+    await recorder.flush();
+    assert.equal(recorder.failure, undefined);
+  });
+  assert.equal((await read()).tallies[0]!.denied, 6);
+});
+
+test("a late heavy key displaces the keys that came before it", async () => {
+  const { deny, rotate, read } = record(stepsInMemory(() => false));
+  for (let key = 0; key < 20; key += 1) deny(`early-${key}`, 50);
+  await rotate();
+  for (let round = 0; round < 10; round += 1) {
+    deny("late", 10, "hour");
+    deny("late", 20, "day");
+    await rotate();
+  }
+  const late = (await read()).tallies[0]!.keys.find(({ key }) => key === "late");
+  assert.ok(late!.denied >= 250 && late!.denied <= 300);
+  assert.equal(late!.denials!.limitName, "day");
+});
+
+test("distinct keys are estimated, and names of limits are bounded", async () => {
+  const { deny, rotate, read } = record(stepsInMemory(() => false));
+  for (const first of [0, 5_000]) {
+    for (let key = first; key < first + 15_000; key += 1) deny(`user:${key}`, 1, `limit-${key}`);
+    await rotate();
+  }
+  const [tally] = (await read()).tallies;
+  assert.ok(Math.abs(totalsOf(tally!).distinctKeys / 20_000 - 1) < 0.2);
+  assert.equal(tally!.deniedBy.length, 17);
+  assert.equal(
+    tally!.deniedBy.reduce((sum, [, count]) => sum + count, 0),
+    30_000,
+  );
+});
+
+test("a step keeps its size with many policies and long random keys", async () => {
+  const keyOf = () => {
+    const key = randomBytes(100).toString("hex");
+    return { key, units: 1, allowed: 1, denied: 1, useScore: 1, denialScore: 1 };
+  };
+  const tallies = Array.from({ length: 1_200 }, (_, denied) => {
+    const keys = [keyOf(), keyOf()];
+    return {
+      policy: `p${denied}`,
+      allowed: 1,
+      denied,
+      degraded: 0,
+      deniedBy: [],
+      sketch: "",
+      keys,
+    };
+  });
+  const text = await pack({ ...EMPTY, tallies }, systemTimers);
+  assert.ok(text.length <= MAX_STEP_BYTES);
+  const step = await unpack(text);
+  assert.deepEqual([step.isCut, step.tallies[0]!.policy], [true, "p1199"]);
+  assert.equal((await unpack(text.slice(0, 500))).isCut, true);
+});
+
+test("an old outage does not last, even if the range lacks its end", () => {
+  const outage = { kind: "outage" as const, node: "a", atMs: 0, seenMs: 60_000, isOver: false };
+  const untilAt = (nowMs: number) => eventsOf([outage], { knownMs: 60_000, nowMs })[0]!.until;
+  assert.deepEqual([untilAt(70_000), untilAt(900_000)], [undefined, "1970-01-01T00:01:00.000Z"]);
+});
+
+test("a node that stops writing went silent", () => {
+  const life = { kind: "node" as const, node: "a", atMs: 0, seenMs: 60_000, isOver: false };
+  assert.equal(eventsOf([life], { knownMs: 120_000, nowMs: 900_000 }).length, 1);
+  assert.match(
+    eventsOf([life], { knownMs: 300_000, nowMs: 900_000 })[1]!.text,
+    /^Node a went silent: it crashed/,
+  );
+});

@@ -1,0 +1,63 @@
+// Nodes on a clock that jumps. Only the rotation of their traffic follows it; pings and timeouts stay in real time.
+
+import assert from "node:assert/strict";
+import type { TestContext } from "node:test";
+import { eventually } from "../../../../test/support/eventually.ts";
+import type { Configuration } from "../../../server/src/configuration.ts";
+import type { History } from "../../../server/src/node/history-resources.ts";
+import { startNode } from "../../../server/test/frontends/admin/support.ts";
+import { systemTimers, type Timers } from "../../src/base/timers.ts";
+import { SharedClock } from "../../src/cluster/shared-clock.ts";
+import { ROTATE_EVERY_MS } from "../../src/traffic/distinct-keys.ts";
+
+export const at = (time: string, day = 2) => `2027-02-0${day}T${time}:00.000Z`;
+
+export function createClock(start: string) {
+  let nowMs = Date.parse(start);
+  const rotations = new Set<() => void>();
+  const timers: Timers = {
+    ...systemTimers,
+    timestamp: (agoMs = 0) => new Date(nowMs - agoMs).toISOString(),
+    // A ping that is late on a busy machine would be an outage.
+    after: (ms, work) => systemTimers.after(ms < 1_000 ? ms : 30 * ms, work),
+    every(ms, work) {
+      if (ms !== ROTATE_EVERY_MS) return systemTimers.every(Math.min(ms, 100), work);
+      rotations.add(work);
+      return () => rotations.delete(work);
+    },
+  };
+  /** Goes to a time, and ends the current interval of all nodes. */
+  function jump(time: string | number): void {
+    nowMs = typeof time === "number" ? nowMs + time : Date.parse(time);
+    for (const rotate of rotations) rotate();
+  }
+  return { timers, jump };
+}
+
+export async function startRecording(
+  context: TestContext,
+  settings: Partial<Configuration>,
+  timers: Timers,
+): Promise<
+  Awaited<ReturnType<typeof startNode>> & {
+    history(query?: Record<string, string>): Promise<History>;
+  }
+> {
+  // The clock of Redis does not jump with this clock.
+  context.mock.method(SharedClock.prototype, "record", () => 0);
+  const node = await startNode(context, settings, { timers });
+  const history = (query: Record<string, string> = {}) =>
+    node.call<History>("GET", `/history?${new URLSearchParams(query)}`);
+  // On a busy machine, the first connection may be too slow. That is an outage, which must end before the test goes on.
+  if (settings.store !== undefined) {
+    await eventually(async () => {
+      assert.ok(await node.service.storeAnswers());
+      const { events, gaps } = await history();
+      assert.deepEqual(
+        [gaps, events.filter((one) => one.kind === "outage" && !one.until)],
+        [[], []],
+      );
+    });
+  }
+  return { ...node, history };
+}
