@@ -116,11 +116,12 @@ export function callProblems(path: string, text: string): string[] {
     }
   }
   if (!isCommandLine) {
-    forbid(
-      /\bprocess\s*\.\s*(env|argv|exit)\b/,
-      "process.env, argv or exit",
-      "packages/server/src/cli",
-    );
+    if (path !== "packages/dashboard/src/runtime/host.ts")
+      forbid(
+        /\bprocess\s*\.\s*(env|argv|exit)\b/,
+        "process.env, argv or exit",
+        "packages/server/src/cli",
+      );
     const mayWarn = path.endsWith("/runtime/warnings.ts");
     forbid(mayWarn ? /\bconsole\b(?!\.warn)/ : /\bconsole\b/, "console", "packages/server/src/cli");
     for (const { specifier } of importsOf(text)) {

@@ -37,6 +37,7 @@ export {
 } from "./changes/policy-rules.ts";
 export { Problems, TOPICS } from "./changes/problems.ts";
 export { SharedLog } from "./changes/shared-log.ts";
+export { PUBLISH_EVERY_MS, type Publication, publish } from "./cluster/applications.ts";
 export {
   type Cluster,
   type LogReplica,
@@ -50,6 +51,7 @@ export {
   singleNode,
 } from "./cluster/cluster.ts";
 export { SharedClock } from "./cluster/shared-clock.ts";
+export type { RecorderSettings } from "./history/recorder.ts";
 export { Recorder, type RecorderOptions } from "./history/recorder.ts";
 export {
   addSpans,
@@ -62,12 +64,14 @@ export {
   TIERS,
   unpack,
 } from "./history/step.ts";
+export { REPORT_FORMAT, writeReport } from "./node-report.ts";
 export { OTHER_POLICIES } from "./traffic/busiest-policies.ts";
 export { ROTATE_EVERY_MS } from "./traffic/distinct-keys.ts";
 export { GossipCounts } from "./traffic/gossip-counts.ts";
 export { allLimitsOf, factsOf, isStored, type PolicyFacts } from "./traffic/policy-facts.ts";
 export { PolicyCounts, ServiceTelemetry } from "./traffic/service-telemetry.ts";
 export { SOURCE_INDEX, SOURCES } from "./traffic/sources.ts";
+export type { StoreHealth } from "./traffic/store-circuits.ts";
 export {
   CIRCUIT_LEVELS,
   hasOutage,

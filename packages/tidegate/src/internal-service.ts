@@ -1,7 +1,7 @@
 // The entry point "tidegate/internal/service": the parts of the library that each service needs. Unlike
 // "tidegate/internal", it loads no code of shared stores, so that a service in memory starts sooner. No public API.
 
-export { setCompiledPolicy } from "./calls/call-context.ts";
+export { contextOf } from "./calls/call-context.ts";
 export { chargeAfterwards, peekBeforeCharge } from "./calls/pay-later.ts";
 export { awaitPermit } from "./calls/permit-wait.ts";
 export { rememberedChoice } from "./calls/usage.ts";

@@ -71,16 +71,16 @@ function updatePolicies(
   { policies, defaultPolicy }: LimiterOptions,
   written: Map<string, string>,
 ): void {
-  const { entries } = contextOf(limiter);
+  const { entries, editor } = contextOf(limiter);
   for (const [name, policy] of Object.entries(policies)) {
     const json = JSON.stringify(policy);
-    if (json !== written.get(name)) entries.set(name, policy);
+    if (json !== written.get(name)) editor.set(name, policy);
     written.set(name, json);
   }
   entries.setDefault(defaultPolicy);
   for (const name of written.keys()) {
     if (Object.hasOwn(policies, name)) continue;
-    if (entries.named(name) !== undefined) entries.delete(name);
+    if (entries.named(name) !== undefined) editor.delete(name);
     written.delete(name);
   }
 }

@@ -30,6 +30,14 @@ export const systemTimers: Timers = {
   },
 };
 
+/** For a timeout that must not keep the process alive. */
+export const backgroundTimers: Pick<Timers, "after"> = {
+  after(ms, work) {
+    const timer = setTimeout(work, ms).unref();
+    return () => clearTimeout(timer);
+  },
+};
+
 /** Resolves to true when `work` is done, or to false after `ms`. */
 export function within(
   ms: number,
@@ -92,6 +100,14 @@ export async function inSlices<Result>(steps: Steps<Result>, timers: TickTimers)
     if (step.done) return step.value;
     const paused = pauseIfDue();
     if (paused !== undefined) await paused;
+  }
+}
+
+/** Runs a calculation, or the rest of it, without a pause. */
+export function atOnce<Result>(steps: Steps<Result>): Result {
+  for (;;) {
+    const step = steps.next();
+    if (step.done) return step.value;
   }
 }
 

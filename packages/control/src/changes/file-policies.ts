@@ -2,7 +2,7 @@
 
 import { createHash, hash } from "node:crypto";
 import type { OverrideOptions, PolicyOptions } from "tidegate";
-import { canonicalKey, LargeMap } from "tidegate/validation";
+import { type CompiledPolicy, canonicalKey, LargeMap } from "tidegate/validation";
 import type { Steps } from "../base/timers.ts";
 import type { Change } from "./change-log.ts";
 import { defineOverride, definePolicy, type PolicyDefinition } from "./definitions.ts";
@@ -13,6 +13,8 @@ export interface FilePolicy {
   readonly overrides: LargeMap<OverrideOptions>;
   /** Equal for policies with the same meaning. */
   readonly digest: string;
+  /** Only in an application: `overrides` together with those of setOverride(). */
+  readonly code?: CompiledPolicy["overrides"];
 }
 
 export function* indexPolicy(options: PolicyOptions): Steps<FilePolicy> {

@@ -17,7 +17,7 @@ export interface Follower {
 
 export interface FollowerOptions extends Omit<LivePoliciesOptions, "problems" | "log"> {
   readonly logger: Logger;
-  readonly readiness: { readonly hasOutage: () => boolean };
+  readonly readiness?: { readonly hasOutage: () => boolean };
   readonly file?: SharedLogOptions["file"];
   /** The log from that file. */
   readonly saved?: ChangeLog | undefined;
@@ -37,7 +37,7 @@ export function followChanges(options: FollowerOptions, rules: PolicyRules): Fol
     options.applied(added.filter(isKnown));
   };
   reportUnknown(problems, saved?.changes ?? []);
-  const { hasOutage } = options.readiness;
+  const hasOutage = () => options.readiness?.hasOutage() === true;
   const changes = new SharedLog({ file, timers, sharedClock, problems, changed, hasOutage }, saved);
   const policies = new LivePolicies({ ...options, problems, log: changes.log }, rules);
   const stopExpiry = timers.every(POLL_MS, () => {

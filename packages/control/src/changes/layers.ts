@@ -69,5 +69,6 @@ export function findHidden(
           `the override for ${JSON.stringify(key)} in ${policy}`,
           `override remove${kind === "plan" ? " --plan" : ""}`,
         ];
-  return `${subject} was edited in the file, but a change by ${author} replaces it; \`tidegate ${command}\` ends that`;
+  const edited = `was edited in the ${file?.code ? "code" : "file"}`;
+  return `${subject} ${edited}, but a change by ${author} replaces it; \`tidegate ${command}\` ends that`;
 }

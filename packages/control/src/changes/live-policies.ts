@@ -1,16 +1,23 @@
 // The policies in force: those of the file, with the changes made at run time on top. An override changes in place. A
 // changed policy is built beside the old one, in slices, and then replaces it at once.
 
-import type { CoordinationName, Limiter, PolicyOptions } from "tidegate";
+import type { CoordinationName, PolicyOptions } from "tidegate";
+import type { Joinable, PolicyEntries } from "tidegate/internal";
 import { canonicalKey, optionError } from "tidegate/validation";
 import { createQueue } from "../base/queue.ts";
-import { inSlices, type Steps, type Timers } from "../base/timers.ts";
+import { atOnce, inSlices, type Steps, type Timers } from "../base/timers.ts";
 import type { SharedClock } from "../cluster/shared-clock.ts";
 import { factsOf } from "../traffic/policy-facts.ts";
 import type { ServiceTelemetry } from "../traffic/service-telemetry.ts";
 import type { Change, ChangeLog, ChangeTarget } from "./change-log.ts";
 import type { OverrideDefinition, PolicyDefinition } from "./definitions.ts";
-import { definitionIn, digestOf, indexPolicy, type PolicySource } from "./file-policies.ts";
+import {
+  definitionIn,
+  digestOf,
+  type FilePolicy,
+  indexPolicy,
+  type PolicySource,
+} from "./file-policies.ts";
 import { overriddenKeys } from "./layers.ts";
 import { LivePolicy } from "./live-policy.ts";
 import { type BuildContext, PolicyBuild } from "./policy-build.ts";
@@ -28,7 +35,11 @@ export interface LivePoliciesOptions {
   readonly configuration: PolicyFile & PolicySet & { readonly peers?: object | undefined };
   readonly isShared: boolean;
   readonly defaultCoordination: CoordinationName;
-  readonly limiter: Limiter;
+  /** An application ignores the changes of policies that its code does not have. */
+  readonly isApplication?: boolean;
+  readonly entries: PolicyEntries;
+  /** That of the copy of the library which made `entries`, if it may be another. */
+  readonly compilePolicy?: Joinable["compilePolicy"];
   readonly telemetry: ServiceTelemetry;
   readonly timers: Timers;
   readonly sharedClock: SharedClock;
@@ -57,6 +68,8 @@ export class LivePolicies {
   #inForce: PolicySet | undefined;
   #rules: PolicyRules;
   #isStopped = false;
+  /** The change that is being applied in slices. */
+  #running: Steps<unknown> | undefined;
   /** The latest time by which overrides may have ended. */
   #latestMs = 0;
   readonly #builds = new Map<string, PolicyBuild>();
@@ -105,6 +118,48 @@ export class LivePolicies {
     const changed = await this.#run(this.#setFile(configuration.policies, rules));
     this.sources = configuration.sources;
     return changed ?? [];
+  }
+
+  /** Replaces a policy of an application's code. Like setPolicy(), it applies before it returns. */
+  setCode(name: string, options: PolicyOptions, code: NonNullable<FilePolicy["code"]>): void {
+    this.#rebuildCode(name, { ...atOnce(indexPolicy(options)), code });
+  }
+
+  /** Call it when the code has changed the override of a key. */
+  updateCode(name: string, key: string): void {
+    const build = this.#builds.get(name)!;
+    const override = build.file!.code!.get(key);
+    // A new build rejects the change that does not fit the code.
+    if (override && !build.fits(override)) this.#rebuildCode(name, build.file);
+    else atOnce(build.update([key]));
+    // A build in progress may have passed this key already.
+    if (this.#running)
+      void this.#queue(async () => this.#builds.has(name) && this.updateCode(name, key));
+  }
+
+  /** @throws TidegateError as Limiter.deletePolicy(). */
+  deleteCode(name: string): void {
+    if (this.#running) atOnce(this.#running);
+    this.#options.entries.delete(name);
+    this.#options.telemetry.setPolicy(name, undefined);
+    this.byName.delete(name);
+    this.#builds.delete(name);
+    this.#codeChanged();
+  }
+
+  #rebuildCode(name: string, file: FilePolicy | undefined): void {
+    // It would put the earlier code in force again.
+    if (this.#running) atOnce(this.#running);
+    this.#publish(
+      atOnce(new PolicyBuild(this.#context, { name, file, rules: this.#rules }).build()),
+    );
+    this.#codeChanged();
+  }
+
+  #codeChanged(): void {
+    this.fileHash = hashOf([...this.#builds.values()]);
+    // Publishes the problems.
+    void this.apply([]);
   }
 
   /**
@@ -178,7 +233,9 @@ export class LivePolicies {
     return this.#queue(async () => {
       if (this.#isStopped) return undefined;
       const { revision } = log;
+      this.#running = steps;
       const result = await inSlices(steps, timers);
+      this.#running = undefined;
       this.revision = revision;
       const all = [...this.#builds.values()].flatMap((build) => [...build.problems.values()]);
       const messages = all.slice(0, MAX_PROBLEMS).map(({ text }) => text);
@@ -190,6 +247,7 @@ export class LivePolicies {
   *#apply(targets: readonly ChangeTarget[]): Steps {
     for (const [name, policyTargets] of Map.groupBy(targets, ({ policy }) => policy)) {
       const build = this.#builds.get(name);
+      if (build === undefined && this.#options.isApplication) continue;
       if (build?.policy === undefined || policyTargets.some(({ kind }) => kind === "policy"))
         this.#publish(yield* this.#newBuild(name).build());
       else {
@@ -225,8 +283,7 @@ export class LivePolicies {
     }
     // Removals last, and without a pause after them: the frontends use these policies until this returns.
     for (const build of builds) if (build.policy === undefined) this.#publish(build);
-    const digests = builds.flatMap(({ name, file }) => (file ? name + file.digest : []));
-    this.fileHash = digestOf(digests.join())!;
+    this.fileHash = hashOf(builds);
     return changed;
   }
 
@@ -276,19 +333,23 @@ export class LivePolicies {
       const remedy = `restart it with ${coordination === "gossip" ? "peers" : "a Redis as its store"}`;
       throw optionError(field, "one that the running service has", coordination, remedy);
     }
-    return new LivePolicy(name, { definition, change, coordination, region });
+    return new LivePolicy(
+      name,
+      { definition, change, coordination, region },
+      this.#options.compilePolicy,
+    );
   }
 
   /** Puts the policy of a new build in force, or removes the old one if the build has none. */
   #publish(build: PolicyBuild): void {
-    const { limiter, telemetry } = this.#options;
+    const { entries, telemetry } = this.#options;
     const { name, policy, problems } = build;
     if (policy !== undefined) {
-      policy.putInForce(limiter);
+      policy.putInForce(entries);
       this.byName.set(name, policy);
       this.#updateTelemetry(policy);
     } else if (this.byName.delete(name)) {
-      limiter.deletePolicy(name);
+      entries.delete(name);
       telemetry.setPolicy(name, undefined);
     }
     this.#inForce = undefined;
@@ -300,4 +361,8 @@ export class LivePolicies {
     const facts = factsOf(definition, coordination);
     this.#options.telemetry.setPolicy(name, { ...facts, soft: facts.soft || hasSoftOverride });
   }
+}
+
+function hashOf(builds: readonly PolicyBuild[]): string {
+  return digestOf(builds.flatMap(({ name, file }) => (file ? name + file.digest : [])).join())!;
 }

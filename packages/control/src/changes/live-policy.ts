@@ -1,7 +1,7 @@
 // One version of a policy, from the file or from a change. It is filled with overrides first, and put in force then.
 
-import type { CoordinationName, Limiter, OverrideOptions } from "tidegate";
-import { setCompiledPolicy } from "tidegate/internal/service";
+import type { CoordinationName, OverrideOptions } from "tidegate";
+import type { PolicyEntries } from "tidegate/internal";
 import { type CompiledPolicy, compilePolicy } from "tidegate/validation";
 import type { Steps } from "../base/timers.ts";
 import type { Change } from "./change-log.ts";
@@ -29,18 +29,27 @@ export class LivePolicy {
   /** Whether an override has, or had, a soft limit. */
   hasSoftOverride = false;
   /** Undefined until the policy is in force. */
-  #limiter: Limiter | undefined;
+  #entries: PolicyEntries | undefined;
 
-  constructor(name: string, { definition, change, coordination, region }: LivePolicyOptions) {
+  constructor(
+    name: string,
+    { definition, change, coordination, region }: LivePolicyOptions,
+    compile = compilePolicy,
+  ) {
     this.name = name;
     this.definition = definition;
     this.change = change;
     this.coordination = coordination;
-    this.compiled = compilePolicy(name, definition, { coordination, region, hasClients: true });
+    this.compiled = compile(name, definition, { coordination, region, hasClients: true });
     this.overrides = this.compiled.overrides;
   }
 
   *addOverridesOf(file: FilePolicy | undefined): Steps<this> {
+    // A change must fit the overrides of an application's code. PolicyBuild sets them.
+    for (const { options } of (this.change && file?.code?.entries()) || []) {
+      this.compiled.overrides.check(options.key, [options]);
+      yield;
+    }
     for (const override of file?.overrides.values() ?? []) {
       this.setOverride(override.key, [override]);
       yield;
@@ -67,16 +76,16 @@ export class LivePolicy {
   setOverride(key: string, overrides: readonly OverrideOptions[]): void {
     // The limiter copies an override that is not frozen, and those of the file are recognised by their identity.
     for (const override of overrides) Object.freeze(override);
-    if (this.#limiter === undefined) this.compiled.overrides.set(key, overrides);
-    else this.#limiter.setOverride(this.name, key, overrides);
+    if (this.#entries === undefined) this.compiled.overrides.set(key, overrides);
+    else this.#entries.setOverride(this.name, key, overrides, false);
     for (const { limits } of overrides)
       if (limits?.some((limit) => "soft" in limit && limit.soft)) this.hasSoftOverride = true;
   }
 
   /** Replaces the limiter's policy of this name, with all its overrides at once. */
-  putInForce(limiter: Limiter): void {
-    setCompiledPolicy(limiter, this.name, this.compiled);
-    this.#limiter = limiter;
+  putInForce(entries: PolicyEntries): void {
+    entries.set(this.name, this.compiled);
+    this.#entries = entries;
   }
 
   #checkFrontendsWith(rules: PolicyRules, overrides: readonly OverrideOptions[]): void {

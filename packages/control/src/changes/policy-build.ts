@@ -77,7 +77,10 @@ export class PolicyBuild {
     // Overrides of the file may have ended.
     if (file?.overrides.size) this.nextEndMs = 0;
     if (this.policy === undefined) yield* this.#reportOrphans();
-    else yield* this.update(overriddenKeys(log.latestIn(name)));
+    else {
+      yield* this.#updateKeys(overriddenKeys(log.latestIn(name)));
+      yield* this.#updateKeys(this.#keysOfCode());
+    }
     return this;
   }
 
@@ -106,6 +109,16 @@ export class PolicyBuild {
     }
   }
 
+  /** Whether an override of the code fits the policy in force. A change may have removed its plan. */
+  fits(override: OverrideOptions): boolean {
+    try {
+      if (this.policy!.change !== undefined) this.policy!.checkOverride(this.rules, override);
+      return true;
+    } catch {
+      return false;
+    }
+  }
+
   /** Returns the changes in force for a key. */
   changesOf(key: string, nowMs: number): KeyChanges {
     const { log } = this.#context;
@@ -117,6 +130,24 @@ export class PolicyBuild {
 
   /** Gives each key the override of its last changes, or else that of the file. */
   *update(keys: Iterable<string>): Steps {
+    if (this.file?.code === undefined) return yield* this.#updateKeys(keys);
+    const all = [...keys];
+    yield* this.#updateKeys(all);
+    // The block of a pattern or a range also covers the overrides of setOverride() within it.
+    const isChanged = (key: string) =>
+      this.#context.log.latest({ kind: "override", policy: this.name, key });
+    if (all.some((key) => /[*/]/.test(key) && isChanged(key)))
+      yield* this.#updateKeys(this.#keysOfCode());
+  }
+
+  *#keysOfCode(): Generator<string> {
+    if (this.file?.code === undefined) return;
+    // setOverride() may have removed these.
+    for (const { key } of this.file.overrides.values()) yield key;
+    for (const { options } of this.file.code.entries()) yield options.key;
+  }
+
+  *#updateKeys(keys: Iterable<string>): Steps {
     const nowMs = this.#context.nowMs();
     for (const key of keys) {
       this.problems.delete(canonicalKey(key));
@@ -167,18 +198,41 @@ export class PolicyBuild {
 
   /** Returns the overrides that a key has one after another, so that it is never without its plan in between. */
   #overridesFrom(ms: number, key: string): OverrideOptions[] {
-    const inFile = this.file?.overrides.get(canonicalKey(key));
-    const written = inFile && untilOf(inFile) > ms ? inFile : undefined;
-    const first = this.#join(written, this.changesOf(key, ms));
+    const first = this.#join(this.#writtenAt(ms, key), this.changesOf(key, ms));
     if (first?.until === undefined) return first ? [first] : [];
     return [first, ...this.#overridesFrom(untilOf(first), key)];
+  }
+
+  /** Returns the override that the file or the code has for a key. */
+  #writtenAt(ms: number, key: string): OverrideOptions | undefined {
+    if (this.file?.code === undefined) {
+      const inFile = this.file?.overrides.get(canonicalKey(key));
+      return inFile && untilOf(inFile) > ms ? inFile : undefined;
+    }
+    const entry = this.file.code.getAt(key, 1_000 * ms);
+    if (entry === undefined || entry.isOption) return entry?.options;
+    // It may have been set while this build ran. LivePolicies.updateCode() then builds the policy again.
+    return this.fits(entry.options) && !this.#isInBlockedPattern(ms, key)
+      ? entry.options
+      : undefined;
+  }
+
+  /** The most specific override applies, so one that code sets for a key would lift the block of its range. */
+  #isInBlockedPattern(ms: number, key: string): boolean {
+    const [, address = key, bits = "128"] = /^([\da-f.:]+)\/(\d+)$/i.exec(key) ?? [];
+    return this.policy!.compiled.overrides.someMatch(address, (pattern) => {
+      const { other } = this.changesOf(pattern, ms);
+      const isWider = pattern.includes("*") || Number(pattern.split("/")[1]) < Number(bits);
+      return isWider && pattern !== key && other !== undefined && optionsOf(other).blocked === true;
+    });
   }
 
   /** Returns the override that results from the file's and from those changes that fit. */
   #join(written: OverrideOptions | undefined, changes: KeyChanges): OverrideOptions | undefined {
     const plan = changes.plan && this.#overrideOf(changes.plan);
+    const inFile = written?.blocked && this.file!.overrides.get(canonicalKey(written.key));
     const isBlocked =
-      written && changes.other && isBlockedSince(changes.other, defineOverride(written));
+      inFile && changes.other && isBlockedSince(changes.other, defineOverride(inFile));
     const other = isBlocked ? undefined : changes.other && this.#overrideOf(changes.other);
     const joined = layered(written, plan, other);
     try {

@@ -9,6 +9,7 @@ export const TOPICS = [
   "envoy",
   "forward-auth",
   "file",
+  "applications",
   "restart",
   "changes",
   "version",

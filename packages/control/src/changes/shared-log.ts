@@ -62,6 +62,8 @@ const NO_DIGEST = -1;
 export class SharedLog implements LogReplica {
   readonly name = "";
   readonly log: ChangeLog;
+  /** Whether this copy has ever caught up with the primary. */
+  hasSynced = false;
   #cluster: Cluster | undefined;
   #syncedAtMs: number;
   #hasDiscarded = false;
@@ -170,6 +172,7 @@ export class SharedLog implements LogReplica {
     const { timers, problems } = this.#options;
     try {
       await this.#withPrimary(async () => this.#compact(await this.#syncPrimary()));
+      this.hasSynced = true;
       this.#syncedAtMs = timers.now();
       problems.set("sync", []);
     } catch (error) {

@@ -136,7 +136,7 @@ export class ThroughRedis implements Cluster, LogReplica {
   readonly name = "Redis";
   readonly #redis: RedisCommands;
   readonly #prefix: string;
-  readonly #node: OwnNode;
+  readonly #node: Pick<OwnNode, "name" | "report">;
   readonly #timers: Timers;
   readonly #hasOutage: () => boolean;
   #heartbeatAtMs = Number.NEGATIVE_INFINITY;
@@ -147,7 +147,7 @@ export class ThroughRedis implements Cluster, LogReplica {
   constructor(
     redis: RedisCommands,
     prefix: string,
-    node: OwnNode,
+    node: Pick<OwnNode, "name" | "report">,
     timers: Timers,
     hasOutage = () => false,
   ) {

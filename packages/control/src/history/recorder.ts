@@ -29,7 +29,8 @@ import {
 /** A day, as waiting parts of the same minute are joined. */
 const MAX_PARTS = 1_440;
 /** After so many conflicts with other nodes, a part waits for the next ten seconds. */
-const MAX_TRIES = 8;
+const MAX_TRIES = 16;
+const MAX_BACKOFF_MS = 400;
 /** Fewer failures may be conflicts, or the start of an outage. */
 const LOGGED_FAILURES = 3;
 const WATCH_MS = 1_000;
@@ -239,7 +240,7 @@ export class Recorder {
   }
 
   async #write(name: string, part: HistoryPart, step: Step): Promise<void> {
-    const { store, settings } = this.#options;
+    const { store, settings, timers } = this.#options;
     const ttlMs = expiryOf(name, settings.keep) - this.#now();
     if (ttlMs <= 0) return;
     for (let tries = 0; tries < MAX_TRIES; tries += 1) {
@@ -248,6 +249,10 @@ export class Recorder {
       if (stored.isNewer || this.#isIn(stored, part)) return;
       const after = await this.#packSum([stored, step]);
       if (await store.swap(name, { before, after, ttlMs })) return;
+      // Processes that have started together also write together. Two or three of them need no backoff.
+      const backoffMs =
+        tries < 2 ? 0 : (drawBytes(1)[0]! / 256) * Math.min(25 * 2 ** tries, MAX_BACKOFF_MS);
+      if (backoffMs > 0) await new Promise<void>((resolve) => timers.after(backoffMs, resolve));
     }
     throw new Error("other nodes were writing at the same time");
   }

@@ -10,8 +10,9 @@ import {
   type PolicyTally,
   type Recorder,
   singleNode,
+  writeReport,
 } from "tidegate-control";
-import { inSlices, lastOf, type Timers, withoutOverlap } from "tidegate-control/base";
+import { type Timers, withoutOverlap } from "tidegate-control/base";
 import type { ClaimLog } from "tidegate-quota";
 import { readVersion } from "../base/version.ts";
 import { type Control, openControl } from "./control/control.ts";
@@ -33,9 +34,6 @@ export interface NodeReport {
   /** The last minute of each policy with requests. */
   readonly tallies: readonly PolicyTally[];
 }
-
-/** Raise it if an earlier version would misread a report. */
-export const REPORT_FORMAT = 1;
 
 export interface ServiceNode extends WatchedLimiter {
   /** The configuration that the node has started with. */
@@ -123,7 +121,16 @@ function createNode(options: NodeParts): ServiceNode {
     readiness.opened();
   });
   const denials = openDenials(options, () => name);
-  const report = withoutOverlap(() => writeReport(options, { name, startedAt }));
+  const report = withoutOverlap(() => {
+    const status = {
+      name,
+      startedAt,
+      version: readVersion(),
+      store: options.storeName,
+      readiness: readiness.check(),
+    };
+    return writeReport(options, status, options.overload.isRecent);
+  });
   return {
     ...options,
     get name() {
@@ -194,27 +201,4 @@ async function openCluster(
     secret: configuration.peers!.secret,
     timers,
   });
-}
-
-/** Works in slices, so that a report does not delay checks. */
-async function writeReport(
-  { control, telemetry, overload, readiness, storeName, timers }: NodeParts,
-  identity: Pick<NodeStatus, "name" | "startedAt">,
-): Promise<NodeReport> {
-  const tallies = await inSlices(telemetry.tallies("lastMinute"), timers);
-  const held = [...((await lastOf(telemetry.heldUnits(), timers)) ?? [])];
-  const leases = Object.fromEntries(held.filter(([policy]) => telemetry.policies.has(policy)));
-  const { revision, fileHash } = control.policies;
-  const status = {
-    ...identity,
-    version: readVersion(),
-    store: storeName,
-    readiness: readiness.check(),
-    leases,
-    revision,
-    fileHash,
-    problems: control.problems.all(),
-    problemsSince: control.problems.since,
-  };
-  return { format: REPORT_FORMAT, status, tallies, isOverloaded: overload.isRecent };
 }

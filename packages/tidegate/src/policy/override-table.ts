@@ -109,6 +109,16 @@ export class OverrideTable {
     return this.#entries.get(canonicalKey(key))?.options;
   }
 
+  /** Returns the override of a key or pattern that has not ended at a time. */
+  getAt(key: string, nowUs: number): TableEntry | undefined {
+    return currentOf(this.#entries.get(canonicalKey(key)), nowUs);
+  }
+
+  /** Whether any key, range or pattern that matches a key passes a test. */
+  someMatch(key: string, test: (pattern: string) => boolean): boolean {
+    return this.#patterns.find(key, ({ options }) => test(options.key)) !== undefined;
+  }
+
   /** Returns the first override of each key or pattern. */
   entries(): Generator<TableEntry> {
     return this.#entries.values();

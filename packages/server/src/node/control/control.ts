@@ -1,5 +1,7 @@
 // Changes a running service: by a new configuration file, or by the log of changes that all nodes share.
 
+import type { Limiter } from "tidegate";
+import { contextOf } from "tidegate/internal/service";
 import {
   type Change,
   type Follower,
@@ -22,7 +24,8 @@ export interface Control extends Follower {
   readonly batches: RecentBatches;
 }
 
-type ControlOptions = Omit<FollowerOptions, "applied"> & {
+type ControlOptions = Omit<FollowerOptions, "applied" | "entries"> & {
+  readonly limiter: Limiter;
   readonly configuration: ChangesSettings;
   readonly metrics: MetricRegistry;
 };
@@ -46,7 +49,8 @@ export async function openControl(options: ControlOptions, rules: PolicyRules): 
     report(options, policies, added);
   };
   const saved = await file?.read();
-  const follower = followChanges({ ...options, file, saved, applied }, rules);
+  const { entries } = contextOf(options.limiter);
+  const follower = followChanges({ ...options, entries, file, saved, applied }, rules);
   const { policies, changes, problems } = follower;
   await policies.setFile(configuration, rules).catch(async (error) => {
     await follower.stop();

@@ -1,11 +1,11 @@
 // The status of all nodes: each reports its own, and the node that is asked adds them up.
 
 import { messageOf } from "tidegate/validation";
-import { addTallies, emptyTally, hasOutage } from "tidegate-control";
+import { addTallies, emptyTally, hasOutage, REPORT_FORMAT } from "tidegate-control";
 import { createSlicer, inSlices, mapSteps } from "tidegate-control/base";
 import { sayFirst } from "../../base/words.ts";
 import type { ClusterStatus, NodeStatus } from "../resources.ts";
-import { type NodeReport, REPORT_FORMAT, type ServiceNode } from "../service-node.ts";
+import type { NodeReport, ServiceNode } from "../service-node.ts";
 import { showTraffic } from "./show-traffic.ts";
 
 type IsShown = (policy: string) => boolean;

@@ -117,7 +117,8 @@ export function redisStore(options: RedisStoreOptions): Store {
     if (store.closed) store = connect(checked);
     return store;
   });
-  return wrapStore(shared, options);
+  const link = { prefix, hasHashTag: hashTag !== undefined, connect: () => commandsOf(options) };
+  return wrapStore(store.isServerless ? shared : Object.assign(shared, { link }), options);
 }
 
 function connect(options: RedisStoreOptions & { prefix: string; maxBatch: number }): InRedis {

@@ -1,0 +1,36 @@
+// The report of a node for the dashboard.
+
+import { inSlices, lastOf, type Timers } from "./base/timers.ts";
+import type { Follower } from "./changes/follow-changes.ts";
+import type { ServiceTelemetry } from "./traffic/service-telemetry.ts";
+
+/** Raise it if an earlier version would misread a report. */
+export const REPORT_FORMAT = 1;
+
+/** Completes the status of a node, and adds its last minute of traffic. Works in slices, so that it delays no check. */
+export async function writeReport<Status extends object>(
+  {
+    control,
+    telemetry,
+    timers,
+  }: { control: Follower; telemetry: ServiceTelemetry; timers: Timers },
+  status: Status,
+  isOverloaded: boolean,
+) {
+  const tallies = await inSlices(telemetry.tallies("lastMinute"), timers);
+  const held = [...((await lastOf(telemetry.heldUnits(), timers)) ?? [])];
+  const { policies, problems } = control;
+  return {
+    format: REPORT_FORMAT,
+    status: {
+      ...status,
+      leases: Object.fromEntries(held.filter(([policy]) => telemetry.policies.has(policy))),
+      revision: policies.revision,
+      fileHash: policies.fileHash,
+      problems: problems.all(),
+      problemsSince: problems.since,
+    },
+    tallies,
+    isOverloaded,
+  };
+}

@@ -1,0 +1,73 @@
+// Keeps the policies of an application published, and follows the dashboard's settings of the history.
+
+import type { RedisCommands } from "tidegate/internal/redis";
+import { messageOf } from "tidegate/validation";
+import {
+  type Problems,
+  PUBLISH_EVERY_MS,
+  type Publication,
+  publish,
+  type RecorderSettings,
+} from "tidegate-control";
+import { systemTimers as timers, withoutOverlap } from "tidegate-control/base";
+import type { CodePolicies } from "./code-policies.ts";
+import { historySecret } from "./runtime/host.ts";
+
+interface PublisherOptions {
+  readonly redis: RedisCommands;
+  readonly prefix: string;
+  readonly code: CodePolicies;
+  readonly problems: Problems;
+  readonly facts: Pick<Publication, "application" | "hasHashTag" | "region">;
+}
+
+const WEEK_MS = 7 * 86_400_000;
+const NO_SECRET =
+  "the history has no keys of this process, because the dashboard wants them hashed; " +
+  "set TIDEGATE_HISTORY_SECRET to the dashboard's history.secret";
+
+export class Publisher {
+  /** Changes in place. No key is recorded until Redis has answered, since the dashboard may forbid that. */
+  readonly history: RecorderSettings = { keep: WEEK_MS, keys: "off", secret: historySecret() };
+  readonly #options: PublisherOptions;
+  #version: { of: object; json: string; sinceMs: number; dueMs: number } | undefined;
+  /** The defaults apply until a dashboard has run. Its settings stay if Redis loses them. */
+  #wanted = { enabled: true, keep: WEEK_MS, keys: this.history.secret ? "hashed" : "plain" };
+
+  constructor(options: PublisherOptions) {
+    this.#options = options;
+  }
+
+  /** Call it every second. Calls Redis if the code has changed, or a heartbeat is due. Never rejects. */
+  readonly publishIfDue = withoutOverlap(async () => {
+    const { redis, prefix, code, problems, facts } = this.#options;
+    const nowMs = timers.now();
+    try {
+      if (this.#version?.of !== code.published) {
+        const json = JSON.stringify({
+          format: 1,
+          ...facts,
+          ...code.published,
+        } satisfies Publication);
+        this.#version = { of: code.published, json, sinceMs: nowMs, dueMs: nowMs };
+      }
+      const { json, sinceMs, dueMs } = this.#version;
+      if (nowMs < dueMs) return;
+      this.#wanted =
+        (await publish(redis, prefix, { json, ageMs: nowMs - sinceMs })) ?? this.#wanted;
+      this.#version.dueMs = nowMs + PUBLISH_EVERY_MS;
+      const { enabled, keep, keys } = this.#wanted;
+      const lacksSecret = keys === "hashed" && this.history.secret === undefined;
+      Object.assign(this.history, {
+        keep: enabled ? keep : Number.NEGATIVE_INFINITY,
+        keys: lacksSecret ? "off" : keys,
+      });
+      problems.set("applications", enabled && lacksSecret ? [NO_SECRET] : []);
+    } catch (error) {
+      // A short failure is no problem, and an outage is reported as that of the sync.
+      const isOverdue = nowMs - (this.#version?.dueMs ?? 0) > PUBLISH_EVERY_MS;
+      if (isOverdue && problems.of("sync").length === 0)
+        problems.recur("applications", "", `cannot publish the policies: ${messageOf(error)}`);
+    }
+  });
+}

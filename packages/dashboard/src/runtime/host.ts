@@ -1,0 +1,18 @@
+// Facts about the process of the application.
+
+import { basename } from "node:path";
+
+/** Returns the variable which shows that the host freezes the process between requests: Lambda, Vercel, Google. */
+export function serverlessVariable(): string | undefined {
+  return ["AWS_LAMBDA_FUNCTION_NAME", "VERCEL_REGION", "FUNCTION_TARGET"].find(
+    (name) => process.env[name],
+  );
+}
+
+export const historySecret = (): string | undefined =>
+  process.env.TIDEGATE_HISTORY_SECRET || undefined;
+
+export const defaultName = (): string =>
+  basename(process.cwd())
+    .replace(/[^\w.-]/g, "-")
+    .slice(0, 64) || "app";

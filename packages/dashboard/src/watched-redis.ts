@@ -1,0 +1,43 @@
+// The node's calls to Redis. Their results show whether Redis answers, so the node needs no pings.
+
+import type { RedisCommands } from "tidegate/internal/redis";
+import { messageOf } from "tidegate/validation";
+import { backgroundTimers, within } from "tidegate-control/base";
+
+/** The application's own client may queue commands for as long as Redis is down, so both need a bound. */
+const TIMEOUT_MS = 2_000;
+const MAX_UNANSWERED = 64;
+
+export class WatchedRedis implements RedisCommands {
+  readonly cluster: boolean;
+  readonly ordered = false;
+  /** Why the last call failed; undefined if it did not. */
+  failure: string | undefined;
+  readonly #commands: RedisCommands;
+  #unanswered = 0;
+
+  constructor(commands: RedisCommands) {
+    this.#commands = commands;
+    this.cluster = commands.cluster;
+  }
+
+  async send(key: string, args: string[], waitMs: number): Promise<unknown> {
+    try {
+      if (this.#unanswered >= MAX_UNANSWERED) throw new Error("no answer");
+      const reply = this.#commands.send(key, args, waitMs).finally(() => this.#unanswered--);
+      this.#unanswered++;
+      // Two halves, so that one long stall of this process is not taken for an outage.
+      const waitHalf = () => within(TIMEOUT_MS / 2, backgroundTimers, reply);
+      if (!(await waitHalf()) && !(await waitHalf())) throw new Error("no answer");
+      this.failure = undefined;
+      return await reply;
+    } catch (error) {
+      this.failure = messageOf(error);
+      throw error;
+    }
+  }
+
+  close(): void {
+    this.#commands.close?.();
+  }
+}

@@ -1,0 +1,59 @@
+// The part of a limiter that tidegate-dashboard uses. That package may have loaded another copy of the library, so it
+// finds this under a registered symbol, and compiles policies with the limiter's own code.
+
+import type { Limiter } from "../limiter.ts";
+import { compilePolicy } from "../policy/coordination-rules.ts";
+import type { StoreLink } from "../ports/store.ts";
+import type { CircuitChange, InternalTelemetry } from "../ports/telemetry.ts";
+import type { CallContext } from "./call-context.ts";
+
+/** If the shape of Joinable changes, so must this name. */
+export const JOINABLE = Symbol.for("tidegate.joinable.1");
+
+export interface Joinable {
+  readonly context: CallContext;
+  readonly compilePolicy: typeof compilePolicy;
+  readonly link: StoreLink | undefined;
+  readonly region: string | undefined;
+  readonly gossip: object | undefined;
+  readonly events: StoreEvents;
+  /** Set once the limiter has joined. */
+  node?: {
+    readonly ready: Promise<void>;
+    /** Redis' clock less that of this process. Blocks and overrides end by the former. */
+    readonly clock: { readonly offsetMs: number };
+    close(): Promise<void>;
+  };
+}
+
+export function createJoinable(parts: Omit<Joinable, "compilePolicy">): Joinable {
+  return { ...parts, compilePolicy };
+}
+
+export function joinableOf(limiter: Limiter): Joinable | undefined {
+  return Object(limiter)[JOINABLE];
+}
+
+/** Passes on events of the stores, which take their hooks before a limiter can join. */
+export class StoreEvents {
+  listener: { onCircuitChange(change: CircuitChange): void; shed(): void } | undefined;
+  heldUnits: () => Iterable<ReadonlyMap<string, number>> = () => [];
+
+  addTo(hooks: InternalTelemetry | undefined): InternalTelemetry {
+    return {
+      ...hooks,
+      onCircuitChange: (change) => {
+        hooks?.onCircuitChange?.(change);
+        this.listener?.onCircuitChange(change);
+      },
+      shed: () => {
+        hooks?.shed?.();
+        this.listener?.shed();
+      },
+      leasesHeld: (heldUnits) => {
+        hooks?.leasesHeld?.(heldUnits);
+        this.heldUnits = heldUnits;
+      },
+    };
+  }
+}
