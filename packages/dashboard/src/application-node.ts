@@ -29,6 +29,8 @@ type Parts = Joinable & { readonly link: StoreLink };
 
 /** The start tries to reach Redis for this long. */
 const START_MS = 3_000;
+/** Dozens of processes may stop together, and write their history one after another. */
+const LAST_WRITE_MS = 8_000;
 const MINUTE_MS = 60_000;
 const NO_RULES = { validate() {}, keyForms: new Map() };
 
@@ -107,7 +109,7 @@ export class ApplicationNode {
   async close(): Promise<void> {
     this.#isClosed = true;
     for (const stop of this.#stops) stop();
-    await Promise.all([this.#recorder.close(), this.#control.stop()]);
+    await Promise.all([this.#recorder.close(LAST_WRITE_MS), this.#control.stop()]);
     await this.#cluster.close();
   }
 

@@ -97,7 +97,7 @@ describe("changes of an operator", together, () => {
   test("without a dashboard, a new process denies at its first check, also after Redis has lost the log", async (t) => {
     const { join, set, admin, redis } = await setUp(t);
     await set("eve", { blocked: true });
-    await admin.service.close();
+    await admin.service.drain();
     assert.equal(await allows(await join(), "eve"), false);
     await redis.client.flushall();
     await eventually(async () => assert.equal(await redis.client.zcard("tidegate:{admin}:log"), 1));

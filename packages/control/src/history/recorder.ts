@@ -167,7 +167,7 @@ export class Recorder {
     }
   });
 
-  async close(): Promise<void> {
+  async close(waitMs = CLOSE_MS): Promise<void> {
     const { telemetry, timers } = this.#options;
     this.#stopWatching();
     const sinceMs = this.#sinceMs;
@@ -178,7 +178,7 @@ export class Recorder {
       if (!span.isOver) Object.assign(span, { seenMs: this.#now(), isOver: true });
     this.#record(sinceMs === this.#sinceMs ? tallies : []);
     // A store that is down must not delay the end of the process. A flush in flight may miss the last part.
-    await within(isDown ? CLOSE_MS / 10 : CLOSE_MS, timers, this.flush().then(this.flush));
+    await within(isDown ? CLOSE_MS / 10 : waitMs, timers, this.flush().then(this.flush));
   }
 
   #record(tallies: readonly PolicyTally[]): void {
