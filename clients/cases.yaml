@@ -33,6 +33,14 @@ policies:
     limits: [{ name: paced, algorithm: token-bucket, capacity: 1, refill: 2/s }]
   queue:
     limits: [{ name: queue, algorithm: leaky-bucket, rate: 1/h, queue: 1 }]
+  hourly:
+    limits:
+      - { name: rate, algorithm: leaky-bucket, rate: 1/h, queue: 10 }
+      - { name: running, algorithm: concurrency, limit: 10, ttl: 10m }
+  spaced:
+    limits:
+      - { name: rate, algorithm: leaky-bucket, rate: 20/m, queue: 10 }
+      - { name: running, algorithm: concurrency, limit: 1, ttl: 10m }
   many:
     limits: [{ name: daily, algorithm: token-bucket, capacity: 1000, refill: 1/d }]
 
@@ -190,6 +198,75 @@ cases:
     - { job: { job: queued }, eventually: true, expect: { allowed: false } }
     # It has taken no slot in the queue.
     - { check: { policy: queue }, expect: { allowed: true } }
+
+  # So a block or a lower rate applies to all other jobs, and they hold no permits.
+  only the first job takes a slot in a leaky bucket, and a cancelled job makes room:
+    - open: { url: [counted] }
+    - { check: { policy: hourly }, expect: { allowed: true } }
+    - schedule: { job: first, requests: [{ policy: many }, { policy: hourly }], ttlMs: 3000 }
+    - { sent: { method: extend }, eventually: true }
+    - schedule: { job: second, requests: [{ policy: api }, { policy: hourly }] }
+    - schedule: { job: third, policy: hourly }
+    - schedule: { job: impatient, policy: hourly, maxWaitMs: 200 }
+    - { job: { job: impatient }, eventually: true, expect: { allowed: false, limitName: rate } }
+    - { usage: { policy: hourly }, expect: { limits.1.held: 1 } }
+    - cancel: { job: third }
+    - { job: { job: third }, eventually: true, expect: { error: /cancel/ } }
+    - cancel: { job: first }
+    - { job: { job: first }, eventually: true, expect: { error: /cancel/ } }
+    - usage: { requests: [{ policy: many }, { policy: api }, { policy: hourly }] }
+      eventually: true
+      expect: { 0.limits.0.remaining: 1000, 1.limits.0.held: 1, 2.limits.1.held: 1 }
+    - cancel: { job: second }
+
+  a job whose key is blocked during its delay waits again, unless the block is too long:
+    - open: { url: [counted] }
+    - { check: { requests: &both [{ policy: spaced }, { policy: spaced, key: banned }] }, expect: { allowed: true } }
+    - schedule: { job: paused, policy: spaced, maxWaitMs: 600000 }
+    - schedule: { job: banned, policy: spaced, key: banned, maxWaitMs: 600000 }
+    - { usage: { requests: *both }, eventually: true, expect: { 0.limits.1.held: 1, 1.limits.1.held: 1 } }
+    - block: { policy: spaced, durationMs: 4000 }
+    - block: { policy: spaced, key: banned, durationMs: 3600000 }
+    - { job: { job: paused }, eventually: true, expect: { allowed: true } }
+    - { usage: { policy: spaced }, expect: { blocked: false } }
+    - { job: { job: banned }, eventually: true, expect: { allowed: false, limitName: blocked } }
+    - { usage: { policy: spaced, key: banned }, eventually: true, expect: { limits.1.held: 0 } }
+    - finish: { job: paused }
+
+  a small job does not overtake a large one, and an exhausted key holds up no other key:
+    - open: { url: [counted] }
+    - { check: { policy: api }, expect: { remaining: 1 } }
+    - schedule: { job: large, requests: [{ policy: many }, { policy: api, cost: 2 }] }
+    - { sent: { method: reserve, atLeast: 2 }, eventually: true }
+    - schedule: { job: small, policy: api }
+    - schedule: { job: other, requests: [{ policy: many }, { policy: user }] }
+    - { job: { job: other }, eventually: true, expect: { allowed: true } }
+    - { job: { job: small }, expect: { allowed: null } }
+    - cancel: { job: large }
+    - { job: { job: small }, eventually: true, expect: { allowed: true } }
+    - finish: { job: small }
+    - finish: { job: other }
+
+  with a maxWait of 0, all jobs that fit are allowed:
+    - open: { url: [slow] }
+    - schedule: { job: first, policy: api, maxWaitMs: 0 }
+    - schedule: { job: second, policy: api, maxWaitMs: 0 }
+    - { job: { job: first }, eventually: true, expect: { allowed: true } }
+    - { job: { job: second }, eventually: true, expect: { allowed: true } }
+    - schedule: { job: third, policy: api, maxWaitMs: 0 }
+    - { job: { job: third }, eventually: true, expect: { allowed: false } }
+    - finish: { job: first }
+    - finish: { job: second }
+
+  a job waits for the end of an outage if its policy denies:
+    - open: { url: [counted] }
+    - { ping: {}, expect: {} }
+    - service: cut
+    - schedule: { job: patient, policy: closed }
+    - { sent: { method: reserve }, eventually: true }
+    - service: mend
+    - { job: { job: patient }, eventually: true, expect: { allowed: true, source: local } }
+    - finish: { job: patient }
 
   a job and a response keep their permits beyond the ttl:
     - open: { url: [counted] }

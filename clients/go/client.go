@@ -52,6 +52,8 @@ type Client struct {
 	remote   *remote
 	fallback *fallback
 	queues   queues
+	open     context.Context // ends with Close
+	close    context.CancelFunc
 }
 
 // New returns a client. It connects at the first call.
@@ -62,7 +64,10 @@ func New(options Options) (*Client, error) {
 	if err := options.validate(); err != nil {
 		return nil, err
 	}
-	return &Client{newRemote(options), newFallback(options), queues{byName: map[string]*queue{}}}, nil
+	client := &Client{remote: newRemote(options), fallback: newFallback(options)}
+	client.queues.byName = map[queueName]*queue{}
+	client.open, client.close = context.WithCancel(context.Background())
+	return client, nil
 }
 
 // Check takes the cost of a request, if it is allowed. Several requests are decided as one: all or nothing.
@@ -94,21 +99,20 @@ func (c *Client) Ping(ctx context.Context) error {
 	return err
 }
 
-// Close sends pending settlements a last time, and closes the idle connections. Call it before the process ends.
+// Close ends the jobs that wait with [ErrClosed], sends pending settlements a last time, and closes the idle
+// connections. Jobs that run keep their permits, and settle when they end. Call it before the process ends.
 func (c *Client) Close() {
+	c.close()
 	c.remote.pending.send(true)
 	c.remote.transport.CloseIdleConnections()
 }
 
 func (c *Client) decide(ctx context.Context, method string, hint *waiter, requests ...Request) (*Reservation, error) {
-	if len(requests) == 0 || len(requests) > maxList {
-		return nil, mistake("requests must be 1 to %d, got %d", maxList, len(requests))
+	if err := cmp.Or(ctx.Err(), validateRequests(requests)); err != nil {
+		return nil, err
 	}
 	requests = slices.Clone(requests)
 	for at, request := range requests {
-		if err := cmp.Or(ctx.Err(), request.validate()); err != nil {
-			return nil, err
-		}
 		requests[at].Cost = copyOf(request.Cost)
 	}
 	body := decisionBody(method, requests, hint)
@@ -122,7 +126,7 @@ func (c *Client) decide(ctx context.Context, method string, hint *waiter, reques
 			reservation, err = c.fallback.decide(c.remote.catalog.Load(), method, requests, errors.Is(err, errOverload))
 		}
 		if err == nil {
-			reservation.settled = func() { c.queues.wake(queueName(requests)) }
+			reservation.settled = func() { c.queues.wake(requests) }
 		}
 		return reservation, err
 	}, (*Reservation).abandon)

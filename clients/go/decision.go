@@ -24,6 +24,9 @@ var ErrUnavailable = errors.New("tidegate: the service is unavailable")
 // ErrDenied is the error of [Reservation.Run] for a denial.
 var ErrDenied = errors.New("tidegate: denied")
 
+// ErrClosed is the error of [Client.Schedule] for a job that has not started before [Client.Close].
+var ErrClosed = errors.New("tidegate: the client is closed, so the job has not started")
+
 // A Request asks for units of a policy for one key. A list has one ID and one TTL: set them in any of its requests.
 type Request struct {
 	Policy string
@@ -115,6 +118,18 @@ func (p *Problem) Error() string { return "tidegate: " + p.Detail }
 
 func mistake(format string, values ...any) error {
 	return &Problem{Status: http.StatusBadRequest, Detail: fmt.Sprintf(format, values...)}
+}
+
+func validateRequests(requests []Request) error {
+	if len(requests) == 0 || len(requests) > maxList {
+		return mistake("requests must be 1 to %d, got %d", maxList, len(requests))
+	}
+	for _, request := range requests {
+		if err := request.validate(); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (r Request) validate() error {

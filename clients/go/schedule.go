@@ -5,8 +5,6 @@ import (
 	"crypto/rand"
 	"math"
 	"slices"
-	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -23,112 +21,56 @@ type waiter struct {
 	KeepMs   []float64 `json:"keepMs"`
 }
 
-// queue has the jobs with the same policies and keys. Only the first calls the service.
-type queue struct {
-	first, wake chan struct{} // a channel serves its senders in the order of their arrival
-	denial      atomic.Pointer[Decision]
-	jobs        int // guarded by the mutex of queues
-}
-
-type queues struct {
-	mutex  sync.Mutex
-	byName map[string]*queue
-}
-
-func queueName(requests []Request) (name string) {
-	for _, request := range requests {
-		name += request.Policy + "\x00" + request.Key + "\x00"
-	}
-	return name
-}
-
-func (l *queues) join(name string) (own *queue, leave func()) {
-	l.mutex.Lock()
-	defer l.mutex.Unlock()
-	if own = l.byName[name]; own == nil {
-		own = &queue{first: make(chan struct{}, 1), wake: make(chan struct{}, 1)}
-		l.byName[name] = own
-	}
-	own.jobs++
-	return own, func() {
-		l.mutex.Lock()
-		defer l.mutex.Unlock()
-		if own.jobs--; own.jobs == 0 {
-			delete(l.byName, name)
-		}
-	}
-}
-
-func (l *queues) wake(name string) {
-	l.mutex.Lock()
-	defer l.mutex.Unlock()
-	if own := l.byName[name]; own != nil {
-		select {
-		case own.wake <- struct{}{}:
-		default:
-		}
-	}
-}
-
 // job is one call of Schedule.
 type job struct {
 	client   *Client
 	requests []Request
 	since    time.Time
 	maxWait  time.Duration
+	arrival  int64
+	wake     chan struct{}
+	queue    *queue // guarded by the mutex of queues
 }
 
-func (j job) left() time.Duration { return max(0, j.maxWait-time.Since(j.since)) }
+func (j *job) left() time.Duration { return max(0, j.maxWait-time.Since(j.since)) }
 
 // Schedule is like [Client.Reserve], but waits for a turn under any limit. It returns a denial if no wait of up to
 // maxWait helps; with [Never] it waits as long as it takes. Pass the work to [Reservation.Run].
 func (c *Client) Schedule(ctx context.Context, maxWait time.Duration, requests ...Request) (*Reservation, error) {
-	j := job{c, requests, time.Now(), maxWait}
-	turn, err := j.findTurn(ctx)
-	if err != nil || !turn.Allowed || turn.Delay == 0 {
-		return turn, err
-	}
-	if turn.Delay > j.left() {
-		turn.abandon()
-		return &Reservation{Decision: turn.denied(turn.Delay)}, nil
-	}
-	if err := turn.awaitStart(ctx); err != nil {
+	if err := validateRequests(requests); err != nil {
 		return nil, err
 	}
-	for _, request := range requests {
-		// Only a key that was blocked meanwhile is denied a cost of 0.
-		request.Cost = Units(0)
-		if peeked, err := c.decide(ctx, "peek", nil, request); err != nil || !peeked.Allowed {
-			turn.abandon()
-			return peeked, err
-		}
+	j := &job{client: c, requests: requests, since: time.Now(), maxWait: maxWait}
+	j.arrival, j.wake = c.queues.arrivals.Add(1), make(chan struct{}, 1)
+	defer c.queues.leave(j)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(c.open, cancel)()
+	if c.open.Err() != nil {
+		return nil, ErrClosed
 	}
-	turn.Delay = 0
-	return turn, nil
+	turn, err := j.findTurn(ctx)
+	if err != nil && c.open.Err() != nil {
+		return nil, ErrClosed
+	}
+	return turn, err
 }
 
-func (j job) findTurn(ctx context.Context) (*Reservation, error) {
-	own, leave := j.client.queues.join(queueName(j.requests))
-	defer leave()
-	select {
-	case own.first <- struct{}{}:
-		defer func() { own.denial.Store(nil); <-own.first }()
-		return j.poll(ctx, own)
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	case <-time.After(j.maxWait):
-	}
-	if denial := own.denial.Load(); denial != nil {
-		return &Reservation{Decision: *denial}, nil
-	}
-	return j.ask(ctx, nil)
-}
-
-func (j job) poll(ctx context.Context, own *queue) (*Reservation, error) {
+// findTurn returns a reservation whose delay has passed, or a denial.
+func (j *job) findTurn(ctx context.Context) (*Reservation, error) {
 	id, onlyHeld := rand.Text(), false
 	var firstDenial time.Time
 	lastDenials := make([]time.Time, len(j.requests))
 	for {
+		if isFirst, denial := j.client.queues.lineUp(j); !isFirst {
+			if j.left() == 0 {
+				return j.giveUp(ctx, denial)
+			}
+			if err := sleep(ctx, j.left(), j.wake); err != nil {
+				return nil, err
+			}
+			continue
+		}
 		hint := waiter{ID: id, WaitedMs: milliseconds(time.Since(j.since)), KeepMs: make([]float64, len(j.requests))}
 		pauseMs := min(10+hint.WaitedMs/4, maxPauseMs)
 		if onlyHeld {
@@ -150,7 +92,7 @@ func (j job) poll(ctx context.Context, own *queue) (*Reservation, error) {
 		if onlyHeld = turn.OnlyHeld; j.left() == 0 || !onlyHeld && turn.RetryAfter > j.left() {
 			return turn, nil
 		}
-		own.denial.Store(&turn.Decision)
+		j.waitFor(turn.Decision)
 		if firstDenial.IsZero() {
 			firstDenial = time.Now()
 		}
@@ -159,14 +101,33 @@ func (j job) poll(ctx context.Context, own *queue) (*Reservation, error) {
 				lastDenials[at] = time.Now()
 			}
 		}
-		if err := sleep(ctx, min(turn.RetryAfter, duration(pauseMs), j.left()), own.wake); err != nil {
+		if err := sleep(ctx, min(turn.RetryAfter, duration(pauseMs), j.left()), j.wake); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// ask reserves. A slot in a queue cannot be returned, so a job that may not wait for ever peeks first.
-func (j job) ask(ctx context.Context, hint *waiter) (*Reservation, error) {
+// giveUp returns the denial of the job ahead. If that waits only for an answer, there may be room for this job too.
+func (j *job) giveUp(ctx context.Context, denial *Decision) (*Reservation, error) {
+	j.client.queues.leave(j)
+	if denial == nil {
+		return j.ask(ctx, nil)
+	}
+	return &Reservation{Decision: *denial}, nil
+}
+
+// waitFor moves the job to the queue of the key that a denial describes, so that it holds up no other key.
+func (j *job) waitFor(denial Decision) {
+	at := slices.IndexFunc(denial.Parts, func(part *Decision) bool {
+		return part != nil && part.Policy == denial.Policy && part.Key == denial.Key
+	})
+	denial.Parts, denial.Crossed = nil, nil
+	j.client.queues.waitFor(j, j.requests[max(at, 0)], denial)
+}
+
+// ask reserves, and waits for the delay. The job stays in its queue meanwhile, so later jobs take no slots.
+func (j *job) ask(ctx context.Context, hint *waiter) (*Reservation, error) {
+	// A slot in a leaky bucket cannot be returned, so a job that may not wait for ever peeks first.
 	for _, request := range j.requests {
 		if j.maxWait == Never || !j.client.remote.catalog.Load().mayQueue(request) {
 			continue
@@ -179,7 +140,47 @@ func (j job) ask(ctx context.Context, hint *waiter) (*Reservation, error) {
 			return &Reservation{Decision: peeked.denied(peeked.Delay)}, nil
 		}
 	}
-	return j.client.decide(ctx, "reserve", hint, j.requests...)
+	turn, err := j.client.decide(ctx, "reserve", hint, j.requests...)
+	if err != nil || !turn.Allowed || turn.Delay == 0 {
+		return turn, err
+	}
+	result, err := j.delay(ctx, turn)
+	if result != turn {
+		turn.abandon()
+	}
+	return result, err
+}
+
+// delay returns the turn after its delay, or a denial if that is too long or a key was blocked meanwhile.
+func (j *job) delay(ctx context.Context, turn *Reservation) (*Reservation, error) {
+	denial := turn.denied(turn.Delay)
+	if at := slices.IndexFunc(turn.Parts, func(p *Decision) bool { return p != nil && p.Delay == turn.Delay }); at >= 0 {
+		denial = turn.Parts[at].denied(turn.Delay)
+		denial.Parts = turn.Parts
+	}
+	if turn.Delay > j.left() {
+		return &Reservation{Decision: denial}, nil
+	}
+	j.waitFor(denial)
+	if err := turn.awaitStart(ctx); err != nil {
+		return nil, err
+	}
+	for at, request := range j.requests {
+		// Only a blocked key is denied a cost of 0.
+		request.Cost = Units(0)
+		peeked, err := j.client.Peek(ctx, request)
+		if err != nil {
+			return nil, err
+		}
+		if !peeked.Allowed {
+			blocked := &Reservation{Decision: peeked}
+			blocked.Parts = make([]*Decision, len(j.requests))
+			blocked.Parts[at] = &peeked
+			return blocked, nil
+		}
+	}
+	turn.Delay = 0
+	return turn, nil
 }
 
 func (c *catalog) mayQueue(request Request) bool {

@@ -1,6 +1,7 @@
 """The driver of clients/python for clients/cases.yaml: driver.py wsgi|asgi|fastapi. See clients/README.md."""
 
 import asyncio
+import ctypes
 import inspect
 import json
 import logging
@@ -11,7 +12,7 @@ import ssl
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, contextmanager
 from dataclasses import is_dataclass
 from datetime import datetime
 from functools import partial
@@ -95,25 +96,40 @@ class Driver(logging.Handler):
     async def do_extend(self):
         return {"extended": await self.call("extend", self.reservation)}
 
-    async def do_schedule(self, job, maxWaitMs=math.inf, requests=None, policy=None, **request):
-        block = self.client.schedule(requests or policy, **request, max_wait=maxWaitMs / 1000)
+    async def do_schedule(self, job, maxWaitMs=math.inf, ttlMs=None, requests=None, policy=None, **request):
+        ttl = ttlMs and ttlMs / 1000
+        block = self.client.schedule(requests or policy, **request, max_wait=maxWaitMs / 1000, ttl=ttl)
         own = self.jobs[job] = {"finished": threading.Event() if KIND == "wsgi" else asyncio.Event()}
 
+        @contextmanager
+        def recording():
+            try:
+                yield
+            except (TidegateError, asyncio.CancelledError) as error:
+                own["turn"] = {"error": str(error) or "cancelled"}
+
         def work():
-            with block as own["turn"]:
+            with recording(), block as own["turn"]:
                 own["finished"].wait()
 
         async def async_work():
-            async with block as own["turn"]:
-                await own["finished"].wait()
+            with recording():
+                async with block as own["turn"]:
+                    await own["finished"].wait()
 
         if KIND == "wsgi":
-            threading.Thread(target=work, daemon=True).start()
+            (thread := threading.Thread(target=work, daemon=True)).start()
+            # Dramatiq's time limit interrupts a thread in this way.
+            interrupt = ctypes.pythonapi.PyThreadState_SetAsyncExc
+            own["cancel"] = partial(interrupt, ctypes.c_ulong(thread.ident), ctypes.py_object(asyncio.CancelledError))
         else:
-            own["task"] = asyncio.create_task(async_work())
+            own["cancel"] = asyncio.create_task(async_work()).cancel
 
     async def do_job(self, job):
         return describe(self.jobs[job].get("turn"))
+
+    async def do_cancel(self, job):
+        self.jobs[job]["cancel"]()
 
     async def do_finish(self, job):
         self.jobs[job]["finished"].set()

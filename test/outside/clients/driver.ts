@@ -15,7 +15,7 @@ import { createClient, localFallback } from "tidegate-client";
 let client: Limiter;
 let reservation: Reservation;
 let held: ServerResponse;
-const jobs = new Map<string, { result: object; finish(): void }>();
+const jobs = new Map<string, { result: object; finish(): void; cancel(): void }>();
 let warnings = 0;
 process.on("warning", (warning) => {
   if (/^TIDEGATE_(STORE_UNAVAILABLE|EXACT_KEY)$/.test(Object(warning).code)) warnings += 1;
@@ -53,21 +53,29 @@ const STEPS: Record<string, (fields: any) => Promise<unknown>> = {
   settle: ({ used }) =>
     client.settle(reservation, Array.isArray(used) ? used.map((one) => one ?? undefined) : used),
   extend: async () => ({ extended: await client.extend(reservation) }),
-  async schedule({ job, maxWaitMs, ...request }) {
+  async schedule({ job, maxWaitMs, ttlMs, ...request }) {
     const { promise, resolve } = Promise.withResolvers<void>();
-    const own = { result: {}, finish: resolve };
+    const controller = new AbortController();
+    const own = {
+      result: {},
+      finish: resolve,
+      cancel: () => controller.abort(new Error("cancelled")),
+    };
+    const options = { maxWait: maxWaitMs, ttl: ttlMs, signal: controller.signal };
     jobs.set(job, own);
     const work = (turn: Reservation) => {
       own.result = turn;
       return promise;
     };
-    client.schedule(request.requests ?? request, work, { maxWait: maxWaitMs }).then(
+    client.schedule(request.requests ?? request, work, options).then(
       (decision) => (own.result = decision),
       (error) => (own.result = { error: error.message }),
     );
   },
   job: async ({ job }) => jobs.get(job)!.result,
   finish: async ({ job }) => jobs.get(job)!.finish(),
+  cancel: async ({ job }) => jobs.get(job)!.cancel(),
+  close: async () => void client.close(),
   async burst({ count, ...request }) {
     const all = await Promise.all(Array.from({ length: count }, () => client.check(request)));
     return { allowed: all.filter(({ allowed }) => allowed).length };

@@ -37,6 +37,7 @@ type fields map[string]any
 type job struct {
 	result atomic.Pointer[fields]
 	finish chan struct{}
+	cancel context.CancelFunc
 }
 
 // lineCounter counts the records of a logger.
@@ -125,6 +126,12 @@ func take(ctx context.Context, s step) (result any, err error) {
 	case "finish":
 		close(jobs[s.Job].finish)
 		return fields{}, nil
+	case "cancel":
+		jobs[s.Job].cancel()
+		return fields{}, nil
+	case "close":
+		go client.Close()
+		return fields{}, nil
 	case "burst":
 		var allowed atomic.Int64
 		var group sync.WaitGroup
@@ -151,6 +158,7 @@ func take(ctx context.Context, s step) (result any, err error) {
 func schedule(ctx context.Context, s step) *job {
 	own, maxWait := &job{finish: make(chan struct{})}, tidegate.Never
 	own.result.Store(&fields{})
+	ctx, own.cancel = context.WithCancel(ctx)
 	if s.MaxWaitMs != nil {
 		maxWait = *s.MaxWaitMs * time.Millisecond
 	}

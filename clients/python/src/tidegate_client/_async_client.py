@@ -137,7 +137,9 @@ class AsyncClient:
                 with suppress(RuntimeError):
                     loop.call_soon_threadsafe(woken.set)
 
-            steps = self._sync._find_turn(body, max_wait, wake)
+            steps = self._sync._find_turn(
+                body, max_wait, wake=wake, abandon=lambda turn: self._sync._settle_later(turn, UNUSED)
+            )
             # The first step joins the queue. It runs here, because threads would change the order.
             next(steps)
             while not isinstance(step := await hold(self._sync, lambda: advance(steps), steps.close), Decision):

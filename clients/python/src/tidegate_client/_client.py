@@ -2,8 +2,8 @@
 
 import math
 import os
+import queue
 import re
-import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -35,13 +35,15 @@ from ._decision import (
 from ._fallback import Fallback
 from ._keeper import Keeper
 from ._remote import MAX_IN_FLIGHT, OverloadError, Remote
-from ._turns import Steps, WaitQueues, too_late
+from ._turns import Job, Steps
+from ._wait_queues import Waiter, WaitQueues
 
 Requests = str | Sequence[CheckRequest]
 """The name of a policy, or a list of requests that is decided as one."""
 
 HTTP_OVERLOAD = 429, 503, 504, 529
 UNUSED = {"used": 0, "outcome": "other"}
+MAX_SLEEP_SECONDS = 0.25
 EXACT_KEY = (
     'reset or block got a key with a "*" or an IP range, and changed only the key with exactly that name. '
     "To reset many keys, put a version into them and raise it. To block many, use an override."
@@ -121,12 +123,16 @@ class Client:
         """Like reserve(), but waits for a turn. It is denied if no wait of up to `max_wait` helps."""
         body = body_of(policy, key, fields) | present(ttl=duration(ttl))
 
+        def abandon(turn: Decision) -> None:
+            # Not in the background: a forked worker that is terminated waits for no thread, and skips atexit.
+            self.settle(turn, 0, outcome="other")
+
         def wait() -> Decision:
-            woken = threading.Event()
-            with closing(self._find_turn(body, max_wait, woken.set)) as steps:
+            # Unlike an Event, it is safe if a signal handler calls close().
+            wakes: queue.SimpleQueue[None] = queue.SimpleQueue()
+            with closing(self._find_turn(body, max_wait, wake=lambda: wakes.put(None), abandon=abandon)) as steps:
                 while not isinstance(step := advance(steps), Decision):
-                    woken.wait(step)
-                    woken.clear()
+                    pause(step, wakes)
             return step
 
         return self._holding(wait)
@@ -191,10 +197,13 @@ class Client:
         self._own.remote.send([])
 
     def close(self) -> None:
-        """Sends pending settlements a last time, and closes the connections. The end of the process does that too."""
-        if own := self._processes.get(os.getpid()):
-            own.keeper.close()
-            own.remote.close()
+        """Ends the jobs that wait, sends pending settlements a last time, and closes the idle connections.
+
+        From now on, schedule() raises TidegateError. Jobs that run keep their permits, and settle when they end.
+        """
+        self._own.queues.close()
+        self._own.keeper.close()
+        self._own.remote.close()
 
     @property
     def _own(self) -> Process:
@@ -259,38 +268,34 @@ class Client:
             raise
         self.settle(reservation)
 
-    def _find_turn(self, body: Json, max_wait: float, wake: Callable[[], object]) -> Steps:
-        end = time.monotonic() + max_wait
-
-        def ask(hint: Json) -> Decision:
-            # A slot in a queue cannot be returned, so peek first.
-            for request in requests_in(body) if end < math.inf else ():
-                if self._may_queue(request):
-                    peeked = self._decide("peek", present(**request | {"ttl": None}))
-                    if peeked.delay > max(end - time.monotonic(), 0):
-                        return too_late(peeked)
-            return self._decide("reserve", body | hint)
-
-        turn = yield from self._own.queues.wait(body, ask, end, wake)
-        if not turn.allowed or not turn.delay:
-            return turn
-        decision = too_late(turn)
-        try:
-            if (start := time.monotonic() + turn.delay) <= end:
-                while (left := start - time.monotonic()) > 0:
-                    yield left
-                # Only a key that was blocked meanwhile is denied a cost of 0.
-                peeks = (self._decide("peek", present(**one | {"ttl": None, "cost": 0})) for one in requests_in(body))
-                decision = next((peeked for peeked in peeks if not peeked.allowed), turn)
-            return decision
-        finally:
-            if decision is not turn:
-                self._settle_later(turn, UNUSED)
+    def _find_turn(
+        self, body: Json, max_wait: float, *, wake: Callable[[], object], abandon: Callable[[Decision], object]
+    ) -> Steps:
+        return Job(
+            body=body,
+            max_wait=max_wait,
+            waiter=Waiter([(request["policy"], request["key"]) for request in requests_in(body)], wake),
+            queues=self._own.queues,
+            decide=self._decide,
+            may_queue=self._may_queue,
+            abandon=abandon,
+        ).find_turn()
 
     def _may_queue(self, request: Json) -> bool:
         plans = (self._own.remote.catalog or {}).get("limits", {}).get(request["policy"])
         limits = request.get("limits") or [limit for plan in (plans or {}).values() for limit in plan]
         return not limits or any(limit.get("algorithm") == "leaky-bucket" for limit in limits)
+
+
+def pause(seconds: float, wakes: "queue.SimpleQueue[None]") -> None:
+    """Sleeps in short steps. An exception from another thread, such as Dramatiq's time limit, arrives between them."""
+    end = time.monotonic() + seconds
+    while (left := end - time.monotonic()) > 0:
+        with suppress(queue.Empty):
+            wakes.get(timeout=min(left, MAX_SLEEP_SECONDS))
+            break
+    while not wakes.empty():
+        wakes.get()
 
 
 def advance(steps: Steps) -> float | Decision:

@@ -79,9 +79,10 @@ class Keeper:
         except TidegateError:
             self._plan(held, 0)
             raise
-        except BaseException:
-            # A timeout of gevent, or a signal.
-            self._send_again(held, fields)
+        except BaseException as error:
+            # A timeout of gevent, or a signal. A forked worker that is terminated skips atexit, so it cannot wait.
+            if self._send_again(held, fields) and isinstance(error, SystemExit):
+                self._visit(held)
             raise
 
     def hand_over(self, held: Held, fields: Json) -> None:

@@ -2,13 +2,13 @@
 
 import math
 import os
-import threading
 import time
 from collections.abc import Callable, Generator
 from dataclasses import dataclass, field, replace
 
-from ._decision import Decision, Json, requests_in
+from ._decision import Decision, Json, TidegateError, present, requests_in
 from ._fallback import deny
+from ._wait_queues import Waiter, WaitQueues
 
 MAX_PAUSE_MS = 1000
 POSITION_SECONDS = 2
@@ -17,71 +17,104 @@ Steps = Generator[float, None, Decision]
 """Yields the seconds to pause, unless the waiter is woken before. The first step makes no call."""
 
 
-@dataclass
-class WaitQueue:
-    wakes: dict[Callable[[], object], None] = field(default_factory=dict)
-    denial: Decision | None = None
+@dataclass(kw_only=True)
+class Job:
+    """One call of schedule()."""
 
+    body: Json
+    max_wait: float
+    waiter: Waiter
+    queues: WaitQueues
+    decide: Callable[[str, Json], Decision]
+    may_queue: Callable[[Json], bool]
+    abandon: Callable[[Decision], object]
+    """Returns the cost and the permits of a turn that is not used."""
+    since: float = field(default_factory=time.monotonic)
 
-class WaitQueues:
-    """The jobs of a process. Of those with the same keys, only the first calls the service."""
-
-    def __init__(self) -> None:
-        self._queues: dict[object, WaitQueue] = {}
-        # The garbage collector may end a generator, whose block then settles, while this thread has the lock.
-        self._lock = threading.RLock()
-
-    def wake(self) -> None:
-        """Call it after a settlement: a job may need its permits."""
-        with self._lock:
-            queues = [queue for queue in self._queues.values() if not queue.denial or queue.denial.only_held]
-            firsts = [next(iter(queue.wakes)) for queue in queues if queue.wakes]
-        for wake in firsts:
-            wake()
-
-    def wait(self, body: Json, ask: Callable[[Json], Decision], end: float, wake: Callable[[], object]) -> Steps:
-        name = tuple((one["policy"], one["key"]) for one in requests_in(body))
-        since = time.monotonic()
-        with self._lock:
-            queue = self._queues.setdefault(name, WaitQueue())
-            queue.wakes[wake] = None
+    def find_turn(self) -> Steps:
+        """Returns a reservation whose delay has passed, or a denial."""
         try:
+            self.queues.line_up(self.waiter)
             yield 0
-            while True:
-                with self._lock:
-                    if next(iter(queue.wakes)) is wake:
-                        break
-                if (left := end - time.monotonic()) <= 0:
-                    return queue.denial or ask({})
-                yield min(left, 60)
-            return (yield from poll(queue, len(name), ask, since, end))
+            return (yield from self._poll())
         finally:
-            with self._lock:
-                del queue.wakes[wake]
-                if not (following := next(iter(queue.wakes), None)):
-                    del self._queues[name]
-            if following:
-                following()
+            self.queues.leave(self.waiter)
 
+    def _poll(self) -> Steps:
+        hint: Json = {"id": os.urandom(12).hex()}
+        count = len(self.waiter.names)
+        kept_until = [math.inf if count == 1 else 0.0] * count
+        denied_at, only_held = None, False
+        while True:
+            while queue := self.queues.line_up(self.waiter):
+                self._raise_if_closed()
+                if not self._left():
+                    self.queues.leave(self.waiter)
+                    # If the queue waits only for an answer, the limits may have room for this job too.
+                    return (yield from self._ask({})) if (denial := queue.denial) is None else denial
+                yield min(self._left(), 60)
+            now = time.monotonic()
+            waited_ms = (now - self.since) * 1000
+            keep_ms = min(10 + (math.sqrt(waited_ms) / 2 if only_held else waited_ms / 4), MAX_PAUSE_MS)
+            hint |= {"waitedMs": waited_ms, "keepMs": [keep_ms if now < until else 0 for until in kept_until]}
+            decision = yield from self._ask({"waiter": hint | present(deniedMs=denied_at and (now - denied_at) * 1000)})
+            left, only_held = self._left(), decision.only_held
+            if decision.allowed or decision.retry_after is None or left <= (0 if only_held else decision.retry_after):
+                return decision
+            self._wait_for(decision)
+            denied_at = denied_at or time.monotonic()
+            for index, part in enumerate(decision.parts):
+                if part is not None and not part.allowed:
+                    kept_until[index] = max(kept_until[index], time.monotonic() + POSITION_SECONDS)
+            yield min(decision.retry_after, keep_ms / 1000, left)
 
-def poll(queue: WaitQueue, count: int, ask: Callable[[Json], Decision], since: float, end: float) -> Steps:
-    hint: Json = {"id": os.urandom(12).hex()}
-    kept_until = [math.inf if count == 1 else 0.0] * count
-    denied_at, only_held = None, False
-    while True:
-        now, queue.denial = time.monotonic(), None
-        waited_ms = (now - since) * 1000
-        keep_ms = min(10 + (math.sqrt(waited_ms) / 2 if only_held else waited_ms / 4), MAX_PAUSE_MS)
-        hint |= {"waitedMs": waited_ms, "keepMs": [keep_ms if now < until else 0 for until in kept_until]}
-        decision = ask({"waiter": hint | ({} if denied_at is None else {"deniedMs": (now - denied_at) * 1000})})
-        left, only_held = end - time.monotonic(), decision.only_held
-        if decision.allowed or decision.retry_after is None or left <= (0 if only_held else decision.retry_after):
-            return decision
-        queue.denial, denied_at = decision, denied_at or now
-        for index, part in enumerate(decision.parts):
-            if part is not None and not part.allowed:
-                kept_until[index] = max(kept_until[index], now + POSITION_SECONDS)
-        yield min(decision.retry_after, keep_ms / 1000, left)
+    def _ask(self, hint: Json) -> Steps:
+        """Reserves, and waits for the delay. The job stays in its queue meanwhile, so later jobs take no slots."""
+        self._raise_if_closed()
+        # A slot in a leaky bucket cannot be returned, so peek first.
+        for request in requests_in(self.body) if self.max_wait < math.inf else ():
+            if self.may_queue(request) and (peeked := self._peek(request)).delay > self._left():
+                return too_late(peeked)
+        turn, result = self.decide("reserve", self.body | hint), None
+        try:
+            decision = (yield from self._delay(turn)) if turn.allowed and turn.delay else turn
+            self._raise_if_closed()
+            result = decision
+            return result
+        finally:
+            if result is not turn:
+                self.abandon(turn)
+
+    def _delay(self, turn: Decision) -> Steps:
+        """Returns the turn after its delay, or a denial if that is too long or a key was blocked meanwhile."""
+        slowest = next((part for part in turn.parts if part and part.delay == turn.delay), turn)
+        denial = too_late(replace(slowest, parts=turn.parts))
+        if turn.delay > self._left():
+            return denial
+        self._wait_for(denial)
+        start = time.monotonic() + turn.delay
+        while (left := start - time.monotonic()) > 0:
+            self._raise_if_closed()
+            yield left
+        # Only a blocked key is denied a cost of 0.
+        peeks = [self._peek(request | {"cost": 0}) for request in requests_in(self.body)]
+        return next((replace(peeked, parts=[*peeks]) for peeked in peeks if not peeked.allowed), turn)
+
+    def _wait_for(self, denial: Decision) -> None:
+        """Moves to the queue of the key that the denial describes, so that the job holds up no other key."""
+        names = [None if part is None else (part.policy, part.key) for part in denial.parts]
+        index = names.index(name) if (name := (denial.policy, denial.key)) in names else 0
+        self.queues.join(self.waiter, self.waiter.names[index]).denial = replace(denial, parts=[], crossed=[])
+
+    def _peek(self, request: Json) -> Decision:
+        return self.decide("peek", present(**request | {"ttl": None}))
+
+    def _left(self) -> float:
+        return max(self.since + self.max_wait - time.monotonic(), 0)
+
+    def _raise_if_closed(self) -> None:
+        if self.queues.is_closed:
+            raise TidegateError("the client is closed, so the job has not started")
 
 
 def too_late(decision: Decision) -> Decision:
