@@ -268,6 +268,46 @@ cases:
     - { job: { job: patient }, eventually: true, expect: { allowed: true, source: local } }
     - finish: { job: patient }
 
+  a job that starts late holds back the next one, although the leaky bucket is empty:
+    - open: {}
+    - check: &late { policy: api, limits: [{ algorithm: leaky-bucket, rate: 20/m, queue: 10 }] }
+    - schedule: { job: late, requests: [{ policy: many }, *late] }
+    - { usage: { policy: many }, eventually: true, expect: { limits.0.held: 1 } }
+    - stall: { ms: 6000 }
+    - { job: { job: late }, eventually: true, expect: { allowed: true } }
+    - schedule: { <<: *late, job: next, maxWaitMs: 0 }
+    - { job: { job: next }, eventually: true, expect: { allowed: false } }
+    - finish: { job: late }
+
+  close ends the jobs that wait, and waits for those that run:
+    - open: {}
+    - schedule: { job: running, policy: hourly }
+    - { job: { job: running }, eventually: true, expect: { allowed: true } }
+    - schedule: { job: delayed, policy: hourly }
+    - { usage: { policy: hourly }, eventually: true, expect: { limits.1.held: 2 } }
+    - schedule: { job: queued, policy: hourly }
+    - close: { timeoutMs: 600000 }
+    - { job: { job: delayed }, eventually: true, expect: { error: /closed/ } }
+    - { job: { job: queued }, eventually: true, expect: { error: /closed/ } }
+    - schedule: { job: new, policy: many }
+    - { job: { job: new }, eventually: true, expect: { error: /closed/ } }
+    - { usage: { policy: hourly }, eventually: true, expect: { limits.1.held: 1 } }
+    - { closed: {}, expect: { closed: false } }
+    - finish: { job: running }
+    - { closed: {}, eventually: true, expect: { closed: true } }
+    - open: {}
+    - { usage: { policy: hourly }, expect: { limits.1.held: 0 } }
+
+  close releases the permit of a job that outlasts its timeout:
+    - open: {}
+    - schedule: { job: endless, policy: jobs }
+    - { job: { job: endless }, eventually: true, expect: { allowed: true } }
+    - close: { timeoutMs: 200 }
+    - { closed: {}, eventually: true, expect: { closed: true } }
+    - open: {}
+    - { check: { policy: jobs }, expect: { allowed: true } }
+    - finish: { job: endless }
+
   a job and a response keep their permits beyond the ttl:
     - open: { url: [counted] }
     - serve: { policy: brief }

@@ -80,7 +80,7 @@ func TestALateOrLostSettlementIsLogged(t *testing.T) {
 	service.Close()
 	receipt, _ := lost.Settle(tidegate.Settlement{})
 	testservice.Equal(t, receipt.Pending, true)
-	service.Client.Close()
+	service.Client.Close(ctx)
 	testservice.Equal(t, strings.Contains(service.Log.String(), "A settlement was lost"), true)
 }
 
@@ -143,7 +143,7 @@ func TestAWrongSettlementThatIsSentAgainStillReleasesItsPermit(t *testing.T) {
 	service.BeforeNextAnswer(func() { panic(http.ErrAbortHandler) })
 	receipt, _ := reservation.Settle(tidegate.Settlement{Outcome: "misspelt"})
 	testservice.Equal(t, receipt.Pending, true)
-	service.Client.Close()
+	service.Client.Close(ctx)
 	decision, _ := service.Client.Check(ctx, request)
 	testservice.Equal(t, decision.Allowed, true)
 }

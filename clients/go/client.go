@@ -12,6 +12,8 @@ import (
 	"log/slog"
 	"regexp"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -52,6 +54,9 @@ type Client struct {
 	remote   *remote
 	fallback *fallback
 	queues   queues
+	spacing  spacing
+	waiting  atomic.Int64    // calls of Schedule
+	running  sync.Map        // of each *Reservation in Run
 	open     context.Context // ends with Close
 	close    context.CancelFunc
 }
@@ -66,6 +71,7 @@ func New(options Options) (*Client, error) {
 	}
 	client := &Client{remote: newRemote(options), fallback: newFallback(options)}
 	client.queues.byName = map[queueName]*queue{}
+	client.spacing.notBefore = map[queueName]time.Time{}
 	client.open, client.close = context.WithCancel(context.Background())
 	return client, nil
 }
@@ -99,14 +105,6 @@ func (c *Client) Ping(ctx context.Context) error {
 	return err
 }
 
-// Close ends the jobs that wait with [ErrClosed], sends pending settlements a last time, and closes the idle
-// connections. Jobs that run keep their permits, and settle when they end. Call it before the process ends.
-func (c *Client) Close() {
-	c.close()
-	c.remote.pending.send(true)
-	c.remote.transport.CloseIdleConnections()
-}
-
 func (c *Client) decide(ctx context.Context, method string, hint *waiter, requests ...Request) (*Reservation, error) {
 	if err := cmp.Or(ctx.Err(), validateRequests(requests)); err != nil {
 		return nil, err
@@ -126,6 +124,7 @@ func (c *Client) decide(ctx context.Context, method string, hint *waiter, reques
 			reservation, err = c.fallback.decide(c.remote.catalog.Load(), method, requests, errors.Is(err, errOverload))
 		}
 		if err == nil {
+			reservation.running = &c.running
 			reservation.settled = func() { c.queues.wake(requests) }
 		}
 		return reservation, err

@@ -129,7 +129,7 @@ func (r *remote) decide(one call) (*Reservation, error) {
 		return nil, err
 	}
 	reservation := &Reservation{Decision: granted.decision()}
-	reservation.Headers, reservation.Denial = answer.Headers, answer.Denial
+	reservation.Headers, reservation.Denial, reservation.gapsMs = answer.Headers, answer.Denial, answer.GapsMs
 	reservation.start = time.Now().Add(reservation.Delay)
 	if ttlMs := granted.TTLMs; ttlMs > 0 {
 		reservation.pause = duration(min(ttlMs, cmp.Or(granted.PermitTTLMs, ttlMs)) / extensionsPerTTL)

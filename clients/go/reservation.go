@@ -78,6 +78,8 @@ type Reservation struct {
 	Decision
 	start   time.Time     // the end of its Delay
 	pause   time.Duration // between two extensions; 0 if it needs none
+	gapsMs  []float64     // for each request: its time in a leaky bucket
+	running *sync.Map     // of its client
 	settled func()
 	mutex   sync.Mutex
 	holder  holder // nil if nothing is held
@@ -88,6 +90,10 @@ type Reservation struct {
 func (r *Reservation) Run(ctx context.Context, work func() error) error {
 	if !r.Allowed {
 		return fmt.Errorf("%w: %s", ErrDenied, r.Denial.Detail)
+	}
+	if r.running != nil {
+		r.running.Store(r, nil)
+		defer r.running.Delete(r)
 	}
 	if err := r.awaitStart(ctx); err != nil {
 		return err

@@ -11,6 +11,8 @@ import (
 const (
 	maxPauseMs   = 1_000
 	positionTime = 2 * time.Second
+	// A job that was held back for longer peeks for a block again. After shorter waits, that would lower the rate.
+	freshPeek = 100 * time.Millisecond
 )
 
 // waiter lets processes take turns. clients/README.md describes its fields.
@@ -24,6 +26,7 @@ type waiter struct {
 // job is one call of Schedule.
 type job struct {
 	client   *Client
+	caller   context.Context // Close does not end it
 	requests []Request
 	since    time.Time
 	maxWait  time.Duration
@@ -40,20 +43,25 @@ func (c *Client) Schedule(ctx context.Context, maxWait time.Duration, requests .
 	if err := validateRequests(requests); err != nil {
 		return nil, err
 	}
-	j := &job{client: c, requests: requests, since: time.Now(), maxWait: maxWait}
+	if c.open.Err() != nil {
+		return nil, ErrClosed
+	}
+	c.waiting.Add(1)
+	defer c.waiting.Add(-1)
+	j := &job{client: c, caller: ctx, requests: requests, since: time.Now(), maxWait: maxWait}
 	j.arrival, j.wake = c.queues.arrivals.Add(1), make(chan struct{}, 1)
 	defer c.queues.leave(j)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(c.open, cancel)()
-	if c.open.Err() != nil {
-		return nil, ErrClosed
-	}
 	turn, err := j.findTurn(ctx)
-	if err != nil && c.open.Err() != nil {
-		return nil, ErrClosed
+	if c.open.Err() == nil {
+		return turn, err
 	}
-	return turn, err
+	if err == nil {
+		turn.abandon()
+	}
+	return nil, ErrClosed
 }
 
 // findTurn returns a reservation whose delay has passed, or a denial.
@@ -140,31 +148,52 @@ func (j *job) ask(ctx context.Context, hint *waiter) (*Reservation, error) {
 			return &Reservation{Decision: peeked.denied(peeked.Delay)}, nil
 		}
 	}
-	turn, err := j.client.decide(ctx, "reserve", hint, j.requests...)
-	if err != nil || !turn.Allowed || turn.Delay == 0 {
+	asked := time.Now()
+	// Close must wait for this answer, to return its permits.
+	turn, err := j.client.decide(j.caller, "reserve", hint, j.requests...)
+	if err != nil || !turn.Allowed {
 		return turn, err
 	}
-	result, err := j.delay(ctx, turn)
+	result, err := j.start(ctx, turn, asked.Add(turn.Delay))
 	if result != turn {
 		turn.abandon()
 	}
 	return result, err
 }
 
-// delay returns the turn after its delay, or a denial if that is too long or a key was blocked meanwhile.
-func (j *job) delay(ctx context.Context, turn *Reservation) (*Reservation, error) {
-	denial := turn.denied(turn.Delay)
-	if at := slices.IndexFunc(turn.Parts, func(p *Decision) bool { return p != nil && p.Delay == turn.Delay }); at >= 0 {
-		denial = turn.Parts[at].denied(turn.Delay)
-		denial.Parts = turn.Parts
+// start returns the turn once its slot has come, and no late job holds it back. It returns a denial if that takes too
+// long, or if a key is blocked meanwhile.
+func (j *job) start(ctx context.Context, turn *Reservation, due time.Time) (*Reservation, error) {
+	defer turn.keep()()
+	at := max(slices.IndexFunc(turn.Parts, func(p *Decision) bool { return p != nil && p.Delay == turn.Delay }), 0)
+	for wait := turn.Delay; ; wait, turn.Delay = 0, 0 {
+		if wait == 0 {
+			if at, wait = j.client.spacing.start(j.requests, turn.gapsMs, due); wait == 0 {
+				return turn, nil
+			}
+		}
+		denial := turn.denied(wait)
+		if at < len(turn.Parts) && turn.Parts[at] != nil {
+			denial = turn.Parts[at].denied(wait)
+			denial.Parts = turn.Parts
+		}
+		if wait > j.left() {
+			return &Reservation{Decision: denial}, nil
+		}
+		j.waitFor(denial)
+		if err := sleep(ctx, wait, nil); err != nil {
+			return nil, err
+		}
+		if turn.Delay > 0 || wait > freshPeek {
+			if blocked, err := j.findBlock(ctx); blocked != nil || err != nil {
+				return blocked, err
+			}
+		}
 	}
-	if turn.Delay > j.left() {
-		return &Reservation{Decision: denial}, nil
-	}
-	j.waitFor(denial)
-	if err := turn.awaitStart(ctx); err != nil {
-		return nil, err
-	}
+}
+
+// findBlock returns the denial of a key that is blocked, or nil.
+func (j *job) findBlock(ctx context.Context) (*Reservation, error) {
 	for at, request := range j.requests {
 		// Only a blocked key is denied a cost of 0.
 		request.Cost = Units(0)
@@ -179,8 +208,7 @@ func (j *job) delay(ctx context.Context, turn *Reservation) (*Reservation, error
 			return blocked, nil
 		}
 	}
-	turn.Delay = 0
-	return turn, nil
+	return nil, nil
 }
 
 func (c *catalog) mayQueue(request Request) bool {

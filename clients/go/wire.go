@@ -83,6 +83,7 @@ func (t text) MarshalJSON() ([]byte, error) {
 type answer struct {
 	Result          json.RawMessage
 	Headers         map[string]string
+	GapsMs          []float64
 	Denial, Problem *Problem
 	from            *endpoint
 }

@@ -60,7 +60,7 @@ class Driver(logging.Handler):
     async def do_open(self, url, timeoutMs, token=None, onServiceFailure=None, expectedClients=1, **files):
         await self.blocks.aclose()
         if self.client:
-            self.client.close()
+            await result_of(self.client.close(0))
         context = ssl.create_default_context(cafile=files["ca"]) if files else None
         if "cert" in files:
             context.load_cert_chain(files["cert"], files["key"])
@@ -130,6 +130,13 @@ class Driver(logging.Handler):
 
     async def do_cancel(self, job):
         self.jobs[job]["cancel"]()
+
+    async def do_close(self, timeoutMs):
+        close = partial(self.client.close, timeoutMs / 1000)
+        self.closing = asyncio.create_task(asyncio.to_thread(close) if KIND == "wsgi" else close())
+
+    async def do_closed(self):
+        return {"closed": self.closing.done()}
 
     async def do_finish(self, job):
         self.jobs[job]["finished"].set()

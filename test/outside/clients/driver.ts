@@ -16,6 +16,7 @@ let client: Limiter;
 let reservation: Reservation;
 let held: ServerResponse;
 const jobs = new Map<string, { result: object; finish(): void; cancel(): void }>();
+let isClosed = false;
 let warnings = 0;
 process.on("warning", (warning) => {
   if (/^TIDEGATE_(STORE_UNAVAILABLE|EXACT_KEY)$/.test(Object(warning).code)) warnings += 1;
@@ -75,7 +76,11 @@ const STEPS: Record<string, (fields: any) => Promise<unknown>> = {
   job: async ({ job }) => jobs.get(job)!.result,
   finish: async ({ job }) => jobs.get(job)!.finish(),
   cancel: async ({ job }) => jobs.get(job)!.cancel(),
-  close: async () => void client.close(),
+  async close({ timeoutMs }) {
+    isClosed = false;
+    client.close({ timeout: timeoutMs }).then(() => (isClosed = true));
+  },
+  closed: async () => ({ closed: isClosed }),
   async burst({ count, ...request }) {
     const all = await Promise.all(Array.from({ length: count }, () => client.check(request)));
     return { allowed: all.filter(({ allowed }) => allowed).length };

@@ -43,6 +43,7 @@ test("the recipes print their results, and the admin commands still work", () =>
     for (const [program, output] of [
       ["func logIn", "429 429"],
       ["spend :=", "pro 801"],
+      ["func callCRM", "1m0s"],
     ] as const) {
       await terminal.write("main.go", block(program));
       assert.equal(await run(`go run ${terminal.directory}/main.go`), block(output));

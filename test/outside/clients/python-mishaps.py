@@ -45,6 +45,31 @@ class Mishaps(unittest.TestCase):
         own.close()
         self.assertTrue(client.check("jobs", "interrupted"))
 
+    def test_a_forked_worker_that_is_terminated_releases_its_permit(self):
+        def in_delay(own):
+            own.check("queue", "terminated")
+            requests = [{"policy": policy, "key": "terminated"} for policy in ("queue", "jobs")]
+            with mock.patch("tidegate_client._client.pause", side_effect=[None, SystemExit]), own.schedule(requests):
+                pass
+
+        def in_settlement(own):
+            remote = own._own.remote
+            with own.reserve("jobs", "terminated"):
+                remote._post = mock.Mock(wraps=remote._post, side_effect=[SystemExit, mock.DEFAULT])
+
+        for work in in_delay, in_settlement:
+            # Such a worker ends before the thread of the keeper runs again.
+            with self.subTest(work.__name__), mock.patch("tidegate_client._keeper.Keeper._run"):
+                self.assertRaises(SystemExit, work, Client(URL, timeout=20))
+                self.assertTrue(client.check("jobs", "terminated"))
+
+    def test_close_does_not_cut_short_a_job_of_its_own_thread(self):
+        own = Client(URL, timeout=20)
+        with own.schedule("jobs", "closing"):
+            own.close(0)
+            self.assertFalse(client.check("jobs", "closing"))
+        self.assertTrue(client.check("jobs", "closing"))
+
     def test_a_wrong_settlement_that_is_sent_again_still_releases_its_permit(self):
         own = Client(URL, timeout=20)
         with own.reserve("jobs", "wrong") as reservation:

@@ -54,6 +54,7 @@ var (
 	client      *tidegate.Client
 	reservation *tidegate.Reservation
 	warnings    *lineCounter
+	closed      atomic.Pointer[tidegate.Client]
 	release     = make(chan struct{})
 	jobs        = map[string]*job{}
 )
@@ -130,8 +131,10 @@ func take(ctx context.Context, s step) (result any, err error) {
 		jobs[s.Job].cancel()
 		return fields{}, nil
 	case "close":
-		go client.Close()
+		go closeClient(client, s.TimeoutMs*time.Millisecond)
 		return fields{}, nil
+	case "closed":
+		return fields{"closed": closed.Load() == client}, nil
 	case "burst":
 		var allowed atomic.Int64
 		var group sync.WaitGroup
@@ -172,6 +175,13 @@ func schedule(ctx context.Context, s step) *job {
 		_ = turn.Run(ctx, func() error { <-own.finish; return nil })
 	}(client)
 	return own
+}
+
+func closeClient(client *tidegate.Client, timeout time.Duration) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	client.Close(ctx)
+	closed.Store(client)
 }
 
 func open(s step) (err error) {

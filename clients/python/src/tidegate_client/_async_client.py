@@ -106,9 +106,10 @@ class AsyncClient:
         reservation._settling.append(future := submit(self._sync, settle, is_urgent=True))
         return await asyncio.shield(asyncio.wrap_future(future))
 
-    def close(self) -> None:
+    async def close(self, timeout: float = 5) -> None:  # noqa: ASYNC109 (it goes on after the timeout)
         """See Client.close()."""
-        self._sync.close()
+        self._sync._own.queues.close()
+        await asyncio.to_thread(self._sync._close, timeout, asyncio.current_task())
 
     def reserve(
         self, policy: Requests, key: str | None = None, *, ttl: float | None = None, **fields: Unpack[Fields]
@@ -143,7 +144,9 @@ class AsyncClient:
             # The first step joins the queue. It runs here, because threads would change the order.
             next(steps)
             while not isinstance(step := await hold(self._sync, lambda: advance(steps), steps.close), Decision):
-                timer = loop.call_later(step, woken.set)
+                if step is None and isinstance(step := advance(steps), Decision):
+                    break
+                timer = loop.call_later(step or 0, woken.set)
                 try:
                     await woken.wait()
                 except BaseException:
@@ -154,7 +157,13 @@ class AsyncClient:
                 woken.clear()
             return step
 
-        return self._holding(find_turn)
+        @asynccontextmanager
+        async def run() -> AsyncIterator[Decision]:
+            with self._sync._open_job(asyncio.current_task()) as job:
+                async with self._holding(find_turn) as job.turn:
+                    yield job.turn
+
+        return run()
 
     @asynccontextmanager
     async def _holding(self, take: Callable[[], Awaitable[Decision]]) -> AsyncIterator[Decision]:

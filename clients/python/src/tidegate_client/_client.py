@@ -4,10 +4,12 @@ import math
 import os
 import queue
 import re
+import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, closing, contextmanager, suppress
+from dataclasses import dataclass
 from ssl import SSLContext
 from typing import Unpack, get_args
 
@@ -35,6 +37,7 @@ from ._decision import (
 from ._fallback import Fallback
 from ._keeper import Keeper
 from ._remote import MAX_IN_FLIGHT, OverloadError, Remote
+from ._spacing import Spacing
 from ._turns import Job, Steps
 from ._wait_queues import Waiter, WaitQueues
 
@@ -44,6 +47,8 @@ Requests = str | Sequence[CheckRequest]
 HTTP_OVERLOAD = 429, 503, 504, 529
 UNUSED = {"used": 0, "outcome": "other"}
 MAX_SLEEP_SECONDS = 0.25
+CLOSE_POLL_SECONDS = 0.01
+CUT_SHORT = "Jobs still ran when the timeout of close() ended, so their permits were released. Raise the timeout."
 EXACT_KEY = (
     'reset or block got a key with a "*" or an IP range, and changed only the key with exactly that name. '
     "To reset many keys, put a version into them and raise it. To block many, use an override."
@@ -54,12 +59,23 @@ SHED = (
 )
 
 
+@dataclass(eq=False)
+class OpenJob:
+    """A block of schedule() that has not ended."""
+
+    owner: object
+    """Its thread or task."""
+    turn: Decision | None = None
+
+
 class Process:
     """The state of a client in one process. A child must not use the connections and locks of its parent."""
 
     def __init__(self, remote: Remote, fallback: Fallback) -> None:
         self.remote, self.fallback, self.queues = remote, fallback, WaitQueues()
         self.keeper = Keeper(remote, self.queues.wake)
+        self.spacing = Spacing()
+        self.jobs: set[OpenJob] = set()
         # For tasks. They start threads only when used. Settlements have their own, so that no flood delays them.
         self.callers, self.settlers = (ThreadPoolExecutor(MAX_IN_FLIGHT, "tidegate") for _ in range(2))
 
@@ -132,10 +148,15 @@ class Client:
             wakes: queue.SimpleQueue[None] = queue.SimpleQueue()
             with closing(self._find_turn(body, max_wait, wake=lambda: wakes.put(None), abandon=abandon)) as steps:
                 while not isinstance(step := advance(steps), Decision):
-                    pause(step, wakes)
+                    pause(step or 0, wakes)
             return step
 
-        return self._holding(wait)
+        @contextmanager
+        def run() -> Iterator[Decision]:
+            with self._open_job(threading.get_ident()) as job, self._holding(wait) as job.turn:
+                yield job.turn
+
+        return run()
 
     def settle(
         self,
@@ -196,14 +217,36 @@ class Client:
         """Raises TidegateError unless an endpoint answers."""
         self._own.remote.send([])
 
-    def close(self) -> None:
-        """Ends the jobs that wait, sends pending settlements a last time, and closes the idle connections.
+    def close(self, timeout: float = 5) -> None:
+        """Ends the jobs that wait with a TidegateError, and gives those that run `timeout` seconds to end.
 
-        From now on, schedule() raises TidegateError. Jobs that run keep their permits, and settle when they end.
+        Then it releases the permits of the rest, sends pending settlements a last time, and closes the connections.
         """
-        self._own.queues.close()
-        self._own.keeper.close()
-        self._own.remote.close()
+        self._close(timeout, threading.get_ident())
+
+    def _close(self, timeout: float, caller: object) -> None:
+        own, end = self._own, time.monotonic() + timeout
+        own.queues.close()
+        # A job of the caller, which may be a signal handler, cannot end meanwhile. It settles later.
+        while jobs := [job for job in own.jobs.copy() if job.owner != caller]:
+            # A job that waits needs a moment to return its reservation, also with a timeout of 0.
+            if time.monotonic() >= end + (0 if all(job.turn for job in jobs) else 1):
+                break
+            time.sleep(CLOSE_POLL_SECONDS)
+        for job in jobs:
+            if job.turn:
+                own.keeper.warn(CUT_SHORT)
+                self.settle(job.turn, outcome="other")
+        own.keeper.close()
+        own.remote.close()
+
+    @contextmanager
+    def _open_job(self, owner: object) -> Iterator[OpenJob]:
+        self._own.jobs.add(job := OpenJob(owner))
+        try:
+            yield job
+        finally:
+            self._own.jobs.discard(job)
 
     @property
     def _own(self) -> Process:
@@ -276,6 +319,7 @@ class Client:
             max_wait=max_wait,
             waiter=Waiter([(request["policy"], request["key"]) for request in requests_in(body)], wake),
             queues=self._own.queues,
+            spacing=self._own.spacing,
             decide=self._decide,
             may_queue=self._may_queue,
             abandon=abandon,
@@ -298,7 +342,7 @@ def pause(seconds: float, wakes: "queue.SimpleQueue[None]") -> None:
         wakes.get()
 
 
-def advance(steps: Steps) -> float | Decision:
+def advance(steps: Steps) -> float | Decision | None:
     try:
         return next(steps)
     except StopIteration as end:

@@ -48,6 +48,7 @@ class Keeper:
         self._remote, self._settled = remote, settled
         self._held: set[Held] = set()
         self._lock = threading.RLock()
+        self._visiting = threading.RLock()
         self._wakes: queue.SimpleQueue[None] = queue.SimpleQueue()
         self._wake_at = 0.0
         self._is_running = False
@@ -147,6 +148,12 @@ class Keeper:
                     self._visit(held)
 
     def _visit(self, held: Held) -> None:
+        # close() must not repeat a settlement that the thread is sending.
+        with self._visiting:
+            if held in self._held:
+                self._extend_or_settle(held)
+
+    def _extend_or_settle(self, held: Held) -> None:
         # In this order, because hand_over() may run between the two lines.
         held.due = time.monotonic() + held.pause
         fields, problem = held.settlement, ""

@@ -8,13 +8,16 @@ from dataclasses import dataclass, field, replace
 
 from ._decision import Decision, Json, TidegateError, present, requests_in
 from ._fallback import deny
+from ._spacing import Spacing
 from ._wait_queues import Waiter, WaitQueues
 
 MAX_PAUSE_MS = 1000
 POSITION_SECONDS = 2
+FRESH_PEEK_SECONDS = 0.1
+"""A job that was held back for longer peeks for a block again. After shorter waits, that would lower the rate."""
 
-Steps = Generator[float, None, Decision]
-"""Yields the seconds to pause, unless the waiter is woken before. The first step makes no call."""
+Steps = Generator[float | None, None, Decision]
+"""Yields the seconds to pause, unless the waiter is woken before. The first step, and one after None, makes no call."""
 
 
 @dataclass(kw_only=True)
@@ -25,6 +28,7 @@ class Job:
     max_wait: float
     waiter: Waiter
     queues: WaitQueues
+    spacing: Spacing
     decide: Callable[[str, Json], Decision]
     may_queue: Callable[[Json], bool]
     abandon: Callable[[Decision], object]
@@ -75,9 +79,10 @@ class Job:
         for request in requests_in(self.body) if self.max_wait < math.inf else ():
             if self.may_queue(request) and (peeked := self._peek(request)).delay > self._left():
                 return too_late(peeked)
+        asked = time.monotonic()
         turn, result = self.decide("reserve", self.body | hint), None
         try:
-            decision = (yield from self._delay(turn)) if turn.allowed and turn.delay else turn
+            decision = (yield from self._start(turn, asked + turn.delay)) if turn.allowed else turn
             self._raise_if_closed()
             result = decision
             return result
@@ -85,19 +90,34 @@ class Job:
             if result is not turn:
                 self.abandon(turn)
 
-    def _delay(self, turn: Decision) -> Steps:
-        """Returns the turn after its delay, or a denial if that is too long or a key was blocked meanwhile."""
-        slowest = next((part for part in turn.parts if part and part.delay == turn.delay), turn)
-        denial = too_late(replace(slowest, parts=turn.parts))
-        if turn.delay > self._left():
+    def _start(self, turn: Decision, due: float) -> Steps:
+        """Returns the turn once its slot has come, and no late job holds it back."""
+        decision = turn
+        if turn.delay:
+            index = next((at for at, part in enumerate(turn.parts) if part and part.delay == turn.delay), 0)
+            decision = yield from self._delay(turn, index, turn.delay, peek=True)
+        while decision.allowed and turn._gaps:
+            # A task starts only when its event loop has time, so the next step must run there.
+            yield None
+            if not (held := self.spacing.start(list(zip(self.waiter.names, turn._gaps, strict=True)), due)):
+                break
+            index, seconds = held
+            decision = yield from self._delay(turn, index, seconds, peek=seconds > FRESH_PEEK_SECONDS)
+        return decision
+
+    def _delay(self, turn: Decision, index: int, seconds: float, *, peek: bool) -> Steps:
+        """Waits for one request. Returns the turn, or a denial if that takes too long or a key is blocked meanwhile."""
+        part = turn.parts[index] if turn.parts else None
+        denial = too_late(replace(part or turn, parts=turn.parts, delay=seconds))
+        if seconds > self._left():
             return denial
         self._wait_for(denial)
-        start = time.monotonic() + turn.delay
+        start = time.monotonic() + seconds
         while (left := start - time.monotonic()) > 0:
             self._raise_if_closed()
             yield left
         # Only a blocked key is denied a cost of 0.
-        peeks = [self._peek(request | {"cost": 0}) for request in requests_in(self.body)]
+        peeks = [self._peek(request | {"cost": 0}) for request in requests_in(self.body) if peek]
         return next((replace(peeked, parts=[*peeks]) for peeked in peeks if not peeked.allowed), turn)
 
     def _wait_for(self, denial: Decision) -> None:
