@@ -110,12 +110,14 @@ class Driver(logging.Handler):
 
         def work():
             with recording(), block as own["turn"]:
-                own["finished"].wait()
+                if own["turn"]:
+                    own["finished"].wait()
 
         async def async_work():
             with recording():
                 async with block as own["turn"]:
-                    await own["finished"].wait()
+                    if own["turn"]:
+                        await own["finished"].wait()
 
         if KIND == "wsgi":
             (thread := threading.Thread(target=work, daemon=True)).start()

@@ -105,6 +105,21 @@ class Mishaps(unittest.TestCase):
         self.assertFalse(thread.is_alive())
         wait_for_permit("collected")
 
+    def test_a_task_that_is_collected_releases_its_permit_without_an_executor(self):
+        own = AsyncClient(URL, timeout=20)
+
+        async def work():
+            async with own.schedule("jobs", "dropped"):
+                own._sync._own.settlers.shutdown()
+                raise GeneratorExit
+
+        async def drop():
+            with self.assertRaises(GeneratorExit):
+                await work()
+
+        asyncio.run(drop())
+        wait_for_permit("dropped")
+
     def test_a_short_list_of_costs_releases_all_permits_in_an_outage(self):
         own = Client(URL, timeout=20, on_service_failure="local")
         own.ping()

@@ -170,6 +170,16 @@ class AsyncClient:
         reservation = await take()
         try:
             yield reservation
+        except GeneratorExit:
+            # The garbage collector may end a task while this thread has the lock of the executors, so use none.
+            def release(_: object = None) -> None:
+                self._sync._settle_later(reservation, {"outcome": "other"})
+
+            if reservation._settling:
+                reservation._settling[-1].add_done_callback(release)
+            else:
+                release()
+            raise
         except BaseException as error:
             await self.settle(reservation, outcome=outcome_of(error))
             raise

@@ -230,7 +230,7 @@ class Client:
         # A job of the caller, which may be a signal handler, cannot end meanwhile. It settles later.
         while jobs := [job for job in own.jobs.copy() if job.owner != caller]:
             # A job that waits needs a moment to return its reservation, also with a timeout of 0.
-            if time.monotonic() >= end + (0 if all(job.turn for job in jobs) else 1):
+            if time.monotonic() >= end + (0 if all(job.turn is not None for job in jobs) else 1):
                 break
             time.sleep(CLOSE_POLL_SECONDS)
         for job in jobs:
