@@ -24,7 +24,12 @@ export {
   summarizePolicy,
   untilOf,
 } from "./changes/definitions.ts";
-export { digestOf, type PolicySource } from "./changes/file-policies.ts";
+export {
+  digestOf,
+  NO_POLICIES,
+  type PolicySource,
+  type PublishedPolicy,
+} from "./changes/file-policies.ts";
 export { type Follower, type FollowerOptions, followChanges } from "./changes/follow-changes.ts";
 export { isBlockedSince, layered, optionsOf } from "./changes/layers.ts";
 export { LivePolicies, type LivePoliciesOptions, type PolicySet } from "./changes/live-policies.ts";
@@ -37,7 +42,14 @@ export {
 } from "./changes/policy-rules.ts";
 export { Problems, TOPICS } from "./changes/problems.ts";
 export { SharedLog } from "./changes/shared-log.ts";
-export { PUBLISH_EVERY_MS, type Publication, publish } from "./cluster/applications.ts";
+export {
+  fingerprintOf,
+  PUBLISH_EVERY_MS,
+  type Publication,
+  PublicationReader,
+  type PublishedVersion,
+  publish,
+} from "./cluster/applications.ts";
 export {
   type Cluster,
   type LogReplica,

@@ -148,11 +148,12 @@ export function readSettings(options: LoadOptions, instead?: object) {
       maxValues: Math.max(1_000_000, Math.ceil(found.bytes.length / 2)),
       isLenient: (path) => path.length > 2 && path[0] === "envoy" && path[1] === "domains",
     });
-  const { translated } = options;
+  const { translated, environment } = options;
+  const policies = environment.TIDEGATE_APPLICATIONS?.trim() === "true" ? {} : EXAMPLE_POLICIES;
   const data =
     file || found.problem
       ? file?.data && merge(file.data, translated)
-      : (translated ?? { policies: EXAMPLE_POLICIES });
+      : (translated ?? { policies });
   return {
     found,
     load: new Loading(configurationSchema, {

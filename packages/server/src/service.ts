@@ -162,7 +162,7 @@ async function openFrontends(
   const shared = frontendList.filter(([name]) => reusePort && name !== "admin");
   const release = node.readiness.hold();
   await open(frontendList.filter((frontend) => !shared.includes(frontend)));
-  await node.join(frontends.get(reusePort ? "admin" : "http")!.address!.port);
+  await node.join((frontends.get("http") ?? frontends.get("admin"))!.address!.port);
   if (reusePort) await node.ready();
   await open(shared);
   release();

@@ -15,6 +15,21 @@ export interface FilePolicy {
   readonly digest: string;
   /** Only in an application: `overrides` together with those of setOverride(). */
   readonly code?: CompiledPolicy["overrides"];
+  /** Only in a service, if the policy is from the code of an application. */
+  readonly published?: { readonly options: PolicyOptions; readonly region: string };
+}
+
+/** A policy in the code of applications: of those that run, or else of the last one. */
+export interface PublishedPolicy {
+  /** Those of the newest process. Its application and its region are the first in the lists. */
+  readonly options: PolicyOptions;
+  readonly applications: readonly string[];
+  readonly regions: readonly string[];
+  readonly isRunning: boolean;
+  /** Whether another process has other options. */
+  readonly differs: boolean;
+  readonly hasHashTag: boolean;
+  readonly setsOverrides: boolean;
 }
 
 export function* indexPolicy(options: PolicyOptions): Steps<FilePolicy> {
@@ -43,6 +58,15 @@ export function definitionIn(
 export function digestOf(definition: unknown): string | undefined {
   return definition === null ? undefined : hash("sha256", JSON.stringify(definition)).slice(0, 8);
 }
+
+/** Returns the hash of a node's own policies. */
+export function hashOf(all: readonly { name: string; file: FilePolicy | undefined }[]): string {
+  const own = all.flatMap(({ name, file }) => (file && !file.published ? name + file.digest : []));
+  return digestOf(own.join())!;
+}
+
+/** The hash of a node without policies of its own. */
+export const NO_POLICIES = hashOf([]);
 
 /** The parts of a policy that are not written in the file itself. */
 export interface PolicySource {

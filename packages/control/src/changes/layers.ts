@@ -69,6 +69,6 @@ export function findHidden(
           `the override for ${JSON.stringify(key)} in ${policy}`,
           `override remove${kind === "plan" ? " --plan" : ""}`,
         ];
-  const edited = `was edited in the ${file?.code ? "code" : "file"}`;
+  const edited = `was edited in the ${file?.code || file?.published ? "code" : "file"}`;
   return `${subject} ${edited}, but a change by ${author} replaces it; \`tidegate ${command}\` ends that`;
 }

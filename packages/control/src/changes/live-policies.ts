@@ -3,7 +3,7 @@
 
 import type { CoordinationName, PolicyOptions } from "tidegate";
 import type { Joinable, PolicyEntries } from "tidegate/internal";
-import { canonicalKey, optionError } from "tidegate/validation";
+import { canonicalKey, messageOf, optionError, validateName } from "tidegate/validation";
 import { createQueue } from "../base/queue.ts";
 import { atOnce, inSlices, type Steps, type Timers } from "../base/timers.ts";
 import type { SharedClock } from "../cluster/shared-clock.ts";
@@ -13,13 +13,14 @@ import type { Change, ChangeLog, ChangeTarget } from "./change-log.ts";
 import type { OverrideDefinition, PolicyDefinition } from "./definitions.ts";
 import {
   definitionIn,
-  digestOf,
   type FilePolicy,
+  hashOf,
   indexPolicy,
   type PolicySource,
+  type PublishedPolicy,
 } from "./file-policies.ts";
 import { overriddenKeys } from "./layers.ts";
-import { LivePolicy } from "./live-policy.ts";
+import { compilerFor, type LivePolicy } from "./live-policy.ts";
 import { type BuildContext, PolicyBuild } from "./policy-build.ts";
 import { findMisfit, type KeyForm, type PolicyRules } from "./policy-rules.ts";
 import type { Problems } from "./problems.ts";
@@ -65,6 +66,9 @@ export class LivePolicies {
   fileHash = "";
   /** Those of the file in force. */
   sources: PolicyFile["sources"];
+  /** Also those that this node does not show, or that its file replaces. */
+  published: ReadonlyMap<string, PublishedPolicy> = new Map();
+  #isForeign = (_name: string) => false;
   #inForce: PolicySet | undefined;
   #rules: PolicyRules;
   #isStopped = false;
@@ -88,7 +92,7 @@ export class LivePolicies {
         this.#latestMs = Math.max(this.#latestMs, nowMs);
         return nowMs;
       },
-      compile: (name, definition, change) => this.#compile(name, definition, change),
+      compile: compilerFor(options),
     };
   }
 
@@ -118,6 +122,26 @@ export class LivePolicies {
     const changed = await this.#run(this.#setFile(configuration.policies, rules));
     this.sources = configuration.sources;
     return changed ?? [];
+  }
+
+  /**
+   * Replaces the policies of applications, except for those that the file has too. Returns a problem for each that
+   * does not fit. `isForeign` finds the policies of other nodes, which report the problems with their changes.
+   */
+  async setPublished(
+    published: LivePolicies["published"],
+    { isShown, isForeign }: { isShown: boolean; isForeign: (name: string) => boolean },
+  ): Promise<string[]> {
+    this.published = published;
+    this.#isForeign = isForeign;
+    return (await this.#run(this.#setPublished(isShown ? published : new Map()))) ?? [];
+  }
+
+  /** Returns undefined unless the policy is from an application. It also `differs` if this node has other options. */
+  codeOf(name: string): PublishedPolicy | undefined {
+    const [code, file] = [this.published.get(name), this.#builds.get(name)?.file];
+    if (code === undefined || (file && !file.published)) return undefined;
+    return file?.published?.options === code.options ? code : { ...code, differs: true };
   }
 
   /** Replaces a policy of an application's code. Like setPolicy(), it applies before it returns. */
@@ -237,7 +261,9 @@ export class LivePolicies {
       const result = await inSlices(steps, timers);
       this.#running = undefined;
       this.revision = revision;
-      const all = [...this.#builds.values()].flatMap((build) => [...build.problems.values()]);
+      const all = [...this.#builds.values()]
+        .filter(({ name, file }) => file || !this.#isForeign(name))
+        .flatMap((build) => [...build.problems.values()]);
       const messages = all.slice(0, MAX_PROBLEMS).map(({ text }) => text);
       problems.set("changes", messages);
       return result;
@@ -255,6 +281,24 @@ export class LivePolicies {
         this.#updateTelemetry(build.policy);
       }
     }
+  }
+
+  *#setPublished(all: LivePolicies["published"]): Steps<string[]> {
+    const problems: string[] = [];
+    for (const name of new Set([...all.keys(), ...this.#builds.keys()])) {
+      const [code, old] = [all.get(name), this.#builds.get(name)?.file];
+      if ((old && !old.published) || old?.published?.options === code?.options) continue;
+      try {
+        validateName("its name", name);
+        const published = code && { options: code.options, region: code.regions[0]! };
+        const file = published && { ...(yield* indexPolicy(published.options)), published };
+        const build = new PolicyBuild(this.#context, { name, file, rules: this.#rules });
+        this.#publish(yield* build.build(true));
+      } catch (error) {
+        problems.push(`cannot show \`${name}\` of ${code?.applications[0]}: ${messageOf(error)}`);
+      }
+    }
+    return problems;
   }
 
   #dueBuilds(): PolicyBuild[] {
@@ -303,8 +347,9 @@ export class LivePolicies {
     const names = new Set([...Object.keys(policies), ...this.#builds.keys(), ...log.policies()]);
     for (const name of names) {
       const old = this.#builds.get(name);
-      const file = Object.hasOwn(policies, name) ? yield* indexPolicy(policies[name]!) : undefined;
-      const isChanged = file?.digest !== old?.file?.digest;
+      const kept = old?.file?.published && old.file;
+      const file = Object.hasOwn(policies, name) ? yield* indexPolicy(policies[name]!) : kept;
+      const isChanged = kept ? file !== kept : file?.digest !== old?.file?.digest;
       if (isChanged) changed.push(name);
       // A frontend may need the policy that the file drops.
       if (isChanged && file === undefined)
@@ -321,23 +366,6 @@ export class LivePolicies {
   #newBuild(name: string): PolicyBuild {
     const file = this.#builds.get(name)?.file;
     return new PolicyBuild(this.#context, { name, file, rules: this.#rules });
-  }
-
-  #compile(name: string, definition: PolicyDefinition, change: Change | undefined): LivePolicy {
-    const { configuration, isShared } = this.#options;
-    const { peers, region = "" } = configuration;
-    const coordination = this.coordinationOf(definition);
-    const isPossible = coordination === "gossip" ? peers !== undefined : isShared;
-    if (coordination !== "local" && !isPossible) {
-      const field = ["policies", name, "coordination"];
-      const remedy = `restart it with ${coordination === "gossip" ? "peers" : "a Redis as its store"}`;
-      throw optionError(field, "one that the running service has", coordination, remedy);
-    }
-    return new LivePolicy(
-      name,
-      { definition, change, coordination, region },
-      this.#options.compilePolicy,
-    );
   }
 
   /** Puts the policy of a new build in force, or removes the old one if the build has none. */
@@ -361,8 +389,4 @@ export class LivePolicies {
     const facts = factsOf(definition, coordination);
     this.#options.telemetry.setPolicy(name, { ...facts, soft: facts.soft || hasSoftOverride });
   }
-}
-
-function hashOf(builds: readonly PolicyBuild[]): string {
-  return digestOf(builds.flatMap(({ name, file }) => (file ? name + file.digest : [])).join())!;
 }

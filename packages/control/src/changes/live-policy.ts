@@ -2,7 +2,7 @@
 
 import type { CoordinationName, OverrideOptions } from "tidegate";
 import type { PolicyEntries } from "tidegate/internal";
-import { type CompiledPolicy, compilePolicy } from "tidegate/validation";
+import { type CompiledPolicy, compilePolicy, optionError } from "tidegate/validation";
 import type { Steps } from "../base/timers.ts";
 import type { Change } from "./change-log.ts";
 import type { PolicyDefinition } from "./definitions.ts";
@@ -93,4 +93,38 @@ export class LivePolicy {
     const otherUnits = Array.from(compiled.overrides.units.values(), ({ unit }) => unit);
     rules.validate({ name, options: { ...definition, overrides }, coordination, otherUnits });
   }
+}
+
+/** Returns a function that compiles policies for a node. */
+export function compilerFor(node: {
+  readonly configuration: {
+    readonly peers?: object | undefined;
+    readonly region?: string | undefined;
+  };
+  readonly isShared: boolean;
+  readonly defaultCoordination: CoordinationName;
+  readonly compilePolicy?: typeof compilePolicy;
+}) {
+  return (
+    { name, file }: { name: string; file: FilePolicy | undefined },
+    definition: PolicyDefinition,
+    change?: Change,
+  ): LivePolicy => {
+    const { region = "" } = file?.published ?? node.configuration;
+    const { coordination = node.defaultCoordination } = definition;
+    const options = { definition, change, coordination, region };
+    // The service is no peer of an application. It only validates the changes by the rules of gossip.
+    if (file?.published && coordination === "gossip")
+      return new LivePolicy(name, options, (...args) => ({
+        ...compilePolicy(...args),
+        coordination: "local",
+      }));
+    const isPossible = coordination === "gossip" ? node.configuration.peers : node.isShared;
+    if (coordination !== "local" && !isPossible) {
+      const field = ["policies", name, "coordination"];
+      const remedy = `restart it with ${coordination === "gossip" ? "peers" : "a Redis as its store"}`;
+      throw optionError(field, "one that the running service has", coordination, remedy);
+    }
+    return new LivePolicy(name, options, node.compilePolicy);
+  };
 }

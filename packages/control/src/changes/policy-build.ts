@@ -21,7 +21,7 @@ export interface BuildContext {
   readonly log: ChangeLog;
   nowMs(): number;
   /** @throws TidegateError INVALID_OPTION if the definition does not fit the running service. */
-  compile(name: string, definition: PolicyDefinition, change?: Change): LivePolicy;
+  compile(build: PolicyBuild, definition: PolicyDefinition, change?: Change): LivePolicy;
 }
 
 interface ChangeProblem {
@@ -73,7 +73,7 @@ export class PolicyBuild {
     this.policy = (yield* this.#prepareChanged()) ?? ofNewFile;
     // The frontends have already checked an older file.
     if (file !== undefined)
-      this.policy ??= yield* compile(name, file.definition).addOverridesOf(file);
+      this.policy ??= yield* compile(this, file.definition).addOverridesOf(file);
     // Overrides of the file may have ended.
     if (file?.overrides.size) this.nextEndMs = 0;
     if (this.policy === undefined) yield* this.#reportOrphans();
@@ -176,7 +176,7 @@ export class PolicyBuild {
 
   /** Returns a policy with the overrides of the file, if it fits the running service and its frontends. */
   *#prepare(definition: PolicyDefinition, rules: PolicyRules, change?: Change): Steps<LivePolicy> {
-    const policy = this.#context.compile(this.name, definition, change);
+    const policy = this.#context.compile(this, definition, change);
     yield* policy.addOverridesOf(this.file);
     yield* policy.checkFrontends(rules, this.file);
     return policy;

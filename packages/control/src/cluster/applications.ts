@@ -1,7 +1,7 @@
 // Applications publish the policies of their code in Redis, for the dashboard. Each version is stored once, under its
 // digest, with the time of its last heartbeat. The dashboard publishes its settings of the history in return.
 
-import { hash } from "node:crypto";
+import { createHmac, hash } from "node:crypto";
 import type { PolicyOptions } from "tidegate";
 import type { RedisCommands } from "tidegate/internal/redis";
 
@@ -24,6 +24,13 @@ export interface SharedHistorySettings {
   readonly enabled: boolean;
   readonly keep: number;
   readonly keys: "plain" | "hashed" | "off";
+  /** See fingerprintOf(). */
+  readonly fingerprint?: string | undefined;
+}
+
+/** Tells two secrets of the history apart. It reveals no more than a hashed key does. */
+export function fingerprintOf(secret: string | undefined): string | undefined {
+  return secret && createHmac("sha256", secret).update("").digest("hex").slice(0, 8);
 }
 
 export const PUBLISH_EVERY_MS = 10_000;
@@ -73,4 +80,87 @@ export async function publish(
   ];
   if (!isStored) await redis.send(keys[0]!, [...args, json], WAIT_MS);
   return settings === "" ? undefined : JSON.parse(settings);
+}
+
+export interface PublishedVersion extends Publication {
+  readonly digest: string;
+  /** The latest start of a process with this version. */
+  readonly startMs: number;
+  /** The time since its last heartbeat. */
+  readonly silentMs: number;
+}
+
+/** Has the keys of PUBLISH. Argument: the settings to store, or "". A full Redis rejects them, but still answers. */
+const LIST = `
+if ARGV[1] ~= '' and redis.call('MGET', KEYS[4])[1] ~= ARGV[1] then redis.pcall('SET', KEYS[4], ARGV[1]) end
+local found, list = redis.call('ZRANGE', KEYS[2], 0, -1, 'WITHSCORES'), {}
+for i = 1, #found, 2 do
+  list[#list + 1] = { found[i], tonumber(found[i + 1]), tonumber(redis.call('HGET', KEYS[3], found[i])) or 0 }
+end
+return { tonumber(redis.call('TIME')[1]), list }`;
+
+const UNREADABLE =
+  "the policies of an application cannot be read; if it has a newer version of Tidegate, upgrade the dashboard";
+
+/** Loads each version once, and keeps it if Redis loses it. */
+export class PublicationReader {
+  readonly #redis: RedisCommands;
+  readonly #keys: string[];
+  readonly #settings: string = "";
+  /** By digest. `publication` is undefined if it is unreadable. */
+  readonly #known = new Map<
+    string,
+    { publication: Publication | undefined; heartbeat: number; startMs: number }
+  >();
+
+  /** @param history the settings for the applications. Each read stores them if Redis has others, or none. */
+  constructor(
+    redis: RedisCommands,
+    prefix: string,
+    history?: SharedHistorySettings & { readonly secret?: string | undefined },
+  ) {
+    this.#redis = redis;
+    this.#keys = keysOf(prefix);
+    if (history === undefined) return;
+    const { enabled, keep, keys, secret } = history;
+    this.#settings = JSON.stringify({ enabled, keep, keys, fingerprint: fingerprintOf(secret) });
+  }
+
+  async read(): Promise<{ versions: PublishedVersion[]; unreadable: string[] }> {
+    const key = this.#keys[0]!;
+    const send = (...args: string[]) => this.#redis.send(key, args, WAIT_MS);
+    const reply = await send("EVAL", LIST, "4", ...this.#keys, this.#settings);
+    const [now, list] = reply as [number, [string, number, number][]];
+    for (const [digest, heartbeat, startMs] of list) {
+      const known = this.#known.get(digest);
+      const json = known ? "" : ((await send("HGET", key, digest)) as string | null);
+      // The first heartbeat arrives before its version.
+      if (json === null) continue;
+      const publication = known ? known.publication : parsePublication(json);
+      this.#known.set(digest, { publication, heartbeat, startMs });
+    }
+    const versions: PublishedVersion[] = [];
+    let unreadable: string[] = [];
+    const sorted = [...this.#known].sort(([, a], [, b]) => b.heartbeat - a.heartbeat);
+    for (const [index, [digest, { publication, heartbeat, startMs }]] of sorted.entries()) {
+      const silentMs = 1_000 * (now - heartbeat);
+      if (index >= MAX_VERSIONS || now - heartbeat > KEEP_SECONDS) this.#known.delete(digest);
+      else if (publication) versions.push({ ...publication, digest, startMs, silentMs });
+      else if (silentMs < 3 * PUBLISH_EVERY_MS) unreadable = [UNREADABLE];
+    }
+    return { versions, unreadable };
+  }
+}
+
+/** Each policy is validated later, so that a wrong one blocks no other. */
+function parsePublication(json: string): Publication | undefined {
+  try {
+    const parsed = JSON.parse(json);
+    const { format, application, policies, setsOverrides } = parsed;
+    const isValid =
+      typeof application === "string" && policies instanceof Object && Array.isArray(setsOverrides);
+    return format === 1 && isValid ? parsed : undefined;
+  } catch {
+    return undefined;
+  }
 }

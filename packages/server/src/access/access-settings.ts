@@ -129,7 +129,7 @@ export const accessFeature = {
         "needs tls.clientCa: set it to the file of the authority that signs client certificates";
       loading.report(["access", "callers", name, "certificate"], { wrong });
     }
-    if (loading.isSet("envoy.xds")) return;
+    if (loading.isSet("envoy.xds") || loading.isSet("applications")) return;
     const names = Object.keys(policies);
     for (const [name, settings] of Object.entries({
       ...access?.callers,

@@ -11,6 +11,7 @@ const EXAMPLES = `
 Examples:
   tidegate serve                                  serve ./tidegate.yaml, or example policies without it
   tidegate serve --config limits.yaml             serve that file
+  tidegate dashboard redis://127.0.0.1:6379       show the applications that have joined on that Redis
   tidegate check login user:42                    send a check to the local service; exit 0 allowed, 1 denied
   tidegate check api user:42 --cost 5 --json      take five units, print the answer as JSON
   tidegate explain login user:42                  show why a key is denied, and until when
@@ -70,6 +71,18 @@ function addServe(program: Command, context: Context, done: (code: number) => vo
     .action(async (options: { config?: string; banner?: true }) => {
       const { serve } = await import("./serve/serve.ts");
       done(await serve(options, context));
+    });
+  program
+    .command("dashboard")
+    .description("Run only the dashboard and the admin API, for applications (experimental).")
+    .argument("[url]", "the Redis of the applications (default: TIDEGATE_STORE)")
+    .option("--prefix <prefix>", "the prefix of their redisStore(), if they set one")
+    .option("--port <port>", "the port of the dashboard (default: 8082)")
+    .option("-c, --config <file>", "access, TLS and history (default: tidegate.yaml, if present)")
+    .option("--banner", "print how to use the dashboard, also without a terminal")
+    .action(async (url: string | undefined, options) => {
+      const { dashboard } = await import("./serve/dashboard.ts");
+      done(await dashboard({ ...options, url }, context));
     });
   program
     .command("ratelimit")

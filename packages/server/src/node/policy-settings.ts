@@ -6,6 +6,7 @@ import type { PolicySource } from "tidegate-control";
 import { systemTimers, toMs } from "tidegate-control/base";
 import {
   checkPolicy,
+  flag,
   LIMIT_EXAMPLE,
   named,
   optional,
@@ -46,7 +47,12 @@ const schema = {
     default: {},
     reloads: true,
     description: "at least one [policy](#policies), by name",
-    otherwise: "required without `envoy.files` or `envoy.xds`",
+    otherwise: "required without `applications`, `envoy.files` or `envoy.xds`",
+  }),
+  applications: optional(flag, {
+    description:
+      "whether to add the policies of [applications that have joined](dashboard.md#applications) on Redis",
+    otherwise: "`false`",
   }),
   defaultPolicy: optional(policyReference, {
     description:
@@ -101,7 +107,11 @@ export const policyFeature = {
   },
   check(settings, loading) {
     const all = Object.entries(settings.policies);
-    if (all.length === 0 && !hasImportedPolicies(loading)) {
+    if (settings.applications && settings.store === "memory" && !loading.isWrong("store")) {
+      const remedy = "set it, or pass it as in `tidegate dashboard redis://127.0.0.1:6379`";
+      loading.report("store", { expected: "the Redis of the applications", got: "memory", remedy });
+    }
+    if (all.length === 0 && !settings.applications && !hasImportedPolicies(loading)) {
       const wrong = loading.isSet("policies")
         ? `must have at least one policy, such as ${EXAMPLE}`
         : `is missing: write at least one, such as policies: ${EXAMPLE}`;
@@ -124,6 +134,7 @@ export const policyFeature = {
       warnAboutPolicy(name, options, coordination, loading);
     }
     const hasRegions =
+      settings.applications ||
       all.some(([, policy]) => policy.regions) ||
       coordinationsOf(settings, loading).includes("gossip");
     if (settings.region !== undefined && !hasRegions)

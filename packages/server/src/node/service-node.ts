@@ -112,6 +112,7 @@ function createNode(options: NodeParts): ServiceNode {
   let name = hostname();
   let cluster: Cluster | undefined;
   let recorder: Recorder | undefined;
+  const stops: (() => void)[] = [];
   const joined = Promise.withResolvers<Cluster>();
   // A node gets no requests before it has the blocks and overrides of the others.
   const opened = Promise.all([joined.promise, options.joined]).then(async () => {
@@ -142,13 +143,14 @@ function createNode(options: NodeParts): ServiceNode {
     async join(ownPort) {
       name = gossip?.transport.address ?? `${name}:${ownPort}`;
       const asText = async () => JSON.stringify(await report());
-      cluster = await openCluster(options, {
+      const ownNode: OwnNode = {
         name,
         replica: control.changes,
         claims: ownClaims(timers),
         report: asText,
         steps: (page) => recorder?.readPacked(page),
-      });
+      };
+      cluster = await openCluster(options, ownNode, stops);
       const peerPort = options.configuration.peers?.port;
       recorder = openHistory({ ...options, node: name, shared: cluster.steps, peerPort });
       control.changes.follow(cluster);
@@ -165,6 +167,7 @@ function createNode(options: NodeParts): ServiceNode {
       return readiness.check().ready;
     },
     async close() {
+      for (const stop of stops) stop();
       await recorder?.close();
       await Promise.all([denials.close(), control.stop(), cluster?.close()]);
       await options.close();
@@ -182,14 +185,17 @@ function ownClaims(timers: Timers): ClaimLog {
 }
 
 async function openCluster(
-  { configuration, gossip, readiness, timers }: NodeParts,
+  { configuration, control, gossip, readiness, timers }: NodeParts,
   node: OwnNode,
+  stops: (() => void)[],
 ): Promise<Cluster> {
   const { store, redis } = configuration;
   if (store !== "memory") {
     const { connectRedis } = await import("tidegate/internal/redis");
     const { ThroughRedis } = await import("tidegate-control/redis");
+    const { followApplications } = await import("./applications.ts");
     const connection = connectRedis(store, redis.tls);
+    stops.push(followApplications(connection, configuration, { control, timers }));
     return new ThroughRedis(connection, redis.prefix, node, timers, readiness.hasOutage);
   }
   if (gossip === undefined) return singleNode(node);

@@ -29,6 +29,7 @@ const MINIMAL_FILE = `
 export function writeBanner(facts: BannerFacts): string {
   const { addresses, configuration, file } = facts;
   const { http, grpc, admin } = addresses;
+  if (http === undefined) return writeDashboardBanner(facts);
   const policy =
     "login" in configuration.policies
       ? "login"
@@ -66,6 +67,34 @@ export function writeBanner(facts: BannerFacts): string {
     `\n  Tidegate ${facts.version} is listening.\n\n${table}\n` +
     `  ${invitation}\n\n${ask.map((line) => `    ${line}\n`).join("")}${hint}\n  Ctrl-C stops it.\n\n`
   );
+}
+
+function writeDashboardBanner({
+  version,
+  addresses,
+  configuration,
+  file,
+  storeAnswers,
+}: BannerFacts): string {
+  const down = storeAnswers ? "" : ", not reachable yet (see the log)";
+  const table = writeTable([
+    ["Open", [`${configuration.tls.cert ? "https" : "http"}://${authority(addresses.admin)}`]],
+    ["Redis", [sayStore(configuration) + down]],
+    ["Prefix", [configuration.redis.prefix]],
+    ...sayAccess(configuration),
+    ["From", file ? [file] : []],
+  ]);
+  return `
+  The dashboard of Tidegate ${version} is listening.
+
+${table}
+  An application appears when it joins, with the same Redis and prefix:
+
+    await joinDashboard(limiter); // from the package tidegate-dashboard
+
+  Ctrl-C stops the dashboard. Its changes stay in force.
+
+`;
 }
 
 /** Returns the options of curl and grpcurl for credentials, with the variables that the commands of Tidegate read. */

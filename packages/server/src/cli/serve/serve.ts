@@ -19,10 +19,10 @@ import { loadFirst } from "./load-aside.ts";
 
 type Accepted = Extract<LoadedConfiguration, { configuration: Configuration }>;
 
-/** The changes of `tidegate ratelimit`. */
+/** The changes of `tidegate ratelimit` and `tidegate dashboard`. */
 interface Variant {
-  readonly translated: object;
-  readonly warnings: readonly string[];
+  readonly translated?: object;
+  readonly warnings?: readonly string[];
   readonly frontends: FrontendList;
 }
 
@@ -73,7 +73,7 @@ export async function serve(
     return EXIT.failed;
   }
   follower = followFile({ ...source, versions: loaded.versions }, systemTimers, service.reload);
-  if (banner || (stdout.isTTY === true && !variant))
+  if (banner || (stdout.isTTY === true && !variant?.translated))
     await showBanner(service, { ...loaded, configuration }, context);
   await stopped;
   follower.stop();

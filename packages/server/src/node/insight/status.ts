@@ -1,7 +1,7 @@
 // The status of all nodes: each reports its own, and the node that is asked adds them up.
 
 import { messageOf } from "tidegate/validation";
-import { addTallies, emptyTally, hasOutage, REPORT_FORMAT } from "tidegate-control";
+import { addTallies, emptyTally, hasOutage, NO_POLICIES, REPORT_FORMAT } from "tidegate-control";
 import { createSlicer, inSlices, mapSteps } from "tidegate-control/base";
 import { sayFirst } from "../../base/words.ts";
 import type { ClusterStatus, NodeStatus } from "../resources.ts";
@@ -51,7 +51,10 @@ export async function collectStatus(node: ServiceNode): Promise<StatusView> {
       `Node ${status.name} is overloaded: in the last minute, it denied calls without a count.`,
     );
   }
-  if (new Set(nodes.map(({ fileHash }) => fileHash)).size > 1) {
+  const withFiles = nodes.filter(
+    ({ application, fileHash }) => !application && fileHash !== NO_POLICIES,
+  );
+  if (new Set(withFiles.map(({ fileHash }) => fileHash)).size > 1) {
     degraded.push("The nodes have different policies in their files.");
   }
   const common = { node: node.name, nodes, unknownNodes };

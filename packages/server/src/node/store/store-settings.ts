@@ -164,7 +164,7 @@ function checkRedis(settings: WithPolicies, loading: Loading): void {
   const { store } = settings;
   const all = coordinationsOf(settings, loading);
   const isKnown = all.length > 0 && !loading.isWrong("policies", "coordination");
-  if (isKnown && !all.some(needsStore)) {
+  if (isKnown && !all.some(needsStore) && !loading.isSet("applications")) {
     loading.report("store", {
       expected: "memory if every policy has coordination local or gossip",
       got: show(store),

@@ -1,0 +1,29 @@
+// `tidegate dashboard`: the service with only its admin port, and with the policies that applications publish.
+
+import { adminFrontend } from "../../frontends/admin/admin-frontend.ts";
+import type { Context } from "../context.ts";
+import { serve } from "./serve.ts";
+
+interface DashboardOptions {
+  readonly url: string | undefined;
+  readonly prefix?: string;
+  readonly port?: string;
+  readonly config?: string;
+  readonly banner?: true;
+}
+
+export function dashboard(options: DashboardOptions, context: Context): Promise<number> {
+  const { url, prefix, port } = options;
+  // As variables, the arguments override the file, also after a reload.
+  const environment = {
+    ...context.environment,
+    TIDEGATE_APPLICATIONS: "true",
+    // These ports stay closed, so the dashboard may have their numbers.
+    TIDEGATE_HTTP_PORT: "0",
+    TIDEGATE_GRPC_PORT: "0",
+    ...(url && { TIDEGATE_STORE: url }),
+    ...(prefix && { TIDEGATE_REDIS_PREFIX: prefix }),
+    ...(port && { TIDEGATE_ADMIN_PORT: port }),
+  };
+  return serve(options, { ...context, environment }, { frontends: [["admin", adminFrontend]] });
+}

@@ -1,0 +1,104 @@
+// Follows the policies that applications publish in Redis. Every service does, so that it does not mistake their
+// changes for those of a removed policy. Only one with `applications: true` shows them.
+
+import { isDeepStrictEqual } from "node:util";
+import type { RedisCommands } from "tidegate/internal/redis";
+import { messageOf } from "tidegate/validation";
+import {
+  type Follower,
+  NO_POLICIES,
+  PUBLISH_EVERY_MS,
+  PublicationReader,
+  type PublishedPolicy,
+  type PublishedVersion,
+} from "tidegate-control";
+import { type Timers, withoutOverlap } from "tidegate-control/base";
+import { sayFirst } from "../base/words.ts";
+import type { HistorySettings } from "./history/history-settings.ts";
+import type { NodeSettings } from "./node-settings.ts";
+
+/** A version has stopped if it has missed two heartbeats. */
+const SILENCE_MS = 2.5 * PUBLISH_EVERY_MS;
+const MAX_PROBLEMS = 20;
+
+/** Returns a function that stops it. */
+export function followApplications(
+  redis: RedisCommands,
+  { applications: isShown = false, redis: { prefix }, history }: NodeSettings & HistorySettings,
+  { control: { policies, problems }, timers }: { control: Follower; timers: Timers },
+): () => void {
+  const reader = new PublicationReader(redis, prefix, isShown ? history : undefined);
+  let applied = "";
+  let failures = 0;
+  async function update(): Promise<void> {
+    const { versions, unreadable } = await reader.read();
+    const latest = latestOf(versions);
+    const running = latest.map((version) => [version.digest, isRunning(version)]);
+    const state = JSON.stringify([running, unreadable, policies.fileHash, failures]);
+    failures = 0;
+    if (state === applied) return;
+    const published = policiesOf(latest);
+    const known = new Set(versions.flatMap((version) => Object.keys(version.policies)));
+    // For a dashboard without a file, an unknown policy may be that of a service.
+    const isAlone = isShown && policies.fileHash === NO_POLICIES;
+    const isForeign = (name: string) => published.has(name) || (isAlone && !known.has(name));
+    const rejected = await policies.setPublished(published, { isShown, isForeign });
+    const all = [...unreadable, ...rejected, ...[...published].flatMap(sayDifference)];
+    if (isShown) problems.set("applications", all.slice(0, MAX_PROBLEMS));
+    applied = state;
+  }
+  const poll = withoutOverlap(() =>
+    update().catch((error) => {
+      failures += 1;
+      // A short failure is no problem, and an outage is reported as that of the sync.
+      if (isShown && failures > 10 && problems.of("sync").length === 0)
+        problems.set("applications", [`cannot read the applications: ${messageOf(error)}`]);
+    }),
+  );
+  void policies.setPublished(new Map(), { isShown, isForeign: () => true });
+  void poll();
+  return timers.every(isShown ? 1_000 : 5_000, poll);
+}
+
+const isRunning = ({ silentMs }: PublishedVersion) => silentMs <= SILENCE_MS;
+
+/** Returns the versions of each application that run, or else those that ran last. The newest is first. */
+function latestOf(versions: readonly PublishedVersion[]): PublishedVersion[] {
+  return [...Map.groupBy(versions, ({ application }) => application).values()]
+    .flatMap((group) => {
+      if (group.some(isRunning)) return group.filter(isRunning);
+      const leastMs = Math.min(...group.map(({ silentMs }) => silentMs));
+      return group.filter(({ silentMs }) => silentMs <= leastMs + SILENCE_MS);
+    })
+    .sort((first, second) => second.startMs - first.startMs);
+}
+
+function policiesOf(versions: readonly PublishedVersion[]): Map<string, PublishedPolicy> {
+  const published = new Map<string, PublishedPolicy>();
+  for (const name of new Set(versions.flatMap(({ policies }) => Object.keys(policies)))) {
+    const all = versions.filter(({ policies }) => Object.hasOwn(policies, name));
+    const owners = all.some(isRunning) ? all.filter(isRunning) : all.slice(0, 1);
+    const options = owners[0]!.policies[name]!;
+    published.set(name, {
+      options,
+      applications: [...new Set(owners.map(({ application }) => application))],
+      regions: [...new Set(owners.map(({ region = "" }) => region))],
+      isRunning: all.some(isRunning),
+      differs: owners.some(({ policies }) => !isDeepStrictEqual(policies[name], options)),
+      hasHashTag: owners.some(({ hasHashTag }) => hasHashTag),
+      setsOverrides: owners.some(({ setsOverrides }) => setsOverrides.includes(name)),
+    });
+  }
+  return published;
+}
+
+function sayDifference([name, { differs, applications }]: [string, PublishedPolicy]): string[] {
+  if (!differs) return [];
+  return [
+    applications.length === 1
+      ? `the processes of ${applications[0]} have different versions of \`${name}\` in their code, as during a ` +
+        "deployment; each follows its own, and the newest is shown"
+      : `${sayFirst(applications)} define \`${name}\` differently, but share its counts and changes; that of ` +
+        `${applications[0]} is shown; rename one policy, or give each application its own prefix`,
+  ];
+}
