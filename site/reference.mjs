@@ -26,6 +26,7 @@ const OPAQUE = {
     "LimitLists",
   ],
   "tidegate-client": [],
+  "tidegate-dashboard": [],
   "tidegate-simulator": [],
 };
 

@@ -8,6 +8,7 @@ import type { Benchmark } from "./benchmark.ts";
 import { bundleBenchmark } from "./bundle/benchmark.ts";
 import { centralBenchmark } from "./central/benchmark.ts";
 import { changesBenchmark } from "./changes/benchmark.ts";
+import { dashboardBenchmark } from "./dashboard/benchmark.ts";
 import { databasesBenchmark } from "./databases/benchmark.ts";
 import { databaseLoadBenchmark } from "./databases/load.ts";
 import { exactnessBenchmark } from "./exactness/benchmark.ts";
@@ -66,5 +67,6 @@ export const LONG_SCENARIOS: readonly Benchmark[] = [
   restartsBenchmark,
   turnsBenchmark,
   outgoingBenchmark,
+  dashboardBenchmark,
   bundleBenchmark,
 ];

@@ -222,7 +222,10 @@ test("the overview of the reference leads to each public entry point", async (t)
     .filter((path) => !/^\.\/(internal|validation|package)/.test(path))
     .map((path) => `tidegate${path.slice(1)}`);
   const listed = await page.locator(".rp-doc table a[href$='/index.html'] code").allInnerTexts();
-  assert.deepEqual(listed.sort(), [...names, "tidegate-client", "tidegate-simulator"].sort());
+  assert.deepEqual(
+    listed.sort(),
+    [...names, "tidegate-client", "tidegate-dashboard", "tidegate-simulator"].sort(),
+  );
 });
 
 test("a missing docstring, export or example fails the reference", () => {

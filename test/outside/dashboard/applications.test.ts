@@ -1,0 +1,95 @@
+// Follows docs/start/dashboard.md with the packed packages, Express, Next.js and Chromium. Screenshots go to
+// node_modules/.cache/screenshots.
+
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import { test } from "node:test";
+import { eventually } from "../../support/eventually.ts";
+import { followPage } from "../../support/follow-page.ts";
+import { freePort } from "../../support/free-port.ts";
+import { packPackages } from "../../support/packed.ts";
+import { startRedis } from "../../support/redis-server.ts";
+import { onlyRelease } from "../../support/size.ts";
+import { ROOT } from "../../tidy/repository-files.ts";
+import { openDashboard, press, save, see, visit } from "./dashboard-browser.ts";
+
+const NEXT = "NEXT_TELEMETRY_DISABLED=1 node_modules/.bin/next";
+
+const ask = async (port: number, user: string) => {
+  const response = await fetch(`http://127.0.0.1:${port}/`, { headers: { "x-user": user } });
+  return `${response.headers.get("ratelimit-policy")} ${await response.text()}`;
+};
+
+test(
+  "an attacker is blocked on the dashboard, also after a deployment without it",
+  { skip: onlyRelease, timeout: 900_000 },
+  (t) =>
+    followPage("docs/start/dashboard.md", async (terminal, block) => {
+      const redis = await startRedis();
+      t.after(redis.stop);
+      terminal.ports["6379"] = redis.port;
+      const tarballs = await packPackages(terminal.directory, ["tidegate", "dashboard", "server"]);
+      const packages = `--ignore-scripts ${[...tarballs.values()].join(" ")} next@16.5.3 react@19.2.0 react-dom@19.2.0`;
+      await terminal.run(
+        block("npm install").replace("tidegate tidegate-dashboard tidegate-server", packages),
+      );
+      await terminal.write("limiter.mjs", block("joinDashboard"));
+      await terminal.write("server.mjs", block("express()"));
+      await terminal.write("app/route.js", block("withRateLimit"));
+      await terminal.run(`${NEXT} build`);
+      const nextPort = await freePort();
+      const deploy = async (next: string) => {
+        await terminal.start("node server.mjs", "3000");
+        return terminal.start(`${NEXT} ${next} --port ${nextPort}`, `${nextPort}`);
+      };
+      const answers = async (user: string, expected: RegExp) => {
+        for (const port of [terminal.ports["3000"]!, nextPort])
+          assert.match(await ask(port, user), expected);
+      };
+      const open = async (path = "") => {
+        await terminal.start(`TIDEGATE_ADMIN_PORT=8082 ${block("npx tidegate dashboard")}`, "8082");
+        return openDashboard(t, { adminPort: terminal.ports["8082"]! }, path);
+      };
+
+      await deploy("start");
+      await answers("ada", /Hello/);
+      await terminal.run(block("curl"));
+      let page = await open();
+      const shoot = (name: string) =>
+        page.screenshot({
+          fullPage: true,
+          path: join(ROOT, `node_modules/.cache/screenshots/joined-${name}.png`),
+        });
+      await see(page, "mallory");
+      await shoot("overview");
+      await page.getByRole("link", { name: "mallory" }).first().click();
+      await press(page, "Block");
+      await save(page, "scraping");
+      await eventually(() => answers("mallory", /blocked/));
+      await shoot("blocked");
+      await page.close();
+
+      await terminal.stop();
+      const output = await deploy("dev");
+      await answers("mallory", /blocked/);
+      await terminal.write(
+        "limiter.mjs",
+        block("joinDashboard").replace("capacity: 10", "capacity: 20"),
+      );
+      await eventually(async () => assert.match(await ask(nextPort, "bob"), /q=20/));
+      await answers("mallory", /blocked/);
+      assert.doesNotMatch(output(), /another limiter/);
+
+      page = await open("changes");
+      await press(page, "Undo");
+      await save(page, "a mistake");
+      await eventually(async () => assert.match(await ask(nextPort, "mallory"), /Hello/));
+      await eventually(async () =>
+        assert.doesNotMatch(await ask(terminal.ports["3000"]!, "mallory"), /blocked/),
+      );
+      await visit(page, "nodes");
+      await see(page, /shop@/);
+      await shoot("nodes");
+      await page.close();
+    }),
+);
