@@ -2,7 +2,7 @@ import type { Limiter } from "tidegate";
 import { joinableOf, validateOptions } from "tidegate/internal";
 import { invalid, optionError } from "tidegate/validation";
 import { ApplicationNode } from "./application-node.ts";
-import { defaultName, serverlessVariable } from "./runtime/host.ts";
+import { defaultName, isBuilding, serverlessVariable } from "./runtime/host.ts";
 
 /** Options of `joinDashboard`. */
 export interface JoinOptions {
@@ -53,6 +53,7 @@ export async function joinDashboard(limiter: Limiter, options: JoinOptions = {})
   const { name = defaultName() } = options;
   if (typeof name !== "string" || !/^[\w.-]{1,64}$/.test(name))
     throw optionError("name", 'up to 64 letters, digits, ".", "_" and "-"', name);
+  if (isBuilding()) return;
   joinable.node ??= new ApplicationNode(limiter, { ...joinable, link }, name);
   return joinable.node.ready;
 }

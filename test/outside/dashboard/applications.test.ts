@@ -37,6 +37,7 @@ test(
       await terminal.write("server.mjs", block("express()"));
       await terminal.write("app/route.js", block("withRateLimit"));
       await terminal.run(`${NEXT} build`);
+      assert.deepEqual(await redis.client.keys("*{admin}*"), [], "a build does not join");
       const nextPort = await freePort();
       const deploy = async (next: string) => {
         await terminal.start("node server.mjs", "3000");

@@ -9,6 +9,9 @@ export function serverlessVariable(): string | undefined {
   );
 }
 
+/** `next build` loads each route. It must not publish policies that are not deployed yet. */
+export const isBuilding = (): boolean => process.env.NEXT_PHASE === "phase-production-build";
+
 export const historySecret = (): string | undefined =>
   process.env.TIDEGATE_HISTORY_SECRET || undefined;
 
