@@ -49,6 +49,7 @@ export {
   PublicationReader,
   type PublishedVersion,
   publish,
+  type SharedHistorySettings,
 } from "./cluster/applications.ts";
 export {
   type Cluster,

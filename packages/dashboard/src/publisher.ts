@@ -3,11 +3,13 @@
 import type { RedisCommands } from "tidegate/internal/redis";
 import { messageOf } from "tidegate/validation";
 import {
+  fingerprintOf,
   type Problems,
   PUBLISH_EVERY_MS,
   type Publication,
   publish,
   type RecorderSettings,
+  type SharedHistorySettings,
 } from "tidegate-control";
 import { systemTimers as timers, withoutOverlap } from "tidegate-control/base";
 import type { CodePolicies } from "./code-policies.ts";
@@ -32,7 +34,11 @@ export class Publisher {
   readonly #options: PublisherOptions;
   #version: { of: object; json: string; sinceMs: number; dueMs: number } | undefined;
   /** The defaults apply until a dashboard has run. Its settings stay if Redis loses them. */
-  #wanted = { enabled: true, keep: WEEK_MS, keys: this.history.secret ? "hashed" : "plain" };
+  #wanted: SharedHistorySettings = {
+    enabled: true,
+    keep: WEEK_MS,
+    keys: this.history.secret ? "hashed" : "plain",
+  };
 
   constructor(options: PublisherOptions) {
     this.#options = options;
@@ -56,8 +62,10 @@ export class Publisher {
       this.#wanted =
         (await publish(redis, prefix, { json, ageMs: nowMs - sinceMs })) ?? this.#wanted;
       this.#version.dueMs = nowMs + PUBLISH_EVERY_MS;
-      const { enabled, keep, keys } = this.#wanted;
-      const lacksSecret = keys === "hashed" && this.history.secret === undefined;
+      const { enabled, keep, keys, fingerprint } = this.#wanted;
+      const own = fingerprintOf(this.history.secret);
+      // With another secret, each key would have two hashes.
+      const lacksSecret = keys === "hashed" && (own === undefined || own !== (fingerprint ?? own));
       Object.assign(this.history, {
         keep: enabled ? keep : Number.NEGATIVE_INFINITY,
         keys: lacksSecret ? "off" : keys,

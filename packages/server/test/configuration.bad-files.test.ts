@@ -39,7 +39,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "unknown key without a similar one",
     `${POLICIES}metrics: true\n`,
-    '2:1: unknown key "metrics"; known are policies, defaultPolicy, region, store, redis, coordination, ' +
+    '2:1: unknown key "metrics"; known are policies, applications, defaultPolicy, region, store, redis, coordination, ' +
       "expectedNodes, maxMemory, host, ports, reusePort, peers, gossip, envoy, forwardAuth, socket, resp, " +
       "access, tls, tracing, log, drain, data, changes, history",
   ],

@@ -3,6 +3,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { redisOfApplications } from "./application-formats.ts";
 import type { StoredFormat } from "./format.ts";
 import { gossipMessages, objectCalls, redisValues, rows } from "./library-formats.ts";
 import {
@@ -19,6 +20,7 @@ export const SAMPLES = fileURLToPath(new URL("../../fixtures/formats", import.me
 export const FORMATS = {
   "redis-values": redisValues,
   "redis-of-services": redisOfServices,
+  "redis-of-applications": redisOfApplications,
   rows,
   "object-calls": objectCalls,
   "data-files": dataFiles,

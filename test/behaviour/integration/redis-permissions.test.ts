@@ -14,13 +14,16 @@ import {
   tokenBucket,
 } from "tidegate";
 import { redisStore } from "tidegate/redis";
+import { joinDashboard } from "tidegate-dashboard";
 import { startNode } from "../../../packages/server/test/frontends/admin/support.ts";
 import { eventually } from "../../support/eventually.ts";
 import { startRedis, startRedisCluster, withoutRedis } from "../../support/redis-server.ts";
 import { onlyLong } from "../../support/size.ts";
 
 const SECURITY = new URL("../../../SECURITY.md", import.meta.url);
-const SCRIPTS = new URL("../../../packages/tidegate/src/", import.meta.url);
+const SCRIPTS = ["tidegate", "control"].map(
+  (name) => new URL(`../../../packages/${name}/src/`, import.meta.url),
+);
 
 /** Returns the ACL rules of SECURITY.md that follow the password. */
 function documentedRules(): string[] {
@@ -136,10 +139,12 @@ const OUTSIDE = ["eval", "evalsha", "ping"];
 
 test("SECURITY.md lists exactly the commands of the scripts", () => {
   // Short scripts are in the TypeScript files.
-  const files = readdirSync(SCRIPTS, { recursive: true })
-    .map(String)
-    .filter((name) => /\.(lua|ts)$/.test(name))
-    .map((name) => readFileSync(new URL(name, SCRIPTS), "utf8"));
+  const files = SCRIPTS.flatMap((folder) =>
+    readdirSync(folder, { recursive: true })
+      .map(String)
+      .filter((name) => /\.(lua|ts)$/.test(name))
+      .map((name) => readFileSync(new URL(name, folder), "utf8")),
+  );
   const called = files
     .flatMap((text) => [...text.matchAll(/\bcall\('([A-Z]+)'/g)])
     .map((match) => match[1]!.toLowerCase());
@@ -166,5 +171,24 @@ test("services with these permissions exchange changes and reports", {
     );
   });
   await other.service.drain();
+  assert.deepEqual(await redis.client.call("ACL", "LOG"), []);
+});
+
+test("an application with these permissions appears on the dashboard", {
+  skip: withoutRedis,
+}, async (context) => {
+  const redis = await startRedis();
+  context.after(() => redis.stop());
+  await redis.client.call("ACL", "SETUSER", "tidegate", "on", ">secret", ...documentedRules());
+  // The first heartbeat deletes this expired version.
+  await redis.client.zadd("tidegate:{admin}:heartbeats", 1, "old");
+  const url = redis.url.replace("redis://", "redis://tidegate:secret@");
+  const dashboard = await startNode(context, { store: url, applications: true });
+  const policies = { shop: { limits: [tokenBucket({ capacity: 9, refill: "1/h" })] } };
+  const limiter = createLimiter({ store: redisStore({ url }), policies });
+  context.after(() => limiter.close());
+  await joinDashboard(limiter);
+  await eventually(() => dashboard.explain({ policy: "shop", key: "a" }));
+  await limiter.close();
   assert.deepEqual(await redis.client.call("ACL", "LOG"), []);
 });

@@ -55,7 +55,7 @@ if time[1] - oldest[2] > ${KEEP_SECONDS} or redis.call('ZCARD', KEYS[2]) > ${MAX
   redis.call('ZREM', KEYS[2], oldest[1])
   redis.call('HDEL', KEYS[3], oldest[1])
 end
-for i = 1, 3 do redis.call('EXPIRE', KEYS[i], ${KEEP_SECONDS}) end
+for i = 1, 3 do redis.call('PEXPIRE', KEYS[i], ${1_000 * KEEP_SECONDS}) end
 return { redis.call('HEXISTS', KEYS[1], ARGV[1]), redis.call('MGET', KEYS[4])[1] or '' }`;
 
 const keysOf = (prefix: string) =>

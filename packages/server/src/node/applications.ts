@@ -28,15 +28,17 @@ export function followApplications(
   { control: { policies, problems }, timers }: { control: Follower; timers: Timers },
 ): () => void {
   const reader = new PublicationReader(redis, prefix, isShown ? history : undefined);
-  let applied = "";
+  let applied = { state: "", inForce: {} };
   let failures = 0;
   async function update(): Promise<void> {
     const { versions, unreadable } = await reader.read();
     const latest = latestOf(versions);
     const running = latest.map((version) => [version.digest, isRunning(version)]);
-    const state = JSON.stringify([running, unreadable, policies.fileHash, failures]);
+    const state = JSON.stringify([running, unreadable, failures]);
     failures = 0;
-    if (state === applied) return;
+    // A reload may have removed a policy of the file that hid a published one.
+    const { inForce } = policies;
+    if (state === applied.state && inForce === applied.inForce) return;
     const published = policiesOf(latest);
     const known = new Set(versions.flatMap((version) => Object.keys(version.policies)));
     // For a dashboard without a file, an unknown policy may be that of a service.
@@ -45,16 +47,19 @@ export function followApplications(
     const rejected = await policies.setPublished(published, { isShown, isForeign });
     const all = [...unreadable, ...rejected, ...[...published].flatMap(sayDifference)];
     if (isShown) problems.set("applications", all.slice(0, MAX_PROBLEMS));
-    applied = state;
+    applied = { state, inForce };
   }
   const poll = withoutOverlap(() =>
     update().catch((error) => {
       failures += 1;
+      if (!isShown && failures === 3 && applied.state === "")
+        void policies.setPublished(new Map(), { isShown, isForeign: () => false });
       // A short failure is no problem, and an outage is reported as that of the sync.
       if (isShown && failures > 10 && problems.of("sync").length === 0)
         problems.set("applications", [`cannot read the applications: ${messageOf(error)}`]);
     }),
   );
+  // Until the first answer, or the third failure in a plain service, any policy may be that of an application.
   void policies.setPublished(new Map(), { isShown, isForeign: () => true });
   void poll();
   return timers.every(isShown ? 1_000 : 5_000, poll);

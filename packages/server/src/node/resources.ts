@@ -78,7 +78,18 @@ const origin = resource(
     caller: text("Name of the token or certificate. Unlike `author`, the caller cannot choose it"),
     reason: text(),
   },
-  "The change that set something. Absent if it is from the file",
+  "The change that set something. Absent if it is from the file or the code",
+);
+
+const code = v.optional(
+  resource(
+    "Code",
+    {
+      applications: listOf(text(), "Their names. Only processes that have joined follow changes"),
+      isRunning: flag("Whether such a process has run in the last 25 seconds"),
+    },
+    "Present if the policy is from the code of applications. Experimental",
+  ),
 );
 
 const definition = v.union([policyDefinition, overrideDefinition]);
@@ -123,6 +134,7 @@ const overrideEntry = resource("Override", {
   ...overrideEntries,
   summary: text(),
   origin: v.optional(origin),
+  code,
 });
 
 export const overrideList = resource("OverrideList", {
@@ -148,6 +160,7 @@ const policyEntry = resource("Policy", {
   summary: text('The limits in words: "100 at once, refilled at 10/s"'),
   planSummaries: optionalOf(v.record(text(), text()), "The same for each plan"),
   origin: v.optional(origin),
+  code,
   overrideCount: count(),
 });
 
@@ -171,7 +184,7 @@ const nodeStatus = resource("Node", {
   readiness,
   leases: about(v.record(text(), v.number()), "Units that the node has leased, by policy"),
   revision: count(),
-  fileHash: text("Hash of the policies in the node's file"),
+  fileHash: text("Hash of the policies in the node's file or code"),
   problems: listOf(text(), "Sentences, for example about a wrong file"),
   problemsSince: optionalOf(time(), "The start of the oldest problem"),
 });
@@ -181,6 +194,9 @@ export const serviceStatus = resource("Status", {
   caller: text("Name of the caller's token or certificate"),
   mayChange: listOf(text(), "The policies in force that the caller may change"),
   mayChangeAll: flag("Whether the caller may change every policy, and add new ones"),
+  awaitsApplications: v.optional(
+    flag("True if the node shows applications, and has no policy yet"),
+  ),
   degraded: listOf(text(), "Reasons why answers, or these figures, are not as usual"),
   nodes: listOf(nodeStatus),
   unknownNodes: listOf(text(), "Names of nodes that do not report. `traffic` lacks their requests"),
@@ -207,7 +223,7 @@ const outlook = resource(
           flag("True if all keys share the limit. Then remaining is an estimate for this key"),
         ),
       }),
-      "Empty if the key is blocked or unlimited by an override, or if the store does not answer",
+      "Empty if the key is blocked or unlimited by an override, or if the counts are unknown",
     ),
   },
   "The decision that a request would get now",
@@ -253,15 +269,19 @@ export const explanation = resource("Explanation", {
   historyNote: v.optional(text("Denials that `recent` lacks: of shadow mode, or without a key")),
   gaps: v.optional(listOf(text(), "Sentences about missing parts of the history of `recent`")),
   summary: text("The decision that a request would get now, in one sentence"),
-  ...outlook.entries,
-  allowedAt: v.nullable(time("When the request is allowed; null if no wait helps")),
+  code,
+  ...v.partial(v.object(outlook.entries), ["limitName", "retryAfterMs"]).entries,
+  allowed: v.optional(
+    flag("Absent, like the rest of the decision, if only an application can tell. See `summary`"),
+  ),
+  allowedAt: v.optional(v.nullable(time("When the request is allowed; null if no wait helps"))),
   onlyHeld: v.optional(flag("The missing units are only held, so allowedAt is a hint")),
   definitions: listOf(limitData, "The limits of this key, as a start for an override"),
   override: v.optional(overrideEntry),
   revision: count(),
   fileHash: text(),
   node: text(),
-  source,
+  source: v.optional(source),
   freshness: text("The origin and age of the numbers, in one sentence"),
   denial: v.optional(denial),
 });

@@ -79,7 +79,7 @@ function addPolicy(program: Command, add: Add): void {
     .option("--no-shadow", "enforce the limits")
     .option("--file <file>", "the whole policy in YAML, as below its name in the configuration");
   withRevision(add(policy, "revert <policy>", "revertPolicy")).description(
-    "Return to the policy in the file; remove it if the file has none.",
+    "Return to the policy in the file or the code; remove it if there is none.",
   );
 }
 

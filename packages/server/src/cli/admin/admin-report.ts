@@ -8,8 +8,8 @@ import type {
   Denial,
   Explanation,
   Origin,
-  Outlook,
   OverridePage,
+  PolicyEntry,
   PolicyList,
   RecentDenials,
 } from "../../node/resources.ts";
@@ -17,6 +17,7 @@ import { writeTable } from "../summary.ts";
 
 export function writeExplanation(explanation: Explanation): string {
   const { summary, policy, key, plan, override, denial, node, revision, fileHash } = explanation;
+  const file = explanation.code ? "" : `, file ${fileHash}`;
   const table = writeTable([
     ["Key", [`${quote(key)} in ${policy}`]],
     ["History", [...(explanation.gaps ?? []), explanation.historyNote ?? []].flat()],
@@ -24,10 +25,10 @@ export function writeExplanation(explanation: Explanation): string {
     ["Limits", sayLimits(explanation)],
     [
       "Override",
-      override ? [`${quote(override.key)}: ${override.summary}`, sayOrigin(override.origin)] : [],
+      override ? [`${quote(override.key)}: ${override.summary}`, sayOrigin(override)] : [],
     ],
     ["Denial", denial ? sayDenial(denial) : []],
-    ["Node", [`${node}, revision ${revision}, file ${fileHash}`, explanation.freshness]],
+    ["Node", [`${node}, revision ${revision}${file}`, explanation.freshness]],
   ]);
   return `${explanation.recent ? sayRecent(explanation, explanation.recent) : summary}\n\n${table}`;
 }
@@ -68,13 +69,19 @@ function sayRecent({ summary }: Explanation, recent: RecentDenials): string {
 }
 
 export function writePolicies({ revision, policies }: PolicyList): string {
-  const rows = policies.map(({ name, summary, coordination, planSummaries, origin }) => {
+  const rows = policies.map(({ name, summary, coordination, planSummaries, origin, code }) => {
     const plans = Object.entries(planSummaries ?? {}).map(
       ([plan, limits]) => `plan ${plan}: ${limits}`,
     );
     return [
       name,
-      [`${summary} (${coordination})`, ...plans, ...(origin ? [sayOrigin(origin)] : [])],
+      [
+        `${summary} (${coordination})`,
+        ...plans,
+        ...(origin || code ? [sayOrigin({ origin, code })] : []),
+        ...(origin && code ? [`replaces the code until \`tidegate policy revert ${name}\``] : []),
+        ...(code?.isRunning === false ? ["no process with it has joined at present"] : []),
+      ],
     ] as const;
   });
   return `Policies at revision ${revision}:\n${writeTable(rows)}`;
@@ -90,8 +97,8 @@ export function writeOverrides({
   const rows = policies
     .flatMap(({ name, overrides, total }) => [
       ...overrides.map(
-        ({ key, summary, origin }) =>
-          [name, [`${quote(key)}: ${summary}`, sayOrigin(origin)]] as const,
+        ({ key, summary, origin, code }) =>
+          [name, [`${quote(key)}: ${summary}`, sayOrigin({ origin, code })]] as const,
       ),
       [name, sayRest(total - overrides.length)] as const,
     ])
@@ -129,8 +136,9 @@ function sayChange({ kind, policy, key, summary, undoesRevision }: ChangeEntry):
   return `${kind} ${target}: ${summary}${undoesRevision === undefined ? "" : ` (undoes #${undoesRevision})`}`;
 }
 
-function sayOrigin(origin: Origin | undefined): string {
-  if (origin === undefined) return "from the configuration file";
+function sayOrigin({ origin, code }: Pick<PolicyEntry, "origin" | "code">): string {
+  if (origin === undefined)
+    return code ? `from the code of ${sayFirst(code.applications)}` : "from the configuration file";
   return `change #${origin.revision}, ${sayAuthor(origin)}`;
 }
 
@@ -138,7 +146,7 @@ function sayAuthor({ at, author, caller, reason }: Origin): string {
   return `by ${author}${author === caller ? "" : ` (as ${caller})`} at ${at}: ${reason}`;
 }
 
-function sayLimits({ limits }: Outlook): string[] {
+function sayLimits({ limits }: Explanation): string[] {
   return limits.map(({ name, remaining, limit, resetAfterMs, summary, fairShare }) => {
     const full = resetAfterMs === 0 ? "" : `, all back in ${sayDuration(resetAfterMs)}`;
     const left = fairShare ? "left for this key" : `of ${sayNumber(limit)} left`;

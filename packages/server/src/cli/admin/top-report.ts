@@ -90,9 +90,11 @@ export function writeNodes({ nodes, degraded }: Omit<ServiceStatus, "traffic">):
 function sayNode(node: NodeStatus): string[] {
   const { version, startedAt, store, readiness, revision, fileHash, problems } = node;
   const { ready, draining, gossip } = readiness;
+  const written = node.application ? "code" : "file";
   const state = draining ? "stopping" : ready ? "ready" : "not ready";
   return [
-    `${state}, version ${version}, started at ${startedAt}, revision ${revision}, file ${fileHash}`,
+    `${state}, version ${version}, started at ${startedAt}, revision ${revision}, ${written} ${fileHash}`,
+    ...(node.application ? [`application ${node.application}`] : []),
     `store ${store}: ${readiness.store}`,
     ...(gossip
       ? [

@@ -30,11 +30,19 @@ export function requirePermission({ caller, permission }: AdminCall, policy: str
 export function findPolicy(call: AdminCall, name: string) {
   const policy = call.node.control.policies.byName.get(requirePermission(call, name));
   if (policy !== undefined) return policy;
-  throw new ProblemError(
-    "unknown-policy",
-    unknownName("policy", name, "this service", policyNames(call)),
-    "policy",
-  );
+  throw new ProblemError("unknown-policy", sayUnknown(call, name), "policy");
+}
+
+function sayUnknown(call: AdminCall, name: string): string {
+  const {
+    configuration: { applications },
+    control: { policies },
+  } = call.node;
+  if (!applications && policies.published.has(name))
+    return `This policy is in the code of an application. Set applications: true, or run \`tidegate dashboard\`.`;
+  if (applications && policies.byName.size === 0)
+    return "No application has joined on this Redis and prefix. Call joinDashboard(limiter) in one.";
+  return unknownName("policy", name, "this service", policyNames(call));
 }
 
 export function policyNames({ node, caller }: AdminCall): string[] {

@@ -121,7 +121,11 @@ export const ADMIN_ROUTES: Readonly<Record<string, Readonly<Record<string, Admin
   },
   "/policies/{policy}": {
     PUT: edit("Add or replace a policy; counts and overrides stay", policyRequest, setPolicy),
-    DELETE: edit("Return to the policy in the file, or remove it", changeRequest, revertPolicy),
+    DELETE: edit(
+      "Return to the policy in the file or the code, or remove it",
+      changeRequest,
+      revertPolicy,
+    ),
   },
   "/policies/{policy}/overrides": {
     GET: {

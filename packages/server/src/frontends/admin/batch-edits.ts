@@ -62,6 +62,7 @@ export function* editsOf(
     });
     const plan = log.inForce(editOf("plan", null), nowMs);
     const other = log.inForce(editOf("override", null), nowMs);
+    const isCode = policies.codeOf(by.policy) !== undefined;
     const keep = (reason: string) =>
       conflicts.push({ key, detail: `${subjectOf(editOf("override", null))} ${reason}.` });
     // Also if it has ended: that must not take the key's plan away.
@@ -71,7 +72,7 @@ export function* editsOf(
         other && isBlockedSince(other, written) && untilOf(written!) > nowMs ? undefined : other;
       const isFree = top ? isOwn(top, by) : written === null || isPlanOnly(written);
       if (isFree || by.revision !== undefined) edits.push(editOf("override", value));
-      else keep(`${sayOrigin(top)}. To replace it, pass the revision that you have seen`);
+      else keep(`${sayOrigin(top, isCode)}. To replace it, pass the revision that you have seen`);
       continue;
     }
     // A key that gets a plan, or leaves, loses the limits that this author gave it before.
@@ -79,7 +80,9 @@ export function* editsOf(
     if (value === null ? plan !== undefined : !isDeepStrictEqual(plan?.after ?? written, value))
       edits.push(editOf("plan", value));
     if (value === null && written !== null)
-      keep(`${sayOrigin(undefined)}, and stays until you edit the file`);
+      keep(
+        `${sayOrigin(undefined, isCode)}, and stays until you edit the ${isCode ? "code" : "file"}`,
+      );
   }
   return edits;
 }
@@ -109,8 +112,8 @@ function isOwn({ author, caller, after }: Change, by: Authorship): boolean {
   return author === by.author && caller === by.caller && !(after as OverrideDefinition).blocked;
 }
 
-function sayOrigin(change: Change | undefined): string {
+function sayOrigin(change: Change | undefined, isCode: boolean): string {
   return change
     ? `was set by ${change.author}: ${change.summary} (${change.reason})`
-    : "is from the configuration file";
+    : `is from the ${isCode ? "code" : "configuration file"}`;
 }

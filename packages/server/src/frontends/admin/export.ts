@@ -56,6 +56,8 @@ export function* exportYaml(
       pieces.add(
         `    # If another program writes ${writeFlow(overridesFile)}, keep that name instead.\n`,
       );
+    if (policies.codeOf(name))
+      pieces.add("    # From the code of an application, which reads no file. Keep its changes.\n");
     if (isImported)
       pieces.add(
         "    # Changed at run time. It replaces the policy of envoy.files or envoy.xds.\n",

@@ -19,6 +19,8 @@ export function withFileRemedy(
 }
 
 function remedyOf({ kind, policy, key, value }: Edit, policies: LivePolicies): string | undefined {
+  // An entry in the file would not reach an application.
+  if (policies.codeOf(policy)) return undefined;
   if (policies.sources?.[policy]?.isImported)
     return "To change it now, edit its rule in envoy.files or on the server of envoy.xds.";
   // Any other edit of the file would stay hidden behind an earlier change.

@@ -9,6 +9,7 @@ import type {
   OverrideDefinition,
   PolicyDefinition,
 } from "tidegate-control";
+import { NO_POLICIES } from "tidegate-control";
 import { sayUnusedOptions } from "../store/store-settings.ts";
 
 export function findCaveat(
@@ -16,10 +17,21 @@ export function findCaveat(
   { kind, policy, key = "" }: ChangeTarget,
   value: Change["after"],
 ): string | undefined {
+  if (kind !== "reset" && value !== null && policies.codeOf(policy)?.isRunning === false)
+    return "only once a process with this policy has joined";
+  const { published, fileHash } = policies;
+  if (value !== null && fileHash === NO_POLICIES && published.size > 0 && !published.has(policy))
+    return "no application that has joined has this policy in its code";
   if (kind === "policy") {
     const options = value as PolicyDefinition | null;
     return options ? sayUnusedOptions(options, policies.coordinationOf(options)) : undefined;
   }
+  if (
+    kind === "reset" &&
+    policies.codeOf(policy)?.hasHashTag &&
+    !policies.codeOf(policy)!.isRunning
+  )
+    return "only if a process with this policy joins within a minute";
   if (kind !== "reset" && value === null) return undefined;
   const form = policies
     .keyFormsOf(policy)

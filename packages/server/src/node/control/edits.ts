@@ -117,7 +117,9 @@ export function nothingToRemove(
   const missing =
     policies.inFile(target.policy, target.key) === null
       ? "does not exist"
-      : "is from the configuration file; edit the file";
+      : policies.codeOf(target.policy)
+        ? "is from the code; edit the code"
+        : "is from the configuration file; edit the file";
   const reason = hasPlan
     ? "is only a plan. To remove that, pass plan: true (--plan on the command line)"
     : missing;
@@ -267,5 +269,7 @@ function summarize(
           name,
           policies.byName.get(name)?.definition,
         );
-  return value === null ? `as in the file: ${summary}` : summary;
+  return value === null
+    ? `as in the ${policies.codeOf(name) ? "code" : "file"}: ${summary}`
+    : summary;
 }

@@ -16,7 +16,8 @@ import { sayCost, sayDuration, sayNumber } from "../../base/words.ts";
 import type { History } from "../history-resources.ts";
 import type { Explanation, Outlook, OverrideEntry } from "../resources.ts";
 import type { ServiceNode } from "../service-node.ts";
-import { showOverride } from "./policy-list.ts";
+import { explainCode } from "./explain-code.ts";
+import { showCode, showOverride } from "./policy-list.ts";
 import { deniedCost, historyNoteOf, recentDenials } from "./recent-denials.ts";
 
 const BLOCKERS = "by a call of block or by an earlier denial (blockFor)";
@@ -73,8 +74,9 @@ export async function explain(
   const isShare = outlook.limits.some(
     (limit) => limit.fairShare && limit.name === decision.limitName,
   );
-  return {
+  return explainCode(node, {
     ...request,
+    code: showCode(policies, request.policy),
     plan,
     recent,
     historyNote: history && historyNoteOf(history),
@@ -91,7 +93,7 @@ export async function explain(
     node: node.name,
     source,
     freshness,
-  };
+  });
 }
 
 /** A decision names only the longest wait. A request without a cost waits for nothing but a block. */
@@ -167,7 +169,7 @@ function freshnessOf(
     return "Counted by this node alone, with its share of the limits, because the store does not answer.";
   if (decision.source === "cache")
     return "From an earlier denial that this node has cached, because the store does not answer.";
-  if (coordination === "local")
+  if (coordination === "local" || (coordination === "gossip" && !node.gossip))
     return "Current, from the memory of this node. Each node counts alone.";
   if (coordination === "central") return "Read from the store just now.";
   if (coordination === "hybrid")

@@ -24,6 +24,7 @@ export function showPolicy(policies: LivePolicies, name: string): PolicyEntry {
         Object.entries(plans).map(([plan, planLimits]) => [plan, summarizeLimits(planLimits)]),
       ),
     origin: originOf(change),
+    code: showCode(policies, name),
     overrideCount: overrides.size,
   };
 }
@@ -38,7 +39,13 @@ export function showOverride(
     ...defineOverride(override),
     summary: summarizeOverride(override, name, policies.byName.get(name)?.definition),
     origin: originOf(policies.changeOf(name, override.key)),
+    code: showCode(policies, name),
   };
+}
+
+export function showCode(policies: LivePolicies, name: string): PolicyEntry["code"] {
+  const code = policies.codeOf(name);
+  return code && { applications: [...code.applications], isRunning: code.isRunning };
 }
 
 function originOf(change: Change | undefined): Origin | undefined {

@@ -57,7 +57,8 @@ export async function collectStatus(node: ServiceNode): Promise<StatusView> {
   if (new Set(withFiles.map(({ fileHash }) => fileHash)).size > 1) {
     degraded.push("The nodes have different policies in their files.");
   }
-  const common = { node: node.name, nodes, unknownNodes };
+  const awaitsApplications = node.configuration.applications && traffic.length === 0;
+  const common = { node: node.name, awaitsApplications, nodes, unknownNodes };
   return (isShown) => {
     const shown = traffic.filter(({ policy }) => isShown(policy));
     const outage = describeOutage(node, nodes, isShown);

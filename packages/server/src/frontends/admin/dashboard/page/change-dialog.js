@@ -2,7 +2,7 @@
 
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { call } from "./api.js";
-import { ProblemNotice, withFields } from "./components.js";
+import { ProblemNotice, Reach, withFields } from "./components.js";
 import { html } from "./html.js";
 import { useService } from "./service.js";
 
@@ -15,6 +15,9 @@ const AUTHOR = "tidegate-author";
 /** @param {{ form: Form, saved: (change: ChangeEntry) => void, closed: () => void }} props */
 export function ChangeDialog({ form, saved, closed }) {
   const { caller } = useService().status;
+  const policy = useService().policies.find(({ name }) =>
+    `${form.path}/`.startsWith(`policies/${name}/`),
+  );
   const dialog = useRef(/** @type {HTMLDialogElement | null} */ (null));
   const [problem, setProblem] = useState(/** @type {Problem | undefined} */ (undefined));
   const [isSending, setSending] = useState(false);
@@ -55,6 +58,7 @@ export function ChangeDialog({ form, saved, closed }) {
     <form class="stack" autocomplete="off" autocapitalize="none" onSubmit=${withFields(submit)}>
       <h2 id="form-title">${form.title}</h2>
       ${form.content}
+      <${Reach} code=${policy?.code} />
       <div class="split">
         <label>Reason<input name="reason" required placeholder="e.g. a ticket number" /></label>
         <label>Author

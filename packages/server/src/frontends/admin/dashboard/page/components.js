@@ -6,7 +6,7 @@ import { exact, linkTo, localTime, percent, short } from "./format.js";
 import { html } from "./html.js";
 
 /** @import { ComponentChildren as Children } from "preact" */
-/** @import { Origin, PolicyTraffic } from "../../../../node/resources.ts" */
+/** @import { PolicyEntry, PolicyTraffic } from "../../../../node/resources.ts" */
 
 /** @param {{ title: string, heading?: Children, note?: Children, children?: Children }} props */
 export function PageHead({ title, heading = title, note, children }) {
@@ -44,8 +44,19 @@ export function KeyLink({ policy, value }) {
 /** @param {{ name: string }} props */
 export const PolicyLink = ({ name }) => html`<a href=${linkTo("policy", { name })}>${name}</a>`;
 
-/** @param {{ origin: Origin | undefined }} props */
-export function Byline({ origin }) {
+/** @param {Pick<PolicyEntry, "code">} props */
+export function Reach({ code }) {
+  if (code === undefined) return undefined;
+  const names = code.applications.join(", ");
+  return code.isRunning
+    ? html`<p class="muted">Changes reach only the processes of ${names} that have joined.</p>`
+    : html`<p class="notice warn">No process of ${names} has joined at present. Changes apply when one does.</p>`;
+}
+
+/** @param {Pick<PolicyEntry, "origin" | "code">} props */
+export function Byline({ origin, code }) {
+  if (code && !origin)
+    return html`<p class="muted">From the code of ${code.applications.join(", ")}</p>`;
   if (origin === undefined) return html`<p class="muted">From the configuration file</p>`;
   const { reason, author, caller, at } = origin;
   const by = author === caller ? author : `${author} (as ${caller})`;

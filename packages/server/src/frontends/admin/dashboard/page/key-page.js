@@ -13,6 +13,7 @@ import {
   PageHead,
   PolicyLink,
   ProblemNotice,
+  Reach,
   withFields,
 } from "./components.js";
 import { duration, exact, linkTo, localTime, plural, withLocalTimes } from "./format.js";
@@ -22,7 +23,7 @@ import { overrideForm, removeOverrideForm, resetForm } from "./key-forms.js";
 import { currentRange, lastMinutes } from "./range.js";
 import { useMayChange, useService, useTraffic } from "./service.js";
 
-/** @import { Denial, Explanation, Outlook } from "../../../../node/resources.ts" */
+/** @import { Denial, Explanation } from "../../../../node/resources.ts" */
 
 /** @param {{ query: URLSearchParams }} props */
 export function KeyPage({ query }) {
@@ -49,6 +50,7 @@ export function KeyPage({ query }) {
       ${mayChange(policy) && buttons}
     <//>
     <${ProblemNotice} problem=${problem} />
+    ${data.code?.isRunning === false && html`<${Reach} code=${data.code} />`}
     <${Answer} explanation=${data} />
     <${KeyHistory} explanation=${data} />
     <div class="split">
@@ -69,7 +71,7 @@ function Answer({
   const denials = useTraffic(policy)?.mostDenied.find((entry) => entry.key === key)?.count;
   const lately = denials && `At least ${plural(denials, "denial")} in the last minute.`;
   const lead = recent?.summary ?? lately;
-  const tone = !allowed || denials ? "bad" : recent ? "warn" : "good";
+  const tone = allowed === false || denials ? "bad" : recent ? "warn" : allowed ? "good" : "accent";
   return html`<section class="notice verdict ${tone}">
     <h2>${lead ?? summary}</h2>
     ${recent && html`<p>The first was on ${localTime(recent.since)}. ${recent.remedy}</p>`}
@@ -86,11 +88,13 @@ function KeyHistory({ explanation: { policy, key, limits } }) {
   const past = useHistory({ policy, key });
   const { history, perStep } = past;
   const range = html`<${Range} past=${past} />`;
+  // Other nodes write their history some seconds after they report their traffic.
+  const isTop = useTraffic(policy)?.mostDenied.some((entry) => entry.key === key) && past.isLive;
   if (!history?.key) {
     const isKept = history?.isOn && history.keys !== "off" && history.gaps.length === 0;
     const text =
       "This key has no history in this range: it was never a top key. It may still have been denied.";
-    return html`${range}${isKept && html`<p class="notice accent">${text}</p>`}`;
+    return html`${range}${isKept && !isTop && html`<p class="notice accent">${text}</p>`}`;
   }
   // A key may take a whole daily quota in one step, so a limit is never spread over its window.
   const [lowest] = limits
@@ -119,7 +123,7 @@ function KeyHistory({ explanation: { policy, key, limits } }) {
   </div>`;
 }
 
-/** @param {{ outlook: Outlook }} props */
+/** @param {{ outlook: Explanation }} props */
 function Usage({ outlook: { limits, allowed, limitName } }) {
   if (limits.length === 0) return html`<p class="empty">No counts are available for this key.</p>`;
   const rows = limits.map(({ name, summary, limit, remaining, resetAfterMs, fairShare }) => {
@@ -149,7 +153,7 @@ function Override({ explanation: { override, policy, revision } }) {
   const { key, origin, summary } = override;
   const remove = () => open(removeOverrideForm({ policy, key, revision }, override));
   return html`<${Card} title="Override" aside=${mayChange && origin && html`<button onClick=${remove}>Remove</button>`}>
-    <div><${Key} value=${key} /><p class="lead">${withLocalTimes(summary)}</p><${Byline} origin=${origin} /></div>
+    <div><${Key} value=${key} /><p class="lead">${withLocalTimes(summary)}</p><${Byline} ...${override} /></div>
   <//>`;
 }
 
@@ -176,7 +180,7 @@ function Source({ explanation }) {
   };
   return html`<${Card} title="About this answer">
     <p>${withLocalTimes(freshness)}</p>
-    <${Facts} of=${{ Node: node, Revision: revision, File: fileHash }} />
+    <${Facts} of=${{ Node: node, Revision: revision, File: explanation.code ? undefined : fileHash }} />
     <form class="line bottom" onSubmit=${withFields(submit)}>
       <label class="grow">Cost of the request
         <input name="cost" required defaultValue=${JSON.stringify(cost)} title='A number, or JSON: {"tokens": 1200}' />

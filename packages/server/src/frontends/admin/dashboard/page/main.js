@@ -42,7 +42,7 @@ function Dashboard() {
   /** @type {ReturnType<typeof useResource<ServiceStatus>>} */
   const status = useResource("status", undefined);
   const revisions = new Set(status.data?.nodes.map((node) => `${node.revision} ${node.fileHash}`));
-  const version = [saved?.id, ...revisions].sort().join();
+  const version = [saved?.id, status.data?.traffic.length, ...revisions].sort().join();
   // Between changes, it is polled for the number of overrides, which may end.
   /** @type {ReturnType<typeof useResource<PolicyList>>} */
   const policies = useResource("policies", version, 10_000);

@@ -8,14 +8,20 @@ import { useService } from "./service.js";
 
 /** @import { NodeStatus } from "../../../../node/resources.ts" */
 
+const NOT_JOINED =
+  "A process that has not called joinDashboard() is not listed, and follows no change.";
+
 export function NodesPage() {
-  const { nodes, unknownNodes, node: own } = useService().status;
+  const { nodes, degraded, unknownNodes, node: own } = useService().status;
   const past = useHistory();
   const reference = nodes.find(({ name }) => name === own);
+  // A dashboard has no policies in its file, and that does not count as a difference.
+  const filesDiffer = degraded.some((sentence) => sentence.endsWith("in their files."));
   const cards = nodes
     .toSorted((first, second) => first.name.localeCompare(second.name))
     .map(
-      (node) => html`<li key=${node.name}><${NodeCard} node=${node} reference=${reference} /></li>`,
+      (node) =>
+        html`<li key=${node.name}><${NodeCard} ...${{ node, reference, filesDiffer }} /></li>`,
     );
   const unknown = unknownNodes.map(
     (name) => html`<li key=${name}><${Card} title=${name} aside=${badge("unknown", false)}>
@@ -23,6 +29,7 @@ export function NodesPage() {
     <//></li>`,
   );
   return html`<${PageHead} title="Nodes" note="${plural(nodes.length + unknown.length, "node")}, as seen by ${own}" />
+    ${nodes.some(({ application }) => application) && html`<p class="muted">${NOT_JOINED}</p>`}
     <${Range} past=${past} />
     <div class="split">
       <div class="cards"><ul class="rows">${cards}${unknown}</ul></div>
@@ -30,8 +37,8 @@ export function NodesPage() {
     </div>`;
 }
 
-/** @param {{ node: NodeStatus, reference?: NodeStatus }} props */
-function NodeCard({ node, reference = node }) {
+/** @param {{ node: NodeStatus, reference?: NodeStatus, filesDiffer: boolean }} props */
+function NodeCard({ node, reference = node, filesDiffer }) {
   const { ready, draining, store, circuits, gossip } = node.readiness;
   /** @param {"version" | "revision" | "fileHash"} name */
   const compared = (name) =>
@@ -48,11 +55,13 @@ function NodeCard({ node, reference = node }) {
       html`<p>${address} ${badge(state, state === "reachable")} ${cause}</p>`,
   );
   const facts = {
+    Application: node.application,
     Version: compared("version"),
     Started: localTime(node.startedAt),
     Problems: node.problemsSince && `since ${localTime(node.problemsSince)}`,
     Revision: compared("revision"),
-    File: compared("fileHash"),
+    [node.application ? "Code" : "File"]:
+      filesDiffer && !node.application ? compared("fileHash") : node.fileHash,
     Store: html`${node.store} ${node.store !== "memory" && badge(store, store === "reachable")}`,
     Circuit: circuits.length > 0 ? circuitLines : undefined,
     Leases: leases.length > 0 ? leases : "none",

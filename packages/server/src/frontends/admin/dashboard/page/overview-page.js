@@ -27,6 +27,7 @@ export function OverviewPage() {
   const [problem, setProblem] = useState(/** @type {Problem | undefined} */ (undefined));
   const filter = useFilter("Filter policies");
   const past = useHistory();
+  if (status.awaitsApplications) return html`<${PageHead} title="Overview" /><${HowToJoin} />`;
   const { unknownNodes } = status;
   const known = unknownNodes.length > 0 ? `${status.nodes.length} of ` : "";
   const nodes = past.isLive
@@ -62,17 +63,28 @@ export function OverviewPage() {
 }
 
 /** @param {{ policy: PolicyEntry, past: import("./history.js").Past }} props */
-function PolicyCard({ policy: { name, coordination, summary, definition, overrideCount }, past }) {
+function PolicyCard({ policy, past }) {
+  const { name, coordination, summary, definition, overrideCount, origin, code } = policy;
   const traffic = past.traffic.find(({ policy }) => policy === name);
   const lines = outcomeLines(past.history?.policies.filter(({ policy }) => policy === name) ?? []);
   const badges = html`
     ${definition.shadow && html`<span class="badge warn">shadow</span>`}
+    ${code && origin && html`<span class="badge warn">replaces the code</span>`}
+    ${code?.isRunning === false && html`<span class="badge warn">no process</span>`}
     ${overrideCount > 0 && html`<span class="badge">${plural(overrideCount, "override")}</span>`}
     <span class="badge">${coordination}</span>`;
   return html`<${Card} title=${html`<${PolicyLink} name=${name} />`} aside=${badges}>
     <p class="muted grow">${summary}</p>
     <${Chart} title="Requests" history=${past.history} lines=${lines} isSmall />
     <${Facts} kind="figures" of=${trafficFacts([traffic], past.isPartial)} />
+  <//>`;
+}
+
+function HowToJoin() {
+  return html`<${Card} title="No application has joined yet">
+    <p>Install the package <code>tidegate-dashboard</code>, and add this line before your application listens:</p>
+    <pre>await joinDashboard(limiter);</pre>
+    <p class="muted">Its store needs the same Redis and prefix as this dashboard. It then appears within seconds.</p>
   <//>`;
 }
 

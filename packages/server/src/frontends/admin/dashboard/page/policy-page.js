@@ -9,6 +9,7 @@ import {
   KeyLink,
   Loading,
   PageHead,
+  Reach,
   trafficFacts,
   useSearch,
 } from "./components.js";
@@ -52,14 +53,20 @@ export function PolicyPage({ query }) {
 function Limits({ policy }) {
   const { open, revision } = useService();
   const { edit, revert } = policyForms(policy, revision);
-  const buttons = html`${policy.origin && html`<button onClick=${() => open(revert)}>Revert to file</button>`}
+  const written = policy.code ? "code" : "file";
+  const replaced = html`<p class="notice warn">
+    This change replaces the policy in the code. Deployments do not alter it until you revert.
+  </p>`;
+  const buttons = html`${policy.origin && html`<button onClick=${() => open(revert)}>Revert to ${written}</button>`}
     <button onClick=${() => open(edit)}>Edit limits</button>`;
   const plans = Object.entries(policy.planSummaries ?? {}).map(([plan, limits]) => [
     `Plan ${plan}`,
     limits,
   ]);
   return html`<${Card} title="Limits" aside=${useMayChange()(policy.name) && buttons}>
-    <div><p class="lead">${policy.summary}</p><${Byline} origin=${policy.origin} /></div>
+    <div><p class="lead">${policy.summary}</p><${Byline} ...${policy} /></div>
+    ${policy.code && policy.origin && replaced}
+    <${Reach} code=${policy.code} />
     ${policy.planSummaries && html`<${Facts} of=${Object.fromEntries(plans)} />`}
     ${policy.definition.shadow && html`<p class="notice warn">Shadow mode: these limits deny nothing.</p>`}
   <//>`;
@@ -106,7 +113,7 @@ function Overrides({ policy: { name, definition, overrideCount } }) {
     const remove = () => open(removeOverrideForm({ ...draft, key }, existing));
     return html`<li key=${key} class="entry">
       <div>
-        <${KeyLink} policy=${name} value=${key} /><p>${withLocalTimes(summary)}</p><${Byline} origin=${origin} />
+        <${KeyLink} policy=${name} value=${key} /><p>${withLocalTimes(summary)}</p><${Byline} ...${existing} />
       </div>
       ${
         mayChange &&

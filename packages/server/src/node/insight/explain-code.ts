@@ -1,0 +1,58 @@
+// The limits of `explain` for a policy of an application. The numbers of this node may not be those of its processes.
+
+import type { PublishedPolicy } from "tidegate-control";
+import { sayFirst } from "../../base/words.ts";
+import type { Explanation } from "../resources.ts";
+import type { ServiceNode } from "../service-node.ts";
+
+/** Removes the decision and the numbers, unless the application would have the same. */
+export function explainCode(node: ServiceNode, explanation: Explanation): Explanation {
+  const { policies } = node.control;
+  const published = policies.published.get(explanation.policy);
+  if (published === undefined) return explanation;
+  const names = sayFirst(published.applications);
+  const code = policies.codeOf(explanation.policy);
+  if (code === undefined) {
+    const note = `This is the policy of the file. That in the code of ${names} may differ.`;
+    return { ...explanation, freshness: `${explanation.freshness} ${note}` };
+  }
+  const reach = code.isRunning
+    ? `Only the processes of ${names} that have joined follow blocks and other changes.`
+    : `No process of ${names} has joined at present, so none follows blocks and other changes.`;
+  const doubt = findDoubt(node, code, explanation);
+  if (doubt === undefined)
+    return { ...explanation, freshness: `${explanation.freshness} ${reach}` };
+  const { allowed, limitName, retryAfterMs, allowedAt, onlyHeld, source, ...known } = explanation;
+  return {
+    ...known,
+    summary: `Unknown: ${doubt}.`,
+    limits: [],
+    // The key may have a limit that this node lacks.
+    recent: known.recent && { ...known.recent, remedy: undefined },
+    freshness: `For the numbers, call limiter.peek() in the application. ${reach}`,
+  };
+}
+
+function findDoubt(
+  { control, configuration }: ServiceNode,
+  code: PublishedPolicy,
+  { policy, override, definitions, source }: Explanation,
+): string | undefined {
+  const { coordination, definition } = control.policies.byName.get(policy)!;
+  // Code cannot lift the block of an operator.
+  if (override?.blocked && override.origin) return undefined;
+  if (code.differs) return "the nodes have different versions of this policy";
+  if (code.setsOverrides) return "the code calls setOverride(), and may give this key other limits";
+  if (override?.blocked || override?.unlimited) return undefined;
+  if (coordination === "local" || coordination === "gossip")
+    return `the counts are in the memory of the application (coordination ${coordination})`;
+  if (definitions.some(({ algorithm }) => algorithm === "adaptive"))
+    return "each process has its own adaptive limit";
+  if (code.hasHashTag)
+    return "only the application finds the counts, because its store has a hashTag";
+  if (definition.regions && code.regions.some((region) => region !== configuration.region))
+    return "the limits depend on the region, and a process has another region than this node";
+  if (source !== "store" && source !== "lease")
+    return "this node cannot read the counts from Redis now";
+  return undefined;
+}

@@ -1,0 +1,240 @@
+// The dashboard's side of applications, on a real Redis. Tests that need old heartbeats write the publications by hand.
+
+import assert from "node:assert/strict";
+import { describe, type TestContext, test } from "node:test";
+import { adaptive, createLimiter, type LimiterOptions, tokenBucket } from "tidegate";
+import { redisStore } from "tidegate/redis";
+import { joinDashboard } from "tidegate-dashboard";
+import { eventually } from "../../../../test/support/eventually.ts";
+import { startRedis, withoutRedis } from "../../../../test/support/redis-server.ts";
+import { type Configuration, createConfiguration } from "../../src/configuration.ts";
+import { startNode } from "../frontends/admin/support.ts";
+
+const ADMIN = "tidegate:{admin}";
+const upTo = (capacity: number) => ({ limits: [tokenBucket({ capacity, refill: "1/1d" })] });
+const api = { ...upTo(5), timeout: "1s" };
+const EVE = { policy: "api", key: "eve" };
+
+async function setUp(t: TestContext, settings: Partial<Configuration> = {}) {
+  const redis = await startRedis();
+  const { url, client } = redis;
+  const closers: (() => unknown)[] = [];
+  t.after(() => Promise.all(closers.map((close) => close())));
+  const node = await startNode(t, { store: url, applications: true, policies: {}, ...settings });
+  t.after(() => redis.stop());
+  await eventually(async () => assert.ok(await node.service.storeAnswers()));
+  const warnings = async () => {
+    const { nodes, degraded } = await node.status();
+    return [...degraded, ...nodes.flatMap(({ problems }) => problems)].join("\n");
+  };
+  return {
+    ...node,
+    redis,
+    warns: (pattern: RegExp) => eventually(async () => assert.match(await warnings(), pattern)),
+    /** Waits for exactly these policies, each with its capacity. */
+    shows: (expected: Record<string, number>) =>
+      eventually(async () => {
+        const all = (await node.policies()).map(({ name, summary }) => [
+          name,
+          Number.parseInt(summary, 10),
+        ]);
+        assert.deepEqual(Object.fromEntries(all), expected);
+      }),
+    async join(options: Partial<LimiterOptions> = {}) {
+      const limiter = createLimiter<string>({
+        policies: { api },
+        store: redisStore({ url }),
+        ...options,
+      });
+      closers.push(() => limiter.close());
+      await joinDashboard(limiter, { name: `shop-${redis.port}` });
+      await eventually(() => node.explain(EVE));
+      return limiter;
+    },
+    /** A higher version has started later. By default, its heartbeat outlasts the test. */
+    async publish(version: number, fields: object, silentSeconds = -600) {
+      const defaults = { format: 1, application: "shop", setsOverrides: [], hasHashTag: false };
+      await client.hset(
+        `${ADMIN}:publications`,
+        version,
+        JSON.stringify({ ...defaults, ...fields }),
+      );
+      await client.hset(`${ADMIN}:starts`, version, version);
+      await client.zadd(
+        `${ADMIN}:heartbeats`,
+        Number((await client.time())[0]) - silentSeconds,
+        version,
+      );
+    },
+  };
+}
+
+const together = { skip: withoutRedis, concurrency: 3 };
+
+describe("published policies", together, () => {
+  test("the newest version that runs is shown, also after a rollback", async (t) => {
+    const { publish, shows, warns, explain, override } = await setUp(t);
+    await assert.rejects(explain(EVE), /No application has joined/);
+    const second = { policies: { api: upTo(7), added: api } };
+    await publish(2, second);
+    await publish(1, { policies: { api } });
+    await warns(/processes of shop have different versions of `api`/);
+    await shows({ api: 7, added: 5 });
+    assert.match((await explain(EVE)).summary, /^Unknown: .*different versions/);
+    await override({ key: "eve", blocked: true }, "added");
+    await publish(2, second, 30);
+    await shows({ api: 5 });
+    await warns(/^policy added no longer exists.*$/);
+  });
+
+  test("two applications may share a policy, but a difference is reported", async (t) => {
+    const { publish, warns } = await setUp(t);
+    await publish(1, { policies: { api, login: api } });
+    await publish(2, { application: "blog", policies: { api, login: upTo(1) } });
+    await warns(/^blog.*shop define `login` differently.*$/);
+  });
+
+  test("a wrong policy and a newer format block no other policy", async (t) => {
+    const { publish, shows, warns } = await setUp(t);
+    await publish(1, { policies: { wrong: { ...api, discount: 1 }, empty: null, api } });
+    await publish(2, { format: 2, policies: { newer: api } });
+    await warns(/upgrade the dashboard\ncannot show `wrong` of shop: .*discount/);
+    await shows({ api: 5 });
+  });
+
+  test("the policies of a stopped application are marked, and expire after a week", async (t) => {
+    const { publish, shows, override, explain } = await setUp(t);
+    await publish(1, { policies: { api } }, 30);
+    await shows({ api: 5 });
+    assert.match((await override({ key: "eve", blocked: true })).summary, /only once a process/);
+    assert.match((await explain(EVE)).freshness, /No process of shop/);
+    await publish(1, { policies: { api } }, 8 * 86_400);
+    await shows({});
+  });
+
+  test("a new policy has a caveat, because no application follows it", async (t) => {
+    const { join, call } = await setUp(t);
+    await join();
+    assert.match(
+      (await call("PUT", "/policies/apo", { definition: api })).summary,
+      /but no application/,
+    );
+  });
+
+  test("after a flush, the policies stay, and the settings of the history return", async (t) => {
+    const { publish, shows, redis } = await setUp(t);
+    await publish(1, { policies: { api } });
+    await shows({ api: 5 });
+    await redis.client.flushall();
+    await publish(2, { application: "blog", policies: { posts: api } });
+    await shows({ api: 5, posts: 5 });
+    assert.match((await redis.client.get(`${ADMIN}:history-settings`))!, /"keys":"plain"/);
+  });
+
+  test("a reload keeps them, and the file wins while it has the same name", async (t) => {
+    const { publish, shows, service, redis } = await setUp(t);
+    const reload = async (policies: object) =>
+      service.reload({
+        configuration: await createConfiguration({
+          store: redis.url,
+          applications: true,
+          policies,
+        }),
+      });
+    await publish(1, { policies: { api, login: api } });
+    await shows({ api: 5, login: 5 });
+    await reload({ api: upTo(9) });
+    await shows({ api: 9, login: 5 });
+    await reload({});
+    await shows({ api: 5, login: 5 });
+  });
+
+  test("a service, a dashboard and an application do not warn about each other", async (t) => {
+    const { join, redis, override, call, status, warns, log } = await setUp(t);
+    await join({ policies: { api, login: api } });
+    await override({ key: "eve", blocked: true });
+    await call("PUT", "/policies/login", { definition: upTo(9) });
+    const service = await startNode(t, { store: redis.url, policies: { own: api } });
+    await eventually(() => service.override({ key: "eve", blocked: true }, "own"));
+    await eventually(() => assert.rejects(service.explain(EVE), /Set applications: true/));
+    await eventually(async () =>
+      assert.deepEqual(
+        (await status()).nodes.map(({ revision }) => revision),
+        [3, 3, 3],
+      ),
+    );
+    await warns(/^$/);
+    assert.doesNotMatch(
+      JSON.stringify([log.lines, service.log.lines]),
+      /no longer exists|was edited/,
+    );
+    assert.match((await call("DELETE", "/policies/login", {})).summary, /^as in the code: 5/);
+  });
+});
+
+describe("explain", together, () => {
+  const regions = { eu: 1, us: 1 };
+  const UNKNOWN = {
+    local: { policies: { api: { ...upTo(5), coordination: "local" } } },
+    gossip: { policies: { api: { ...upTo(5), coordination: "gossip" } } },
+    adaptive: { policies: { api: { limits: [adaptive({ target: "100ms" })] } } },
+    region: { region: "eu", policies: { api: { ...api, regions } } },
+    hashTag: { hasHashTag: true },
+    setOverride: { setsOverrides: ["api"] },
+  };
+  for (const [cause, fields] of Object.entries(UNKNOWN)) {
+    test(`has no numbers with ${cause}, but shows a block`, async (t) => {
+      const { publish, explain, call, override } = await setUp(t);
+      await publish(1, { policies: { api }, ...fields });
+      const { summary, allowed, retryAfterMs, limits } = await eventually(() => explain(EVE));
+      assert.match(summary, new RegExp(`^Unknown: .*${cause}`));
+      assert.deepEqual([allowed, retryAfterMs, limits], [undefined, undefined, []]);
+      assert.deepEqual((await call("POST", "/policies/api/reset", { key: "eve" })).before, []);
+      await override({ key: "eve", blocked: true });
+      assert.equal((await explain(EVE)).allowed, false);
+    });
+  }
+
+  for (const coordination of ["central", "hybrid"] as const) {
+    test(`has the numbers of a ${coordination} policy in its region, until Redis is down`, async (t) => {
+      const { join, explain, redis } = await setUp(t, { region: "eu" });
+      const policy = {
+        ...api,
+        ...upTo(10),
+        regions,
+        coordination,
+        onStoreFailure: "local",
+      } as const;
+      const limiter = await join({ region: "eu", policies: { api: policy } });
+      await limiter.check({ ...EVE, cost: 5 });
+      await limiter.close();
+      assert.match((await explain(EVE)).summary, /^Denied: .* 0 of 5 left/);
+      await redis.stop();
+      assert.match((await explain(EVE)).summary, /^Unknown: .*Redis/);
+    });
+  }
+});
+
+test("a process with another secret for the history reports that", {
+  skip: withoutRedis,
+}, async (t) => {
+  const secret = "the secret of the dashboard";
+  const { join, redis, status } = await setUp(t, {
+    history: { enabled: true, keep: 3_600_000, keys: "hashed", secret },
+  });
+  await eventually(async () =>
+    assert.doesNotMatch((await redis.client.get(`${ADMIN}:history-settings`))!, /secret/),
+  );
+  t.after(() => delete process.env.TIDEGATE_HISTORY_SECRET);
+  for (const given of [secret, "the secret of somebody else"]) {
+    process.env.TIDEGATE_HISTORY_SECRET = given;
+    await join({ telemetry: { onWarning() {} } });
+  }
+  await eventually(async () => {
+    const processes = (await status()).nodes.filter(({ application }) => application);
+    assert.deepEqual(
+      processes.map(({ problems }) => /HISTORY_SECRET/.test(problems.join())),
+      [false, true],
+    );
+  });
+});

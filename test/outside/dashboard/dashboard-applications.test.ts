@@ -1,0 +1,76 @@
+// `tidegate dashboard` with an application, in the browser and on the command line.
+
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { test } from "node:test";
+import { promisify } from "node:util";
+import { createLimiter, tokenBucket } from "tidegate";
+import { redisStore } from "tidegate/redis";
+import { joinDashboard } from "tidegate-dashboard";
+import { eventually } from "../../support/eventually.ts";
+import { freePort } from "../../support/free-port.ts";
+import { startRedis } from "../../support/redis-server.ts";
+import { TIDEGATE_COMMAND } from "../../support/tidegate-process.ts";
+import { assertUsable, openDashboard, press, save, see, visit } from "./dashboard-browser.ts";
+
+const tidegate = (line: string) =>
+  promisify(execFile)(process.execPath, [TIDEGATE_COMMAND, ...line.split(" ")]);
+
+test("an application appears, a key is blocked, and a policy returns to its code", async (t) => {
+  const redis = await startRedis();
+  const adminPort = await freePort();
+  const running = tidegate(`dashboard ${redis.url} --port ${adminPort} --prefix shop --banner`);
+  const limiter = createLimiter({
+    store: redisStore({ url: redis.url, prefix: "shop" }),
+    policies: {
+      login: { limits: [tokenBucket({ capacity: 5, refill: "1/m" })] },
+      api: { limits: [tokenBucket({ capacity: 3, refill: "1/d" })], coordination: "local" },
+    },
+  });
+  t.after(async () => {
+    running.child.kill();
+    await limiter.close();
+    await redis.stop();
+  });
+  const ask = async (line: string) =>
+    (await tidegate(`${line} --url http://127.0.0.1:${adminPort}`)).stdout;
+  await eventually(() => ask("nodes"));
+  const page = await openDashboard(t, { adminPort });
+  await see(page, "No application has joined yet");
+  await assertUsable(page);
+
+  await joinDashboard(limiter, { name: "shop" });
+  await see(page, "3 at once");
+  const check = () => limiter.check({ policy: "api", key: "eve" });
+  for (let sent = 0; sent < 5; sent += 1) await check();
+  await visit(page, "key?policy=api&key=eve");
+  await see(page, "Unknown: the counts are in the memory of the application");
+  await see(page, /2 denials|2 of 5 requests/);
+  await assertUsable(page);
+  assert.match(await ask("explain eve"), /Unknown: /);
+  await press(page, "Block");
+  await see(page, "Changes reach only the processes of shop that have joined");
+  await save(page);
+  await eventually(async () => assert.equal((await check()).limit, 0));
+
+  await ask("policy set api --shadow --reason trial");
+  assert.match(await ask("policy list"), /replaces the code until `tidegate policy revert api`/);
+  await visit(page, "");
+  await see(page, "replaces the code");
+  await assertUsable(page);
+  await visit(page, "policy?name=api");
+  await see(page, "This change replaces the policy in the code");
+  await assertUsable(page);
+  await press(page, "Revert to code");
+  await save(page);
+  await see(page, "From the code of shop");
+  await visit(page, "nodes");
+  await see(page, /^Application$/);
+  await assertUsable(page);
+
+  await page.close();
+  running.child.kill();
+  const { stdout, stderr } = await running;
+  assert.match(stdout, /Prefix +shop\n.*joinDashboard/s);
+  assert.match(stderr, /"addresses":\{"admin":\{[^}]*\}\}/);
+});
