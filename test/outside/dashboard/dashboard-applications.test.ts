@@ -41,6 +41,8 @@ test("an application appears, a key is blocked, and a policy returns to its code
 
   await joinDashboard(limiter, { name: "shop" });
   await see(page, "3 at once");
+  await visit(page, "search?key=eve");
+  await see(page, /^Unknown$/);
   const check = () => limiter.check({ policy: "api", key: "eve" });
   for (let sent = 0; sent < 5; sent += 1) await check();
   await visit(page, "key?policy=api&key=eve");

@@ -87,7 +87,7 @@ const sayUndo = ({ undoesRevision }) => (undoesRevision ? `undoes #${undoesRevis
 
 /** @param {ChangeEntry["before"]} value */
 const definition = (value) =>
-  value === null ? "none" : html`<pre>${asText(value, "\n").trim()}</pre>`;
+  value === null ? "none" : html`<pre>${asText(value, "\n").trim() || "no counts are known"}</pre>`;
 
 /** Similar to the configuration file, with one line for each limit. @param {unknown} value @returns {string} */
 function asText(value, separator = ", ") {
