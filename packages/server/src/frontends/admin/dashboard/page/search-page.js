@@ -57,7 +57,7 @@ function Result({ target }) {
   const { data, problem } = useResource(`explain?${query}`, version, 5_000);
   const isKnown = data && !problem;
   const isLimited = useTraffic(target.policy)?.mostDenied.some(({ key }) => key === target.key);
-  const denies = data?.allowed === false || data.recent || isLimited;
+  const denies = data?.allowed === false || data?.recent || isLimited;
   const [tone, word] = denies
     ? ["bad", data?.allowed === false ? "Denied" : data?.allowed ? "Partly denied" : "Was denied"]
     : data?.allowed
