@@ -214,6 +214,23 @@ describe("retries of limitFetch", { concurrency: true }, () => {
     assert.equal(calls.length, 1 + 2 + 2);
   });
 
+  test("equal calls that an SDK retries at the same time are each sent once", async (t) => {
+    const { fetch, url, calls, answerAll } = await setUp(t, "library", { retries: 1 });
+    answerAll(429, { "Retry-After-Ms": 5 });
+    for (const total of [6, 9]) {
+      await Promise.all([1, 2, 3].map(() => fetch(url)));
+      assert.equal(calls.length, total);
+    }
+  });
+
+  for (const exempt of [{ shadow: true }, { overrides: [{ key: "us", unlimited: true }] }] as const)
+    test(`a key that no block holds back is not retried early: ${JSON.stringify(exempt)}`, async (t) => {
+      const { fetch, url, calls, answerAll, limiter } = await setUp(t, "library");
+      limiter.setPolicy("api", { limits, ...exempt });
+      answerAll(429, { "Retry-After": 600 });
+      assert.deepEqual([(await fetch(url)).status, calls.length], [429, 1]);
+    });
+
   const stream = () => ({
     method: "POST",
     body: new Blob(["x"]).stream(),
@@ -250,6 +267,33 @@ for (const [name, connectModel] of Object.entries(CLIENTS))
     assert.deepEqual(pauses, [360_000]);
     await assert.rejects(client.ask("Hello"), /blocked/);
   });
+
+test("a caller may change the URL, headers and parameters of a call that waits", async (t) => {
+  const { fetch, url, calls, answerAll } = await setUp(t, "library");
+  answerAll(200);
+  const target = new URL(url);
+  const init = { method: "POST", headers: { page: "" }, body: new URLSearchParams() };
+  const getPage = (page: string) => {
+    target.pathname = page;
+    init.headers.page = page;
+    init.body.set("page", page);
+    return fetch(target, init);
+  };
+  await Promise.all(["1", "2"].map(getPage));
+  const seen = calls.map(({ body, response: { req } }) => `${req.url} ${req.headers.page} ${body}`);
+  assert.deepEqual(seen.sort(), ["/1 1 page=1", "/2 2 page=2"]);
+});
+
+test("without a policy, limitFetch uses and pauses the defaultPolicy", async () => {
+  const limiter = createLimiter({ policies, defaultPolicy: "api" });
+  const fetch = async () => new Response(null, { status: 429, headers: { "Retry-After": "600" } });
+  await limitFetch({ limiter, key: "us", fetch, retries: 0 })("https://api.example.com");
+  assert.equal((await limiter.peek(KEY)).allowed, false);
+  assert.throws(
+    () => limitFetch({ limiter: createLimiter({ policies }), key: "us" }),
+    /no defaultPolicy/,
+  );
+});
 
 test("a wrong option of limitFetch is rejected by name", () => {
   const limiter = createLimiter({ policies });

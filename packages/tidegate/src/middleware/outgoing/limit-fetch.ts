@@ -51,10 +51,10 @@ export function limitFetch<Name extends string>(options: LimitFetchOptions<Name>
       ? maxWait
       : validateDuration("maxWait", maxWait, UP_TO_A_DAY);
   const attempt = createAttempt(options);
-  // Requests that were denied to the end. If an SDK retries one, it is sent once, so the retries do not multiply.
-  const givenUp = new Set<string>();
+  const givenUp = new GivenUp();
 
-  return async (input, init) => {
+  return async (...given) => {
+    const [input, init] = copyOf(...given);
     const untilMs = nowMs() + maxWaitMs;
     const { url, method, headers, body, signal } = requestOf(input, init);
     const text = typeof body === "string" ? body : null;
@@ -76,7 +76,7 @@ export function limitFetch<Name extends string>(options: LimitFetchOptions<Name>
       leftMs: () => Math.max(untilMs - nowMs(), 0),
     };
     const fingerprint = `${method} ${url} ${text?.length} ${nameOf(call.key)}`;
-    const maxRetries = isStream(body) || givenUp.delete(fingerprint) ? 0 : retries;
+    const maxRetries = isStream(body) || givenUp.take(fingerprint) ? 0 : retries;
     for (let retry = 0; ; retry++) {
       const backoffMs = FIRST_BACKOFF_MS * 2 ** retry;
       const { response, retryAfterMs } = await attempt(call, backoffMs);
@@ -84,14 +84,31 @@ export function limitFetch<Name extends string>(options: LimitFetchOptions<Name>
       // The key is blocked for `retryAfterMs`, so the rest of that time passes in the wait queue.
       const sleepMs = backoffMs * (0.5 + systemRandom.next());
       if (retry === maxRetries || Math.max(retryAfterMs, sleepMs) > call.leftMs()) {
-        if (givenUp.add(fingerprint).size > MAX_GIVEN_UP)
-          givenUp.delete(givenUp.values().next().value!);
+        givenUp.add(fingerprint);
         return response;
       }
       await response.body?.cancel().catch(() => undefined);
       await sleep(sleepMs, signal);
     }
   };
+}
+
+/** Counts the requests that were denied to the end. An SDK's retry of one is sent once, so retries do not multiply. */
+class GivenUp {
+  readonly #counts = new Map<string, number>();
+
+  add(fingerprint: string): void {
+    const counts = this.#counts;
+    counts.set(fingerprint, (counts.get(fingerprint) ?? 0) + 1);
+    if (counts.size > MAX_GIVEN_UP) counts.delete(counts.keys().next().value!);
+  }
+
+  take(fingerprint: string): boolean {
+    const count = this.#counts.get(fingerprint) ?? 0;
+    if (count > 1) this.#counts.set(fingerprint, count - 1);
+    else this.#counts.delete(fingerprint);
+    return count > 0;
+  }
 }
 
 /** Returns a function that waits for a turn and sends a call once. It resolves with the headers; the turn goes on. */
@@ -109,10 +126,14 @@ function createAttempt(options: LimitFetchOptions) {
     const work = async (reservation: Reservation) => {
       // A pause of this process began while the call waited. It needs a new turn after that.
       if (pauses.localMs(key) > 0) return void (await limiter.settle(reservation, 0));
+      // No block holds such a key back, so its retry would come before the time that the API asks for.
+      const isExempt =
+        reservation.limitName === "unlimited" || limiter.describe(key.policy!, key.key).shadow;
       const sent = pauses.begin(key);
       try {
         const response = await call.send();
-        const retryAfterMs = await sent.follow(response, backoffMs);
+        const askedMs = await sent.follow(response, backoffMs);
+        const retryAfterMs = isExempt ? undefined : askedMs;
         const arrived = Promise.withResolvers<void>();
         const end = async () => arrived.resolve();
         const body =
@@ -135,6 +156,18 @@ function createAttempt(options: LimitFetchOptions) {
       });
     return Promise.race([answered.promise, scheduled]);
   };
+}
+
+/** `fetch` reads its arguments at once, so a caller may change them for its next call while this one waits. */
+function copyOf(input: FetchArguments[0], init?: FetchArguments[1]): FetchArguments {
+  const target = input instanceof URL ? new URL(input) : input;
+  // The fields of a Request are getters, which a copy would lose.
+  if (!init || Object.getPrototypeOf(init) !== Object.prototype) return [target, init];
+  const { headers, body } = init;
+  const copy = { ...init };
+  if (headers) copy.headers = Symbol.iterator in headers ? new Headers(headers) : { ...headers };
+  if (body instanceof URLSearchParams) copy.body = new URLSearchParams(body);
+  return [target, copy];
 }
 
 /** Merges the arguments as `fetch` does, without using up the body. */

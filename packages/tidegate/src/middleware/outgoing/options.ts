@@ -58,7 +58,9 @@ export function validateFetchOptions(options: LimitFetchOptions): void {
   validatePort("limiter", limiter ?? null, "schedule");
   if (typeof key !== "function" && (typeof key !== "string" || key === ""))
     throw optionError("key", 'a string such as "our-account", or a function of the request', key);
-  if (typeof policy !== "function") limiter.describe(policy!);
+  // Only with a key does the defaultPolicy apply. It must not hide a misspelled name.
+  if (typeof policy !== "function")
+    limiter.describe(policy!, policy === undefined ? "any" : undefined);
   validateNumber("retries", retries, { least: 0, most: 10, whole: true });
   for (const name of FUNCTIONS)
     if (options[name] !== undefined) requireFunction(name, options[name]);
