@@ -80,6 +80,7 @@ export function createClient<Name extends string = string>(options: ClientOption
     setOverride: rejectChange,
     deletePolicy: rejectChange,
     ping: () => remote.ping(),
+    onClose: waiting.onClose,
     close: (closeOptions = {}) =>
       waiting.close(
         closeOptions,

@@ -181,6 +181,19 @@ for (const kind of Object.keys(LIMITERS)) {
       assert.match(reports[0]!, /Only this process pauses/);
     });
 
+    test("close() ends the calls that wait in a pause of this process", async (t) => {
+      const { fetch, url, blocks, answerAll, limiter } = await setUp(t, kind);
+      blocks.mock.mockImplementation(() => Promise.reject(new Error("down")));
+      answerAll(200, left(0));
+      await fetch(url);
+      const rejects = () =>
+        assert.rejects(fetch(url, { signal: t.signal }), { code: "LIMITER_CLOSED" });
+      const waiting = rejects();
+      await new Promise(setImmediate);
+      await limiter.close();
+      await Promise.all([waiting, rejects()]);
+    });
+
     test("readQuota reads other headers, and its errors fail no call", async (t) => {
       const readQuota = (headers: Headers) => JSON.parse(headers.get("quota")!);
       const { fetch, url, pauses, reports, answerAll } = await setUp(t, kind, { readQuota });

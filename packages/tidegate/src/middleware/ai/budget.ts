@@ -66,7 +66,7 @@ export class Budget {
       const account = typeof provider === "function" ? await provider(asked.call) : provider;
       const pauseMs = account ? this.#pauses.localMs(account) : 0;
       if (pauseMs > this.#maxWaitMs) return new DeniedCall(429, PAUSED, pauseMs);
-      await sleep(pauseMs, asked.signal);
+      await sleep(this.#options.limiter, pauseMs, asked.signal);
       return await this.#open(asked, account, this.#maxWaitMs - pauseMs);
     } catch (error) {
       asked.signal?.throwIfAborted();

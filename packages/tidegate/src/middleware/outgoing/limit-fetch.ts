@@ -88,7 +88,7 @@ export function limitFetch<Name extends string>(options: LimitFetchOptions<Name>
         return response;
       }
       await response.body?.cancel().catch(() => undefined);
-      await sleep(sleepMs, signal);
+      await sleep(options.limiter, sleepMs, signal);
     }
   };
 }
@@ -121,7 +121,7 @@ function createAttempt(options: LimitFetchOptions) {
     const { key, cost, signal } = call;
     const pauseMs = pauses.localMs(key);
     if (pauseMs > call.leftMs()) return notSent({ status: 429, detail: PAUSED }, pauseMs);
-    await sleep(pauseMs, signal);
+    await sleep(limiter, pauseMs, signal);
     const answered = Promise.withResolvers<Attempt>();
     const work = async (reservation: Reservation) => {
       // A pause of this process began while the call waited. It needs a new turn after that.

@@ -185,10 +185,16 @@ export const nameOf = ({ policy = "", key }: KeyRequest): string => `${policy}:$
 
 export const nowMs = (): number => dateAfter(0).getTime();
 
-/** Rejects if the signal aborts. */
-export async function sleep(ms: number, signal: AbortSignal | undefined): Promise<void> {
+/** Rejects if the signal aborts. Ends early if the limiter closes; the next schedule() then rejects. */
+export async function sleep(
+  limiter: Limiter,
+  ms: number,
+  signal: AbortSignal | undefined,
+): Promise<void> {
   signal?.throwIfAborted();
   if (ms <= 0) return;
   const { promise, resolve } = Promise.withResolvers<void>();
-  await untilAborted(promise, signal).finally(systemTimer.after(Math.ceil(ms), resolve));
+  await untilAborted(promise, signal)
+    .finally(systemTimer.after(Math.ceil(ms), resolve))
+    .finally(limiter.onClose?.(resolve));
 }
