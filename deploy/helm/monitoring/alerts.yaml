@@ -13,6 +13,38 @@ groups:
           /
           sum by (namespace, job, policy) (rate(rate_limiter_request_total[10m]))
 
+      # The first part finds a job of any name that had a node in the last day, even if its targets are gone, as in
+      # Kubernetes. The second part finds one whose nodes never started.
+      - alert: TidegateDown
+        expr: |
+          (
+            group by (namespace, job) (last_over_time(rate_limiter_build_info[1d]))
+            or
+            max by (namespace, job) (up{job=~".*tidegate"}) == 0
+          )
+          unless on (namespace, job) rate_limiter_build_info
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: All nodes of {{ $labels.job }} are down
+          description: Prometheus reaches no node. Clients and proxies allow or deny requests without Tidegate.
+          runbook_url: docs/operations.md#tidegatedown
+          dashboard_url: >-
+            /#/nodes?at={{ query "time()" | first | value | printf "%.0f" }}
+
+      - alert: TidegateLostData
+        expr: |
+          max by (namespace, job) (max_over_time(rate_limiter_data_loss_timestamp_seconds[30m]) > 0) > time() - 1800
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }} has lost counts"
+          description: Redis or a data directory has lost counts, so keys can spend those units again.
+          runbook_url: docs/operations.md#tidegatelostdata
+          dashboard_url: >-
+            /#/?at={{ $value | printf "%.0f" }}
+
       - alert: TidegateDegraded
         expr: |
           sum by (namespace, job, policy) (rate(rate_limiter_degraded_total[2m]))

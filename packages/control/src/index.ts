@@ -41,7 +41,7 @@ export {
   type ProposedPolicy,
 } from "./changes/policy-rules.ts";
 export { Problems, TOPICS } from "./changes/problems.ts";
-export { SharedLog } from "./changes/shared-log.ts";
+export { pagesOf, SharedLog } from "./changes/shared-log.ts";
 export {
   fingerprintOf,
   PUBLISH_EVERY_MS,

@@ -16,6 +16,7 @@ import { unpack } from "tidegate-control";
 import { joinDashboard } from "tidegate-dashboard";
 import { eventually } from "../../../test/support/eventually.ts";
 import { startRedis, withoutRedis } from "../../../test/support/redis-server.ts";
+import { onlyLong } from "../../../test/support/size.ts";
 import { startNode } from "../../server/test/frontends/admin/support.ts";
 
 const upTo = (capacity: number) => [tokenBucket({ capacity, refill: "1/1d" })];
@@ -102,6 +103,26 @@ describe("changes of an operator", together, () => {
     await redis.client.flushall();
     await eventually(async () => assert.equal(await redis.client.zcard("tidegate:{admin}:log"), 1));
     assert.equal(await allows(await join(), "eve"), false);
+  });
+
+  test("without a dashboard, an application records that Redis has lost its data", {
+    skip: onlyLong,
+  }, async (t) => {
+    const { warnings, join, admin, redis } = await setUp(t);
+    await admin.service.drain();
+    const limiter = await join();
+    await limiter.ping();
+    await redis.stop();
+    await assert.rejects(limiter.ping());
+    const empty = await startRedis({ port: redis.port });
+    t.after(() => empty.stop());
+    await eventually(async () => {
+      await limiter.ping();
+      assert.match(warnings.join(), /Redis has lost data/);
+    });
+    await limiter.close();
+    const steps = await empty.client.mget(await empty.client.keys("*:history:60-*"));
+    assert.match(JSON.stringify(await Promise.all(steps.map(unpack))), /"kind":"loss"/);
   });
 
   test("if Redis hangs at the start, the application starts, warns and catches up", async (t) => {

@@ -318,3 +318,53 @@ tests:
                 new files by themselves.
               runbook_url: docs/operations.md#tidegatecertificateexpiressoon
               dashboard_url: /#/nodes?at=3660
+
+  - name: TidegateDown fires if all nodes are gone or never started, and not for one node, a restart or another program
+    interval: 1m
+    input_series:
+      - series: 'rate_limiter_build_info{job="gone"}'
+        values: 1x4 stale
+      - series: 'up{job="new-tidegate"}'
+        values: 0x15
+      - series: 'rate_limiter_build_info{job="half", instance="one"}'
+        values: 1x4 stale
+      - series: 'rate_limiter_build_info{job="half", instance="two"}'
+        values: 1x15
+      - series: 'rate_limiter_build_info{job="restart"}'
+        values: 1x9 stale 1x5
+      - series: 'up{job="postgres"}'
+        values: 0x15
+    alert_rule_test:
+      - alertname: TidegateDown
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: gone }
+            exp_annotations:
+              summary: All nodes of gone are down
+              description: Prometheus reaches no node. Clients and proxies allow or deny requests without Tidegate.
+              runbook_url: docs/operations.md#tidegatedown
+              dashboard_url: /#/nodes?at=600
+          - exp_labels: { severity: critical, job: new-tidegate }
+            exp_annotations:
+              summary: All nodes of new-tidegate are down
+              description: Prometheus reaches no node. Clients and proxies allow or deny requests without Tidegate.
+              runbook_url: docs/operations.md#tidegatedown
+              dashboard_url: /#/nodes?at=600
+
+  - name: TidegateLostData fires for half an hour, even if the node restarts
+    interval: 1m
+    input_series:
+      - series: 'rate_limiter_data_loss_timestamp_seconds{job="tidegate"}'
+        values: 0x4 300x2 0x40
+    alert_rule_test:
+      - { alertname: TidegateLostData, eval_time: 4m }
+      - { alertname: TidegateLostData, eval_time: 36m }
+      - alertname: TidegateLostData
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: tidegate }
+            exp_annotations:
+              summary: tidegate has lost counts
+              description: Redis or a data directory has lost counts, so keys can spend those units again.
+              runbook_url: docs/operations.md#tidegatelostdata
+              dashboard_url: /#/?at=300

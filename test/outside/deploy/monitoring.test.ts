@@ -31,7 +31,7 @@ test("the alert rules fire when they should, and only then", () => {
 });
 
 test("each alert links to its runbook", () => {
-  assert.equal(alerts.length, 8);
+  assert.equal(alerts.length, 10);
   for (const { alert, annotations } of alerts) {
     const [file, anchor] = annotations!.runbook_url.split("#");
     assert.equal(anchor, alert!.toLowerCase());
@@ -131,6 +131,30 @@ describe("with a Prometheus", () => {
     const { denied, failed } = JSON.parse(stdout || assert.fail(stderr));
     assert.equal(failed, 0);
     assert.ok(denied > 0);
+  });
+
+  const count = async (query: string) =>
+    (await get<{ result: unknown[] }>("query", { query })).result.length;
+  const fires = (alert: string) =>
+    eventually(
+      async () => assert.equal(await count(`ALERTS{alertname="${alert}", alertstate="firing"}`), 1),
+      90_000,
+    );
+
+  test("an alert fires if Redis comes back empty", async () => {
+    assert.equal(await count('ALERTS{alertname="TidegateLostData"}'), 0);
+    await redis.stop();
+    await eventually(() => assert.match(services[0]!.log(), /the store does not answer/));
+    redis = await startRedis({ port: redis.port });
+    await fires("TidegateLostData");
+  });
+
+  test("an alert fires when the last service is down", async () => {
+    await services[0]!.stop();
+    await eventually(async () => assert.equal(await count("max_over_time(up[3s]) == 0"), 1));
+    assert.equal(await count('ALERTS{alertname="TidegateDown"}'), 0);
+    await services[1]!.stop();
+    await fires("TidegateDown");
   });
 });
 

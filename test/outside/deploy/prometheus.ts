@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
-import { copyFileSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parse, stringify } from "yaml";
 import { eventually } from "../../support/eventually.ts";
@@ -59,7 +59,7 @@ export async function startPrometheus(
   );
   const file = join(directory, "prometheus.yaml");
   writeFileSync(file, stringify(settings));
-  copyFileSync(join(ROOT, ALERTS), join(directory, "alerts.yaml"));
+  writeFileSync(join(directory, "alerts.yaml"), read(ALERTS).replace(/(for: \d+)m/g, "$1s"));
   promtool(["check", "config", file]);
   const port = await freePort();
   const prometheus = spawn(

@@ -99,6 +99,8 @@ const QUESTIONS = {
   "throttle calls to a third-party API": "recipes/background-jobs",
   "unit testing without redis": "testing",
   "prometheus metrics": "monitoring",
+  "migrate to Redis": "migrate-to-redis",
+  "restore a backup": "backup",
   "helm chart": "kubernetes",
   "change a limit without restarting": "policies",
   "is it ready for production": "production",

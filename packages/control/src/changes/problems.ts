@@ -15,6 +15,7 @@ export const TOPICS = [
   "version",
   "sync",
   "lost",
+  "store",
   "clock",
   "save",
   "counts",

@@ -206,7 +206,10 @@ export class SharedLog implements LogReplica {
     const before = this.#cursors.get(replica.name);
     let page = await this.#pull(replica, log.digest, before?.position ?? 0);
     const isWiped = page.secret === "" && log.changes.length > 0;
-    if (isWiped) this.#options.problems.recur("lost", "", LOST);
+    // At the first contact, an empty Redis may simply be new.
+    if (isWiped && before === undefined && page.digest === 0)
+      this.#options.problems.recur("store", "", EMPTY);
+    else if (isWiped) this.#options.problems.recur("lost", "", LOST);
     const digests = `${log.digest} ${page.digest}`;
     // Another peer may only be behind its primary. So wait until the same difference shows twice.
     const isLasting = isPrimary || digests === before?.digests;
@@ -327,6 +330,9 @@ export class SharedLog implements LogReplica {
 const LOST =
   "Redis has lost the log of changes, or it was damaged; this node writes its blocks and overrides back. " +
   "Check that Redis has persistence and maxmemory-policy noeviction, or set changes.file";
+const EMPTY =
+  "Redis has no log of changes, so this node copies its saved blocks and overrides there. " +
+  "That is expected at the first start with this Redis";
 const UNCERTAIN = "The change may not be stored; look at the list of changes before you repeat it";
 
 function reject(outcome: string): (error: unknown) => never {
@@ -357,7 +363,7 @@ function findCut(history: ReadonlyMap<number, number>, maxBytes: number): number
   return undefined;
 }
 
-function* pagesOf(changes: readonly Change[]): Generator<LogEntry[]> {
+export function* pagesOf(changes: readonly Change[]): Generator<LogEntry[]> {
   for (let index = 0; index < changes.length; ) {
     const page: LogEntry[] = [];
     for (let bytes = 0; index < changes.length && bytes < PAGE_BYTES; index += 1) {

@@ -59,7 +59,8 @@ export interface RecorderOptions {
   readonly node: string;
   readonly settings: RecorderSettings;
   readonly store: StepStore;
-  readonly telemetry: Pick<ServiceTelemetry, "tallies" | "rotated">;
+  readonly telemetry: Pick<ServiceTelemetry, "tallies" | "rotated"> &
+    Partial<Pick<ServiceTelemetry, "loss">>;
   readonly readiness: { check(): StoreHealth };
   readonly timers: Timers;
   readonly logger: Pick<Logger, "info" | "warn">;
@@ -80,6 +81,7 @@ export class Recorder {
   #sinceMs: number;
   /** The spans that last, or have ended since `#sinceMs`. */
   #spans: Span[] = [];
+  #recordedLoss: ServiceTelemetry["loss"];
 
   constructor(options: RecorderOptions) {
     this.#options = options;
@@ -170,6 +172,7 @@ export class Recorder {
   async close(waitMs = CLOSE_MS): Promise<void> {
     const { telemetry, timers } = this.#options;
     this.#stopWatching();
+    this.#watchLoss();
     const sinceMs = this.#sinceMs;
     const tallies = await inSlices(telemetry.tallies(), timers);
     telemetry.rotated = undefined;
@@ -258,11 +261,18 @@ export class Recorder {
   }
 
   #watch(): void {
+    this.#watchLoss();
     const readiness = this.#options.readiness.check();
     const isDown = hasOutage(readiness);
     const outage = this.#outage();
     if (outage !== undefined) Object.assign(outage, { seenMs: this.#now(), isOver: !isDown });
     else if (isDown) this.#begin("outage", readiness.reason?.slice(0, MAX_REASON));
+  }
+
+  #watchLoss(): void {
+    const { loss } = this.#options.telemetry;
+    if (loss !== this.#recordedLoss) this.#begin("loss", loss?.reason).isOver = true;
+    this.#recordedLoss = loss;
   }
 
   #outage(): Span | undefined {

@@ -40,7 +40,7 @@ const LEVELS = [
 
 /** An outage, a reload, or the life of a node. It is in each step that it lasts into. */
 export interface Span {
-  readonly kind: "outage" | "reload" | "node";
+  readonly kind: "outage" | "loss" | "reload" | "node";
   readonly node: string;
   readonly atMs: number;
   readonly reason?: string | undefined;
@@ -96,13 +96,15 @@ export function* addSteps(all: readonly Step[]): Steps<Step> {
   };
 }
 
+const isFault = ({ kind }: Span) => kind === "outage" || kind === "loss";
+
 function* trim(step: Step, level: number): Steps<Step> {
   const halvings = Math.max(0, level + 1 - LEVELS.length);
   const busiest = step.tallies
     .toSorted((a, b) => b.denied - a.denied || b.allowed - a.allowed)
     .slice(0, MAX_POLICIES >> halvings);
   const spans = step.spans
-    .toSorted((a, b) => Number(b.kind === "outage") - Number(a.kind === "outage"))
+    .toSorted((a, b) => Number(isFault(b)) - Number(isFault(a)))
     .slice(0, MAX_SPANS >> halvings);
   const most = LEVELS[level - halvings]!;
   const tallies = yield* mapSteps(busiest, (tally) => trimKeys(tally, most));

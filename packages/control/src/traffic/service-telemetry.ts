@@ -17,9 +17,10 @@ import {
   listCounters,
   REMAINING_BOUNDS,
 } from "tidegate/validation";
+import { toMs } from "../base/dates.ts";
 import type { Logger } from "../base/logger.ts";
 import { PlainHistogram } from "../base/plain-histogram.ts";
-import { mapSteps, type Steps } from "../base/timers.ts";
+import { mapSteps, type Steps, systemTimers } from "../base/timers.ts";
 import { BusiestPolicies, OTHER_POLICIES } from "./busiest-policies.ts";
 import { DistinctKeys, hashOf } from "./distinct-keys.ts";
 import type { GossipCounts } from "./gossip-counts.ts";
@@ -121,6 +122,8 @@ export class ServiceTelemetry implements InternalTelemetry {
         addQuota(policy: string, key: string, count: number): void;
       }
     | undefined;
+  /** The last loss of counts that this node has noticed. */
+  loss: { readonly atMs: number; readonly reason: string } | undefined;
   /** Receives the traffic of each ten seconds, if the history is on. */
   rotated: ((tallies: readonly PolicyTally[]) => void) | undefined;
   #lastName = "";
@@ -271,7 +274,13 @@ export class ServiceTelemetry implements InternalTelemetry {
     this.#listeners.overload?.shed();
   }
 
+  lost(reason: string): void {
+    this.loss = { atMs: toMs(systemTimers.timestamp()), reason };
+  }
+
   onWarning({ code, message }: Warning): void {
+    if (code === "TIDEGATE_STORE_LOST_DATA")
+      this.lost("Redis was restarted, flushed, replaced or restored");
     const cause = code === "TIDEGATE_STORE_FAILED" && this.#listeners.loggedCause?.();
     if (!cause || !message.includes(cause)) this.#listeners.logger?.warn({ code }, message);
   }

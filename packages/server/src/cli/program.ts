@@ -56,6 +56,7 @@ export function createProgram(context: Context, done: (code: number) => void): C
   addAdminCommands(program, context, done);
   addReady(program, context, done);
   addConfig(program, context, done);
+  addMigrate(program, context, done);
   addToken(program, context, done);
   addSimulate(program, context, done);
   addRecommend(program, context, done);
@@ -145,6 +146,18 @@ function addConfig(program: Command, context: Context, done: (code: number) => v
     .action(async (paths: string[]) => {
       const { importConfig } = await import("./config/config-import.ts");
       done(importConfig(paths, context));
+    });
+}
+
+function addMigrate(program: Command, context: Context, done: (code: number) => void): void {
+  program
+    .command("migrate")
+    .description("Add the counts and changes of the data directory to Redis. Safe to repeat.")
+    .option("-c, --config <file>", "the configuration file with the store (default: tidegate.yaml)")
+    .option("--from <directory>", "the data directory (default: that of the configuration)")
+    .action(async (options) => {
+      const { migrate } = await import("./migrate/migrate.ts");
+      done(await migrate(options, context));
     });
 }
 

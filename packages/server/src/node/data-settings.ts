@@ -1,7 +1,7 @@
 // The section `data`: the directory in which a node keeps its counts, its changes and its history.
 
 import { existsSync } from "node:fs";
-import { dirname, join, resolve } from "node:path";
+import { basename, dirname, join, resolve } from "node:path";
 import { flag, optional, type SectionOf, section } from "tidegate-schema";
 import { namesIn } from "../base/names-in.ts";
 import { sayFirst } from "../base/words.ts";
@@ -22,13 +22,19 @@ const entries = {
   }),
 };
 
+/** The file that `tidegate migrate` leaves in the folder of a node. */
+export const MIGRATED = "migrated";
+
 export const dataSchema = {
   data: optional(section(entries, "{ directory: /var/lib/tidegate }"), { default: {} }),
 };
 
 export type DataSettings = SectionOf<typeof dataSchema> &
   ChangesSettings &
-  Pick<ListenSettings, "ports" | "reusePort"> & { readonly store: string };
+  Pick<ListenSettings, "ports" | "reusePort"> & {
+    readonly store: string;
+    readonly peers?: unknown;
+  };
 
 /** Sets the full paths of the node's files. Without Redis, their default is beside the configuration file. */
 export function withDataPaths<Settings extends DataSettings>(
@@ -67,19 +73,61 @@ export async function findUnread(
   { file, directory }: Pick<LoadOptions, "file" | "directory">,
 ): Promise<string[]> {
   const folder = ownFolderOf(settings);
-  if (folder === undefined || settings.store !== "memory") return [];
+  if (settings.store !== "memory") return findUnmigrated(settings, { file, directory });
+  if (folder === undefined) return [];
   const warnings: string[] = [];
+  if (existsSync(join(folder, MIGRATED)))
+    warnings.push(
+      `${folder} was migrated to Redis, and lacks the counts and changes since then; ` +
+        `set store, or delete its file "${MIGRATED}" to go on without Redis`,
+    );
   const old = resolve(directory, `${stemOf(file)}.changes.jsonl`);
   if (settings.changes?.file === undefined && existsSync(old))
     warnings.push(
       `${old} is not read; set changes.file to keep its blocks and overrides, or delete it`,
     );
-  const names = existsSync(folder) ? [] : await namesIn(dirname(folder)).catch(() => []);
-  const others = names.filter((name) => /^port-\d+$/.test(name));
+  const folders = existsSync(folder) ? [] : await nodeFoldersIn(dirname(folder)).catch(() => []);
+  const others = folders.map((path) => basename(path));
   if (others.length > 0)
     warnings.push(
       `${folder} is new, so this service starts without saved counts and changes; ` +
         `if it only has another port now, stop it and replace that folder with its old one: ${sayFirst(others)}`,
     );
+  return warnings;
+}
+
+/** Returns the data directory that these settings would have without their `store`. */
+export function directoryWithoutRedis(
+  settings: DataSettings,
+  source: Pick<LoadOptions, "file" | "directory">,
+): string {
+  return withDataPaths({ ...settings, store: "memory" }, source).data.directory!;
+}
+
+export async function nodeFoldersIn(directory: string): Promise<string[]> {
+  const names = await namesIn(directory);
+  return names.filter((name) => /^port-\d+$/.test(name)).map((name) => join(directory, name));
+}
+
+async function findUnmigrated(
+  settings: DataSettings,
+  source: Pick<LoadOptions, "file" | "directory">,
+): Promise<string[]> {
+  const isRead = settings.data.directory !== undefined;
+  // Beside Redis, a directory that is set still keeps the changes, and the counts of gossip.
+  if (isRead && settings.peers) return [];
+  const ignored = isRead ? /^counts(-\d+)?$/ : /^counts(-\d+)?$|^changes\.jsonl/;
+  const command = `tidegate migrate${source.file ? ` --config ${source.file}` : ""}`;
+  const warnings: string[] = [];
+  for (const folder of await nodeFoldersIn(directoryWithoutRedis(settings, source)).catch(
+    () => [],
+  )) {
+    const names = await namesIn(folder).catch((): string[] => []);
+    if (names.includes(MIGRATED) || !names.some((name) => ignored.test(name))) continue;
+    warnings.push(
+      `the ${isRead ? "counts" : "counts, plans and blocks"} in ${folder} are ignored, because store is set; ` +
+        `run \`${command}\` to add them to Redis, or delete them`,
+    );
+  }
   return warnings;
 }

@@ -76,7 +76,7 @@ const historyEvent = resource("HistoryEvent", {
       "The end of an outage; absent while it lasts. If the end is after the range, this may be too early",
     ),
   ),
-  kind: v.picklist(["outage", "change", "reload", "node"]),
+  kind: v.picklist(["outage", "loss", "change", "reload", "node"]),
   node: v.optional(text()),
   policy: v.optional(text()),
   text: text("One sentence"),

@@ -78,6 +78,13 @@ export async function openNode(
   const watched = { ...opened, close: () => opened.close().finally(() => counts?.close()) };
   try {
     const control = await openControl({ ...around, ...watched, configuration }, rules);
+    if (counts?.loss) {
+      watched.telemetry.lost(counts.loss);
+      around.logger.warn(
+        { code: "TIDEGATE_STORE_LOST_DATA", reason: counts.loss },
+        "counts were lost",
+      );
+    }
     counts?.start({
       isStopping: () => watched.readiness.draining,
       report: (problems) => control.problems.set("counts", problems),

@@ -119,7 +119,7 @@ function withoutStart({ rule }: CompiledLimit): string {
   return rule.replace(/^6?c[wp],(\w+),[^,]*/, "$1");
 }
 
-function countsOf(limits: readonly CompiledLimit[], key: State): LimitCount[] {
+export function countsOf(limits: readonly CompiledLimit[], key: State): LimitCount[] {
   const ids = idsOf(limits);
   return mapLimits(limits, key, (limit, { numbers, at, entries, index }) => ({
     id: ids[index]!,

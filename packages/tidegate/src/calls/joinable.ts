@@ -4,7 +4,7 @@
 import type { Limiter } from "../limiter.ts";
 import { compilePolicy } from "../policy/coordination-rules.ts";
 import type { StoreLink } from "../ports/store.ts";
-import type { CircuitChange, InternalTelemetry } from "../ports/telemetry.ts";
+import type { CircuitChange, InternalTelemetry, Warning } from "../ports/telemetry.ts";
 import type { CallContext } from "./call-context.ts";
 
 /** If the shape of Joinable changes, so must this name. */
@@ -36,7 +36,13 @@ export function joinableOf(limiter: Limiter): Joinable | undefined {
 
 /** Passes on events of the stores, which take their hooks before a limiter can join. */
 export class StoreEvents {
-  listener: { onCircuitChange(change: CircuitChange): void; shed(): void } | undefined;
+  listener:
+    | {
+        onCircuitChange(change: CircuitChange): void;
+        shed(): void;
+        onWarning(warning: Warning): void;
+      }
+    | undefined;
   heldUnits: () => Iterable<ReadonlyMap<string, number>> = () => [];
 
   addTo(hooks: InternalTelemetry | undefined): InternalTelemetry {
@@ -45,6 +51,10 @@ export class StoreEvents {
       onCircuitChange: (change) => {
         hooks?.onCircuitChange?.(change);
         this.listener?.onCircuitChange(change);
+      },
+      onWarning: (warning) => {
+        hooks?.onWarning?.(warning);
+        this.listener?.onWarning(warning);
       },
       shed: () => {
         hooks?.shed?.();

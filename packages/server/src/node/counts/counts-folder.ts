@@ -15,7 +15,7 @@ import {
 } from "node:fs/promises";
 import { hostname } from "node:os";
 import { basename, join } from "node:path";
-import { drawBytes, type Timers, toMs } from "tidegate-control/base";
+import { drawBytes, type Logger, type Timers, toMs } from "tidegate-control/base";
 
 /** The content of the file `owner`. After an orderly stop, it has only the name and the files. */
 interface Owner {
@@ -26,7 +26,14 @@ interface Owner {
   readonly id?: string;
   readonly host?: string;
   readonly pid?: number;
+  /** That of the folder. A copy has another one. */
+  readonly inode?: number | undefined;
   readonly isStopping?: boolean;
+}
+
+export interface SurveyedFolder extends Pick<Owner, "name" | "files"> {
+  readonly path: string;
+  readonly isFree: boolean;
 }
 
 /** An owner that has not touched its file for this long has crashed. */
@@ -45,11 +52,18 @@ export class CountsFolder {
   /** The owner that this service replaces. Undefined if the folder is new. */
   #former: Owner | undefined;
   #isClaimed = false;
+  #hasReplaced = false;
 
   constructor(directory: string, name: string, timers: Timers) {
     this.#directory = directory;
     this.#timers = timers;
     this.#own = { name, id: drawBytes(8).toString("hex"), host: hostname(), pid: process.pid };
+  }
+
+  /** Whether the files were copied over others, or while their service ran. Call hold() first. */
+  get isCopy(): boolean {
+    const inode = this.#former?.inode;
+    return this.#hasReplaced || (inode !== undefined && inode !== (this.#own.inode ?? inode));
   }
 
   get isAfterCrash(): boolean {
@@ -89,10 +103,26 @@ export class CountsFolder {
     return String(this.#heldFiles) === String(this.#own.files);
   }
 
-  /** Returns the paths that are not on the list. A list is ignored if none of its files exists. */
-  unlisted(paths: readonly string[]): string[] {
-    const others = paths.filter((path) => !this.#own.files?.includes(basename(path)));
-    return others.length < paths.length ? others : [];
+  /** Sets aside the files that were in the folder before a backup was copied over it. Returns the others. */
+  async withoutReplaced(paths: readonly string[], logger: Logger): Promise<string[]> {
+    const replaced = unlisted(paths, this.#own.files);
+    this.#hasReplaced = replaced.length > 0;
+    for (const path of replaced) await rename(path, `${path}.replaced`).catch(() => undefined);
+    const loaded = paths.filter((path) => !replaced.includes(path));
+    if (replaced.length > 0)
+      logger.warn(
+        { loaded: loaded.join(), replaced: replaced.join() },
+        'a backup was copied over the counts: loading the files listed in "owner"; others get the ending .replaced',
+      );
+    return loaded;
+  }
+
+  /** Returns all folders. Writes nothing. */
+  async survey(): Promise<SurveyedFolder[]> {
+    const folders = await Promise.all((await this.#list()).map(readOwner));
+    return Promise.all(
+      folders.map(async (folder) => ({ ...folder, isFree: await this.#becomesFree(folder) })),
+    );
   }
 
   /** Replaces the folder's backup with a copy of some files. Returns its path. */
@@ -133,6 +163,8 @@ export class CountsFolder {
       this.#former = undefined;
     }
     await mkdir(this.path, { recursive: true, mode: 0o700 });
+    const inode = (await stat(this.path).catch(() => undefined))?.ino;
+    this.#own = { ...this.#own, inode };
     await this.#write(this.#own);
     this.#isClaimed = true;
     return wasClaimed || Boolean(isTaken);
@@ -187,6 +219,12 @@ export class CountsFolder {
       if (!paths.includes(path)) return path;
     }
   }
+}
+
+/** Returns the paths that are not on the list. A list is ignored if none of its files exists. */
+export function unlisted(paths: readonly string[], files: Owner["files"]): string[] {
+  const others = paths.filter((path) => !files?.includes(basename(path)));
+  return others.length < paths.length ? others : [];
 }
 
 /** A folder without the file has no owner, and was never touched. */

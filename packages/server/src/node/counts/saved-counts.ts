@@ -58,7 +58,7 @@ const CLOSE_TIMEOUT_MS = 4_000;
 const DAMAGE_SHOWN_MS = 3_600_000;
 
 /** Starts the lines of gossip. Those of the store are JSON. */
-const GOSSIP = "g";
+export const GOSSIP = "g";
 
 export class SavedCounts {
   readonly store: SavedStore;
@@ -101,6 +101,12 @@ export class SavedCounts {
     this.store = new SavedStore({ maxBytes, clock: this.clock });
   }
 
+  /** Why the loaded counts are incomplete; undefined if there is no sign of that. */
+  get loss(): string | undefined {
+    if (this.#folder.isCopy) return "the data directory was restored from a backup";
+    return this.#faults.size > 0 ? "a file of counts is damaged" : undefined;
+  }
+
   /** Loads all that can be read. No fault of the disk makes it fail. */
   async load(): Promise<void> {
     const { timers, logger } = this.#options;
@@ -119,7 +125,7 @@ export class SavedCounts {
       this.#faults.set(folder, messageOf(error));
     });
     if (listed === undefined) return;
-    const paths = await this.#withoutReplaced(listed.paths);
+    const paths = await this.#folder.withoutReplaced(listed.paths, logger);
     // Now, because each call to the disk is slow once a flood of requests has begun.
     await this.#list([...paths, listed.next]).catch(() => undefined);
     if (paths.length === 0) return;
@@ -140,19 +146,6 @@ export class SavedCounts {
     // The keys of gossip are read later.
     const keys = this.#hasGossipLines ? undefined : this.store.size;
     logger.info({ folder, keys }, "loaded the counts");
-  }
-
-  /** Sets aside the files that were in the folder before a backup was copied over it. Returns the others. */
-  async #withoutReplaced(paths: readonly string[]): Promise<string[]> {
-    const replaced = this.#folder.unlisted(paths);
-    for (const path of replaced) await rename(path, `${path}.replaced`).catch(() => undefined);
-    const loaded = paths.filter((path) => !replaced.includes(path));
-    if (replaced.length > 0)
-      this.#options.logger.warn(
-        { loaded: loaded.join(), replaced: replaced.join() },
-        'a backup was copied over the counts: loading the files listed in "owner"; others get the ending .replaced',
-      );
-    return loaded;
   }
 
   /** A date that is too late looks like a long stop, and the next snapshot drops the counts that have expired. */

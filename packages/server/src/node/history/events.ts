@@ -23,6 +23,8 @@ export function eventsOf(
     const until = isOver || isPast ? toIso(seenMs) : undefined;
     if (kind === "reload") {
       events.push({ at, kind, node, text: `Node ${node} applied a new configuration.` });
+    } else if (kind === "loss") {
+      events.push({ at, kind, node, text: `Node ${node} found that counts were lost: ${reason}.` });
     } else if (kind === "node") {
       events.push({ at, kind, node, text: `Node ${node} started.` });
       const end = isOver ? "stopped" : "went silent: it crashed, or cannot write its history";

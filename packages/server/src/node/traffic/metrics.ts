@@ -20,6 +20,11 @@ export async function* trafficMetrics(
   yield* requestMetrics(telemetry, series);
   yield* counterMetrics(series);
   yield* failureMetrics(telemetry, series);
+  yield {
+    name: "rate_limiter_data_loss_timestamp_seconds",
+    help: "When this node last noticed that Redis or its files had lost counts; 0 if it never did.",
+    samples: Math.floor((telemetry.loss?.atMs ?? 0) / 1_000),
+  };
   yield* adaptiveMetrics(series);
   const held = new Map<PolicyCounts | undefined, number>();
   for (const [policy, units] of (await lastOf(telemetry.heldUnits(), timers)) ?? []) {

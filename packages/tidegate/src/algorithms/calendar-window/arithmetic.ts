@@ -99,6 +99,17 @@ export function moveCalendarWindow(limit: CalendarWindowLimit, state: State): vo
   numbers[at + EARLIER_END] = Math.max(0, ...others.map(({ until }) => until));
 }
 
+/** Adds the units of another state. Both are advanced. */
+export function addCalendarWindow(limit: LimitBase, { numbers, at }: State, other: State): void {
+  for (const offset of [COUNT, PREVIOUS, EARLIER])
+    if (offset < limit.width) numbers[at + offset]! += numberOf(limit, other, offset);
+  if (EARLIER_END < limit.width)
+    numbers[at + EARLIER_END] = Math.max(
+      numbers[at + EARLIER_END]!,
+      numberOf(limit, other, EARLIER_END),
+    );
+}
+
 /** Moves the end of the earlier units to a clock that is `us` ahead. */
 export function shiftEarlier(limit: LimitBase, state: State, us: number): void {
   if (numberOf(limit, state, EARLIER) > 0) state.numbers[state.at + EARLIER_END]! += us;

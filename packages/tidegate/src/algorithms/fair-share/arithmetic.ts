@@ -153,6 +153,14 @@ export function chargeFairShare(limit: FairShareLimit, state: State, units: numb
   if (amount > 0) add(limit, state, amounts, amount, isCovered);
 }
 
+/** Adds the units in use of another common bucket. Returns the instant at which its key in Redis expires. */
+export function addCommonBucket(limit: FairShareLimit, state: State, other: State): number {
+  advanceFairShare(limit, state);
+  advanceFairShare(limit, other);
+  add(limit, state, read(limit, state), read(limit, other).used, false);
+  return state.now + timeFor(limit, 2 * limit.limit * SCALE) + DAY_US;
+}
+
 /** Adds an amount to the bucket, and to the key's guarantee or else its tag. */
 function add(
   limit: FairShareLimit,

@@ -73,7 +73,11 @@ function valuesOf(limit: CompiledLimit, nowUs: number): unknown[] {
 /** Returns the rules of a policy, after its choice if it has one. The script reads no separator in the choice. */
 function headerOf({ choice, rules }: Policy): string {
   if (choice === "") return rules;
-  return `${choice.replace(/[^\w"{}[\]:./-]/g, percentOf)}@${rules}`;
+  return `${escapeChoice(choice)}@${rules}`;
+}
+
+export function escapeChoice(choice: string): string {
+  return choice.replace(/[^\w"{}[\]:./-]/g, percentOf);
 }
 
 function percentOf(character: string): string {

@@ -4,6 +4,8 @@ import type { RedisCommands } from "./client.ts";
 import { OwnConnection } from "./own-connection.ts";
 import type { RedisTls } from "./redis-tls.ts";
 
+export { addBucket, addKey } from "./add-key.ts";
+export { createKeyNames } from "./key.ts";
 export type { RedisCommands };
 
 /**

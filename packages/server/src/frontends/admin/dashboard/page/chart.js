@@ -132,8 +132,11 @@ function zoom(plot) {
   if (width > 0) location.hash = withRange(between(msAt(left), msAt(left + width)));
 }
 
+/** @param {string} kind */
+export const isFault = (kind) => kind === "outage" || kind === "loss";
+
 /** Many changes or restarts must not hide an outage. @param {{ kind: string }} a @param {{ kind: string }} b */
-export const outagesFirst = (a, b) => Number(b.kind === "outage") - Number(a.kind === "outage");
+export const outagesFirst = (a, b) => Number(isFault(b.kind)) - Number(isFault(a.kind));
 
 /** An outage is a band, any other event a line. @param {uPlot} plot @param {History["events"]} events */
 function drawEvents(plot, events) {
@@ -152,7 +155,7 @@ function drawEvents(plot, events) {
   for (const { at, until, kind } of events.toSorted(outagesFirst)) {
     const x = xOf(at);
     const width = kind === "outage" ? (until ? xOf(until) : end) - x : 0;
-    const tone = colour(kind === "outage" ? "warn" : "muted");
+    const tone = colour(isFault(kind) ? "warn" : "muted");
     ctx.fillStyle = `${tone}${width > 2 ? 20 : 80}`;
     ctx.fillRect(x, bbox.top, Math.max(width, devicePixelRatio), bbox.height);
     const textWidth = ctx.measureText(`${kind} `).width;

@@ -1,7 +1,7 @@
 // The traffic and the events of a page's time range.
 
 import { useResource } from "./api.js";
-import { outagesFirst } from "./chart.js";
+import { isFault, outagesFirst } from "./chart.js";
 import { Card, PolicyLink, ProblemNotice, Rows } from "./components.js";
 import { duration, localTime, withLocalTimes } from "./format.js";
 import { html } from "./html.js";
@@ -63,7 +63,7 @@ export function Events({ past: { history, isLive } }) {
   /** @param {HistoryEvent} event */
   const row = ({ at, until, kind, policy, text }) => html`<li>
     <div class="actions">
-      <span class="badge ${kind === "outage" ? "warn" : ""}">${kind}</span>
+      <span class="badge ${isFault(kind) ? "warn" : ""}">${kind}</span>
       <a href=${withRange(around(at, until))}>${localTime(at)}</a>
       ${until && html`<span class="muted">for ${duration(Date.parse(until) - Date.parse(at))}</span>`}
       ${policy && html`<${PolicyLink} name=${policy} />`}

@@ -1,0 +1,172 @@
+// After a migration, Redis must show the usage of a memory store that got all requests.
+
+import assert from "node:assert/strict";
+import { cpSync, mkdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { describe, type TestContext, test } from "node:test";
+import {
+  calendarWindow,
+  concurrency,
+  createLimiter,
+  fairShare,
+  fixedWindow,
+  type Limiter,
+  leakyBucket,
+  slidingLog,
+  slidingWindow,
+  tokenBucket,
+} from "tidegate";
+import { SavedStore, wrapStore } from "tidegate/internal/service";
+import { redisStore } from "tidegate/redis";
+import { eventually } from "../../../../../test/support/eventually.ts";
+import { extendTimeouts } from "../../../../../test/support/patient.ts";
+import {
+  startRedis,
+  startRedisCluster,
+  withoutRedis,
+} from "../../../../../test/support/redis-server.ts";
+import { onlyLong } from "../../../../../test/support/size.ts";
+import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
+import { CountsFile } from "../../../src/node/counts/counts-file.ts";
+import { POLICIES } from "../../config/support.ts";
+import { runHere } from "../support.ts";
+
+extendTimeouts();
+
+const DAY_MS = 86_400_000;
+const credits = fixedWindow({ name: "credits", limit: 100_000, window: "36500d" });
+const log = slidingLog({ name: "log", limit: 100, window: "10d" });
+const LIMITS = {
+  credits: [credits],
+  log: [log],
+  bucket: [tokenBucket({ capacity: 100, refill: "1/d" })],
+  leaky: [leakyBucket({ queue: 100, rate: "1/d" })],
+  sliding: [slidingWindow({ limit: 100, window: "7d" })],
+  week: [calendarWindow({ limit: 100, per: "week", keepPrevious: true })],
+  share: [fairShare({ capacity: 1_000, refill: "1/d" })],
+  several: [concurrency({ limit: 100, ttl: "1h" }), log, credits],
+  twins: [100, 200].map((limit) => slidingLog({ limit, window: "10d" })),
+  units: [credits, fixedWindow({ unit: "tokens", limit: 500, window: "36500d" })],
+};
+
+async function setUp(t: TestContext, url: string) {
+  const policiesWith = (more: object) =>
+    Object.fromEntries(Object.entries(LIMITS).map(([name, limits]) => [name, { limits, ...more }]));
+  const clock = { agoMs: 7 * DAY_MS, now: () => 1_000 * (Date.now() - clock.agoMs) };
+  const store = new SavedStore({ clock });
+  const inFiles = createLimiter({ policies: policiesWith({}), store: wrapStore(store), clock });
+  const policies = policiesWith({ timeout: "1s" });
+  const inRedis = createLimiter({
+    policies,
+    store: redisStore({ url }),
+    telemetry: { onWarning() {} },
+  });
+  t.after(() => Promise.all([inFiles.close(), inRedis.close()]));
+  await eventually(() => inRedis.ping());
+  const directory = temporaryFolder("migrate");
+  writeFileSync(join(directory, "tidegate.yaml"), `store: ${url}\n${POLICIES}`);
+  async function save() {
+    const folder = join(directory, "tidegate.data/port-8080/counts");
+    mkdirSync(folder, { recursive: true });
+    const file = new CountsFile(join(folder, "1.rows"));
+    for (const page of store.snapshot()) file.add(page);
+    await file.write().finally(() => file.close());
+    cpSync(join(directory, "tidegate.data"), join(directory, "copy"), { recursive: true });
+  }
+  const migrate = (...args: string[]) => runHere(["migrate", ...args], {}, directory);
+  return { clock, inFiles: inFiles as Limiter, inRedis: inRedis as Limiter, save, migrate };
+}
+
+async function spend(limiter: Limiter, key: string, units: number) {
+  for (const policy of Object.keys(LIMITS)) {
+    const request = { policy, key, cost: policy === "units" ? { tokens: units } : units };
+    const reservation = await limiter.reserve(request);
+    assert.ok(reservation.allowed, policy);
+    await limiter.settle({ ...request, id: reservation.id });
+  }
+}
+
+/** Leaves out the source, and the times, which depend on the moment of the call. */
+async function usageOf(limiter: Limiter, request: { policy: string; key: string }) {
+  const text = JSON.stringify(await limiter.usage(request));
+  return JSON.parse(text, (name, value) => (/(Ms|At|source)$/.test(name) ? undefined : value));
+}
+
+describe("tidegate migrate", { skip: withoutRedis }, () => {
+  for (const [name, start, skip] of [
+    ["one server", startRedis, false],
+    ["a Cluster", startRedisCluster, onlyLong],
+  ] as const) {
+    test(`adds the counts of all algorithms to ${name}, once`, { skip }, async (t) => {
+      const redis = await start();
+      const { clock, inFiles, inRedis, save, migrate } = await setUp(t, redis.url);
+      t.after(() => redis.stop());
+      const keys = ["both", "only in {files} é%", "long".repeat(100)];
+      const chosen = { policy: "credits", key: "both", limits: [log] };
+      const blocked = ["eve", "mallory"].map((key) => ({ policy: "credits", key }));
+      for (const key of keys) await spend(inFiles, key, 20);
+      clock.agoMs = 0;
+      for (const key of keys) await spend(inFiles, key, 7);
+      await inFiles.check({ ...chosen, cost: 11 });
+      await inFiles.check([{ ...chosen, key: keys[1]! }, blocked[1]!]);
+      await inFiles.block(blocked[0]!, "1h");
+      await save();
+      for (const limiter of [inFiles, inRedis]) await spend(limiter, "both", 3);
+      await inRedis.block(blocked[1]!, "1h");
+
+      for (const args of [[], [], ["--from", "copy"]]) {
+        const { code, stderr } = await migrate(...args);
+        assert.deepEqual([code, stderr], [0, ""]);
+        const requests = Object.keys(LIMITS).flatMap((policy) =>
+          (policy === "share" ? ["new"] : keys).map((key) => ({ policy, key })),
+        );
+        for (const request of [...requests, chosen])
+          assert.deepEqual(await usageOf(inRedis, request), await usageOf(inFiles, request));
+        for (const request of blocked) assert.equal((await inRedis.peek(request)).allowed, false);
+      }
+      // The entries of a log keep their times.
+      const daysFor = async (cost: number) =>
+        Math.round(
+          (await inRedis.peek({ policy: "log", key: "both", cost })).retryAfterMs! / DAY_MS,
+        );
+      assert.deepEqual([await daysFor(90), await daysFor(91)], [3, 10]);
+    });
+  }
+
+  test("counts each unit once after an interruption, beside requests and a second command", async (t) => {
+    const redis = await startRedis();
+    const { inFiles, inRedis, save, migrate } = await setUp(t, redis.url);
+    t.after(() => redis.stop());
+    const requests = Array.from({ length: 200 }, (_, key) => ({
+      policy: "credits",
+      key: `${key}`,
+    }));
+    for (const request of requests) await inFiles.check({ ...request, cost: 40 });
+    await save();
+    await redis.client.acl(
+      "SETUSER",
+      "default",
+      "resetkeys",
+      "~*{ping}*",
+      "~*{credits:?}*",
+      "~*{credits:??}*",
+    );
+    assert.match((await migrate()).stderr, /not complete: NOPERM.*\n.*run the command again/);
+    assert.ok((await redis.client.keys("*:from:*")).length > 0);
+    await redis.client.acl("SETUSER", "default", "allkeys");
+
+    let [rounds, isDone] = [0, false];
+    const both = Promise.all([migrate(), migrate()]).finally(() => {
+      isDone = true;
+    });
+    for (; !isDone && rounds < 100; rounds += 1) await inRedis.check(requests);
+    assert.deepEqual(
+      (await both).map(({ code }) => code),
+      [0, 0],
+    );
+    for (const request of requests)
+      assert.equal((await inRedis.peek(request)).remaining, 100_000 - 40 - rounds);
+    for (const key of await redis.client.keys("*credits*"))
+      assert.ok((await redis.client.pttl(key)) > 0);
+  });
+});

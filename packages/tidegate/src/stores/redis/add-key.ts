@@ -1,0 +1,177 @@
+// Adds the counts of a key in memory to those in Redis, exactly once: docs/decisions/0107-from-files-to-redis.md.
+
+import { addCounts, entriesOf, isAddable } from "../../algorithms/add-counts.ts";
+import { countsOf } from "../../algorithms/changed-limits.ts";
+import type { CompiledLimit } from "../../algorithms/dispatch.ts";
+import { EntryLog } from "../../algorithms/entry-log.ts";
+import {
+  endOf,
+  extrasOf,
+  type KeyExtras,
+  type LimitCount,
+  stateOfCount,
+} from "../../algorithms/extras.ts";
+import {
+  addCommonBucket,
+  COMMON_WIDTH,
+  type FairShareLimit,
+} from "../../algorithms/fair-share/arithmetic.ts";
+import { freshState } from "../../algorithms/key-state.ts";
+import type { State } from "../../algorithms/state.ts";
+import type { RedisCommands } from "./client.ts";
+import { escapeChoice } from "./encode-policy.ts";
+import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";
+import { packDoubles, readValue, unpackDoubles, writeValue } from "./stored-value.ts";
+
+/** Both scripts get the key, its marker, and its sliding logs. Bytes travel in hex. */
+const READ = `
+local function hex(text) return (text:gsub('.', function(c) return string.format('%02x', c:byte()) end)) end
+local values, time = redis.call('MGET', KEYS[1], KEYS[2]), redis.call('TIME')
+if values[2] then return false end
+local reply = { time[1] * 1000000 + time[2], redis.call('PTTL', KEYS[1]), hex(values[1] or '') }
+for i = 3, #KEYS do reply[i + 1] = hex(table.concat(redis.call('LRANGE', KEYS[i], 0, -1))) end
+return reply`;
+
+/** Arguments: the expected value, the new one, the logs, and the expiry. A full Redis rejects only the first write. */
+const SWAP = `
+local function bytes(hex) return (hex:gsub('..', function(h) return string.char(tonumber(h, 16)) end)) end
+local values = redis.call('MGET', KEYS[1], KEYS[2])
+if values[2] or (values[1] or '') ~= bytes(ARGV[1]) then return 0 end
+redis.call('SET', KEYS[1], bytes(ARGV[2]))
+redis.call('SET', KEYS[2], 1)
+for i = 3, #KEYS do
+  redis.call('DEL', KEYS[i])
+  for at = 1, #ARGV[i], 32 do redis.call('RPUSH', KEYS[i], bytes(ARGV[i]:sub(at, at + 31))) end
+end
+for i = 1, #KEYS do redis.call('PEXPIREAT', KEYS[i], ARGV[#ARGV]) end
+return 1`;
+
+/** An attempt fails only if a request changes the key between the two scripts. */
+const MAX_ATTEMPTS = 2_000;
+
+export interface AddedKey {
+  /** Its name in Redis. */
+  readonly name: string;
+  readonly limits: readonly CompiledLimit[];
+  readonly state: State;
+}
+
+type AddOutcome = "added" | "known" | "unused";
+type Reply = [now: number, ttlMs: number, value: string, ...logs: string[]];
+
+/** @param source names the origin of the counts. A key takes the counts of each source once. */
+export function addKey(
+  redis: RedisCommands,
+  source: string,
+  { name, limits, state }: AddedKey,
+): Promise<AddOutcome> {
+  const extras = extrasOf(state);
+  const counts = [...countsOf(limits, state), ...extras.absent];
+  const ends = counts.filter(({ limit }) => isAddable(limit)).map(endOf);
+  const endUs = Math.max(extras.blockedUntil, extras.merged.until, ...ends);
+  const logs = counts.filter(isLog).map(({ id }) => `${name}:${id}`);
+  return swap(
+    redis,
+    { name, source, logs },
+    (reply) => endUs > reply[0] && argumentsOfSum(reply, counts, extras),
+  );
+}
+
+/** Like addKey(), for the common bucket of a fair share. */
+export function addBucket(
+  redis: RedisCommands,
+  source: string,
+  { name, limits, state }: AddedKey,
+): Promise<AddOutcome> {
+  const limit = limits[0] as FairShareLimit;
+  return swap(redis, { name, source, logs: [] }, ([now, , before]) => {
+    const sum = freshState(limits, now);
+    sum.numbers.set(unpackDoubles(fromHex(before)));
+    const endUs = addCommonBucket(limit, sum, { ...state, now });
+    return [
+      before,
+      toHex(packDoubles([...sum.numbers.subarray(0, COMMON_WIDTH)])),
+      expiryOf(endUs),
+    ];
+  });
+}
+
+/** @param argumentsOf returns those of SWAP, or false if there is nothing to add. */
+async function swap(
+  redis: RedisCommands,
+  { name, source, logs }: { name: string; source: string; logs: readonly string[] },
+  argumentsOf: (reply: Reply) => string[] | false,
+): Promise<AddOutcome> {
+  const keys = [name, `${name}:from:${source}`, ...logs];
+  const run = (script: string, args: readonly string[]) =>
+    redis.send(name, ["EVAL", script, String(keys.length), ...keys, ...args], CALL_TIMEOUT_MS);
+  for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt += 1) {
+    const reply = (await run(READ, [])) as Reply | null;
+    if (reply === null) return "known";
+    const args = argumentsOf(reply);
+    if (!args) return "unused";
+    if ((await run(SWAP, args)) === 1) return "added";
+  }
+  throw new Error(`requests keep changing ${name}; stop the services for a moment`);
+}
+
+/**
+ * The sum has the limits of the added key. Other counts in Redis become absent, so the next request converts the key as
+ * after any change of limits.
+ */
+function argumentsOfSum(
+  [now, ttlMs, before, ...logs]: Reply,
+  counts: readonly LimitCount[],
+  extras: KeyExtras,
+): string[] {
+  const stored = readValue(fromHex(before));
+  const others = new Map([...stored.present, ...stored.absent]);
+  const sums = counts.map((count) => {
+    const numbers = Float64Array.from(others.get(count.id) ?? count.numbers.map(() => 0));
+    const log = isLog(count) ? readLog(logs.shift()!) : undefined;
+    // The list may be left over from a count that has ended.
+    if (numbers[0] === 0) log?.clear();
+    others.delete(count.id);
+    const sum = { ...count, numbers, entries: [log] };
+    addCounts(count.limit, stateOfCount(sum, now), stateOfCount(count, now));
+    return sum;
+  });
+  const { blockedUntil, blockUs } = extras.blockedUntil > stored.blockedUntil ? extras : stored;
+  const merged = {
+    units: extras.merged.units + stored.merged.units,
+    from: Math.max(extras.merged.from, stored.merged.from),
+    until: Math.max(extras.merged.until, stored.merged.until),
+  };
+  const ends = sums.filter(({ limit }) => isAddable(limit)).map(endOf);
+  const endUs = Math.max(now + 1_000 * ttlMs, blockedUntil, merged.until, ...ends);
+  const byId = sums.map(({ id, numbers }) => [id, [...numbers]] as const);
+  const inForce = counts.length - extras.absent.length;
+  const absent = new Map([...others, ...byId.slice(inForce)]);
+  const value = writeValue({
+    choice: before === "" ? escapeChoice(extras.choice) : stored.choice,
+    blockedUntil,
+    blockUs,
+    merged,
+    present: new Map(byId.slice(0, inForce)),
+    absent,
+    absentUntil: absent.size > 0 ? endUs : merged.until,
+    ledger: stored.ledger,
+  });
+  const lists = sums
+    .filter(isLog)
+    .map((sum) => packDoubles(entriesOf(stateOfCount(sum, now)).flat()));
+  return [before, ...[value, ...lists].map(toHex), expiryOf(endUs)];
+}
+
+function readLog(hex: string): EntryLog {
+  const log = new EntryLog();
+  const numbers = unpackDoubles(fromHex(hex));
+  for (let at = 0; at < numbers.length; at += 2) log.push(numbers[at]!, numbers[at + 1]!);
+  return log;
+}
+
+/** As in lua/prelude.lua: rounded up to a second, and one more. */
+const expiryOf = (us: number) => `${Math.ceil(us / 1e6) + 1}000`;
+const isLog = ({ limit }: LimitCount) => limit.algorithm === "sliding-log";
+const fromHex = (hex: string) => Buffer.from(hex, "hex").toString("latin1");
+const toHex = (text: string) => Buffer.from(text, "latin1").toString("hex");

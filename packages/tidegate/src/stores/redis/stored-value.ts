@@ -1,0 +1,69 @@
+// The value of a key in Redis, as lua/states.lua and lua/extras.lua read and write it. Strings here have one character
+// for each byte.
+
+import type { KeyExtras } from "../../algorithms/extras.ts";
+
+/** The numbers of limits, by the ids of idsOf(). */
+type Counts = ReadonlyMap<string, readonly number[]>;
+
+export interface StoredValue extends Omit<KeyExtras, "absent"> {
+  readonly present: Counts;
+  readonly absent: Counts;
+  readonly ledger: string;
+}
+
+/** By the start of a rule. All other rules begin with their width. */
+const WIDTHS: Record<string, number> = { tb: 2, lb: 2, fw: 2, sw: 3, sl: 3, cw: 3, cp: 4, cc: 4 };
+const EXTRAS_BYTES = 33;
+const MERGED_BYTES = 24;
+
+export function readValue(value: string): StoredValue {
+  const hasExtras = value.startsWith("!");
+  const head = hasExtras ? unpackDoubles(value.slice(1, EXTRAS_BYTES)) : [];
+  const [blockedUntil = 0, blockUs = 0, absentUntil = 0, length = 0] = head;
+  const text = value.slice(EXTRAS_BYTES, EXTRAS_BYTES + length);
+  const [units = 0, from = 0, until = 0] = unpackDoubles(text.slice(0, MERGED_BYTES));
+  const rest = value.slice(hasExtras ? EXTRAS_BYTES + length : 0);
+  const [chosen = "", choice = ""] = /^([^@|]+)@/.exec(rest) ?? [];
+  const [present, ledger] = readCounts(rest.slice(chosen.length));
+  const [absent] = readCounts(text.slice(MERGED_BYTES));
+  const merged = { units, from, until };
+  return { choice, blockedUntil, blockUs, absentUntil, merged, present, absent, ledger };
+}
+
+export function writeValue(value: StoredValue): string {
+  const { choice, blockedUntil, blockUs, absentUntil, merged, present, absent, ledger } = value;
+  const rules = [...present.keys()].join(";").replace(/#\d+/g, "");
+  const plain = `${choice && `${choice}@`}${rules}|${packDoubles([...present.values()].flat())}${ledger}`;
+  if (blockedUntil === 0 && absentUntil === 0) return plain;
+  const counts = `${[...absent.keys()].join(";")}|${packDoubles([...absent.values()].flat())}`;
+  const text = packDoubles([merged.units, merged.from, merged.until]) + counts;
+  return `!${packDoubles([blockedUntil, blockUs, absentUntil, text.length])}${text}${plain}`;
+}
+
+/** Also returns the text after the counts. */
+function readCounts(text: string): [Counts, string] {
+  const counts = new Map<string, number[]>();
+  let at = text.indexOf("|") + 1;
+  for (const first of text.slice(0, at).match(/[^;|]+/g) ?? []) {
+    const rule = first.replace(/^.*=/, "");
+    const end = at + 8 * (WIDTHS[rule.slice(0, 2)] ?? Number.parseInt(rule, 10));
+    if (!(end <= text.length)) throw new Error("a count in Redis has an unknown format");
+    let id = first;
+    for (let same = 2; counts.has(id); same += 1) id = `${first}#${same}`;
+    counts.set(id, unpackDoubles(text.slice(at, end)));
+    at = end;
+  }
+  return [counts, text.slice(at)];
+}
+
+export function packDoubles(numbers: readonly number[]): string {
+  const bytes = Buffer.alloc(8 * numbers.length);
+  for (const [index, number] of numbers.entries()) bytes.writeDoubleLE(number, 8 * index);
+  return bytes.toString("latin1");
+}
+
+export function unpackDoubles(text: string): number[] {
+  const bytes = Buffer.from(text, "latin1");
+  return Array.from({ length: bytes.length / 8 }, (_, index) => bytes.readDoubleLE(8 * index));
+}

@@ -1,0 +1,123 @@
+// The steps that move, back up and restore the data of a service.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { eventually } from "../../support/eventually.ts";
+import { followPage } from "../../support/follow-page.ts";
+import type { Terminal } from "../../support/terminal.ts";
+
+const STORE = "store: redis://127.0.0.1:6379\n";
+/** The terminal replaces the value of an option only if it is in quotes. */
+const REDIS = "redis-server --port '6379' --appendonly yes";
+const CREDITS =
+  "policies: { api: { limits: [{ algorithm: fixed-window, limit: 100000, window: 36500d }] } }\n";
+
+function serviceIn(terminal: Terminal) {
+  const call = async (name: string, body: object) => {
+    const json = JSON.stringify({ policy: "api", key: "ada", ...body });
+    return JSON.parse(
+      await terminal.run(
+        `curl -s localhost:8080/v1/${name} -H content-type:application/json -d '${json}'`,
+      ),
+    );
+  };
+  const admin = (path: string) => terminal.run(`curl -fs localhost:8082/${path}`);
+  return {
+    async start(code = "tidegate serve") {
+      const log = await terminal.start(`${code.trim()} & echo $! > pid`, "8082");
+      await eventually(() => admin("readyz"));
+      return log;
+    },
+    stop: () => terminal.run("kill $(cat pid); while kill -0 $(cat pid); do sleep 0.05; done"),
+    spend: (cost: number) => call("check", { cost }),
+    hasSpent: (units: number) =>
+      eventually(async () => assert.equal((await call("peek", {})).remaining, 100_000 - units)),
+    block: () => terminal.run("tidegate block api eve --reason abuse"),
+    blocks: () =>
+      eventually(async () => assert.equal((await call("peek", { key: "eve" })).allowed, false)),
+    showsNoLoss: async () =>
+      assert.match(await admin("metrics"), /data_loss_timestamp_seconds 0$/m),
+    showsLoss: () =>
+      eventually(
+        async () => {
+          assert.match(await admin("metrics"), /data_loss_timestamp_seconds \d{10}$/m);
+          assert.match(await admin("admin/v1/history"), /"loss".*counts were lost: [^"]*restored/);
+        },
+        90_000,
+        250,
+      ),
+  };
+}
+
+for (const data of ["", "data: { directory: kept }\n"]) {
+  test(`a service migrates from ${data ? "a chosen" : "the default"} directory to Redis`, () =>
+    followPage("docs/migrate-to-redis.md", async (terminal, block) => {
+      const service = serviceIn(terminal);
+      await terminal.write("tidegate.yaml", data + block(STORE).replace(STORE, ""));
+      await service.start();
+      await service.spend(40_000);
+      await service.block();
+      await assert.rejects(terminal.run("tidegate migrate"), /Set store/);
+      await terminal.write("tidegate.yaml", data + block(STORE));
+      await assert.rejects(terminal.run("tidegate migrate"), /a service still saves its counts/);
+      await service.stop();
+      await terminal.start(REDIS, "6379");
+
+      const early = await service.start();
+      await service.spend(100);
+      await service.stop();
+      assert.match(early(), /are ignored.*`tidegate migrate/);
+      assert.doesNotMatch(early(), /lost/);
+
+      const log = await service.start(block("tidegate migrate"));
+      assert.match(await terminal.run("tidegate migrate"), /added: 0, added earlier: 1/);
+      await service.hasSpent(40_100);
+      await service.blocks();
+      assert.doesNotMatch(log(), /ignored|lost/);
+      await service.stop();
+      assert.match(
+        (await service.start("TIDEGATE_STORE=memory tidegate serve"))(),
+        /was migrated to Redis/,
+      );
+    }));
+}
+
+test("backups of files and of Redis are restored, and the loss shows", () =>
+  followPage("docs/backup.md", async (terminal, block) => {
+    const service = serviceIn(terminal);
+    const spendAround = async (backUp: string) => {
+      await service.start();
+      await service.spend(100);
+      await service.stop();
+      await service.start();
+      await eventually(() => terminal.run(`rm -rf backup\n${backUp}`));
+      // A start renews the mark in Redis, which otherwise takes a minute.
+      await service.stop();
+      const log = await service.start();
+      await service.spend(50_000);
+      await service.hasSpent(50_100);
+      await service.showsNoLoss();
+      return log;
+    };
+    await terminal.write("tidegate.yaml", CREDITS);
+    await spendAround(block("cp -a tidegate.data"));
+    await service.stop();
+    await service.start(block("mv tidegate.data"));
+    await service.hasSpent(100);
+    await service.showsLoss();
+    await service.stop();
+
+    await terminal.write("tidegate.yaml", STORE + CREDITS);
+    await terminal.start(REDIS, "6379");
+    const log = await spendAround(block("--rdb"));
+    await service.block();
+    await terminal.run("redis-cli -p 6379 shutdown");
+    await eventually(() => assert.match(log(), /the store does not answer/));
+    await terminal.start(block("mkdir restored").replace("6379", "'6379'"), "6379");
+    await service.hasSpent(100);
+    assert.equal(await terminal.run(block("config set")), "OK\n");
+    await service.showsLoss();
+    await service.stop();
+    await service.start();
+    await service.blocks();
+  }));
