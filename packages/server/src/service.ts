@@ -79,7 +79,8 @@ export async function startWithFrontends(
   const { logger = createLogger(configuration.log.level), timers = systemTimers } = ports;
   const budget = new ConnectionBudget(timers);
   const around = { logger, timers, budget, metrics: new MetricRegistry() };
-  const nodeAround = { ...ports, ...around };
+  const onlyWatches = frontendList.every(([name]) => name === "admin");
+  const nodeAround = { ...ports, ...around, onlyWatches };
   const frontends = new Map<string, OpenFrontend<Configuration>>();
   /** Closed in reverse order. */
   const closers: (() => unknown)[] = [() => budget.stop()];

@@ -40,8 +40,8 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
     "unknown key without a similar one",
     `${POLICIES}metrics: true\n`,
     '2:1: unknown key "metrics"; known are policies, applications, defaultPolicy, region, store, redis, ' +
-      "coordination, expectedNodes, maxMemory, host, ports, reusePort, peers, gossip, envoy, forwardAuth, socket, resp, " +
-      "access, tls, tracing, log, drain, data, changes, history",
+      "coordination, expectedNodes, maxMemory, host, ports, reusePort, peers, gossip, envoy, forwardAuth, socket, " +
+      "resp, access, tls, tracing, log, drain, data, changes, history",
   ],
   ["key twice", `${POLICIES}host: a\nhost: b\n`, "3:1: host is written twice, first in line 2"],
   [

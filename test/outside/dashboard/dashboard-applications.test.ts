@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
+import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { promisify } from "node:util";
 import { createLimiter, tokenBucket } from "tidegate";
@@ -13,17 +14,20 @@ import { startRedis } from "../../support/redis-server.ts";
 import { TIDEGATE_COMMAND } from "../../support/tidegate-process.ts";
 import { assertUsable, openDashboard, press, save, see, visit } from "./dashboard-browser.ts";
 
+const PAGE = readFileSync(new URL("../../../docs/dashboard.md", import.meta.url), "utf8");
+const COMMAND = /^tidegate (.+) redis:\S+$/m.exec(PAGE)![1];
+
 const tidegate = (line: string) =>
   promisify(execFile)(process.execPath, [TIDEGATE_COMMAND, ...line.split(" ")]);
 
 test("an application appears, a key is blocked, and a policy returns to its code", async (t) => {
   const redis = await startRedis();
   const adminPort = await freePort();
-  const running = tidegate(`dashboard ${redis.url} --port ${adminPort} --prefix shop --banner`);
+  const running = tidegate(`${COMMAND} ${redis.url} --port ${adminPort} --prefix shop --banner`);
   const limiter = createLimiter({
     store: redisStore({ url: redis.url, prefix: "shop" }),
     policies: {
-      login: { limits: [tokenBucket({ capacity: 5, refill: "1/m" })] },
+      login: { limits: [tokenBucket({ capacity: 5, refill: "1/m" })], onStoreFailure: "local" },
       api: { limits: [tokenBucket({ capacity: 3, refill: "1/d" })], coordination: "local" },
     },
   });
@@ -69,6 +73,9 @@ test("an application appears, a key is blocked, and a policy returns to its code
   await visit(page, "nodes");
   await see(page, /^Application$/);
   await assertUsable(page);
+
+  // The dashboard takes no share of the limits in an outage.
+  await eventually(async () => assert.equal(await redis.client.zcard("shop:nodes"), 1));
 
   await page.close();
   running.child.kill();

@@ -35,6 +35,8 @@ export interface NodeSurroundings extends Surroundings {
   readonly store?: StoreProtocol | undefined;
   readonly clock?: Clock | undefined;
   readonly timer?: Timer | undefined;
+  /** Whether the node decides no requests, as in `tidegate dashboard`. */
+  readonly onlyWatches?: boolean;
 }
 
 export interface WatchedLimiter {
@@ -70,7 +72,7 @@ export async function openLimiter(
   const { logger, timers, metrics, budget } = around;
   const { store, name: storeName } = around.store
     ? { store: around.store, name: "the store" }
-    : await openStore(configuration, saved?.store, around.clock);
+    : await openStore(configuration, saved?.store, around);
   const isShared = store?.open !== undefined;
   // Loaded on demand, so that a service without gossip starts sooner.
   const gossip =
@@ -138,7 +140,7 @@ export async function openLimiter(
 async function openStore(
   { store: url, redis, maxMemory }: NodeSettings,
   saved: StoreProtocol | undefined,
-  clock: NodeSurroundings["clock"],
+  { clock, onlyWatches }: NodeSurroundings,
 ): Promise<{ store: StoreProtocol; name: string }> {
   if (url === "memory")
     return {
@@ -146,7 +148,10 @@ async function openStore(
       name: url,
     };
   const { redisStore } = await import("tidegate/redis");
-  return { store: unwrapStore(redisStore({ ...redis, url })), name: redactRedisUrl(url) };
+  const store = unwrapStore(redisStore({ ...redis, url }));
+  // Each node that announces itself takes a share of the limits while Redis is down.
+  if (onlyWatches) Object.assign(store, { announce: undefined });
+  return { store, name: redactRedisUrl(url) };
 }
 
 /** Closes the port of the peers if the options are wrong. */
