@@ -16,6 +16,7 @@ import { fairShareBenchmark } from "./fair-share/benchmark.ts";
 import { gossipBenchmark } from "./gossip/benchmark.ts";
 import { partitionBenchmark } from "./gossip/simulated.ts";
 import { hybridBenchmark } from "./hybrid/benchmark.ts";
+import { longTailBenchmark } from "./hybrid/long-tail.ts";
 import { rareKeysBenchmark } from "./hybrid/rare-keys.ts";
 import { instructionsBenchmark } from "./instructions/benchmark.ts";
 import { memoryBenchmark } from "./memory/benchmark.ts";
@@ -54,6 +55,7 @@ export const WHOLE_RUN: readonly Benchmark[] = [
 /** These run only by name, and write to pages in docs/measurements. */
 export const LONG_SCENARIOS: readonly Benchmark[] = [
   adaptiveBenchmark,
+  longTailBenchmark,
   rareKeysBenchmark,
   fairShareBenchmark,
   databasesBenchmark,

@@ -3039,12 +3039,11 @@ if nextKey or list and list[nextCommand] then
             else
               if n <= 104 then
                 if n <= 103 then
-                  F[103] = function(state, text, owed, returned) -- lease
+                  F[103] = function(state, text, returned) -- lease
                     local request, limits = F[79](text), state.limits -- readLeaseRequest
                     for _, back in ipairs(returned or {}) do
                       if now - back[2] <= request.keepUs or not state.policy.hasBucket then F[67](state, unpack(back)) end -- giveBack
                     end
-                    if (owed or 0) > 0 then F[66](state, owed) end -- charge
                     local room, kinds, ats = F[114](state) > 0 and 0 or (2 ^ 1024), state.policy.kinds, state.policy.ats -- blockedFor
                     for i = 1, #limits do
                       kinds[i].advance(limits[i], state.s, ats[i])
@@ -3417,4 +3416,4 @@ end
 return reply
 
 -- Written by `npm run lua`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script 944e47c332647ee815346b8b467b2a0c1d097502 and "user_script:12", see line 12.
+-- If an error of Redis names the script 1f8dd5560cac7697d4c25119b797132f4a82b928 and "user_script:12", see line 12.

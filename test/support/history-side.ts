@@ -117,7 +117,6 @@ export class Side {
         ...(index % 3 === 0 ? { most: want * 2 } : {}),
         smallest: index % 5 < 2 ? 0 : 1 + (index % 7),
         keepUs: 4_000_000,
-        owed: others.length === 2 ? others[1]!.cost : 0,
         backs: given.map(({ back }) => back),
       },
     });

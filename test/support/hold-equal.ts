@@ -93,7 +93,7 @@ async function loadScripts(server: RedisServer, clock: ManualClock): Promise<voi
   const store = openManualRedis(server, clock, "differential");
   const policy = createPolicy("load", { limits: [tokenBucket({ capacity: 1, refill: "1/s" })] });
   const part = { policy, key: "load", cost: 1 };
-  const ask = { node: "load", want: 1, spare: 0, keepUs: 0, owed: 0, backs: [] };
+  const ask = { node: "load", want: 1, spare: 0, keepUs: 0, backs: [] };
   await store.decide(policy, "load", 1, true);
   await store.run({ kind: "lease", part, ask });
   await store.run({ kind: "take", parts: [part] });

@@ -177,7 +177,7 @@ export const policyEntries = {
   }),
   maxOvershoot: optional(checked(option("maxOvershoot"), FRACTION), {
     description:
-      "with `hybrid`: [part of a limit](coordination.md) that all nodes may allow before Redis has answered: 0 to 1",
+      "with `hybrid`: [part of a limit](coordination.md) that nodes allow without Redis, beyond the limit: 0 to 1",
     otherwise: "`0`",
   }),
   partition: optional(word(PARTITIONS), {

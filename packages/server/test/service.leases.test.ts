@@ -279,13 +279,14 @@ describe("services with leases", { skip: withoutRedis }, () => {
       await start(context, redis, LONG_LEASES),
     ];
     for (const policy of ["window", "bucket", "plan"]) {
-      assert.ok((await one.check(policy)).allowed, policy);
+      await eventually(async () => assert.equal((await one.check(policy)).source, "lease", policy));
     }
+    const unspent = (await one.status("plan")).remaining;
     await one.service.stop();
     const left = (await other.status("plan")).remaining;
-    assert.ok(left < 999, `${left} left: it held nothing`);
+    assert.ok(left < unspent, `${left} left: it held nothing`);
     const went = await other.check("plan", left);
-    assert.deepEqual([went.allowed, went.source], [true, "lease"]);
+    assert.deepEqual([went.allowed, went.source], [true, "store"]);
     assert.ok(!(await other.check("plan")).allowed, "what was held is lost, and nothing is over");
     for (const policy of ["window", "bucket"]) {
       await eventually(async () => {

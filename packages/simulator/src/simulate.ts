@@ -88,8 +88,6 @@ class Run {
   /** One store per region if the limits are split by region, else a single store under "". */
   readonly #stores = new Map<string, SimulatedStore>();
   readonly #nodes: readonly SimulatedNode[];
-  /** By part, units that nodes allowed from leases and that the store had not debited when the node ended. */
-  readonly #undebited = new Map<string, number>();
   readonly #backend: SimulatedBackend | undefined;
   readonly #meter: Meter;
   readonly #checkers: Checkers;
@@ -136,7 +134,6 @@ class Run {
           this.#checkers.answered(answer);
         },
         lost: (request) => this.#meter.lost(request),
-        undebited: (part, units) => addTo(this.#undebited, part, units),
       },
     });
   }
@@ -171,10 +168,16 @@ class Run {
     await this.#time.runUntil(START_US + durationUs + Math.max(this.#checkers.idleUs, restUs));
     const { name, coordination } = this.#configuration;
     const measured = this.#meter.measured();
-    const lostUnits = new Map(this.#undebited);
+    const lostUnits = new Map<string, number>();
     for (const [key, units] of stores.flatMap((store) => [...store.lostUnits]))
       addTo(lostUnits, key, units);
-    const totals = { ...measured, lostUnits, returns: stores.flatMap(({ returns }) => returns) };
+    const movedShares = Math.max(...stores.map((store) => store.movedShares));
+    const totals = {
+      ...measured,
+      lostUnits,
+      movedShares,
+      returns: stores.flatMap(({ returns }) => returns),
+    };
     return {
       name,
       coordination,

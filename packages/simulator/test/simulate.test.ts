@@ -116,7 +116,7 @@ test("three nodes in memory allow up to three times the limit, central and hybri
   assert.ok(leased > 0.95 && leased <= 1.01, `hybrid: ${leased}`);
   assert.deepEqual(Object.keys(local!.sources), ["local"]);
   assert.deepEqual(Object.keys(central!.sources), ["cache", "store"]);
-  assert.deepEqual(Object.keys(hybrid!.sources), ["lease"]);
+  assert.deepEqual(Object.keys(hybrid!.sources), ["lease", "store"]);
   assert.ok(hybrid!.storeCalls < central!.storeCalls);
 });
 

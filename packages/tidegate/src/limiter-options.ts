@@ -56,6 +56,8 @@ export interface LimiterOptions<Name extends string = string> {
    * @internal
    */
   readonly internal?: {
+    /** With 0, "hybrid" leases units at the first request of a key. */
+    readonly rareRequests?: number | undefined;
     /** For schedule(), pending settlements, timeouts and probes. */
     readonly timer?: Timer | undefined;
     /** Runs work at the end of a tick of the event loop, to batch its calls. */

@@ -71,7 +71,7 @@ inEveryStore("block", ({ check, peek, run, pass }) => {
 
   test("a blocked key gets no lease", async () => {
     await block(4_000);
-    const ask = { node: "a", want: 2, spare: 0, keepUs: 0, owed: 0, backs: [] };
+    const ask = { node: "a", want: 2, spare: 0, keepUs: 0, backs: [] };
     const { lease, decision } = await run({ kind: "lease", part: partOf(api, 1), ask });
     assert.deepEqual([lease!.units, ...brief(decision)], [0, false, "blocked", 0, 4_000]);
   });

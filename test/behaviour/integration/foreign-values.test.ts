@@ -108,7 +108,7 @@ describe("foreign values", { skip: withoutRedis }, () => {
 
   /** Borrows a cost, and returns the decision of a peek afterwards. */
   async function borrow(policy: Policy, key: string, cost: number): Promise<Decision> {
-    const ask = { node: key, want: cost, spare: 0, keepUs: 4_000_000, owed: 0, backs: [] };
+    const ask = { node: key, want: cost, spare: 0, keepUs: 4_000_000, backs: [] };
     const part = { policy, key, cost };
     const { decision, lease } = await store.run({ kind: "lease", part, ask });
     assert.equal(lease!.units, cost);
@@ -253,7 +253,7 @@ describe("foreign values", { skip: withoutRedis }, () => {
     for (const policy of limits.map((own) => createPolicy("api", { limits: own }))) {
       const name = redisKey("tidegate", "api", "k");
       const grant = async (node: string) => {
-        const ask = { node, want: 5, spare: 0, keepUs: 4_000_000, owed: 0, backs: [] };
+        const ask = { node, want: 5, spare: 0, keepUs: 4_000_000, backs: [] };
         const part = { policy, key: "k", cost: 1 };
         return (await store.run({ kind: "lease", part, ask })).lease!.units;
       };

@@ -37,13 +37,13 @@ export function leasesContract(open: () => StoreProtocol, suite: number): void {
       const store = open();
       const policy = policyOf([limit]);
       const outcome = await borrow(store, policy, { want: 30 });
-      assert.deepEqual(grantOf(outcome), [30, 0], limit.algorithm);
+      assert.deepEqual(grantOf(outcome), 30, limit.algorithm);
       assert.equal(outcome.done, true);
       assert.equal(outcome.decision.remaining, 70, limit.algorithm);
       assert.equal(await left(store, policy), 70);
       const back = { units: 12, takenAt: outcome.at, receipt: outcome.receipts[0]! };
       const given = await borrow(store, policy, { backs: [back] });
-      assert.deepEqual(grantOf(given), [0, 0]);
+      assert.deepEqual(grantOf(given), 0);
       assert.deepEqual(given.receipts, [undefined]);
       assert.equal(await left(store, policy), 82, limit.algorithm);
     }
@@ -79,17 +79,17 @@ export function leasesContract(open: () => StoreProtocol, suite: number): void {
   test("a single node also gets a part of the unclaimed units", async () => {
     const store = open();
     const policy = policyOf([fixedWindow({ limit: 100, window: AGES })]);
-    assert.deepEqual(grantOf(await borrow(store, policy, { want: 20, spare: 0.25 })), [40, 0]);
-    assert.deepEqual(grantOf(await borrow(store, policy, { want: 20, spare: 1 })), [60, 0]);
-    assert.deepEqual(grantOf(await borrow(store, policy, { want: 20, spare: 1 })), [0, 0]);
+    assert.deepEqual(grantOf(await borrow(store, policy, { want: 20, spare: 0.25 })), 40);
+    assert.deepEqual(grantOf(await borrow(store, policy, { want: 20, spare: 1 })), 60);
+    assert.deepEqual(grantOf(await borrow(store, policy, { want: 20, spare: 1 })), 0);
   });
 
   test("a grant is never less than the smallest that the node can use", async () => {
     const store = open();
     const policy = policyOf([fixedWindow({ limit: 9, window: AGES })]);
-    assert.deepEqual(grantOf(await borrow(store, policy, { want: 1, smallest: 5 })), [5, 0]);
-    assert.deepEqual(grantOf(await borrow(store, policy, { want: 9, smallest: 5 })), [0, 0]);
-    assert.deepEqual(grantOf(await borrow(store, policy, { want: 9, smallest: 4 })), [4, 0]);
+    assert.deepEqual(grantOf(await borrow(store, policy, { want: 1, smallest: 5 })), 5);
+    assert.deepEqual(grantOf(await borrow(store, policy, { want: 9, smallest: 5 })), 0);
+    assert.deepEqual(grantOf(await borrow(store, policy, { want: 9, smallest: 4 })), 4);
   });
 
   test("a grant fits all limits and ends with the first window", async () => {
@@ -108,18 +108,19 @@ export function leasesContract(open: () => StoreProtocol, suite: number): void {
     assert.equal(lease!.windowLeftUs, Number.POSITIVE_INFINITY);
   });
 
-  test("a node's debt is charged in full; there are no grants until it is paid", async () => {
+  test("a key in debt gets no grants until that is paid", async () => {
     const store = open();
     const policy = policyOf([fixedWindow({ limit: 10, window: AGES })]);
-    assert.deepEqual(grantOf(await borrow(store, policy, { owed: 4, want: 3 })), [3, 0]);
-    assert.deepEqual(grantOf(await borrow(store, policy, { owed: 5, want: 3 })), [0, 2]);
+    assert.equal(grantOf(await borrow(store, policy, { want: 7 })), 7);
+    await store.run({ kind: "take", parts: [{ policy, key: "k", cost: 5 }], chargeDenied: true });
+    assert.deepEqual(grantOf(await borrow(store, policy, { want: 3 })), 0);
     assert.equal(await left(store, policy), 0);
     await store.run({
       kind: "give",
       part: { policy, key: "k", cost: 3 },
       takenAt: Number.POSITIVE_INFINITY,
     });
-    assert.deepEqual(grantOf(await borrow(store, policy, { want: 1 })), [1, 0]);
+    assert.deepEqual(grantOf(await borrow(store, policy, { want: 1 })), 1);
   });
 
   test("after a reset, earlier leases give nothing back", async () => {
@@ -156,7 +157,7 @@ export function leasesContract(open: () => StoreProtocol, suite: number): void {
       borrow(store, policy, { node: "other", want: 6 }),
     ]);
     assert.deepEqual([first.remaining, second.lease!.units, third.remaining], [8, 6, 0]);
-    assert.deepEqual(grantOf(last), [0, 0]);
+    assert.deepEqual(grantOf(last), 0);
   });
 
   test("keys and their demands are separate", async () => {
@@ -167,7 +168,7 @@ export function leasesContract(open: () => StoreProtocol, suite: number): void {
       borrow(store, policy, { key, want: 10, node: "b" }),
     ]);
     for (const [index, outcome] of (await Promise.all(asks)).entries()) {
-      assert.deepEqual(grantOf(outcome), [index % 2 === 0 ? 10 : 0, 0], AWKWARD[index >> 1]);
+      assert.deepEqual(grantOf(outcome), index % 2 === 0 ? 10 : 0, AWKWARD[index >> 1]);
     }
   });
 
@@ -195,11 +196,11 @@ type Ask = Partial<LeaseRequest> & {
 
 async function borrow(store: StoreProtocol, policy: Policy, asked: Ask): Promise<Outcome> {
   const { key = "k", least, ...rest } = asked;
-  const ask = { node: "node", want: 0, spare: 0, keepUs: 4_000_000, owed: 0, backs: [], ...rest };
+  const ask = { node: "node", want: 0, spare: 0, keepUs: 4_000_000, backs: [], ...rest };
   const cost = least ?? Math.min(ask.want, 1);
   return store.run({ kind: "lease", part: { policy, key, cost }, ask });
 }
 
-function grantOf({ lease }: Outcome): number[] {
-  return [lease!.units, lease!.debt];
+function grantOf({ lease }: Outcome): number {
+  return lease!.units;
 }

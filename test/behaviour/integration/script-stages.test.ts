@@ -55,7 +55,7 @@ function run(store: StoreProtocol, policy: Policy, key: string, { call, units, n
       store.run({ kind: "take", parts, record, receiptUs: record.ttlUs }),
     ).catch(({ code }) => code);
   }
-  const ask = { node, want: units, spare: 0.25, keepUs: 4_000_000, owed: 0, backs: [] };
+  const ask = { node, want: units, spare: 0.25, keepUs: 4_000_000, backs: [] };
   return store.run({ kind: "lease", part: { ...part, cost: 1 }, ask });
 }
 

@@ -1,4 +1,4 @@
-// Random scenarios for `hybrid` alone: longer ones, in which nodes allow requests before the store has answered
+// Random scenarios for `hybrid` alone: longer ones, in which nodes allow requests without the store
 // (`maxOvershoot`), restart, and set their policy again.
 
 import {
@@ -20,18 +20,18 @@ import { numbersOf } from "../../../packages/tidegate/test/support/numbers-of.ts
 import { chance, ratioBetween, type SeededRandom } from "../../support/seeded-random.ts";
 import { drawFault } from "./draw-fault.ts";
 
-/** Nodes lend once they have discovered each other. Until then they get hardly any requests. */
+/** Nodes use their shares once they have discovered each other. Until then they get hardly any requests. */
 const QUIET_S = 6;
 
 /** Draws a scenario. */
 export function drawLeases(seed: number, random: SeededRandom): Scenario {
-  const lends = chance(random) < 0.6;
-  const moves = lends && chance(random) < 0.35;
+  const overshoots = chance(random) < 0.6;
+  const moves = overshoots && chance(random) < 0.35;
   const isFaulty = !moves && chance(random) < 0.5;
   const nodes = random.pick(moves ? [2, 3, 5] : [1, 2, 3, 5, 8, 12]);
   const keys = random.pick(moves ? [10, 30] : [1, 1, 2, 5]);
-  const limits = moves ? [drawSlow(random)] : drawLimits(random);
-  const fromS = lends ? QUIET_S : 0;
+  const limits = moves ? [drawSlow(random)] : drawLimits(random, overshoots);
+  const fromS = overshoots ? QUIET_S : 0;
   // A moving node needs time to discover the others again.
   const seconds = fromS + random.pick(moves ? [50, 90] : [2, 5, 10]);
   const hybrid = {
@@ -41,7 +41,7 @@ export function drawLeases(seed: number, random: SeededRandom): Scenario {
     leaseFraction: random.pick([0, 0.1, 0.25, 0.25, 1]),
     timeout: random.pick([5, 50, 50, 500]),
     onStoreFailure: random.pick(["allow", "deny", "local"]),
-    maxOvershoot: lends ? random.pick(moves ? [0.5, 1] : [0.05, 0.2, 0.5, 1]) : 0,
+    maxOvershoot: overshoots ? random.pick(moves ? [0.5, 1] : [0.05, 0.2, 0.5, 1]) : 0,
   } satisfies PolicyOptions;
   const perSecond = Math.min(
     ...limits.map(numbersOf).map(({ limit, windowUs }) => (limit * 1e6) / windowUs),
@@ -95,29 +95,27 @@ export function drawLeases(seed: number, random: SeededRandom): Scenario {
   return { ...scenario, faults };
 }
 
-/** A few units in a long time, so that a debt outlasts the nodes that made it. */
+/** A few units in a long time, so that a share outlasts the node that has used it. */
 function drawSlow(random: SeededRandom): Limit {
   const limit = random.between(15, 40);
-  return random.pick([
-    tokenBucket({ capacity: limit, refill: `${limit}/m` }),
-    fixedWindow({ limit, window: "1m" }),
-    slidingWindow({ limit, window: "1m" }),
-  ]);
+  return tokenBucket({ capacity: limit, refill: `${limit}/m` });
 }
 
-function drawLimits(random: SeededRandom): Limit[] {
+function drawLimits(random: SeededRandom, isBucket: boolean): Limit[] {
   const units = () => Math.ceil(ratioBetween(random, 1, 3_000));
   const window = () => random.pick([100, 300, 1_000, 3_000, 60_000]);
   const bucket = () => {
     return tokenBucket({ capacity: units(), refill: `${units()}/${random.pick(["s", "s", "m"])}` });
   };
-  const draws: readonly (() => Limit)[] = [
-    bucket,
-    bucket,
-    () => fixedWindow({ limit: units(), window: window() }),
-    () => slidingWindow({ limit: units(), window: window() }),
-    () => calendarWindow({ limit: units(), per: "day" }),
-  ];
+  const draws: readonly (() => Limit)[] = isBucket
+    ? [bucket]
+    : [
+        bucket,
+        bucket,
+        () => fixedWindow({ limit: units(), window: window() }),
+        () => slidingWindow({ limit: units(), window: window() }),
+        () => calendarWindow({ limit: units(), per: "day" }),
+      ];
   const first = random.pick(draws)();
   return chance(random) < 0.2 ? [first, random.pick(draws)()] : [first];
 }

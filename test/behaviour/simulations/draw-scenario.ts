@@ -152,7 +152,9 @@ function drawConfigurations(
       coordination: "hybrid",
       syncInterval: random.pick(["10ms", "100ms", "100ms", "1s"]),
       leaseFraction: random.pick([0, 0.25, 1]),
-      maxOvershoot: random.pick([0, 0, 0.1, 1]),
+      maxOvershoot:
+        random.pick([0, 0, 0.1, 1]) *
+        Number(limits.every(({ algorithm }) => algorithm === "token-bucket")),
     },
   };
   const gossip = {

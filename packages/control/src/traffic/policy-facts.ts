@@ -10,7 +10,7 @@ export interface PolicyFacts {
   /** Has no effect if the policy does not use the store. */
   readonly onStoreFailure: OnStoreFailure;
   /** Whether `maxOvershoot` lets the policy allow requests without a lease. */
-  readonly lends: boolean;
+  readonly overshoots: boolean;
 }
 
 /** The usual source of decisions, by coordination. */
@@ -28,7 +28,7 @@ export function factsOf(policy: PolicyOptions, coordination: CoordinationName): 
     soft: allLimitsOf(policy).some((limit) => "soft" in limit && limit.soft),
     shadow,
     onStoreFailure,
-    lends: maxOvershoot > 0,
+    overshoots: maxOvershoot > 0,
   };
 }
 

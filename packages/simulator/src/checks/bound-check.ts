@@ -12,15 +12,17 @@ import type { LeaseReturn } from "../world/simulated-store.ts";
 import { sum } from "../world/sums.ts";
 import { GossipBound } from "./gossip-bound.ts";
 import { type Allowed, accountOf, judge, roundedUp } from "./judge.ts";
-import { keepsUnits, leaseUs, leastRemaining, overshoot } from "./lease-allowance.ts";
+import { keepsUnits, leaseUs, leastRemaining, withOvershoot } from "./lease-allowance.ts";
 import { excessOf } from "./limit-account.ts";
 
 /** Totals of a run. */
 export interface Totals {
   readonly allowedUnits: number;
   readonly idealUnits: number;
-  /** By part, units whose debit is missing in the store because of a failover, or because a node ended before it. */
+  /** By part, units whose debit is missing in the store because of a failover. */
   readonly lostUnits: ReadonlyMap<string, number>;
+  /** See SimulatedStore. */
+  readonly movedShares?: number;
   readonly returns?: readonly LeaseReturn[];
 }
 
@@ -148,19 +150,22 @@ export class BoundCheck {
   }
 
   /** Like "central", but nodes can spend a lease until it expires, even if the store has lost its data since. */
-  #hybrid({ lostUnits }: Totals): CheckResult {
+  #hybrid({ lostUnits, movedShares = 0 }: Totals): CheckResult {
     const { policy } = this.#subject.configuration;
+    const extra = `${policy.maxOvershoot > 0 ? "maxOvershoot and " : ""}units in unexpired leases`;
     return judge(this.#subject, {
       histories: [this.allowed],
       excessOf: (limit, requests) => {
         const part = nameOfPart(requests[0]!);
         // If the store lost a debit, the units can be spent from the lease and once more from the store.
         const lost = 2 * this.#emptiedUs.length * limit.limit + (lostUnits.get(part) ?? 0);
-        const beyond = overshoot(policy, limit) + roundedUp(this.#subject, limit) + lost;
+        const bound = withOvershoot(policy, limit);
+        const beyond =
+          movedShares * (bound.limit - limit.limit) + roundedUp(this.#subject, limit) + lost;
         const sinceUs = this.#sinceUs.get(part)!;
-        return excessOf(limit, requests, { beyond, holdUs: leaseUs(policy), sinceUs });
+        return excessOf(bound, requests, { beyond, holdUs: leaseUs(policy), sinceUs });
       },
-      scope: `on all nodes together, plus units in unexpired leases${this.#sayExceptions(sum(lostUnits.values()))}`,
+      scope: `on all nodes together, plus ${extra}${this.#sayExceptions(sum(lostUnits.values()))}`,
     });
   }
 
@@ -189,8 +194,7 @@ export class BoundCheck {
   }
 
   #sayExceptions(lostUnits: number): string {
-    const cause = this.#failovers.length > 0 ? "a failover" : "a crash";
-    const lost = lostUnits === 0 ? "" : `, plus ${sayUnits(lostUnits)} lost in ${cause}`;
+    const lost = lostUnits === 0 ? "" : `, plus ${sayUnits(lostUnits)} lost in a failover`;
     if (this.#degradedUnits === 0) return lost;
     return `${lost}; the failure policy allowed ${sayUnits(this.#degradedUnits)} more`;
   }

@@ -9,11 +9,14 @@ export function leaseUs({ syncIntervalMs }: Policy): number {
   return Math.max(1_000_000, 2_000 * syncIntervalMs);
 }
 
-/** Returns the units that `maxOvershoot` adds to a limit. */
-export function overshoot({ maxOvershoot }: Policy, { limit }: CompiledLimit): number {
-  const units = Math.floor(maxOvershoot * limit);
-  // Debt from the previous window can round up to one more unit.
-  return units === 0 ? 0 : units + 1;
+/** Returns a token bucket with the capacity and the refill that `maxOvershoot` adds. Other limits stay as they are. */
+export function withOvershoot({ maxOvershoot }: Policy, limit: CompiledLimit): CompiledLimit {
+  if (limit.algorithm !== "token-bucket") return limit;
+  return {
+    ...limit,
+    limit: (1 + maxOvershoot) * limit.limit,
+    units: (1 + maxOvershoot) * limit.units,
+  };
 }
 
 /** Returns the units of a key that must remain in the store when no node holds a lease. */
@@ -42,7 +45,7 @@ export function isCalm({ scenario, configuration }: Subject): boolean {
   return isOrderly && isInTime && new Set(regions).size === 1;
 }
 
-/** Whether no unit can get lost: the run is calm, no node lends or settles, and no key changes its limits. */
+/** Whether no unit can get lost: the run is calm, no node overshoots or settles, and no key changes its limits. */
 export function keepsUnits(subject: Subject): boolean {
   const { policy, options } = subject.configuration;
   const isPlain = !subject.scenario.backend && !options.plans && !options.overrides;

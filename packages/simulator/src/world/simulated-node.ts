@@ -4,13 +4,13 @@ import type { Decision, Limiter, Reservation } from "tidegate";
 import { createLimiter } from "tidegate";
 import { gossip } from "tidegate/gossip";
 import type { GossipStatus, Part, Random } from "tidegate/internal";
-import { costOf, type InternalTelemetry, nameOfPart, unitsOf, wrapStore } from "tidegate/internal";
+import { costOf, type InternalTelemetry, unitsOf, wrapStore } from "tidegate/internal";
 import { type CheckedConfiguration, POLICY } from "../scenario/configurations.ts";
 import type { Served, SimulatedBackend } from "./simulated-backend.ts";
 import type { SimulatedFile } from "./simulated-file.ts";
 import { type ConnectedStore, connect, type SimulatedStore } from "./simulated-store.ts";
 import { SimulatedTransport } from "./simulated-transport.ts";
-import { addTo, sum } from "./sums.ts";
+import { sum } from "./sums.ts";
 import { requestOf, type SimulatedRequest } from "./traffic.ts";
 import { createLoop } from "./virtual-time.ts";
 
@@ -31,8 +31,6 @@ export interface DecidedRequest {
 export interface Witness {
   answered(answer: DecidedRequest): void;
   lost(request: SimulatedRequest): void;
-  /** A limiter ended that had allowed units from leases before the store debited them. */
-  undebited(part: string, units: number): void;
 }
 
 export interface NodeOptions {
@@ -133,7 +131,7 @@ export class SimulatedNode {
   crash(): void {
     this.#crashedLife = this.life;
     this.life += 1;
-    for (const connection of this.#connections) this.#end(connection);
+    this.#connections.clear();
     this.isDown = true;
     this.#transport?.close();
     this.#paused = undefined;
@@ -171,7 +169,7 @@ export class SimulatedNode {
     this.#run(this.life, () => {
       if (this.isDown) return;
       const connection = this.#connection;
-      void this.#limiter.close().then(() => this.#end(connection));
+      void this.#limiter.close().then(() => this.#connections.delete(connection!));
       this.life += 1;
       this.restart();
     });
@@ -208,8 +206,6 @@ export class SimulatedNode {
     const parts = this.#partsOf(request);
     const answered = (decision: Decision, decidedUs: number, served?: Served) => {
       this.#pending.delete(request);
-      if (connection !== undefined && decision.allowed && decision.source === "lease")
-        for (const part of parts) addTo(connection.undebited, nameOfPart(part), part.cost);
       witness.answered({ request, decision, node: this, parts, served, decidedUs });
     };
     this.#answer = undefined;
@@ -241,13 +237,6 @@ export class SimulatedNode {
       const estimate = costOf(policy, cost);
       return { policy, key, cost: Math.min(estimate, unitsOf(policy, used) ?? estimate) };
     });
-  }
-
-  #end(connection: ConnectedStore | undefined): void {
-    if (connection === undefined || !this.#connections.delete(connection)) return;
-    for (const [part, units] of connection.undebited) {
-      if (units > 0) this.#options.witness.undebited(part, units);
-    }
   }
 
   #run(life: number, callback: () => void): void {

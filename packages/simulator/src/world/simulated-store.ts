@@ -18,6 +18,8 @@ const MAX_BATCH = 128;
 
 /** Timeout of a call, as in the Redis store. */
 const GIVE_UP_US = 1_000_000;
+/** No node uses its share of `maxOvershoot` earlier. */
+const START_US = 2_000_000;
 
 /** State of the store after an outage: unchanged, empty, or that of a replica that lacks the last writes. */
 export type Return = "whole" | "empty" | "replica";
@@ -56,6 +58,10 @@ export class SimulatedStore {
   /** By part, units that the store had debited and that failovers lost. */
   readonly lostUnits = new Map<string, number>();
   readonly returns: LeaseReturn[] = [];
+  /** Adds 1/N for each node that joins or leaves N nodes, after the start. */
+  movedShares = 0;
+  readonly #members = new Map<string, number>();
+  #firstAnnouncedUs: number | undefined;
   /** Whether the store has the Lua scripts cached and accepts calls by hash. False once its server was replaced. */
   hasScripts = true;
   readonly time: VirtualTime;
@@ -116,6 +122,20 @@ export class SimulatedStore {
     return value;
   }
 
+  /** Returns the number of nodes, and records its changes. */
+  announce(limiter: string, ttlMs: number): number {
+    const { nowUs } = this.time;
+    const members = this.#members;
+    this.#firstAnnouncedUs ??= nowUs;
+    const weight = nowUs - this.#firstAnnouncedUs < START_US ? 0 : 1;
+    for (const [other, untilUs] of members)
+      if (untilUs <= nowUs && members.delete(other))
+        this.movedShares += weight / (members.size + 1);
+    if (!members.has(limiter)) this.movedShares += weight / (members.size + 1);
+    members.set(limiter, nowUs + 1_000 * ttlMs);
+    return this.do((state) => state.announce(limiter, ttlMs));
+  }
+
   /** Returns the remaining units of a key. */
   remaining(policy: Policy, key: string): number {
     return this.do(({ memory }) => memory.decide(policy, key, 0, false).remaining);
@@ -149,8 +169,6 @@ interface StoreBatch {
 export interface ConnectedStore extends StoreProtocol {
   /** Time at which the store executed the call that it answered last. */
   executedUs(): number;
-  /** By part, units that the node allowed from leases, minus those that the store has debited for its leases. */
-  readonly undebited: Map<string, number>;
 }
 
 /**
@@ -165,10 +183,8 @@ export function connect(
   const connection = new SimulatedConnection(store, node, run);
   const call = <T>(operation: (state: SimulatedStoreState) => T) =>
     connection.call(() => store.do(operation));
-  const undebited = new Map<string, number>();
   return shareStore({
     executedUs: () => connection.executedUs,
-    undebited,
     decide: (policy, key, cost, consume) => {
       const decide = ({ memory }: SimulatedStoreState) => memory.decide(policy, key, cost, consume);
       const taken = ({ allowed }: Decision) => (allowed && consume ? [{ policy, key, cost }] : []);
@@ -181,25 +197,21 @@ export function connect(
       return connection.callScript(() => {
         const run = ({ memory }: SimulatedStoreState) => memory.run(command);
         const outcome = store.do(run, (value) => takenBy(command, value));
-        if (command.kind === "lease") {
-          const back = command.ask.backs.reduce((sum, returned) => sum + returned.units, 0);
-          addTo(undebited, nameOfPart(command.part), back - takenBy(command, outcome)[0]!.cost);
-        }
         const decisions = outcome.decisions.map((decision) => fromStore(decision!));
         return { ...outcome, decision: fromStore(outcome.decision), decisions };
       });
     },
     split: (parts) => [parts],
     ping: () => call(() => {}),
-    announce: (limiter, ttlMs) => call((state) => state.announce(limiter, ttlMs)),
+    announce: (limiter, ttlMs) => connection.call(() => store.announce(limiter, ttlMs)),
     attach() {},
     detach() {},
   });
 }
 
-/** Returns the units that an operation debited: the cost of a request, or a new lease plus the repaid debt. */
+/** Returns the units that an operation debited: the cost of a request, or a new lease. */
 function takenBy(command: Command, { done, lease }: Outcome): readonly Part[] {
-  if (command.kind === "lease") return [{ ...command.part, cost: lease!.units + command.ask.owed }];
+  if (command.kind === "lease") return [{ ...command.part, cost: lease!.units }];
   return command.kind === "take" && done ? command.parts : [];
 }
 

@@ -287,7 +287,13 @@ test("local: a single node must match the ideal, which allows 3 here", () => {
 test("hybrid: leased units are part of the limit, and unreturned ones are reported", () => {
   const hybrid = { limits, coordination: "hybrid" } as const;
   assert.ok(!verdictOf(judge(hybrid, [[0, "lease", 4]]), "bound")!.held);
-  assert.ok(verdictOf(judge({ ...hybrid, maxOvershoot: 1 }, [[0, "lease", 4]]), "bound")!.held);
+  const over = {
+    ...hybrid,
+    limits: [tokenBucket({ capacity: 4, refill: "1/h" })],
+    maxOvershoot: 0.5,
+  };
+  for (const units of [6, 7])
+    assert.equal(verdictOf(judge(over, [[0, "lease", units]]), "bound")!.held, units === 6);
   assert.ok(verdictOf(judge(hybrid, []), "memory")!.held);
   const held = verdictOf(judge(hybrid, [], { unitsHeld: () => 2 }), "memory")!;
   assert.deepEqual(

@@ -79,7 +79,9 @@ test("hybrid: a peek under a smaller plan does not add a lease of a larger one",
     { ai },
     { clock, store: wrapStore(createSharedStore(clock)) },
   );
-  const decision = limiter.check({ ...ann, plan: "large", cost: 20 });
+  const decision = Promise.all(
+    [1, 1, 18].map((cost) => limiter.check({ ...ann, plan: "large", cost })),
+  );
   await timer.advanceMs(20);
   await decision;
   assert.ok(limiter.checkNow({ ...ann, plan: "large" })?.allowed, "the node holds a lease");

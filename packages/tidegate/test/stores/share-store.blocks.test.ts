@@ -57,23 +57,21 @@ async function createNodes(
   return { a, b, api, quota, shared, timer };
 }
 
-for (const maxOvershoot of [0, 0.5]) {
-  test(`hybrid, maxOvershoot ${maxOvershoot}: a block holds here at once, and elsewhere after a lease`, async () => {
-    const { a, b, timer } = await createNodes("hybrid", { maxOvershoot });
-    for (let time = 0; time < 20; time += 1) for (const node of [a, b]) await node.check();
-    await a.block(4_000);
-    const { allowed, limitName, limit, retryAfterMs } = await a.check();
-    assert.deepEqual([allowed, limitName, limit], [false, "blocked", 0]);
-    assert.ok(retryAfterMs! > 3_990 && retryAfterMs! <= 4_000, `${retryAfterMs} ms`);
-    for (let time = 0; time < 200; time += 1) await b.check();
-    for (let time = 0; time < 10; time += 1) {
-      for (const node of [a, b]) assert.equal((await node.check()).limitName, "blocked");
-      await timer.advanceMs(200);
-    }
-    await timer.advanceMs((await b.check()).retryAfterMs!);
-    assert.equal((await b.check()).allowed, true);
-  });
-}
+test("hybrid: a block holds here at once, and elsewhere after a lease", async () => {
+  const { a, b, timer } = await createNodes("hybrid");
+  for (let time = 0; time < 20; time += 1) for (const node of [a, b]) await node.check();
+  await a.block(4_000);
+  const { allowed, limitName, limit, retryAfterMs } = await a.check();
+  assert.deepEqual([allowed, limitName, limit], [false, "blocked", 0]);
+  assert.ok(retryAfterMs! > 3_990 && retryAfterMs! <= 4_000, `${retryAfterMs} ms`);
+  for (let time = 0; time < 200; time += 1) await b.check();
+  for (let time = 0; time < 10; time += 1) {
+    for (const node of [a, b]) assert.equal((await node.check()).limitName, "blocked");
+    await timer.advanceMs(200);
+  }
+  await timer.advanceMs((await b.check()).retryAfterMs!);
+  assert.equal((await b.check()).allowed, true);
+});
 
 test("hybrid: leases under other limits hand out nothing of a quota", async () => {
   const { a, b, quota } = await createNodes("hybrid");

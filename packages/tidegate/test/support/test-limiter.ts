@@ -27,6 +27,12 @@ export function createTestLimiter(
   const timer = createManualTimer(clock);
   const told: Decision[] = [];
   const telemetry = { onDecision: (decision: Decision) => void told.push(decision) };
-  const limiter = createLimiter({ telemetry, internal: { timer }, ...options, clock, policies });
+  const limiter = createLimiter({
+    telemetry,
+    ...options,
+    internal: { timer, ...options.internal },
+    clock,
+    policies,
+  });
   return { limiter, clock, timer, told };
 }

@@ -16,7 +16,7 @@ const LOCAL: PolicyFacts = {
   soft: false,
   shadow: false,
   onStoreFailure: "allow",
-  lends: false,
+  overshoots: false,
 };
 
 const CERTIFICATE = new URL("../../../../../test/fixtures/tls/certificate.pem", import.meta.url);
@@ -137,7 +137,7 @@ test("flags that a policy can set have a series from the start", async () => {
 
 test("policies with leases have lease metrics from the start", async () => {
   const telemetry = new ServiceTelemetry({
-    hot: { ...LOCAL, source: "lease", lends: true },
+    hot: { ...LOCAL, source: "lease", overshoots: true },
     api: { ...LOCAL, source: "store" },
   });
   const leaseSeries = async () => {
@@ -157,7 +157,7 @@ test("policies with leases have lease metrics from the start", async () => {
     'rate_limiter_lease_held_units{policy="hot"}': 0,
   };
   assert.deepEqual(await leaseSeries(), start);
-  assert.ok(telemetry.storeCalls.has("announce"), "nodes that lend count each other");
+  assert.ok(telemetry.storeCalls.has("announce"), "nodes that overshoot count each other");
   telemetry.leasesHeld(() => [new Map([["hot", 5]]), new Map([["hot", 13]])]);
   telemetry.leased({ policy: "hot", kind: "granted", units: 25 });
   telemetry.leased({ policy: "hot", kind: "granted", units: 5 });

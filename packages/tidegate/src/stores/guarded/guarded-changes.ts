@@ -69,19 +69,13 @@ export class GuardedChanges {
 
   readonly #leases: QueuedKind<Routed<LeaseCommand>, Outcome> = {
     ...this.#changes,
-    // Undoes the request: returns its units, and refunds the debt, which is charged again.
+    // Returns the units of a grant that came too late.
     late: ({ command: { part, ask } }, { lease, receipts, at }) => {
       const [receipt] = receipts;
       if (lease !== undefined && receipt !== undefined) {
         const backs = [{ units: lease.units, takenAt: at, receipt }];
-        this.undo({ kind: "lease", part, ask: { ...ask, want: 0, owed: 0, backs } });
+        this.undo({ kind: "lease", part, ask: { ...ask, want: 0, backs } });
       }
-      // A debt is one limit at most. Near that, the store may cut a charge, and a refund would erase real debt.
-      const { maxOvershoot, maxCost } = part.policy;
-      if (ask.owed === 0 || lease!.debt > (1 - maxOvershoot) * maxCost) return;
-      // The refund must not free units of a later window.
-      const takenAt = at + lease!.windowLeftUs - 1;
-      this.undo({ kind: "give", part: { ...part, cost: ask.owed }, takenAt });
     },
   };
 

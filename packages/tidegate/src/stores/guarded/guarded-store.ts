@@ -22,7 +22,7 @@ import { DenialCache } from "./denial-cache.ts";
 import { FailureAnswers, shed, uncountedOutcome } from "./failure-answers.ts";
 import { GuardedChanges } from "./guarded-changes.ts";
 import { LateTakes } from "./late-takes.ts";
-import { type CertainNodes, LiveNodes } from "./live-nodes.ts";
+import { LiveNodes } from "./live-nodes.ts";
 import { NoAnswerError, type TimedCall, withinTimeout } from "./timeout.ts";
 
 /** Timeout of a ping, because a client that the application provides may wait for ever. */
@@ -181,8 +181,8 @@ export class GuardedStore implements StoreProtocol {
   }
 
   /** The number of nodes that share the store, if it is certain and all nodes have it; otherwise undefined. */
-  get certainNodes(): CertainNodes | undefined {
-    return this.#nodes.certain;
+  certainNodes(now: number): number | undefined {
+    return this.#nodes.certainAt(now);
   }
 
   /** Whether the server of a key is known to be unavailable, so that it gets no requests. */

@@ -36,12 +36,6 @@ export interface LiveNodesOptions extends Timing {
   readonly isDown: () => boolean;
 }
 
-export interface CertainNodes {
-  readonly count: number;
-  /** Since when the number has been valid and certain, in microseconds of this node's steady clock. */
-  readonly since: number;
-}
-
 export class LiveNodes {
   /** Number of nodes, from the last announcements that were answered. */
   count: number;
@@ -51,8 +45,6 @@ export class LiveNodes {
   #answered = 0;
   /** When the last of them was sent. Nodes that joined later may be missing from its answer. */
   #askedAt = 0;
-  /** Since when the count has been certain and unchanged. */
-  #since = 0;
   readonly #options: LiveNodesOptions;
   #cancelNext: (() => void) | undefined;
   #announcement: TimedCall<number> | undefined;
@@ -67,14 +59,13 @@ export class LiveNodes {
     this.count = options.expectedNodes;
   }
 
-  /** The count, and since when it has been certain. Undefined if some nodes may not have counted each other yet. */
-  get certain(): CertainNodes | undefined {
-    const isCertain = this.#answered >= CERTAIN_ANSWERS && this.#isFresh;
-    return isCertain ? { count: this.count, since: this.#since } : undefined;
+  /** Returns the count; undefined if some nodes may not have counted each other yet. */
+  certainAt(now: number): number | undefined {
+    return this.#answered >= CERTAIN_ANSWERS && this.#isFresh(now) ? this.count : undefined;
   }
 
-  get #isFresh(): boolean {
-    const age = this.#options.clock.now() - this.#askedAt;
+  #isFresh(now: number): boolean {
+    const age = now - this.#askedAt;
     return age >= 0 && age < FRESH_US;
   }
 
@@ -114,10 +105,9 @@ export class LiveNodes {
         const announce = () => store.announce!(id, GONE_MS);
         this.#announcement = withinTimeout(ANSWER_MS, this.#options, announce);
         this.#update(await this.#announcement.answer);
-        if (!this.#isFresh) this.#answered = 0;
+        if (!this.#isFresh(clock.now())) this.#answered = 0;
         this.#answered += 1;
         this.#askedAt = askedAt;
-        if (this.#answered === CERTAIN_ANSWERS) this.#since = clock.now();
       } catch {
         // `count` stays as it is.
         this.#lower = [];
@@ -138,9 +128,7 @@ export class LiveNodes {
     // Also rejects NaN.
     if (!(answer >= 1)) return;
     if (answer < this.count && this.#lower.push(answer) < LOWER_ANSWERS) return;
-    const count = Math.max(answer, ...this.#lower);
-    if (count !== this.count) this.#since = this.#options.clock.now();
-    this.count = count;
+    this.count = Math.max(answer, ...this.#lower);
     this.#lower = [];
   }
 }

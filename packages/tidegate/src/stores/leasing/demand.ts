@@ -3,7 +3,12 @@
 /** Time constant of the average, in seconds. Older demand counts for less. */
 const MEMORY_S = 0.5;
 
+/** After a longer pause, the spare units of a lease would have gone back unused. */
+const PAUSE_US = 500_000;
+
 export class Demand {
+  /** Requests since the last pause. */
+  streak = 0;
   /** Units requested since the last call of `rateAt()`. */
   requested = 0;
   #perSecond = 0;
@@ -17,6 +22,8 @@ export class Demand {
   }
 
   add(units: number, now: number): void {
+    if (now - this.requestedAt > PAUSE_US) this.streak = 0;
+    if (units > 0) this.streak += 1;
     this.requested += units;
     this.requestedAt = now;
   }

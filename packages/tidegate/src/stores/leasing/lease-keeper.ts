@@ -1,7 +1,7 @@
 // Keeps the leases of one node: requests units from the store, returns unused ones, and drops the leases of idle keys.
 //
 // A lease has at most one open request. The request is queued, and sent with the next batch. Its content is computed
-// only then: the units to return, the debt to charge, and the units wanted.
+// only then: the units to return, and the units wanted.
 //
 // A lease is dropped if its key is idle or reset, or if its limits change. It then only serves the checks that already
 // wait for it, and returns the rest.
@@ -25,8 +25,8 @@ const LEASES_PER_STEP = 1_000;
 /** With this many open lease requests, the store decides lists with new keys. A fifth of the most calls in flight. */
 const CROWDED = 100;
 
-/** With this many keys in debt, this node stops lending. See `maxOvershoot`. */
-const MAX_DEBTS = 100_000;
+/** A key is rare for this many requests after a pause. */
+const RARE_REQUESTS = 2;
 
 export interface LeaseKeeperOptions extends Timing {
   readonly store: GuardedStore;
@@ -34,6 +34,7 @@ export interface LeaseKeeperOptions extends Timing {
   readonly id: string;
   readonly telemetry: InternalTelemetry | undefined;
   readonly random: Random;
+  readonly rareRequests?: number | undefined;
 }
 
 export class LeaseKeeper {
@@ -47,8 +48,6 @@ export class LeaseKeeper {
    * which would then clear the debit of the new units.
    */
   readonly #delayedByReset: Lease[] = [];
-  /** Leases whose keys are in debt, or may be. */
-  readonly #debts = new Set<Lease>();
   /** By then, the units of all grants are spent or have gone back. */
   #holdsUntil = 0;
   #sweepHasRef = false;
@@ -75,19 +74,15 @@ export class LeaseKeeper {
     if (known !== undefined && known.policy === policy) return known;
     this.#sweepLater();
     if (known === undefined) return this.#leases.create(policy, key, now);
-    // The limits have changed. Held units were debited from the old limits and are returned; debt carries over.
-    const lease = this.#replace(known, policy, known.debt.units > 0);
+    // The limits have changed. Held units were debited from the old limits and are returned.
+    const lease = this.#replace(known, policy);
     this.giveBack(known, now);
-    if (lease.hasReport(now)) this.renew(lease, now);
     return lease;
   }
 
-  /** Replaces a lease. If `mayBeInDebt`, this node lends no units of the key until the store has reported its debt. */
-  #replace(old: Lease, policy: Policy, mayBeInDebt: boolean): Lease {
+  #replace(old: Lease, policy: Policy): Lease {
     const lease = this.#leases.create(policy, old.key, this.#options.clock.now(), old);
-    lease.debtEndsAt = mayBeInDebt ? Number.POSITIVE_INFINITY : old.debtEndsAt;
-    this.#drop(old);
-    this.#trackDebt(lease);
+    this.#leases.drop(old);
     return lease;
   }
 
@@ -96,19 +91,27 @@ export class LeaseKeeper {
     if (!lease.isRequested && !lease.isBackingOff(now) && !this.#isDown(lease)) this.#queue(lease);
   }
 
+  /** Whether a key gets no spare units. They would hardly be used, and returning them takes a second call. */
+  isRare(lease: Lease, now: number): boolean {
+    const { rareRequests = RARE_REQUESTS } = this.#options;
+    return (
+      lease.demand.streak <= rareRequests &&
+      !lease.isRequested &&
+      lease.held.unitsAt(now) === 0 &&
+      !lease.held.hasReturns(now)
+    );
+  }
+
   /** Whether further lease requests may have to wait for their turn at the store. */
   get isCrowded(): boolean {
     return this.#requests.size + this.#inFlight.size >= CROWDED;
   }
 
-  /** Whether another key may come into debt. */
-  get mayLend(): boolean {
-    return this.#debts.size < MAX_DEBTS;
-  }
-
   /** Queues a waiter for the next grant, and requests that grant before the check times out. */
   enqueue(lease: Lease, waiter: LeaseWaiter, timeoutMs: number): void {
     lease.wait(waiter);
+    // A part of a list needs a lease even if its key is rare.
+    lease.isYielding ||= this.isRare(lease, this.#options.clock.now());
     this.#queue(lease);
     this.#requests.hurry(timeoutMs);
   }
@@ -116,22 +119,22 @@ export class LeaseKeeper {
   /** Returns the held units to the store, before any later call reaches it. */
   giveBack(lease: Lease, now: number): void {
     lease.held.setAside();
-    if (!lease.hasReport(now) || this.#isDown(lease)) return;
+    if (!lease.held.hasReturns(now) || this.#isDown(lease)) return;
     lease.isYielding = true;
     this.#queue(lease);
     this.#requests.flush();
   }
 
   /**
-   * Prepares the reset of a key: sets its units aside, and stops lending until the store has reported the key's debt.
+   * Prepares the reset of a key: sets its units aside.
    * Returns a callback for the result of the reset. If the reset failed, the units are returned to the store.
    */
   beginReset(policyName: string, key: string): (isDone: boolean) => void {
     const lease = this.#leases.find(policyName, key);
     if (lease === undefined) return () => {};
     lease.held.setAside();
-    lease.debt.beginReset();
-    this.#replace(lease, lease.policy, lease.policy.maxOvershoot > 0 || lease.debt.units > 0);
+    lease.resets.count += 1;
+    this.#replace(lease, lease.policy);
     this.#sweepLater();
     return (isDone) => this.#endReset(lease, isDone);
   }
@@ -139,18 +142,15 @@ export class LeaseKeeper {
   #endReset(old: Lease, isDone: boolean): void {
     const now = this.#options.clock.now();
     if (isDone) old.held.forfeit();
-    old.debt.endReset(isDone);
+    old.resets.count -= 1;
     // If the key of a lease is still being reset, #send delays its request again.
     for (const lease of this.#delayedByReset.splice(0)) {
       lease.isRequested = false;
       this.#queue(lease);
     }
     this.#reportLost(old, now);
-    if (isDone) return;
-    // The store still counts the old lease's units, and the key still has its debt.
-    this.giveBack(old, now);
-    const current = this.#leases.find(old.policy.name, old.key);
-    if (current?.hasReport(now)) this.renew(current, now);
+    // The store still counts the old lease's units.
+    if (!isDone) this.giveBack(old, now);
   }
 
   /** Finishes all pending requests, then returns all units to the store. */
@@ -159,9 +159,9 @@ export class LeaseKeeper {
     this.#cancelSweep?.();
     const now = this.#options.clock.now();
     for (const lease of this.#leases.all()) {
-      this.#drop(lease);
+      this.#leases.drop(lease);
       lease.held.setAside();
-      if (lease.hasReport(now) && !this.#isDown(lease)) this.#queue(lease);
+      if (lease.held.hasReturns(now) && !this.#isDown(lease)) this.#queue(lease);
       else lease.held.forfeit();
       this.#reportLost(lease, now);
     }
@@ -180,16 +180,6 @@ export class LeaseKeeper {
     return this.#options.store.isDown(policy, key);
   }
 
-  #drop(lease: Lease): void {
-    this.#leases.drop(lease);
-    this.#debts.delete(lease);
-  }
-
-  #trackDebt(lease: Lease): void {
-    if (lease.debtEndsAt > 0) this.#debts.add(lease);
-    else this.#debts.delete(lease);
-  }
-
   /** Adds a lease to the next batch, unless it has an open request. */
   #queue(lease: Lease): void {
     if (lease.isRequested) return;
@@ -198,7 +188,7 @@ export class LeaseKeeper {
   }
 
   #send(lease: Lease, now: number): void {
-    if (lease.debt.isBeingReset) {
+    if (lease.resets.count > 0) {
       this.#delayedByReset.push(lease);
       return;
     }
@@ -206,8 +196,7 @@ export class LeaseKeeper {
     const request = lease.createRequest(this.#options.id, now);
     this.#reportLost(lease, now);
     const { ask, least } = request;
-    const isEmpty = ask.want === 0 && ask.owed === 0 && ask.backs.length === 0;
-    if (isEmpty && !lease.isDebtUnknown) {
+    if (ask.want === 0 && ask.backs.length === 0) {
       lease.isRequested = false;
       return;
     }
@@ -226,7 +215,7 @@ export class LeaseKeeper {
     this.#report(lease, "granted", outcome.lease!.units);
     for (const { units } of request.ask.backs) this.#report(lease, "returned", units);
     lease.receive(request, outcome, now, this.#options.random.next());
-    // No decision has these: the units of other nodes have kept a crossing, or a debt has made it.
+    // No decision has these: the units of other nodes have kept a crossing.
     if (lease.policy.thresholds !== undefined)
       reportCrossed(this.#options.telemetry, { crossed: lease.takeCrossed(now) });
     if (outcome.lease!.units > 0) {
@@ -236,9 +225,8 @@ export class LeaseKeeper {
     this.#passOnUnserved(lease);
     // The waiting checks have taken their units. A dropped lease returns the rest.
     if (lease.isDropped) lease.held.setAside();
-    else this.#trackDebt(lease);
     this.#leases.hurry(lease, now);
-    if (lease.isAwaited || (lease.isDropped && lease.hasReport(now))) this.#queue(lease);
+    if (lease.isAwaited || (lease.isDropped && lease.held.hasReturns(now))) this.#queue(lease);
   }
 
   /** Lets the store decide the checks whose grants keep expiring before they arrive. A list does that itself. */
@@ -256,7 +244,7 @@ export class LeaseKeeper {
     lease.isRequested = false;
     // The store may have received these units. They are never returned twice, so count them as expired.
     for (const { units } of request.ask.backs) this.#report(lease, "expired", units);
-    for (const check of lease.fail(request)) check.reject(error);
+    for (const check of lease.fail()) check.reject(error);
   }
 
   /** One timer serves all leases. It keeps the process alive only while units may have to go back. */
@@ -283,7 +271,7 @@ export class LeaseKeeper {
     lease.held.expire(now);
     const isIdle = lease.isIdle(now) || lease.isDropped;
     if (isIdle || now >= lease.quietAt) lease.held.setAside();
-    const needsStore = lease.hasReport(now) || lease.isDebtUnknown;
+    const needsStore = lease.held.hasReturns(now);
     this.#reportLost(lease, now);
     if (needsStore && !this.#isDown(lease)) {
       // Only a check renews a lease. The demand of an idle key fades slowly, and would keep its units from others.
@@ -292,7 +280,7 @@ export class LeaseKeeper {
     }
     const isNeeded = !isIdle || needsStore || lease.isRequested || lease.mustStay(now);
     if (isNeeded) this.#leases.watch(lease, lease.dueAt, now);
-    else this.#drop(lease);
+    else this.#leases.drop(lease);
   }
 
   /** Reports units as expired that will not be returned. */

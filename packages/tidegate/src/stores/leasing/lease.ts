@@ -1,4 +1,4 @@
-// The state of one key on one node: units to spend, demand, waiting checks, debt, and the store's last answer.
+// The state of one key on one node: units to spend, demand, waiting checks, and the store's last answer.
 
 import { type Decision, withCrossed } from "../../decision.ts";
 import { createFailOpen } from "../../decisions/store-failure.ts";
@@ -6,7 +6,6 @@ import { type Crossing, stillReached, unitsAt } from "../../policy/crossings.ts"
 import type { Policy } from "../../policy/policy.ts";
 import type { LeaseRequest, Outcome } from "../../ports/store.ts";
 import type { PendingCall } from "../guarded/timeout.ts";
-import { Debt } from "./debt.ts";
 import { Demand } from "./demand.ts";
 import { type HeldGrant, HeldUnits } from "./held-units.ts";
 import { LastAnswer } from "./last-answer.ts";
@@ -89,17 +88,12 @@ export class Lease {
   isDropped = false;
   /** Whether the next request is for waiting checks only, and leaves all other units to other nodes. */
   isYielding = false;
-  /** Latest time at which the key's debt is paid, by the store's last answer. 0: no debt. Infinity: unknown. */
-  debtEndsAt = 0;
   /** Whether demand was high when the last answer arrived. */
   #isBusy = false;
-  /** When the request for the store's last answer was sent, on this node's clock. */
-  requestedAt = Number.NEGATIVE_INFINITY;
   /** When the next inspection is due. Only for LeaseTable. */
   inspectAt = Number.NEGATIVE_INFINITY;
-  readonly debt: Debt;
-  /** Whether a newer lease of this key reports the debt. */
-  #isReplaced = false;
+  /** The number of resets in flight, which all leases of a key share. */
+  readonly resets: { count: number };
   #waiting = NO_CHECKS;
   #answer: LastAnswer | undefined;
   /** Units held after the last grant or allowed request. If fewer are held now, some have expired or were returned. */
@@ -109,12 +103,11 @@ export class Lease {
   /** Thresholds that the store's count has reached by this lease, and that are not reported yet. */
   #crossed: readonly Crossing[] = NO_CROSSINGS;
 
-  /** @param before the lease that this one replaces. Both share one debt. */
+  /** @param before the lease that this one replaces. */
   constructor(policy: Policy, key: string, now: number, before?: Lease) {
     this.policy = policy;
     this.key = key;
-    this.debt = before === undefined ? new Debt() : before.debt;
-    if (before !== undefined) before.#isReplaced = true;
+    this.resets = before?.resets ?? { count: 0 };
     this.demand = new Demand(now);
   }
 
@@ -140,12 +133,6 @@ export class Lease {
     return Number.isFinite(expiresAt) ? Math.min(this.quietAt, expiresAt) : expiresAt;
   }
 
-  /** Whether the key's debt is unknown. The store must then be asked, even without demand. */
-  get isDebtUnknown(): boolean {
-    const isUnknown = this.debtEndsAt === Number.POSITIVE_INFINITY;
-    return isUnknown && !this.isDropped && !this.debt.isBeingReset;
-  }
-
   /** Whether checks wait for a grant. */
   get isAwaited(): boolean {
     return this.#waiting.length > 0;
@@ -162,15 +149,10 @@ export class Lease {
     if (this.#waiting[0]?.isOver) this.#waiting = this.#waiting.filter(({ isOver }) => !isOver);
   }
 
-  /** Whether there are units to return or debt to report. */
-  hasReport(now: number): boolean {
-    return this.#unreported > 0 || this.held.hasReturns(now);
-  }
-
-  /** Whether an idle lease must be kept: in its backoff, in debt, and for one more lifetime if it can deny a retry. */
+  /** Whether an idle lease must be kept: in its backoff, and for one more lifetime if it can deny a retry. */
   mustStay(now: number): boolean {
     if (this.isDropped) return false;
-    if (this.isBackingOff(now) || this.debtEndsAt > now) return true;
+    if (this.isBackingOff(now)) return true;
     const isRecent = now - this.demand.requestedAt < 2 * leaseUs(this.policy);
     return isRecent && this.#denial(1, now) !== undefined;
   }
@@ -219,17 +201,15 @@ export class Lease {
     return this.#answer?.denial(cost, held, Math.max(this.#unspent - held, 0), now);
   }
 
-  /** Allows a cost without held units. The next request to the store charges it. */
-  overshoot(cost: number, now: number): Decision {
-    this.debt.unreported += cost;
+  /** Creates the decision for a cost of 0, from the last answer of the store. */
+  peek(now: number): Decision {
     const decision =
       this.#answer?.allow(this.held.unitsAt(now), now) ??
-      createFailOpen(this.policy, this.key, cost, now);
-    const remaining = Math.max(decision.remaining - this.debt.units, 0);
-    return { ...decision, remaining, source: "lease" };
+      createFailOpen(this.policy, this.key, 0, now);
+    return { ...decision, source: "lease" };
   }
 
-  /** Creates the next request to the store: units to return, debt to charge, and units wanted (0 without demand). */
+  /** Creates the next request to the store: units to return, and units wanted (0 without demand). */
   createRequest(node: string, now: number): SentLeaseRequest {
     this.held.expire(now);
     if (!this.isBackingOff(now)) this.held.makeRoom();
@@ -253,8 +233,6 @@ export class Lease {
       keepUs: 4 * lastsUs,
       held,
       waiting,
-      // The answer to a charge reports the key's debt. The lease that lends needs that answer.
-      owed: this.#isReplaced ? 0 : this.debt.beginReport(),
       backs: this.held.takeReturns(now),
     };
     return {
@@ -264,10 +242,6 @@ export class Lease {
       requestedAt: now,
       lastsUs,
     };
-  }
-
-  get #unreported(): number {
-    return this.#isReplaced ? 0 : this.debt.unreported;
   }
 
   /**
@@ -288,7 +262,7 @@ export class Lease {
     const soon = this.demand.rateAt(now) * HORIZON_S;
     const waiting = this.#waitingUnits();
     // Keys with hardly any demand are not renewed ahead.
-    const isAhead = !yields && !this.isBackingOff(now) && (soon >= 1 || this.#unreported > 0);
+    const isAhead = !yields && !this.isBackingOff(now) && soon >= 1;
     if (waiting === 0 && !isAhead) return 0;
     const ahead = isAhead ? Math.ceil(soon) : 0;
     return Math.min(Math.max(waiting - this.held.unitsAt(now), ahead, 1), this.policy.maxCost);
@@ -300,20 +274,13 @@ export class Lease {
    */
   receive(request: SentLeaseRequest, outcome: Outcome, now: number, chance: number): void {
     const { ask } = request;
-    const { units, debt, blockedUs } = outcome.lease!;
+    const { units, blockedUs } = outcome.lease!;
     const isShort = units < ask.want || units < request.missing;
     const backoff = isShort ? 1 + JITTER * chance : 0;
     const denied = units === 0 ? ask.smallest! : 0;
     const answer = new LastAnswer(this.policy, outcome, { backoff, denied }, now);
-    this.debt.endReport(ask.owed, true);
-    this.requestedAt = request.requestedAt;
     // A request that wants no units cannot be denied any, so its answer must not end a backoff.
     if (ask.want > 0) this.#answer = answer;
-    // An answer that arrives during a reset may describe the key before it.
-    const wasReset = this.debtEndsAt === Number.POSITIVE_INFINITY && this.debt.isBeingReset;
-    // A block counts as a debt, so that no units are lent.
-    const debtUs = Math.max(debt > 0 ? answer.resetUs : 0, blockedUs);
-    if (!wasReset) this.debtEndsAt = debt > 0 || blockedUs > 0 ? now + debtUs : 0;
     if (blockedUs > 0) this.held.setAside();
     const soon = this.demand.rateAt(now) * HORIZON_S;
     this.#isBusy = soon >= 2;
@@ -357,9 +324,8 @@ export class Lease {
     return unserved;
   }
 
-  /** Handles a failed request. Its debt will be charged again. Removes and returns all waiting checks. */
-  fail({ ask }: SentLeaseRequest): readonly LeaseWaiter[] {
-    this.debt.endReport(ask.owed, false);
+  /** Handles a failed request. Removes and returns all waiting checks. */
+  fail(): readonly LeaseWaiter[] {
     const checks = this.#waiting;
     this.#waiting = NO_CHECKS;
     return checks;

@@ -11,10 +11,9 @@ import type { Lease } from "./lease.ts";
 import { LeaseKeeper, type LeaseKeeperOptions } from "./lease-keeper.ts";
 import { areLeasable, LeaseLists } from "./lease-lists.ts";
 import { LeaseWaits } from "./lease-waits.ts";
-import { Lending } from "./lending.ts";
+import { QuietKeys } from "./quiet-keys.ts";
 
 export interface LeasingStoreOptions extends LeaseKeeperOptions {
-  /** The clock of `store`, which also measures its `certainNodes`. */
   readonly clock: SteadyClock;
 }
 
@@ -23,10 +22,10 @@ export interface LeasingStoreOptions extends LeaseKeeperOptions {
  * it, so all nodes together cannot exceed the limit, unless `maxOvershoot` allows that. The price is the opposite
  * error: a node may deny a request while another node holds units that it does not need.
  *
- * For example, a key has 100 units left, and its first check on node A waits for a lease. Suppose that the store grants
- * 25 (algorithms/lease.ts has the rule), which leaves 75 for all nodes. A decides the next checks by subtraction, and
- * requests more before its units run out. If the traffic ends after 10 checks, A returns the other 15. If A crashes
- * instead, they stay taken until the limit restores them.
+ * For example, the store decides the first two checks of a key on node A, which leaves 100 units. The third follows
+ * at once, so it waits for a lease. Suppose that the store grants 25 (algorithms/lease.ts has the rule), which leaves
+ * 75 for all nodes. A decides the next checks by subtraction, and requests more before its units run out. If the
+ * traffic ends after 10 of them, A returns the other 15. If A crashes, they stay taken until the limit restores them.
  *
  * Calls that a lease cannot decide go to the GuardedStore below. docs/coordination.md describes the protocol.
  */
@@ -35,7 +34,7 @@ export class LeasingStore implements StoreProtocol {
   readonly #clock: Clock;
   readonly #keeper: LeaseKeeper;
   readonly #waits: LeaseWaits;
-  readonly #lending: Lending;
+  readonly #quiet: QuietKeys;
   readonly #lists: LeaseLists;
 
   constructor(options: LeasingStoreOptions) {
@@ -45,21 +44,20 @@ export class LeasingStore implements StoreProtocol {
     this.#clock = { now: clock.steady.bind(clock) };
     this.#keeper = new LeaseKeeper({ ...options, clock: this.#clock });
     this.#waits = new LeaseWaits(this.#keeper, { ...options, clock: this.#clock });
-    this.#lending = new Lending(store);
+    this.#quiet = new QuietKeys(store);
     this.#lists = new LeaseLists({
       store,
       keeper: this.#keeper,
       waits: this.#waits,
       clock: this.#clock,
-      lends: (lease, cost, now) => this.#lends(lease, cost, now),
+      quiet: this.#quiet,
       decide: (lease, cost, now, demand) =>
-        cost === 0 ? lease.overshoot(0, now) : this.#spend(lease, cost, now, demand),
+        cost === 0 ? lease.peek(now) : this.#spend(lease, cost, now, demand),
       askStore: (parts) => this.#take({ kind: "take", parts }),
     });
   }
 
   use(policy: Policy): void {
-    this.#lending.use(policy, this.#clock.now());
     this.#store.use(policy);
   }
 
@@ -70,7 +68,10 @@ export class LeasingStore implements StoreProtocol {
     consume: boolean,
   ): Decision | Promise<Decision> {
     if (!consume || cost === 0) return this.#peek(policy, key, cost, consume);
-    return this.decideNow(policy, key, cost) ?? this.#ask(policy, key, cost);
+    const answer = this.decideNow(policy, key, cost) ?? this.#ask(policy, key, cost);
+    return policy.maxOvershoot > 0 && "then" in answer
+      ? answer.then((decision) => this.#noteBlock(policy, key, decision))
+      : answer;
   }
 
   /** Decides from the lease of a key. */
@@ -78,7 +79,8 @@ export class LeasingStore implements StoreProtocol {
     // An override may have limits that only the store can decide.
     if (!policy.leasable || cost === 0) return undefined;
     const now = this.#clock.now();
-    return this.#spend(this.#keeper.leaseOf(policy, key, now), cost, now, cost);
+    const alone = policy.maxOvershoot > 0 && this.#quiet.take({ policy, key, cost }, now);
+    return alone || this.#spend(this.#keeper.leaseOf(policy, key, now), cost, now, cost);
   }
 
   /** @param demand units to add to the key's demand, if it decides. 0 after a wait, which has counted them. */
@@ -99,6 +101,7 @@ export class LeasingStore implements StoreProtocol {
     const now = this.#clock.now();
     // Sent first, because the store may need the units of these leases to allow the request.
     for (const { policy, key } of command.parts) this.#giveBack(policy, key, now);
+    for (const part of command.parts) this.#quiet.report(part, now);
     return this.#store.run(command);
   }
 
@@ -109,6 +112,8 @@ export class LeasingStore implements StoreProtocol {
       const isLeased = isPlainTake(command) && areLeasable(command.parts);
       return isLeased ? this.#lists.take(command.parts) : this.#take(command);
     }
+    // A refund must find the units that it gives back.
+    if (command.kind === "give") this.#quiet.report(command.part, this.#clock.now());
     try {
       return await this.#store.run(command);
     } finally {
@@ -121,14 +126,14 @@ export class LeasingStore implements StoreProtocol {
   /** Gives up the lease of a key. A reset clears its units; after a block, they go back to the store. */
   async #endLease(command: Extract<Command, { kind: "reset" | "block" }>): Promise<Outcome> {
     const { policy, key } = command.part;
-    // Without a lease, this node would lend units of the blocked key.
-    if (command.kind === "block" && policy.leasable)
-      this.#keeper.leaseOf(policy, key, this.#clock.now());
+    if (command.kind === "block")
+      this.#quiet.suspend(command.part, this.#clock.now(), command.forUs);
     const end = this.#keeper.beginReset(policy.name, key);
     let isCleared = false;
     try {
       const outcome = await this.#store.run(command);
       isCleared = command.kind === "reset";
+      if (isCleared) this.#quiet.forgive(command.part);
       return outcome;
     } finally {
       end(isCleared);
@@ -180,22 +185,22 @@ export class LeasingStore implements StoreProtocol {
   /** Decides a cost that exceeds the held units. Undefined if only the store can. */
   #decideBeyond(lease: Lease, cost: number, now: number, demand: number): Decision | undefined {
     if (isNever(lease.policy, cost)) return undefined;
-    const decision = this.#lends(lease, cost, now)
-      ? lease.overshoot(cost, now)
-      : lease.deny(cost, now);
+    const decision = lease.deny(cost, now);
     if (decision === undefined) return undefined;
     lease.demand.add(demand, now);
     this.#keeper.renew(lease, now);
-    return decision;
+    return this.#noteBlock(lease.policy, lease.key, decision);
   }
 
-  #lends(lease: Lease, cost: number, now: number): boolean {
-    return (
-      lease.policy.maxOvershoot > 0 &&
-      !lease.isDropped &&
-      this.#keeper.mayLend &&
-      this.#lending.allows(lease, cost, now)
-    );
+  /** Once this node has seen the block of a key, the key gets no share of `maxOvershoot` here. */
+  #noteBlock(policy: Policy, key: string, decision: Decision): Decision {
+    if (decision.limit === 0)
+      this.#quiet.suspend(
+        { policy, key, cost: 0 },
+        this.#clock.now(),
+        1_000 * decision.resetAfterMs,
+      );
+    return decision;
   }
 
   /** Requests units for a check, or lets the store decide it if a lease cannot. */
@@ -206,7 +211,9 @@ export class LeasingStore implements StoreProtocol {
       return this.#store.decide(policy, key, cost, true);
     const lease = this.#keeper.leaseOf(policy, key, now);
     lease.demand.add(cost, now);
-    return this.#waits.wait(lease, cost);
+    return this.#keeper.isRare(lease, now)
+      ? this.#store.decide(policy, key, cost, true)
+      : this.#waits.wait(lease, cost);
   }
 }
 

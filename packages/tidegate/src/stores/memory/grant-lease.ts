@@ -15,7 +15,6 @@ export function grantLease(keys: MemoryKeys, { part, ask }: LeaseCommand, now: n
     if (now - back.takenAt > ask.keepUs && hasBucket(policy)) continue;
     keys.give(part, back, now);
   }
-  if (ask.owed > 0) keys.charge(part, ask.owed, now);
   const [located] = keys.locate([part], now);
   const { state, waits, location, inserted } = located!;
   peek(policy.limits, state, 0, waits);
@@ -41,7 +40,6 @@ export function grantLease(keys: MemoryKeys, { part, ask }: LeaseCommand, now: n
     blockedUs,
     heldByOthers: others.held,
     windowLeftUs: windowLeft(policy.limits, state),
-    debt: Math.max(-leftOf(policy.limits, state), 0),
     numbers: state.numbers.slice(state.at, state.at + policy.width),
   };
   const decision = createDecision(policy, key, state, {

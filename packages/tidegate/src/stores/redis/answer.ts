@@ -2,7 +2,7 @@
 
 import { longestWait } from "../../algorithms/decide.ts";
 import { consumed } from "../../algorithms/dispatch.ts";
-import { leftOf, windowLeft } from "../../algorithms/lease.ts";
+import { windowLeft } from "../../algorithms/lease.ts";
 import { createState, mapLimits, type State } from "../../algorithms/state.ts";
 import { createDecision, withLimits } from "../../decision.ts";
 import { usageOf } from "../../decisions/usage.ts";
@@ -164,7 +164,6 @@ function readGrant({ policy, key, cost }: Part, reply: NumberReader, states: Sta
       blockedUs,
       heldByOthers,
       windowLeftUs: windowLeft(limits, state),
-      debt: Math.max(-leftOf(limits, state), 0),
       numbers,
     },
   };

@@ -124,9 +124,9 @@ function argumentsOf(command: Command, recordOf: RecordNumbers): unknown[] {
         command.parts.every(({ policy }) => hasOnlyPermits(policy)),
       ];
     case "lease": {
-      const { owed, backs } = command.ask;
+      const { backs } = command.ask;
       const returned = backs.map(({ units, takenAt, receipt }) => [units, takenAt, receipt.marks]);
-      return ["l", leaseText(command), owed, returned];
+      return ["l", leaseText(command), returned];
     }
     case "block":
       return ["b", command.forUs];
@@ -174,13 +174,10 @@ function hashOf(text: string): string {
   return createHash("sha1").update(text).digest("hex");
 }
 
-/** Whether a command is a lease request that neither returns nor owes units. It has a short form. */
+/** Whether a command is a lease request that returns no units. It has a short form. */
 export function isShortLease(command: Command | undefined): command is LeaseCommand {
   return (
-    command?.kind === "lease" &&
-    !hasThresholds(command.part) &&
-    command.ask.owed === 0 &&
-    command.ask.backs.length === 0
+    command?.kind === "lease" && !hasThresholds(command.part) && command.ask.backs.length === 0
   );
 }
 

@@ -23,7 +23,7 @@ function createTestNodes({ random = 0, expected = 4 } = {}) {
     random: { next: () => random },
     isDown: () => state.down,
   });
-  return { nodes, timer, store, state };
+  return { nodes, clock, timer, store, state };
 }
 
 test("returns the expected count, and then the store's", async () => {
@@ -130,21 +130,25 @@ test("a hanging call is the only one, and the next follows when it ends", async 
 });
 
 test("a late answer counts from the time of its request, because more nodes may have registered since", async () => {
-  const { nodes, timer, store } = createTestNodes({ expected: 1 });
+  const { nodes, clock, timer, store } = createTestNodes({ expected: 1 });
   nodes.start();
   await timer.advanceMs(2_250);
-  assert.equal(nodes.certain?.count, 1);
+  assert.equal(nodes.certainAt(clock.now()), 1);
   store.set("hung");
   await timer.advanceMs(750);
   assert.equal(store.hanging, 1);
   await timer.advanceMs(1_200);
   store.thaw();
   await settled();
-  assert.equal(nodes.certain?.count, 1, "its question is 1.2 s old");
+  assert.equal(nodes.certainAt(clock.now()), 1, "its question is 1.2 s old");
   await timer.advanceMs(799);
-  assert.equal(nodes.certain?.count, 1);
+  assert.equal(nodes.certainAt(clock.now()), 1);
   await timer.advanceMs(1);
-  assert.equal(nodes.certain, undefined, "a newcomer may be certain by now, and is not in it");
+  assert.equal(
+    nodes.certainAt(clock.now()),
+    undefined,
+    "a newcomer may be certain by now, and is not in it",
+  );
 });
 
 test("stop() unregisters once, and ends the timer", async () => {

@@ -28,7 +28,7 @@ for (const coordination of ["central", "hybrid"] as const) {
     await timer.advanceMs(49);
     store.thaw();
     const { source, remaining } = await first;
-    assert.deepEqual([source, remaining], [coordination === "central" ? "store" : "lease", 9]);
+    assert.deepEqual([source, remaining], ["store", 9]);
     store.set("up");
     await limiter.close();
   });

@@ -39,6 +39,8 @@ export interface HybridNodes {
 /** Options of the nodes. */
 export interface HybridNodesOptions extends Partial<LimiterOptions> {
   readonly count?: number;
+  /** Default 0, so that the first check of a key gets a lease. */
+  readonly rareRequests?: number | undefined;
   readonly cluster?: boolean;
   /** Whether `check` sends a list: its key and a second one, at the same cost. */
   readonly asList?: boolean;
@@ -53,7 +55,7 @@ export function createHybridNodes(
   settings: Partial<PolicyOptions> = {},
   options: HybridNodesOptions = {},
 ): HybridNodes {
-  const { count = 1, cluster = false, asList = false, ...rest } = options;
+  const { count = 1, cluster = false, asList = false, rareRequests = 0, ...rest } = options;
   const clock = createManualClock();
   const timer = createManualTimer(clock);
   const store = createFaultyStore(clock, { cluster });
@@ -66,6 +68,7 @@ export function createHybridNodes(
       clock,
       internal: {
         timer,
+        rareRequests,
         random: { next: () => 0 },
         scheduler: { afterTick: (work) => void setImmediate(work) },
       },

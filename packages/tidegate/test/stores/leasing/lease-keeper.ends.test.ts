@@ -26,7 +26,7 @@ function createNode(
     policies: { api: policy },
     store,
     clock,
-    internal: { timer },
+    internal: { timer, rareRequests: 0 },
     coordination: "hybrid",
   } as const;
   const limiter = createLimiter(options);

@@ -21,7 +21,7 @@ test("a new grant keeps the process alive, although an exhausted key no longer d
     coordination: "hybrid",
     policies: { api: { limits: [fixedWindow({ limit: 100, window: "36500d" })] } },
     clock,
-    internal: { timer },
+    internal: { timer, rareRequests: 0 },
   });
   t.after(() => limiter.close());
   for (let round = 0; round < 30; round += 1) {

@@ -14,7 +14,11 @@ async function ask(limit: Limit, everyMs: number, times: number) {
   const clock = createManualClock();
   const store = createSharedStore(clock);
   const policies = { api: { coordination: "hybrid", limits: [limit] } } as const;
-  const { limiter, timer } = createTestLimiter(policies, { clock, store: wrapStore(store) });
+  const { limiter, timer } = createTestLimiter(policies, {
+    clock,
+    store: wrapStore(store),
+    internal: { rareRequests: 0 },
+  });
   let waited = 0;
   for (let time = 0; time < times; time += 1) {
     let isAnswered = false;

@@ -38,7 +38,7 @@ for (const [name, happen] of ways) {
     const store = createSharedStore(clock);
     const { limiter, timer } = createTestLimiter(
       { api: POLICY },
-      { clock, store: wrapStore(store) },
+      { clock, store: wrapStore(store), internal: { rareRequests: 0 } },
     );
     // The store was just called, so the next key waits for some milliseconds.
     await limiter.check({ policy: "api", key: "one" });
@@ -60,7 +60,10 @@ test("no lease is requested while its key is being reset", async () => {
   const clock = createManualClock();
   const store = createFaultyStore(clock);
   const policy = { ...POLICY, timeout: "1s" };
-  const { limiter, timer } = createTestLimiter({ api: policy }, { clock, store: wrapStore(store) });
+  const { limiter, timer } = createTestLimiter(
+    { api: policy },
+    { clock, store: wrapStore(store), internal: { rareRequests: 0 } },
+  );
   await Promise.all([limiter.check(TWO), timer.advanceMs(10)]);
   store.set("hung");
   const reset = limiter.reset(TWO);

@@ -368,7 +368,11 @@ test("options for leases are validated, and rejected with another coordination",
       message: /must be left out: it applies to coordination "hybrid", not to "central"/,
     });
   }
-  create({ leaseFraction: 1, maxOvershoot: 1 });
+  create({
+    leaseFraction: 1,
+    maxOvershoot: 1,
+    limits: [tokenBucket({ capacity: 9, refill: "1/s" })],
+  });
   const wrong: [object, string][] = [
     [{ syncInterval: 9 }, "syncInterval must be a duration from 10ms to 10s, got 9"],
     [{ syncInterval: "11s" }, 'syncInterval must be a duration from 10ms to 10s, got "11s"'],

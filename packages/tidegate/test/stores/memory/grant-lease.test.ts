@@ -14,7 +14,7 @@ test("a lease returns no units to a bucket after the records of earlier refunds 
   const policy = createPolicy("api", { limits: [tokenBucket({ capacity: 100, refill: "1/s" })] });
   const part = { policy, key: "k", cost: 1 };
   const lease = (node: string, want: number, backs: LeaseBack[] = []): Outcome => {
-    const ask: LeaseRequest = { node, want, spare: 0, keepUs: 2_000_000, owed: 0, backs };
+    const ask: LeaseRequest = { node, want, spare: 0, keepUs: 2_000_000, backs };
     return store.run({ kind: "lease", part, ask });
   };
   const backOf = ({ at, receipts }: Outcome): LeaseBack => {

@@ -110,7 +110,7 @@ for (const cluster of [false, true]) {
   test(`an invalid hash tag fails only its own call${cluster ? ", in a Cluster" : ""}`, async () => {
     const hashTag: HashTag = ({ key }) => (key === "bad" ? "" : "all");
     const { store, calls, endTick } = createHung({ cluster, hashTag });
-    const lease = { want: 1, spare: 0, keepUs: 1, owed: 0, backs: [], node: "me" };
+    const lease = { want: 1, spare: 0, keepUs: 1, backs: [], node: "me" };
     const ways: ((key: string) => Promise<unknown>)[] = [
       async (key: string) => store.decide(bucket, key, 1, true),
       (key: string) =>

@@ -47,13 +47,12 @@ local function give(i, _, takenAt, marks, lacking, undone, deniedUs, hold, numbe
 end
 
 -- Grants a lease. `returned` lists the unspent units of earlier ones: { units, granted at, marks }.
-local function lease(state, text, owed, returned)
+local function lease(state, text, returned)
   local request, limits = readLeaseRequest(text), state.limits
   for _, back in ipairs(returned or {}) do
     -- Later than that, the ledger may have lost the refunds that the marks depend on.
     if now - back[2] <= request.keepUs or not state.policy.hasBucket then giveBack(state, unpack(back)) end
   end
-  if (owed or 0) > 0 then charge(state, owed) end
   local room, kinds, ats = blockedFor(state) > 0 and 0 or NEVER, state.policy.kinds, state.policy.ats
   for i = 1, #limits do
     kinds[i].advance(limits[i], state.s, ats[i])

@@ -36,7 +36,7 @@
 --            that answers a denial from then on, for how many us, the instant and ttl of its hold, record   gives back
 --         s  permit id; the cost is the true one, or false                                                 settles
 --         e  permit id, whether all limits have permits                                                    extends
---         l  lease request, units owed, returned leases                                                     leases
+--         l  lease request, returned leases                                                                 leases
 --         b  us                                                                                               blocks
 --         u                                                                                            reads usage
 --         z                                                                                                 resets
