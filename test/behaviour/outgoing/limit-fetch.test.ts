@@ -322,3 +322,12 @@ test("a wrong option of limitFetch is rejected by name", () => {
   for (const [name, value] of Object.entries(wrong))
     assert.throws(() => limitFetch({ limiter, ...KEY, [name]: value } as never), new RegExp(name));
 });
+
+test("if nearly all permits are taken, the free one counts as a call in flight", async (t) => {
+  const { limiter, fetch, url, pauses, answerAll } = await setUp(t, "library");
+  limiter.setPolicy("api", { limits: [concurrency({ limit: 5, ttl: "10m" })] });
+  await limiter.reserve({ ...KEY, cost: 3 });
+  answerAll(200, left(4));
+  await fetch(url);
+  assert.deepEqual(pauses, [600_000]);
+});

@@ -153,7 +153,9 @@ export class Pauses {
       .limits.find((limit) => isPermits(limit) && !limit.unit);
     if (permits === undefined || permits.limit <= remaining) return 0;
     const status = (await limiter.peek(key)).limits.find(({ name }) => name === permits.name);
-    return status ? status.limit - status.remaining : 0;
+    if (status === undefined) return 0;
+    // If nearly all permits are taken, the free ones are most likely on their way to waiting calls.
+    return status.remaining <= status.limit / 4 ? status.limit : status.limit - status.remaining;
   }
 
   /** A pause only grows, so no response can undo that of another. */
