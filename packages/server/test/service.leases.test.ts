@@ -204,15 +204,17 @@ describe("services with leases", { skip: withoutRedis }, () => {
       assert.equal(await node.metric('rate_limiter_lease_waits_total{policy="plan"}'), 0);
     }
     let used = 0;
+    let unleased = 0;
     // Unused units return after a second. A slow machine may need another attempt.
     const held = await eventually(async () => {
       const { allowed, source } = await one.check("plan", 7);
-      assert.deepEqual([allowed, source], [true, "lease"]);
       used += 7;
+      if (source === "store") unleased += 7;
+      assert.deepEqual([allowed, source], [true, "lease"]);
       const held = await one.held("plan");
       assert.ok(held > 0, `${held}`);
       const back = (await one.units("plan", "returned"))! + (await one.units("plan", "expired"))!;
-      assert.equal((await one.units("plan", "granted"))! - back, held + used);
+      assert.equal((await one.units("plan", "granted"))! - back, held + used - unleased);
       for (let times = 0; times < 2; times += 1) {
         assert.equal((await one.status("plan")).remaining, 1_000 - used);
         assert.equal((await other.status("plan")).remaining, 1_000 - used - held);
@@ -236,11 +238,15 @@ describe("services with leases", { skip: withoutRedis }, () => {
     skip: onlyLong,
   }, async (context) => {
     const { check, status, held, units } = await start(context, redis, LIMITS);
+    let used = 0;
     for (const [policy, event, other] of [
       ["plan", "returned", "expired"],
       ["blink", "expired", "returned"],
     ] as const) {
-      assert.ok((await check(policy)).allowed);
+      await eventually(async () => {
+        used += Number(policy === "plan");
+        assert.equal((await check(policy)).source, "lease");
+      });
       const granted = (await units(policy, "granted"))!;
       assert.ok(granted > 1, `${granted}`);
       await eventually(async () => {
@@ -249,7 +255,7 @@ describe("services with leases", { skip: withoutRedis }, () => {
       assert.equal(await units(policy, other), 0);
       assert.equal(await units(policy, "granted"), granted);
     }
-    assert.equal((await status("plan")).remaining, 2_999);
+    assert.equal((await status("plan")).remaining, 3_000 - used);
   });
 
   test("a stopping service returns its leases, and another service can use the units", async (context) => {

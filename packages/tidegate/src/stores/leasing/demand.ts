@@ -3,9 +3,6 @@
 /** Time constant of the average, in seconds. Older demand counts for less. */
 const MEMORY_S = 0.5;
 
-/** After a longer pause, the spare units of a lease would have gone back unused. */
-const PAUSE_US = 500_000;
-
 export class Demand {
   /** Requests since the last pause. */
   streak = 0;
@@ -15,14 +12,17 @@ export class Demand {
   #readAt: number;
   /** Instant of the last request. */
   requestedAt: number;
+  readonly pauseUs: number;
 
-  constructor(now: number) {
+  /** @param pauseUs the time without requests after which the spare units of a lease go back. */
+  constructor(now: number, pauseUs: number) {
+    this.pauseUs = pauseUs;
     this.#readAt = now;
     this.requestedAt = now;
   }
 
   add(units: number, now: number): void {
-    if (now - this.requestedAt > PAUSE_US) this.streak = 0;
+    if (now - this.requestedAt > this.pauseUs) this.streak = 0;
     if (units > 0) this.streak += 1;
     this.requested += units;
     this.requestedAt = now;

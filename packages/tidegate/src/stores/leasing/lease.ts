@@ -108,7 +108,7 @@ export class Lease {
     this.policy = policy;
     this.key = key;
     this.resets = before?.resets ?? { count: 0 };
-    this.demand = new Demand(now);
+    this.demand = new Demand(now, leaseUs(policy) - HAND_OVER_US);
   }
 
   /** Whether to renew the lease ahead of need. */
@@ -124,7 +124,7 @@ export class Lease {
 
   /** When demand will have paused for so long that other nodes should get the units. */
   get quietAt(): number {
-    return this.demand.requestedAt + leaseUs(this.policy) - HAND_OVER_US;
+    return this.demand.requestedAt + this.demand.pauseUs;
   }
 
   /** When its units must go back, unless there are further requests; Infinity without units. */

@@ -4,7 +4,7 @@ import { Demand } from "../../../src/stores/leasing/demand.ts";
 
 test("the rate is the demand per second, however often it is read", () => {
   for (const everyMs of [1, 10, 100, 1_000, 10_000]) {
-    const demand = new Demand(0);
+    const demand = new Demand(0, 500_000);
     let rate = 0;
     for (let ms = everyMs; ms <= 20_000; ms += everyMs) {
       demand.requested += 0.3 * everyMs;
@@ -15,7 +15,7 @@ test("the rate is the demand per second, however often it is read", () => {
 });
 
 test("simultaneous requests count as if spread over half a second, and are dropped later", () => {
-  const demand = new Demand(0);
+  const demand = new Demand(0, 500_000);
   demand.requested = 5;
   assert.equal(demand.rateAt(0), 10);
   assert.equal(demand.requested, 0);
@@ -25,7 +25,7 @@ test("simultaneous requests count as if spread over half a second, and are dropp
 });
 
 test("a clock that is stepped back makes no rate negative or infinite", () => {
-  const demand = new Demand(1_000_000);
+  const demand = new Demand(1_000_000, 500_000);
   demand.requested = 1;
   assert.equal(demand.rateAt(0), 2);
   demand.requested = 1;
