@@ -195,6 +195,17 @@ describe("explain", together, () => {
     });
   }
 
+  test("has only an upper bound with maxOvershoot, also for a policy of the file", async (t) => {
+    const own = { ...api, coordination: "hybrid", maxOvershoot: 0.25 } as const;
+    const { join, explain } = await setUp(t, { policies: { own } });
+    await join({ policies: { api: own } });
+    for (const policy of ["api", "own"]) {
+      const { summary, freshness } = await explain({ ...EVE, policy });
+      assert.match(summary, /has at most 5 of 5 left/);
+      assert.match(freshness, /lacks the units .*maxOvershoot/);
+    }
+  });
+
   for (const coordination of ["central", "hybrid"] as const) {
     test(`has the numbers of a ${coordination} policy in its region, until Redis is down`, async (t) => {
       const { join, explain, redis } = await setUp(t, { region: "eu" });

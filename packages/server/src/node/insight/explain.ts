@@ -22,6 +22,8 @@ import { deniedCost, historyNoteOf, recentDenials } from "./recent-denials.ts";
 
 const BLOCKERS = "by a call of block or by an earlier denial (blockFor)";
 const ADAPTIVE = " The adaptive limit is the one that this node now has for normal priority.";
+const OVERSHOOT =
+  " The store lacks the units that nodes allow on their own (maxOvershoot), so a node may decide otherwise.";
 
 /**
  * @param asked names a policy that exists. Its default cost is that of the key's denials.
@@ -63,9 +65,12 @@ export async function explain(
     .map((limit, index) => ({ ...limit, definition: limits[index]! }));
   const coordination = adaptive.length < limits.length ? policies.coordinationOf(options) : "local";
   const recent = history && recentDenials(history, present);
+  const lacksUnits = Boolean(options.maxOvershoot) && ["store", "lease"].includes(decision.source);
   const freshness = isFixed
     ? "The override decides; no count is needed."
-    : freshnessOf(node, decision, coordination) + (adaptive.length > 0 ? ADAPTIVE : "");
+    : freshnessOf(node, decision, coordination) +
+      (lacksUnits ? OVERSHOOT : "") +
+      (adaptive.length > 0 ? ADAPTIVE : "");
   const { retryAfterMs, source } = decision;
   const misfit = policies.findMisfit(request.policy, request.key, false);
   const note = misfit === undefined ? "" : ` This is no key of ${misfit}.`;
@@ -82,7 +87,9 @@ export async function explain(
     historyNote: history && historyNoteOf(history),
     gaps: history?.gaps,
     summary:
-      summarize(decision, reasonOf(decision, request.cost, override, isShare)) + block + note,
+      summarize(decision, reasonOf(decision, request.cost, override, { isShare, lacksUnits })) +
+      block +
+      note,
     ...outlook,
     allowedAt: retryAfterMs === null ? null : toIso(node.sharedClock.nowMs() + retryAfterMs),
     onlyHeld: decision.onlyHeld,
@@ -141,7 +148,7 @@ function reasonOf(
   decision: Decision,
   cost: Cost,
   override: OverrideEntry | undefined,
-  isShare: boolean,
+  { isShare, lacksUnits }: { isShare: boolean; lacksUnits: boolean },
 ): string {
   const { limitName, limit, remaining, soft } = decision;
   if (override?.blocked) return "an override blocks the key";
@@ -153,9 +160,10 @@ function reasonOf(
     return `the policy ${decision.allowed ? "allows" : "denies"} requests while the store does not answer`;
   if (limit === 0) return `the key is blocked, ${BLOCKERS}`;
   const about = remaining === 0 ? "nothing" : `about ${sayNumber(remaining)}`;
+  const units = `${lacksUnits && remaining > 0 ? "at most " : ""}${sayNumber(remaining)}`;
   const left = isShare
     ? `the fair share "${limitName}" has ${about} left for this key`
-    : `the ${soft ? "soft " : ""}limit "${limitName}" has ${sayNumber(remaining)} of ${sayNumber(limit)} left`;
+    : `the ${soft ? "soft " : ""}limit "${limitName}" has ${units} of ${sayNumber(limit)} left`;
   return cost === 1 ? left : `${left}, and the request costs ${sayCost(cost)}`;
 }
 
