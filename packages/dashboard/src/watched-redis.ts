@@ -1,7 +1,7 @@
 // The node's calls to Redis. Their results show whether Redis answers, so the node needs no pings.
 
+import { describeRedisFault } from "tidegate/internal";
 import type { RedisCommands } from "tidegate/internal/redis";
-import { messageOf } from "tidegate/validation";
 import { backgroundTimers, within } from "tidegate-control/base";
 
 /** The application's own client may queue commands for as long as Redis is down, so both need a bound. */
@@ -31,9 +31,9 @@ export class WatchedRedis implements RedisCommands {
       if (!(await waitHalf()) && !(await waitHalf())) throw new Error("no answer");
       this.failure = undefined;
       return await reply;
-    } catch (error) {
-      this.failure = messageOf(error);
-      throw error;
+    } catch (cause) {
+      this.failure = describeRedisFault(cause, this.cluster);
+      throw new Error(this.failure, { cause });
     }
   }
 

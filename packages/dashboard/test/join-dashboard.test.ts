@@ -2,8 +2,11 @@
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
+import { createRequire } from "node:module";
 import { describe, type TestContext, test } from "node:test";
 import { promisify } from "node:util";
+import { compileFunction } from "node:vm";
+import { Redis } from "ioredis";
 import {
   createLimiter,
   type Limiter,
@@ -14,6 +17,7 @@ import {
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
 import { unpack } from "tidegate-control";
 import { joinDashboard } from "tidegate-dashboard";
+import { Rolldown } from "tsdown";
 import { eventually } from "../../../test/support/eventually.ts";
 import { startRedis, withoutRedis } from "../../../test/support/redis-server.ts";
 import { onlyLong } from "../../../test/support/size.ts";
@@ -177,6 +181,17 @@ describe("code below the changes", together, () => {
       await reaches(limiter, key, 50);
     });
 
+  test("a pattern of the code yields to a block only for the keys that both match", async (t) => {
+    const { join, set } = await setUp(t);
+    const limiter = await join();
+    limiter.setOverride("api", "*:admin", { plan: "pro" });
+    await set("b:ada:admin", { limits: upTo(7) });
+    await set("b:*", { blocked: true });
+    await reaches(limiter, "b:eve", 0);
+    const limits = ["a:admin", "b:admin", "b:ada:admin"].map((key) => limitOf(limiter, key));
+    assert.deepEqual(limits, [50, 0, 7]);
+  });
+
   test("a changed policy outlives a hot reload, until it is reverted", async (t) => {
     const { join, admin, set, warns } = await setUp(t);
     const limiter = await join({ singleton: "app" });
@@ -262,6 +277,74 @@ describe("traffic of an application", together, () => {
     await assert.rejects(
       run(redis.url, { AWS_LAMBDA_FUNCTION_NAME: "f" }),
       /shows a serverless runtime/,
+    );
+  });
+});
+
+describe("other clients and copies", together, () => {
+  const STORES: Record<string, (client: Redis) => RedisStoreOptions> = {
+    "a client with stringNumbers": (client) => ({ client }),
+    "a send that takes only scripts": (client) => ({
+      send(command, args) {
+        assert.match(`${command} ${args[2]}`, /^EVAL(SHA)? tidegate:/);
+        return client.call(command, args);
+      },
+    }),
+  };
+  for (const [name, storeOf] of Object.entries(STORES))
+    test(`${name} publishes, obeys, and records a request once`, async (t) => {
+      const { join, set, redis, history } = await setUp(t);
+      const client = new Redis(redis.url, { stringNumbers: true });
+      t.after(() => client.disconnect());
+      await set("eve", { blocked: true });
+      const limiter = await join({}, storeOf(client));
+      await reaches(limiter, "eve", 0);
+      await allows(limiter, "ada");
+      await limiter.close();
+      assert.deepEqual(
+        (await history()).map(({ allowed }) => allowed),
+        [1],
+      );
+      assert.equal(await redis.client.hlen("tidegate:{admin}:publications"), 1);
+    });
+
+  test("the warning explains that the Redis user lacks a permission", async (t) => {
+    const { join, redis, warns } = await setUp(t);
+    await redis.client.call("ACL", "SETUSER", "app", "on", ">secret", "~*", "+@all", "-zcard");
+    await join({}, { url: redis.url.replace("//", "//app:secret@") });
+    await warns(/Dashboard: .*the Redis user lacks a permission/);
+  });
+
+  test("a CommonJS bundle with its own copy of the library joins the limiter, once", async (t) => {
+    const bundle = await Rolldown.rolldown({
+      input: `${import.meta.dirname}/../src/index.ts`,
+      platform: "node",
+      resolve: { conditionNames: ["@tidegate/source", "node", "import", "default"] },
+    });
+    const [{ code, moduleIds }] = (await bundle.generate({ format: "cjs" })).output;
+    assert.match(moduleIds.join(), /override-table\.ts/);
+    const copy = {} as { joinDashboard: typeof joinDashboard };
+    compileFunction(code, ["exports", "require", "__filename"])(
+      copy,
+      createRequire(import.meta.url),
+      import.meta.filename,
+    );
+
+    const { create, set, admin, history } = await setUp(t);
+    const limiter = create();
+    await set("eve", { blocked: true });
+    await Promise.all([copy.joinDashboard(limiter), joinDashboard(limiter)]);
+    limiter.setOverride("api", "ada", { plan: "pro" });
+    await admin.call("PUT", "/policies/api", { definition: { ...api, limits: upTo(30) } });
+    await reaches(limiter, "bob", 30);
+    assert.deepEqual(
+      [await allows(limiter, "eve"), await allows(limiter, "ada", "api", 50)],
+      [false, true],
+    );
+    await limiter.close();
+    assert.equal(
+      (await history()).reduce((sum, { allowed }) => sum + allowed, 0),
+      1,
     );
   });
 });

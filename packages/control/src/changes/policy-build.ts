@@ -78,8 +78,9 @@ export class PolicyBuild {
     if (file?.overrides.size) this.nextEndMs = 0;
     if (this.policy === undefined) yield* this.#reportOrphans();
     else {
-      yield* this.#updateKeys(overriddenKeys(log.latestIn(name)));
-      yield* this.#updateKeys(this.#keysOfCode());
+      yield* this.update(overriddenKeys(log.latestIn(name)));
+      yield* this.update(this.#keysOfCode());
+      if (file?.code) this.policy.compiled.overrides.yields = this.#yieldsToBlock.bind(this);
     }
     return this;
   }
@@ -130,24 +131,6 @@ export class PolicyBuild {
 
   /** Gives each key the override of its last changes, or else that of the file. */
   *update(keys: Iterable<string>): Steps {
-    if (this.file?.code === undefined) return yield* this.#updateKeys(keys);
-    const all = [...keys];
-    yield* this.#updateKeys(all);
-    // The block of a pattern or a range also covers the overrides of setOverride() within it.
-    const isChanged = (key: string) =>
-      this.#context.log.latest({ kind: "override", policy: this.name, key });
-    if (all.some((key) => /[*/]/.test(key) && isChanged(key)))
-      yield* this.#updateKeys(this.#keysOfCode());
-  }
-
-  *#keysOfCode(): Generator<string> {
-    if (this.file?.code === undefined) return;
-    // setOverride() may have removed these.
-    for (const { key } of this.file.overrides.values()) yield key;
-    for (const { options } of this.file.code.entries()) yield options.key;
-  }
-
-  *#updateKeys(keys: Iterable<string>): Steps {
     const nowMs = this.#context.nowMs();
     for (const key of keys) {
       this.problems.delete(canonicalKey(key));
@@ -172,6 +155,13 @@ export class PolicyBuild {
       yield;
     }
     yield* this.update(keys);
+  }
+
+  *#keysOfCode(): Generator<string> {
+    if (this.file?.code === undefined) return;
+    // setOverride() may have removed these.
+    for (const { key } of this.file.overrides.values()) yield key;
+    for (const { options } of this.file.code.entries()) yield options.key;
   }
 
   /** Returns a policy with the overrides of the file, if it fits the running service and its frontends. */
@@ -212,19 +202,22 @@ export class PolicyBuild {
     const entry = this.file.code.getAt(key, 1_000 * ms);
     if (entry === undefined || entry.isOption) return entry?.options;
     // It may have been set while this build ran. LivePolicies.updateCode() then builds the policy again.
-    return this.fits(entry.options) && !this.#isInBlockedPattern(ms, key)
-      ? entry.options
-      : undefined;
+    return this.fits(entry.options) ? entry.options : undefined;
   }
 
-  /** The most specific override applies, so one that code sets for a key would lift the block of its range. */
-  #isInBlockedPattern(ms: number, key: string): boolean {
-    const [, address = key, bits = "128"] = /^([\da-f.:]+)\/(\d+)$/i.exec(key) ?? [];
-    return this.policy!.compiled.overrides.someMatch(address, (pattern) => {
-      const { other } = this.changesOf(pattern, ms);
-      const isWider = pattern.includes("*") || Number(pattern.split("/")[1]) < Number(bits);
-      return isWider && pattern !== key && other !== undefined && optionsOf(other).blocked === true;
-    });
+  /** The most specific override applies, so one of setOverride() would lift an operator's block of a wider pattern. */
+  #yieldsToBlock(pattern: string, key: string, nowUs: number): boolean {
+    const nowMs = nowUs / 1_000;
+    const isBlocked = this.policy!.compiled.overrides.someMatch(
+      key,
+      (match) =>
+        match.blocked === true &&
+        match.key !== pattern &&
+        this.changesOf(match.key, nowMs).other !== undefined,
+    );
+    if (!isBlocked || this.file!.code!.getAt(pattern, nowUs)?.isOption !== false) return false;
+    const { plan, other } = this.changesOf(pattern, nowMs);
+    return plan === undefined && other === undefined;
   }
 
   /** Returns the override that results from the file's and from those changes that fit. */

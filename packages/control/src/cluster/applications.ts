@@ -75,10 +75,10 @@ export async function publish(
   const keys = keysOf(prefix);
   const args = ["EVAL", PUBLISH, "4", ...keys, hash("sha256", json).slice(0, 16), `${ageMs}`];
   const [isStored, settings] = (await redis.send(keys[0]!, [...args, ""], WAIT_MS)) as [
-    number,
+    number | string,
     string,
   ];
-  if (!isStored) await redis.send(keys[0]!, [...args, json], WAIT_MS);
+  if (Number(isStored) === 0) await redis.send(keys[0]!, [...args, json], WAIT_MS);
   return settings === "" ? undefined : JSON.parse(settings);
 }
 

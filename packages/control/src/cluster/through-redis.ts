@@ -191,7 +191,8 @@ export class ThroughRedis implements Cluster, LogReplica {
     const { digest = "", secret = "", compactedAt = "", lastAt = "" } = head ?? {};
     const entries = [...added, ...removed].flat();
     const args = [digest, secret, compactedAt, lastAt, added.length, ...entries];
-    return (await this.#onLog(WRITE, args)) === 1;
+    // An application's client may return numbers as strings.
+    return Number(await this.#onLog(WRITE, args)) === 1;
   }
 
   async discard(digest: number): Promise<void> {
@@ -237,7 +238,7 @@ export class ThroughRedis implements Cluster, LogReplica {
       const key = this.#key(`history:${name}`);
       const version = before?.slice(0, VERSION_LENGTH).replace(/[^\da-f].*/is, "") ?? "";
       if (before === null) await this.#requireRoom(key);
-      return (await this.#send("EVAL", SWAP, 1, key, version, after, ttlMs)) === 1;
+      return Number(await this.#send("EVAL", SWAP, 1, key, version, after, ttlMs)) === 1;
     },
   };
 

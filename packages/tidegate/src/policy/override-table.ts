@@ -40,6 +40,8 @@ export class OverrideTable {
   size = 0;
   /** By suffix: limits that an override has, or had. Keys may still have counts under them. */
   readonly units = new Map<string, Policy>();
+  /** Whether find() skips the override of a pattern for a key. Set once the limiter has joined the dashboard. */
+  yields: ((pattern: string, key: string, nowUs: number) => boolean) | undefined;
   /** By canonical key. */
   readonly #entries = new LargeMap<TableEntry>();
   readonly #patterns = new KeyPatterns<TableEntry>();
@@ -114,9 +116,9 @@ export class OverrideTable {
     return currentOf(this.#entries.get(canonicalKey(key)), nowUs);
   }
 
-  /** Whether any key, range or pattern that matches a key passes a test. */
-  someMatch(key: string, test: (pattern: string) => boolean): boolean {
-    return this.#patterns.find(key, ({ options }) => test(options.key)) !== undefined;
+  /** Whether the first override of any key, range or pattern that matches a key passes a test. */
+  someMatch(key: string, test: (override: OverrideOptions) => boolean): boolean {
+    return this.#patterns.find(key, ({ options }) => test(options)) !== undefined;
   }
 
   /** Returns the first override of each key or pattern. */
@@ -126,7 +128,11 @@ export class OverrideTable {
 
   /** Returns the override that applies to a key at a time; undefined if the policy's own limits apply. */
   find(key: string, nowUs: number): TableEntry | undefined {
-    const entry = this.#patterns.find(key, (pattern) => currentOf(pattern, nowUs) !== undefined);
+    const entry = this.#patterns.find(
+      key,
+      (pattern) =>
+        currentOf(pattern, nowUs) !== undefined && !this.yields?.(pattern.options.key, key, nowUs),
+    );
     return currentOf(entry, nowUs);
   }
 

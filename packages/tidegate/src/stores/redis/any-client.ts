@@ -24,7 +24,8 @@ export function adaptSend(send: RedisSend): RedisCommands {
     cluster: IS_WORKER,
     ordered: false,
     isServerless: IS_WORKER,
-    async send(_key, args) {
+    async send(_key, command) {
+      const args = command[0]!.startsWith("EVAL") ? command : asScript(command);
       try {
         return plainReply(await send(args[0]!, args.slice(1)));
       } catch (cause) {
@@ -33,6 +34,13 @@ export function adaptSend(send: RedisSend): RedisCommands {
       }
     },
   };
+}
+
+/** `send` takes only scripts, but joinDashboard() also needs MGET, and commands with one key. */
+function asScript([name, ...args]: string[]): string[] {
+  return name === "MGET"
+    ? ["EVAL", "return redis.call('MGET', unpack(KEYS))", `${args.length}`, ...args]
+    : ["EVAL", `return redis.call('${name}', KEYS[1], unpack(ARGV))`, "1", ...args];
 }
 
 function codeOf(_prefix: string, name: string): string {

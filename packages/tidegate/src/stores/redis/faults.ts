@@ -5,10 +5,14 @@ import { messageOf, TidegateError, unavailable } from "../../errors.ts";
 /** Creates the error for a failed call. `cluster` is true if the client supports a Cluster. */
 export function storeUnavailable(cause: unknown, cluster: boolean): TidegateError {
   if (cause instanceof TidegateError) return cause;
+  const words = describeRedisFault(cause, cluster);
+  return unavailable(`Redis gave no answer: ${words}`, words, cause);
+}
+
+export function describeRedisFault(cause: unknown, cluster: boolean): string {
   const reason = messageOf(cause);
   const remedy = remedyOf(reason, cluster);
-  const words = remedy === undefined ? reason : `${remedy} (${reason})`;
-  return unavailable(`Redis gave no answer: ${words}`, words, cause);
+  return remedy === undefined ? reason : `${remedy} (${reason})`;
 }
 
 function remedyOf(reason: string, cluster: boolean): string | undefined {
