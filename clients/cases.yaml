@@ -378,6 +378,36 @@ cases:
     - { burst: { policy: api, count: 2000 }, expect: { allowed: 0 } }
     - { warnings: {}, expect: { count: 0 } }
 
+  large calls at the same time do not exceed the size of a request:
+    - open: {}
+    - { burst: { policy: api, key: k, count: 40 }, repeatKey: 65536, expect: { allowed: 2 } }
+    - { burst: { policy: api, key: k, count: 100 }, repeatKey: 15000, expect: { allowed: 2 } }
+
+  calls pass through Envoy:
+    - open: { url: [envoy] }
+    - &burst { burst: { policy: api, count: 100 }, expect: { allowed: 2 } }
+    - &denials { check: { policy: api }, times: 7, expect: { allowed: false, source: local } }
+
+  calls pass through nginx, which closes a connection after three requests:
+    - open: { url: [nginx] }
+    - *burst
+    - *denials
+
+  calls pass through nginx with chunks:
+    - open: { url: [nginx-chunked] }
+    - *burst
+    - *denials
+
+  calls pass through nginx if only the end of the connection ends a response:
+    - open: { url: [nginx-unframed] }
+    - *burst
+    - *denials
+
+  calls pass through nginx with TLS:
+    - open: { url: [nginx-tls], ca: certificate.pem }
+    - *burst
+    - *denials
+
   a token that was never accepted is an error:
     - open: { token: wrong }
     - { check: { policy: api }, times: 7, expect: { error: /rejects the client .HTTP 401/ } }
@@ -388,6 +418,7 @@ cases:
   TLS with a private authority and a client certificate:
     - open: { url: [secure], token: null, ca: certificate.pem, cert: callers/shop.pem, key: callers/key.pem }
     - { check: { policy: api }, expect: { allowed: true, source: local } }
+    - { burst: { policy: api, count: 100 }, expect: { allowed: 1 } }
     - open: { url: [secure], ca: certificate.pem }
     - { check: { policy: api }, expect: { error: /401/ } }
 

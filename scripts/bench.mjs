@@ -33,6 +33,13 @@ if (names.some((name) => name.startsWith("quota") || ["proxies", "adaptive"].inc
   process.env.PYTHONPATH = pythonDirectory(ENVOY);
   process.env.PATH = [join(pythonDirectory(ENVOY), "bin"), process.env.PATH].join(delimiter);
 }
+if (names.includes("clients")) {
+  ensurePackages();
+  const limits = "limits==5.8.0 redis==8.2.1 hiredis==3.5.0";
+  const problem = installPythonPackage(limits);
+  if (problem !== undefined) throw new Error(`limits could not be installed: ${problem}.`);
+  process.env.TIDEGATE_BENCH_LIMITS = pythonDirectory(limits);
+}
 if (names.some((name) => name.startsWith("database"))) {
   const problem = installCondaProgram(POSTGRES);
   if (problem !== undefined) throw new Error(`PostgreSQL could not be installed: ${problem}.`);

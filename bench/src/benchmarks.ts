@@ -8,6 +8,7 @@ import type { Benchmark } from "./benchmark.ts";
 import { bundleBenchmark } from "./bundle/benchmark.ts";
 import { centralBenchmark } from "./central/benchmark.ts";
 import { changesBenchmark } from "./changes/benchmark.ts";
+import { clientsBenchmark } from "./clients/benchmark.ts";
 import { dashboardBenchmark } from "./dashboard/benchmark.ts";
 import { databasesBenchmark } from "./databases/benchmark.ts";
 import { databaseLoadBenchmark } from "./databases/load.ts";
@@ -71,4 +72,5 @@ export const LONG_SCENARIOS: readonly Benchmark[] = [
   outgoingBenchmark,
   dashboardBenchmark,
   bundleBenchmark,
+  clientsBenchmark,
 ];

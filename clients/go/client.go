@@ -101,7 +101,7 @@ func (c *Client) Reserve(ctx context.Context, requests ...Request) (*Reservation
 
 // Ping returns an error unless an endpoint answers. It also fetches the policies, which decide during an outage.
 func (c *Client) Ping(ctx context.Context) error {
-	_, err := detach(ctx, func() (reply, error) { return c.remote.send([]call{}, nil) }, nil)
+	_, err := detach(ctx, func() (reply, error) { return c.remote.send(nil, nil) }, nil)
 	return err
 }
 
@@ -113,9 +113,15 @@ func (c *Client) decide(ctx context.Context, method string, hint *waiter, reques
 	for at, request := range requests {
 		requests[at].Cost = copyOf(request.Cost)
 	}
-	body := decisionBody(method, requests, hint)
-	return detach(ctx, func() (*Reservation, error) {
-		reservation, err := c.remote.decide(call{method, body})
+	encoded, err := call{method, decisionBody(method, requests, hint)}.encode()
+	if err != nil {
+		return nil, err
+	}
+	// A call that may wait for a permit would hold up its batch.
+	isCheck := method == "check" || method == "guard" && !c.remote.catalog.Load().mayAwaitPermit(requests[0])
+	sent, index := c.remote.batches.add(requests[0].Policy, encoded, isCheck && len(requests) == 1)
+	return await(ctx, sent.done, func() (*Reservation, error) {
+		reservation, err := c.remote.reservation(sent, index)
 		if errors.Is(err, errOverload) {
 			c.remote.warn(`This process is too busy to make its calls in time. Some are denied with the source ` +
 				`"overload". Make fewer calls at once, or raise the Timeout of the client.`)
@@ -134,22 +140,28 @@ func (c *Client) decide(ctx context.Context, method string, hint *waiter, reques
 // detach runs work to its end, and ctx ends only the wait. So an impatient caller can neither open a circuit nor keep
 // it closed. If the caller has left, undo receives the result, unless it is nil.
 func detach[T any](ctx context.Context, work func() (T, error), undo func(T)) (T, error) {
-	var result, none T
+	var result T
 	var err error
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		result, err = work()
 	}()
+	return await(ctx, done, func() (T, error) { return result, err }, undo)
+}
+
+// await is like detach, for work that has begun. It calls read when done is closed.
+func await[T any](ctx context.Context, done <-chan struct{}, read func() (T, error), undo func(T)) (none T, _ error) {
 	select {
 	case <-done:
 	case <-ctx.Done():
 	}
 	if ctx.Err() == nil {
-		return result, err
+		return read()
 	}
 	go func() {
-		if <-done; err == nil && undo != nil {
+		<-done
+		if result, err := read(); err == nil && undo != nil {
 			undo(result)
 		}
 	}()

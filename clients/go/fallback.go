@@ -64,6 +64,15 @@ func (c *catalog) lacksPlan(request Request) bool {
 	return plans != nil && !ok
 }
 
+// mayAwaitPermit is also true if the catalog lacks the limits of the request.
+func (c *catalog) mayAwaitPermit(request Request) bool {
+	if c == nil || request.Limits != nil {
+		return true
+	}
+	limits, ok := c.Limits[c.policyFor(request)][request.Plan]
+	return !ok || slices.ContainsFunc(limits, limit.hasPermits)
+}
+
 // find returns the name of the policy that decides, and its limits that are not soft.
 func (c *catalog) find(request Request) (string, []limit, error) {
 	name := c.policyFor(request)

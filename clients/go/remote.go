@@ -55,6 +55,8 @@ type remote struct {
 	endpoints []*endpoint
 	transport *http.Transport
 	turns     chan struct{}
+	taking    chan struct{} // a FIFO lock for taking turns
+	batches   batches
 	catalog   atomic.Pointer[catalog]
 	rejection atomic.Pointer[Problem]   // the last status 401
 	failedAt  atomic.Pointer[time.Time] // of the last failure, other than that of a probe
@@ -65,7 +67,8 @@ type remote struct {
 }
 
 func newRemote(options Options) *remote {
-	r := &remote{Options: options, turns: make(chan struct{}, maxInFlight)}
+	r := &remote{Options: options, turns: make(chan struct{}, maxInFlight), taking: make(chan struct{}, 1)}
+	r.batches = batches{remote: r, open: map[string]*batch{}}
 	r.failedAt.Store(&time.Time{})
 	r.crowdedAt.Store(&time.Time{})
 	// A Transport follows no redirect. This one uses no proxy, and only HTTP/1.1. It repeats a POST only if it has
@@ -122,9 +125,13 @@ func (r *remote) warn(message string) {
 	}
 }
 
-func (r *remote) decide(one call) (*Reservation, error) {
+// reservation reads the answer to a call of a batch that has ended.
+func (r *remote) reservation(sent *batch, index int) (*Reservation, error) {
+	if sent.err != nil {
+		return nil, sent.err
+	}
 	var granted result
-	answer, err := r.call(one, nil, &granted)
+	answer, err := sent.reply.read(index, &granted)
 	if err != nil {
 		return nil, err
 	}
@@ -142,12 +149,21 @@ func (r *remote) decide(one call) (*Reservation, error) {
 
 // call stores the result of a call in result.
 func (r *remote) call(one call, granter *endpoint, result any) (answer, error) {
-	reply, err := r.send([]call{one}, granter)
+	encoded, err := one.encode()
 	if err != nil {
 		return answer{}, err
 	}
-	own := reply.Answers[0]
-	own.from = reply.from
+	reply, err := r.send([][]byte{encoded}, granter)
+	if err != nil {
+		return answer{}, err
+	}
+	return reply.read(0, result)
+}
+
+// read stores the result of the call with this index in result.
+func (r reply) read(index int, result any) (answer, error) {
+	own := r.Answers[index]
+	own.from = r.from
 	switch {
 	case own.Problem != nil && own.Problem.Status < http.StatusInternalServerError:
 		return own, own.Problem
@@ -160,17 +176,10 @@ func (r *remote) call(one call, granter *endpoint, result any) (answer, error) {
 }
 
 // send posts the calls to the first endpoint that is available. A settlement or an extension tries its granter first.
-func (r *remote) send(calls []call, granter *endpoint) (reply, error) {
-	version := cmp.Or(r.catalog.Load(), &catalog{}).Version
-	body, err := json.Marshal(map[string]any{
-		"ready": true, "timeoutMs": r.Timeout.Milliseconds(), "catalogVersion": version, "calls": calls,
-	})
-	if err != nil {
-		return reply{}, mistake("limits must have plain values: %v", err)
-	}
-	if len(body) > maxCallBytes {
-		return reply{}, mistake("a call must have at most %d bytes in JSON, got %d", maxCallBytes, len(body))
-	}
+func (r *remote) send(calls [][]byte, granter *endpoint) (reply, error) {
+	version, _ := text(cmp.Or(r.catalog.Load(), &catalog{}).Version).MarshalJSON()
+	body := fmt.Appendf(nil, `{"ready":true,"timeoutMs":%d,"catalogVersion":%s,"calls":[%s]}`,
+		r.Timeout.Milliseconds(), version, bytes.Join(calls, []byte(",")))
 	longest := max(r.Timeout, time.Second)
 	// The meter comes first: in a flood, the wait for its mutex is long, and would count as the service's time.
 	lag := r.lag.read(longest)
@@ -186,8 +195,8 @@ func (r *remote) send(calls []call, granter *endpoint) (reply, error) {
 		at := slices.Index(endpoints, granter)
 		endpoints = slices.Concat(endpoints[at:at+1], endpoints[:at], endpoints[at+1:])
 	} else {
-		r.takeTurn()
-		defer func() { <-r.turns }()
+		release := r.takeTurns(max(len(calls), 1))
+		defer release()
 	}
 	for _, e := range endpoints {
 		state, now := e.breaker.State(), time.Now()
@@ -227,6 +236,20 @@ func (r *remote) send(calls []call, granter *endpoint) (reply, error) {
 		}
 	}
 	return reply{}, r.outage()
+}
+
+// takeTurns takes one for each call. Without the lock, several batches could each hold a part, and wait for the rest.
+func (r *remote) takeTurns(count int) (release func()) {
+	r.taking <- struct{}{}
+	for range count {
+		r.takeTurn()
+	}
+	<-r.taking
+	return func() {
+		for range count {
+			<-r.turns
+		}
+	}
 }
 
 // takeTurn needs no timeout: the calls ahead end within their own timeouts.

@@ -14,6 +14,17 @@ type call struct {
 	Body   any    `json:"body"`
 }
 
+func (c call) encode() ([]byte, error) {
+	encoded, err := json.Marshal(c)
+	if err != nil {
+		return nil, mistake("limits must have plain values: %v", err)
+	}
+	if len(encoded) > maxCallBytes {
+		return nil, mistake("a call must have at most %d bytes in JSON, got %d", maxCallBytes, len(encoded))
+	}
+	return encoded, nil
+}
+
 // body has one request or a list. It shares no map with the caller, who may leave before it is sent.
 type body struct {
 	Policy   string  `json:"policy,omitempty"`

@@ -14,6 +14,7 @@ import { freePort } from "../../support/free-port.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { restartTidegate, startTidegate } from "../../support/tidegate-process.ts";
 import { ROOT } from "../../tidy/repository-files.ts";
+import { startProxies } from "./proxies.ts";
 
 export const TLS_FILES = `${ROOT}test/fixtures/tls/`;
 
@@ -25,8 +26,10 @@ export async function startAddresses(settings: { policies: object; access: objec
   let service = await starting;
   const url = `http://127.0.0.1:${service.httpPort}`;
   const { listeners, proxy } = createObstacles(url);
+  const proxies = await startProxies(service.httpPort, TLS_FILES);
   const servers: Server[] = [];
   const urls: Record<string, string> = {
+    ...proxies.urls,
     service: url,
     secure: `https://127.0.0.1:${secure.addresses.http.port}`,
     dead: `http://127.0.0.1:${await freePort()}`,
@@ -52,7 +55,7 @@ export async function startAddresses(settings: { policies: object; access: objec
     proxy,
     async close() {
       for (const server of servers) server.close().closeAllConnections();
-      await Promise.all([service.stop(), secure.drain()]);
+      await Promise.all([service.stop(), secure.drain(), proxies.stop()]);
     },
   };
 }

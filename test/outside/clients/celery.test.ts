@@ -45,9 +45,7 @@ test(
       const redis = await startRedis();
       t.after(() => redis.stop());
       terminal.ports[6379] = redis.port;
-      await terminal.run(
-        `python3 -m pip install --quiet --target packages ${PACKAGES}`,
-      );
+      await terminal.run(`python3 -m pip install --quiet --target packages ${PACKAGES}`);
       await terminal.write("tidegate.yaml", block("policies:") + HOURLY);
       await terminal.write("crm.py", block("def call_crm"));
       await terminal.write("tasks.py", `${block("Celery(")}@app.task${WAIT}`);

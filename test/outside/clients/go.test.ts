@@ -57,9 +57,11 @@ test("the Go client passes gofmt and go vet", async () => {
   await run("go vet . ./internal/...");
 });
 
-test("the Go client passes its own tests", async (t) => {
-  const service = await startTidegate(CONFIGURATION);
-  t.after(() => service.stop());
-  const variables = { TIDEGATE_URL: `http://127.0.0.1:${service.httpPort}` };
-  await run("go test -count=1 -vet=off ./...", variables);
-});
+// The race detector leaves out the interceptors, because it would compile all of gRPC again.
+for (const target of ["./...", "-race ."])
+  test(`the Go client passes go test ${target}`, async (t) => {
+    const service = await startTidegate(CONFIGURATION);
+    t.after(() => service.stop());
+    const variables = { TIDEGATE_URL: `http://127.0.0.1:${service.httpPort}` };
+    await run(`go test -count=1 -vet=off ${target}`, variables);
+  });

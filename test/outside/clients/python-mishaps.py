@@ -13,6 +13,7 @@ import unittest
 from unittest import mock
 
 from tidegate_client import AsyncClient, Client, TidegateError
+from tidegate_client._batches import MAX_CALLS
 from tidegate_client._remote import MAX_IN_FLIGHT
 
 URL = os.environ["URL"]
@@ -139,7 +140,7 @@ class Mishaps(unittest.TestCase):
         own = AsyncClient(URL, timeout=60)
         own._sync.ping()
         remote = own._sync._own.remote
-        in_flight, answered, post = threading.Barrier(MAX_IN_FLIGHT), threading.Event(), remote._post
+        in_flight, answered, post = threading.Barrier(MAX_IN_FLIGHT // MAX_CALLS), threading.Event(), remote._post
 
         def hang(*_):
             if in_flight.wait(30) == 0:

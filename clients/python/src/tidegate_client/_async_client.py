@@ -10,8 +10,9 @@ from functools import wraps
 from ssl import SSLContext
 from typing import Any, Concatenate, ParamSpec, TypeVar, Unpack
 
+from ._batches import abandon, decide_in_batch
 from ._client import UNUSED, Client, Requests, advance, duration, outcome_of
-from ._decision import Cost, Decision, Fields, OnFailure, Outcome, Settlement, body_of, present
+from ._decision import Cost, Decision, Fields, Json, OnFailure, Outcome, Settlement, TidegateError, body_of, present
 from ._remote import queued
 
 P = ParamSpec("P")
@@ -42,6 +43,23 @@ async def hold(client: Client, take: Callable[[], T], cancelled: Callable[[], ob
     except asyncio.CancelledError:
         future.add_done_callback(undo)
         raise
+
+
+async def guard_request(client: Client, body: Json) -> Decision:
+    """See Client._guard(). A call that may wait for a permit goes alone, because it would hold up its batch."""
+    if not client._may_await_permit(body):
+        future = decide_in_batch(client, "guard", body)
+        try:
+            return await future
+        except asyncio.CancelledError:
+            if not future.cancelled():
+                abandon(client, future.exception() or future.result())
+            raise
+        except TidegateError:
+            # The answer may have brought a catalog without the plan.
+            if not client._lacks_plan(body):
+                raise
+    return await hold(client, lambda: client._guard(body))
 
 
 def awaitable(
@@ -77,7 +95,12 @@ class AsyncClient:
             expected_clients=expected_clients,
         )
 
-    check = awaitable(Client.check)
+    async def check(
+        self, policy: Requests, key: str | None = None, *, id: str | None = None, **fields: Unpack[Fields]
+    ) -> Decision:
+        """See Client.check(). Concurrent checks of a policy share a request."""
+        return await decide_in_batch(self._sync, "check", body_of(policy, key, fields) | present(id=id))
+
     peek = awaitable(Client.peek)
     extend = awaitable(Client.extend, is_urgent=True)
     usage = awaitable(Client.usage)

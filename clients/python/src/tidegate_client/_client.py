@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, closing, contextmanager, suppress
 from dataclasses import dataclass
 from ssl import SSLContext
-from typing import Unpack, get_args
+from typing import Any, Unpack, get_args
 
 from ._decision import (
     MAX_LIST,
@@ -34,7 +34,7 @@ from ._decision import (
     requests_in,
     validate_cost,
 )
-from ._fallback import Fallback
+from ._fallback import Fallback, has_permits
 from ._keeper import Keeper
 from ._remote import MAX_IN_FLIGHT, OverloadError, Remote
 from ._spacing import Spacing
@@ -76,6 +76,8 @@ class Process:
         self.keeper = Keeper(remote, self.queues.wake)
         self.spacing = Spacing()
         self.jobs: set[OpenJob] = set()
+        # By event loop and policy: the calls of the current tick.
+        self.batches: dict[tuple[object, str], list[Any]] = {}
         # For tasks. They start threads only when used. Settlements have their own, so that no flood delays them.
         self.callers, self.settlers = (ThreadPoolExecutor(MAX_IN_FLIGHT, "tidegate") for _ in range(2))
 
@@ -264,10 +266,11 @@ class Client:
         if re.search(r"\*|^(\d+\.){3}\d+/\d+$", body["key"]):
             self._own.keeper.warn(EXACT_KEY)
 
-    def _decide(self, method: str, body: Json) -> Decision:
+    def _decide(self, method: str, body: Json, sent: Callable[[], tuple[str, Json]] | None = None) -> Decision:
+        """If the call was part of a batch, `sent` returns its answer or raises its error."""
         own = self._own
         try:
-            url, answer = own.remote.call(method, body)
+            url, answer = sent() if sent else own.remote.call(method, body)
         except UnavailableError as error:
             if is_overload := isinstance(error, OverloadError):
                 own.keeper.warn(SHED)
@@ -294,6 +297,14 @@ class Client:
             return False
         policy = catalog["policies"].get(body["policy"]) or catalog["policies"].get(catalog.get("defaultPolicy"))
         return policy is not None and body["plan"] not in policy.get("plans", {})
+
+    def _may_await_permit(self, body: Json) -> bool:
+        """Also true if the catalog lacks the limits of the request."""
+        if "limits" in body or not (catalog := self._own.remote.catalog):
+            return True
+        plans = catalog["limits"].get(body["policy"]) or catalog["limits"].get(catalog.get("defaultPolicy"), {})
+        limits = plans.get(body.get("plan", ""))
+        return limits is None or any(map(has_permits, limits))
 
     def _settle_later(self, decision: Decision, fields: Json) -> None:
         """Makes no call, and waits for nothing."""

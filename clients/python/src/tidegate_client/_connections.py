@@ -9,8 +9,9 @@ from collections import deque
 from concurrent.futures import Future
 from contextlib import suppress
 from http.client import HTTPConnection, HTTPResponse, HTTPSConnection
+from string import punctuation
 from typing import Any
-from urllib.parse import urlsplit
+from urllib.parse import quote, urlsplit
 
 MAX_IDLE = 64
 IDLE_SECONDS = 15
@@ -26,29 +27,32 @@ class Connections:
     """The connections to one endpoint."""
 
     def __init__(self, url: str, headers: dict[str, str], context: ssl.SSLContext | None) -> None:
-        self._url, self._headers, self._context = urlsplit(url), headers, context
+        self._url, self._context = urlsplit(url), context
+        host = ":".join(
+            part if part.isascii() else part.encode("idna").decode() for part in self._url.netloc.split(":")
+        )
+        fields = {"Host": host, "Accept-Encoding": "identity"} | headers
+        lines = "".join(f"{name}: {value}\r\n" for name, value in fields.items())
+        self._head = f"POST {quote(self._url.path, punctuation)}/v1/batch HTTP/1.1\r\n{lines}".encode()
         # With the time of the wall clock, which goes on while a machine is suspended.
         self._idle: deque[tuple[HTTPConnection, float]] = deque()
 
-    def post(self, path: str, data: bytes, end: float, least: float) -> tuple[int, bytes]:
+    def post(self, data: bytes, end: float, least: float) -> tuple[int, bytes]:
         """Waits until `end`. Once it is sent, the service has `least` seconds, however late this process is."""
         connection = self._find_idle() or self._open(end, least)
         sock = connection.sock
         try:
             sock.settimeout(max(end - time.monotonic(), least))
-            connection.request("POST", self._url.path + path, data, self._headers)
-            reader: Any = Reader(sock, max(end, time.monotonic() + least))
-            connection.response_class = lambda *_, **__: HTTPResponse(reader)  # type: ignore[assignment]
-            body = b""
-            with reader, connection.getresponse() as response:
-                while chunk := response.read(2**16):
-                    if len(body := body + chunk) > MAX_RESPONSE_BYTES:
-                        raise ValueError("the response is too large")
+            sock.sendall(b"%bContent-Length: %d\r\n\r\n%b" % (self._head, len(data), data))
+            status, body, will_close = read_response(sock, max(end, time.monotonic() + least))
         except BaseException:
             connection.close()
             raise
-        self._keep(connection)
-        return response.status, body
+        if will_close:
+            connection.close()
+        else:
+            self._keep(connection)
+        return status, body
 
     def close(self) -> None:
         with suppress(IndexError):
@@ -58,7 +62,7 @@ class Connections:
     __del__ = close
 
     def _keep(self, connection: HTTPConnection) -> None:
-        if connection.sock and len(self._idle) < MAX_IDLE:
+        if len(self._idle) < MAX_IDLE:
             self._idle.append((connection, time.time()))
         else:
             connection.close()
@@ -110,12 +114,45 @@ class Connections:
             raise NotSentError(str(error) or "no connection within the timeout") from error
 
 
-class Reader(io.RawIOBase):
-    """Reads a socket until a deadline. Bytes that have arrived are read after it too: a busy process is no outage."""
+def read_response(sock: socket.socket, end: float) -> tuple[int, bytes, bool]:
+    """Returns the status, the body, and whether the connection ends.
 
-    def __init__(self, sock: socket.socket, end: float) -> None:
-        # The file keeps the socket open if http.client closes the connection before it has read the body.
-        self._sock, self._end, self._file = sock, end, sock.makefile("rb", 0)
+    http.client would double the processor time of a check, so it is skipped for a plain response that is complete.
+    """
+    received = receive(sock, end, 2**16)
+    head, _, body = received.partition(b"\r\n\r\n")
+    head = head.lower() + b"\r\n"
+    is_plain = head.startswith(b"http/1.1 200 ") and b"transfer-encoding" not in head and b"close" not in head
+    if is_plain and body and b"\r\ncontent-length: %d\r\n" % len(body) in head:
+        return 200, body, False
+    reader: Any = Reader(sock, end, received)
+    with HTTPResponse(reader) as response:
+        response.begin()
+        body = b""
+        while chunk := response.read(2**16):
+            if len(body := body + chunk) > MAX_RESPONSE_BYTES:
+                raise ValueError("the response is too large")
+        return response.status, body, response.will_close
+
+
+def receive(sock: socket.socket, end: float, size: int) -> bytes:
+    """Waits until a deadline. Bytes that have arrived are read after it too: a busy process is no outage."""
+    with suppress(TimeoutError):
+        if (left := end - time.monotonic()) > 0:
+            sock.settimeout(left)
+            return sock.recv(size)
+    try:
+        sock.settimeout(0)
+        return sock.recv(size)
+    except (BlockingIOError, ssl.SSLWantReadError):
+        raise TimeoutError("no answer within the timeout") from None
+
+
+class Reader(io.RawIOBase):
+    """A socket for HTTPResponse. It begins with the bytes that were already received, and has a deadline."""
+
+    def __init__(self, sock: socket.socket, end: float, received: bytes = b"") -> None:
+        self._sock, self._end, self._received = sock, end, io.BytesIO(received)
 
     def makefile(self, _mode: str) -> io.BufferedReader:
         return io.BufferedReader(self)
@@ -124,16 +161,6 @@ class Reader(io.RawIOBase):
         return True
 
     def readinto(self, buffer: Any) -> int:
-        with suppress(TimeoutError):
-            if (left := self._end - time.monotonic()) > 0:
-                self._sock.settimeout(left)
-                return self._sock.recv_into(buffer)
-        try:
-            self._sock.settimeout(0)
-            return self._sock.recv_into(buffer)
-        except (BlockingIOError, ssl.SSLWantReadError):
-            raise TimeoutError("no answer within the timeout") from None
-
-    def close(self) -> None:
-        self._file.close()
-        super().close()
+        data = self._received.read(len(buffer)) or receive(self._sock, self._end, len(buffer))
+        buffer[: len(data)] = data
+        return len(data)

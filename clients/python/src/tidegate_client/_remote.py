@@ -3,7 +3,8 @@
 import json
 import logging
 import threading
-from contextlib import nullcontext
+from collections.abc import Iterator
+from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass
 from http.client import HTTPException
 from ssl import SSLContext
@@ -15,6 +16,7 @@ from ._decision import Json, TidegateError, UnavailableError
 MAX_IN_FLIGHT = 64
 MAX_BYTES = 500_000
 MAX_FAILURES = 5
+BATCH = '{"ready":true,"timeoutMs":%d,"catalogVersion":%s,"calls":[%s]}'
 OVERLOADED = "the client has more calls than it can make in time"
 UNAVAILABLE = (
     "The Tidegate service at %s is unavailable (%s). Unless another endpoint answers, limits are not enforced as "
@@ -27,6 +29,9 @@ REJECTED = (
 
 log = logging.getLogger("tidegate_client")
 
+# The service would reject the whole batch for an infinite number, and that would open the circuit.
+to_json = json.JSONEncoder(allow_nan=False, separators=(",", ":")).encode
+
 queued = threading.local()
 """`since` is set if the next call of this thread has already waited for the thread."""
 
@@ -37,6 +42,22 @@ class OverloadError(UnavailableError):
 
 class RejectedError(NotSentError):
     """The endpoint has rejected the credentials."""
+
+
+def encode_call(method: str, body: Json) -> str:
+    try:
+        encoded = to_json({"method": method, "body": body})
+    except (TypeError, ValueError) as error:
+        raise TidegateError(f"a call must have only plain values and finite numbers: {error}") from None
+    if len(encoded) > MAX_BYTES:
+        raise TidegateError(f"a call must have at most {MAX_BYTES} bytes in JSON, got {len(encoded)}")
+    return encoded
+
+
+def require_result(answer: Json) -> Json:
+    if problem := answer.get("problem"):
+        raise (UnavailableError if problem["status"] >= 500 else TidegateError)(problem["detail"])
+    return answer
 
 
 @dataclass
@@ -80,6 +101,7 @@ class Remote:
         headers = {"Content-Type": "application/json"} | ({"Authorization": f"Bearer {token}"} if token else {})
         self._endpoints = [Endpoint(url, Connections(url, headers, ssl)) for url in (one.rstrip("/") for one in urls)]
         self._turns = threading.Semaphore(MAX_IN_FLIGHT)
+        self._taking_turns = threading.RLock()
         self._lock = threading.RLock()
         self._timeout = timeout
         self._answered_at = self._failed_at = self._crowded_at = 0.0
@@ -87,26 +109,17 @@ class Remote:
 
     def call(self, method: str, body: Json, first: str = "") -> tuple[str, Json]:
         """Returns the endpoint that answered, and its answer."""
-        url, (answer,) = self.send([{"method": method, "body": body}], first)
-        if problem := answer.get("problem"):
-            raise (UnavailableError if problem["status"] >= 500 else TidegateError)(problem["detail"])
-        return url, answer
+        url, (answer,) = self.send([encode_call(method, body)], first)
+        return url, require_result(answer)
 
-    def send(self, calls: list[Json], first: str = "") -> tuple[str, list[Json]]:
+    def send(self, calls: list[str], first: str = "") -> tuple[str, list[Json]]:
         """`first` is for a settlement or an extension: the endpoint that granted the reservation."""
         started = vars(queued).pop("since", None) or monotonic()
-        version = self.catalog["version"] if self.catalog else ""
-        batch = {"ready": True, "timeoutMs": round(self._timeout * 1000), "catalogVersion": version, "calls": calls}
-        try:
-            # The service would reject the whole batch for an infinite number, and that would open the circuit.
-            data = json.dumps(batch, allow_nan=False)
-        except (TypeError, ValueError) as error:
-            raise TidegateError(f"a call must have only plain values and finite numbers: {error}") from None
-        if len(data) > MAX_BYTES:
-            raise TidegateError(f"a call must have at most {MAX_BYTES} bytes in JSON, got {len(data)}")
+        version = to_json(self.catalog["version"] if self.catalog else "")
+        data = BATCH % (round(self._timeout * 1000), version, ",".join(calls))
         # The wait needs no timeout: the calls ahead end within their own timeouts. A settlement does not wait, because
         # a flood would then keep permits from returning.
-        with nullcontext() if first else self._turns:
+        with nullcontext() if first else self._take_turns(len(calls) or 1):
             waited = 0 if first else monotonic() - started
             if waited > self._timeout / 10 or not self._has_free_turn():
                 self._crowded_at = monotonic()
@@ -144,6 +157,19 @@ class Remote:
         for endpoint in self._endpoints:
             endpoint.connections.close()
 
+    @contextmanager
+    def _take_turns(self, count: int) -> Iterator[None]:
+        """Takes one for each call. Without the lock, several batches could each hold a part, and wait for the rest."""
+        taken = 0
+        try:
+            with self._taking_turns:
+                while taken < count:
+                    taken += self._turns.acquire()
+            yield
+        finally:
+            if taken:
+                self._turns.release(taken)
+
     def _has_free_turn(self) -> bool:
         """A burst shows here first: if its calls in flight hang, no call that waits gets a turn until they time out."""
         if is_free := self._turns.acquire(blocking=False):
@@ -160,7 +186,7 @@ class Remote:
             log.warning(REJECTED if is_mistake else UNAVAILABLE, endpoint.url, error)
 
     def _post(self, endpoint: Endpoint, data: str, count: int, end: float) -> list[Json]:
-        status, text = endpoint.connections.post("/v1/batch", data.encode(), end, self._timeout / 2)
+        status, text = endpoint.connections.post(data.encode(), end, self._timeout / 2)
         reply = json.loads(text) if text.startswith(b"{") else {}
         if status == 200 and isinstance(answers := reply.get("answers"), list) and len(answers) == count:
             self.catalog = reply.get("catalog", self.catalog)

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, MutableMapping
 from typing import Any, Unpack
 
-from ._async_client import AsyncClient, hold
+from ._async_client import AsyncClient, guard_request
 from ._guard import Guard, Options, Visit, denial_of, validate_client
 
 __all__ = ["RateLimitMiddleware"]
@@ -27,7 +27,7 @@ class RateLimitMiddleware:
         if scope["type"] != "http" or not (call := await self._guard.async_body(scope, *addresses_of(scope))):
             return await self._app(scope, receive, send)
         client = self._client._sync
-        decision = await hold(client, lambda: client._guard(call))
+        decision = await guard_request(client, call)
         state = scope.setdefault("state", {})
         state["rate_limit"] = decision
         if not decision.allowed:

@@ -10,7 +10,7 @@ from typing import Any, TypeVar, Unpack, cast
 from asgiref.sync import async_to_sync, iscoroutinefunction, sync_to_async
 from django.http import HttpRequest, HttpResponse
 
-from ._async_client import hold
+from ._async_client import guard_request
 from ._client import Client
 from ._decision import Decision, Json
 from ._guard import Guard, Options, Visit, denial_of, validate_client
@@ -49,7 +49,7 @@ def rate_limit(client: Client, **options: Unpack[Options[HttpRequest]]) -> Calla
             # In a thread, `request.user` may ask the database.
             if not (call := await sync_to_async(body_of)(request)):
                 return await view(request, *args, **kwargs)
-            if not (decision := record(request, await hold(client, lambda: client._guard(call)))):
+            if not (decision := record(request, await guard_request(client, call))):
                 return denial(request, decision)
             visit = Visit(client, decision)
             try:

@@ -7,7 +7,7 @@ from typing import Unpack
 from fastapi import HTTPException, Request, Response
 from fastapi.requests import HTTPConnection
 
-from ._async_client import AsyncClient, hold
+from ._async_client import AsyncClient, guard_request
 from ._client import outcome_of
 from ._decision import Decision
 from ._guard import Guard, Options, denial_of, validate_client
@@ -44,7 +44,7 @@ def rate_limit(
         if not call:
             yield None
             return
-        decision = await hold(client._sync, lambda: client._sync._guard(call))
+        decision = await guard_request(client._sync, call)
         if not decision.allowed:
             request.state.rate_limit = decision
             raise DeniedError(decision)

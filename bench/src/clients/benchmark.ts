@@ -1,0 +1,146 @@
+// Processor time and latency of a check from Python and Go, beside `limits` and redis_rate, which call Redis directly.
+// A driver reads lines of a contender's name, the checks in flight and a time in milliseconds. It prints a Slice each.
+
+import { execFileSync, spawn } from "node:child_process";
+import { cpSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { startRedis } from "../../../test/support/redis-server.ts";
+import { startTidegate } from "../../../test/support/tidegate-process.ts";
+import { HERE } from "../against/checkout.ts";
+import type { Benchmark, Effort } from "../benchmark.ts";
+import { cpuMsOf } from "../process/cpu-time.ts";
+import type { Measurement, Section } from "../report/section.ts";
+import { median, percentile } from "../report/statistics.ts";
+
+/** At this commit, the clients sent one request for each check. */
+const BEFORE = "322c4b1c";
+const GO_DRIVER = "bench/src/clients/go";
+
+const CLIENTS = [
+  {
+    title: "Python's AsyncClient",
+    language: "python",
+    prefix: "async-",
+    peer: "limits",
+    loads: [32, 4, 1],
+  },
+  { title: "Python's Client", language: "python", prefix: "", peer: "limits", loads: [1] },
+  { title: "Go", language: "go", prefix: "", peer: "redis_rate", loads: [32, 4, 1] },
+] as const;
+
+interface Slice {
+  readonly cpuUs: number;
+  readonly latenciesUs: readonly number[];
+}
+
+interface Contender {
+  readonly title: string;
+  readonly name: string;
+  readonly driver: ReturnType<typeof startDriver>;
+  /** The processes that work for it. */
+  readonly servers: readonly { readonly pid: number }[];
+}
+
+export const clientsBenchmark: Benchmark = {
+  name: "clients",
+  page: "clients.md",
+  async *run(effort) {
+    await using cleanup = new AsyncDisposableStack();
+    const folder = mkdtempSync(join(tmpdir(), "tidegate-bench-"));
+    cleanup.defer(() => rmSync(folder, { recursive: true }));
+    const archive = execFileSync("git", ["archive", BEFORE, "clients"], { cwd: HERE });
+    execFileSync("tar", ["-x"], { cwd: folder, input: archive });
+    cpSync(join(HERE, GO_DRIVER), join(folder, GO_DRIVER), { recursive: true });
+    const redis = await startRedis();
+    cleanup.defer(() => redis.stop());
+    const limits = [{ algorithm: "token-bucket", capacity: 100_000, refill: "100000/h" }];
+    const service = await startTidegate(
+      JSON.stringify({ store: redis.url, policies: { api: { timeout: "1s", limits } } }),
+    );
+    cleanup.defer(() => service.stop());
+    const urls = [`http://127.0.0.1:${service.httpPort}`, redis.url];
+    for (const { title, language, prefix, peer, loads } of CLIENTS) {
+      using driver = startDriver(language, HERE, urls);
+      using earlier = startDriver(language, folder, urls);
+      const ours = { name: `${prefix}tidegate`, servers: [service, redis] };
+      const contenders = [
+        { title: peer, name: `${prefix}peer`, driver, servers: [redis] },
+        { ...ours, title: "Tidegate", driver },
+        { ...ours, title: `Tidegate at ${BEFORE}`, driver: earlier },
+      ];
+      // V8 needs some seconds to compile the service.
+      await driver.run(ours.name, 8, 10 * effort.sliceMs);
+      for (const inFlight of loads) yield await measure(title, contenders, inFlight, effort);
+    }
+  },
+};
+
+function startDriver(language: "python" | "go", checkout: string, urls: readonly string[]) {
+  const [program, ...args] =
+    language === "go"
+      ? ["go", "-C", join(checkout, GO_DRIVER), "run", "."]
+      : ["python3", "-B", join(import.meta.dirname, "contenders.py")];
+  const PYTHONPATH = `${join(checkout, "clients/python/src")}:${process.env.TIDEGATE_BENCH_LIMITS}`;
+  const child = spawn(program!, [...args, ...urls], {
+    env: { ...process.env, PYTHONPATH },
+    stdio: ["pipe", "pipe", "inherit"],
+  });
+  const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
+  return {
+    async run(name: string, inFlight: number, ms: number): Promise<Slice> {
+      child.stdin.write(`${name} ${inFlight} ${ms}\n`);
+      const { done, value } = await lines.next();
+      if (done) throw new Error(`the driver for ${language} has ended`);
+      return JSON.parse(value);
+    },
+    [Symbol.dispose]: () => void child.stdin.end(),
+  };
+}
+
+async function measureOnce({ name, driver, servers }: Contender, inFlight: number, ms: number) {
+  const serversUs = () => servers.reduce((sum, { pid }) => sum + cpuMsOf(pid) * 1_000, 0);
+  const before = serversUs();
+  const { cpuUs, latenciesUs } = await driver.run(name, inFlight, ms);
+  return {
+    caller: cpuUs / latenciesUs.length,
+    all: (cpuUs + serversUs() - before) / latenciesUs.length,
+    p50: percentile(latenciesUs, 0.5),
+    p99: percentile(latenciesUs, 0.99),
+  };
+}
+
+async function measure(
+  title: string,
+  contenders: readonly Contender[],
+  inFlight: number,
+  { rounds, sliceMs }: Effort,
+): Promise<Section> {
+  const results = contenders.map((): Awaited<ReturnType<typeof measureOnce>>[] => []);
+  for (const { name, driver } of contenders) await driver.run(name, inFlight, sliceMs);
+  for (let round = 0; round < rounds; round += 1)
+    for (const [index, contender] of contenders.entries())
+      results[index]!.push(await measureOnce(contender, inFlight, sliceMs));
+  const peer = contenders[0]!.title;
+  const measurements = results.map((slices, index): Measurement => {
+    const ratios = slices.map(({ all }, round) => all / results[0]![round]!.all);
+    return {
+      contender: contenders[index]!.title,
+      unit: "µs",
+      values: slices.map(({ caller }) => caller),
+      columns: [
+        { title: `in all ÷ ${peer}`, unit: "ratio", value: median(ratios) },
+        { title: "p50", unit: "µs", value: median(slices.map(({ p50 }) => p50)) },
+        { title: "p99", unit: "µs", value: median(slices.map(({ p99 }) => p99)) },
+      ],
+    };
+  });
+  return {
+    title: `${title}, ${inFlight} in flight`,
+    how: "Processor time and latency of a check. Less is better.",
+    valuesTitle: "in the caller",
+    measurements,
+    comparator: peer,
+  };
+}

@@ -1,0 +1,91 @@
+package tidegate
+
+import (
+	"sync"
+	"time"
+)
+
+const (
+	// Two full batches can be in flight, so the answer to one shows that the timeout of the other is no outage.
+	maxBatchCalls = maxInFlight / 2
+	// With this many requests in flight, further checks gather.
+	gatherFrom = 2
+	// Without this bound, a check would wait for two round trips to a distant or slow service.
+	maxGatherTime = time.Millisecond
+)
+
+// A batch is the calls of one request.
+type batch struct {
+	calls [][]byte
+	timer *time.Timer   // nil unless the batch has waited
+	done  chan struct{} // closed when reply and err are set
+	reply reply
+	err   error
+}
+
+func newBatch(first []byte) *batch { return &batch{calls: [][]byte{first}, done: make(chan struct{})} }
+
+// batches lets concurrent checks share a request. A batch is sent when it is full, when fewer than gatherFrom
+// requests are in flight, or after maxGatherTime.
+type batches struct {
+	remote   *remote
+	mutex    sync.Mutex
+	open     map[string]*batch // by policy, because an answer waits for the slowest call
+	inFlight int               // without the calls that must go alone
+}
+
+// add sends an encoded call. It returns the batch, and the index of the call in it.
+func (b *batches) add(policy string, encoded []byte, mayShare bool) (*batch, int) {
+	if !mayShare || len(encoded) > maxCallBytes/maxBatchCalls {
+		alone := newBatch(encoded)
+		go func() {
+			defer close(alone.done)
+			alone.reply, alone.err = b.remote.send(alone.calls, nil)
+		}()
+		return alone, 0
+	}
+	b.mutex.Lock()
+	defer b.mutex.Unlock()
+	if open := b.open[policy]; open != nil {
+		if open.calls = append(open.calls, encoded); len(open.calls) == maxBatchCalls {
+			b.flush(policy)
+		}
+		return open, len(open.calls) - 1
+	}
+	created := newBatch(encoded)
+	if b.inFlight < gatherFrom {
+		b.send(created)
+		return created, 0
+	}
+	b.open[policy] = created
+	created.timer = time.AfterFunc(maxGatherTime, func() {
+		b.mutex.Lock()
+		defer b.mutex.Unlock()
+		if b.open[policy] == created {
+			b.flush(policy)
+		}
+	})
+	return created, 0
+}
+
+// flush sends the open batch of a policy. Like send, it needs the mutex.
+func (b *batches) flush(policy string) {
+	b.open[policy].timer.Stop()
+	b.send(b.open[policy])
+	delete(b.open, policy)
+}
+
+func (b *batches) send(closed *batch) {
+	b.inFlight++
+	go func() {
+		closed.reply, closed.err = b.remote.send(closed.calls, nil)
+		defer close(closed.done)
+		b.mutex.Lock()
+		defer b.mutex.Unlock()
+		if b.inFlight--; b.inFlight < gatherFrom {
+			for policy := range b.open {
+				b.flush(policy)
+			}
+		}
+	}()
+}

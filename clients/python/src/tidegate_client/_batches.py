@@ -1,0 +1,93 @@
+"""Sends the checks of one tick of an event loop in one request, so they also cross to a thread and back together."""
+
+import asyncio
+import time
+from dataclasses import dataclass
+from functools import partial
+
+from ._client import UNUSED, Client
+from ._decision import Decision, Json, TidegateError
+from ._remote import MAX_BYTES, MAX_IN_FLIGHT, encode_call, queued, require_result
+
+# Two batches can be in flight, so the answer to one shows that the timeout of the other is no outage.
+MAX_CALLS = MAX_IN_FLIGHT // 2
+
+
+@dataclass(slots=True)
+class Call:
+    method: str
+    body: Json
+    encoded: str
+    future: asyncio.Future[Decision]
+
+
+def decide_in_batch(client: Client, method: str, body: Json) -> asyncio.Future[Decision]:
+    """Each policy has its own batches, because an answer waits for the slowest call. Lists and large calls go alone."""
+    loop, batches = asyncio.get_running_loop(), client._own.batches
+    call = Call(method, body, encode_call(method, body), loop.create_future())
+    if "requests" in body or len(call.encoded) > MAX_BYTES // MAX_CALLS:
+        start(client, [call])
+    elif (name := (loop, body["policy"])) in batches:
+        batches[name].append(call)
+    else:
+        batches[name] = [call]
+        loop.call_soon(lambda: start(client, batches.pop(name)))
+    return call.future
+
+
+def start(client: Client, calls: list[Call]) -> None:
+    """The timeout begins here, so a blocked event loop does not use it up."""
+    for at in range(0, len(calls), MAX_CALLS):
+        batch = calls[at : at + MAX_CALLS]
+        try:
+            client._own.callers.submit(send, client, batch, time.monotonic())
+        except RuntimeError as error:
+            # Python starts no thread while it exits.
+            deliver(client, batch, [error] * len(batch))
+
+
+def send(client: Client, batch: list[Call], since: float) -> None:
+    """Runs in a thread."""
+    if not (calls := [call for call in batch if not call.future.done()]):
+        return
+    queued.since = since
+    failure: Exception | None = None
+    try:
+        url, answers = client._own.remote.send([call.encoded for call in calls])
+    except Exception as error:
+        failure = error
+
+    def answer_to(at: int) -> tuple[str, Json]:
+        if failure:
+            # Each task adds its own traceback to an error.
+            raise type(failure)(*failure.args) if isinstance(failure, TidegateError) else failure
+        return url, require_result(answers[at])
+
+    results: list[Decision | Exception] = []
+    for at, call in enumerate(calls):
+        try:
+            results.append(client._decide(call.method, call.body, partial(answer_to, at)))
+        except Exception as error:
+            results.append(error)
+    try:
+        calls[0].future.get_loop().call_soon_threadsafe(deliver, client, calls, results)
+    except RuntimeError:
+        # The loop has ended.
+        for result in results:
+            abandon(client, result)
+
+
+def deliver(client: Client, calls: list[Call], results: list[Decision | Exception]) -> None:
+    for call, result in zip(calls, results, strict=True):
+        if call.future.done():
+            abandon(client, result)
+        elif isinstance(result, Decision):
+            call.future.set_result(result)
+        else:
+            call.future.set_exception(result)
+
+
+def abandon(client: Client, result: Decision | BaseException) -> None:
+    """Releases the permits of a cancelled task. A call in a batch has some only if the catalog did not show them."""
+    if isinstance(result, Decision):
+        client._settle_later(result, UNUSED)

@@ -1,0 +1,61 @@
+// A real nginx and a real Envoy between a client and the service.
+
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { chmodSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { eventually } from "../../support/eventually.ts";
+import { freePort } from "../../support/free-port.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
+import { startEnvoy } from "../proxies/envoy-process.ts";
+
+export async function startProxies(servicePort: number, tlsFiles: string) {
+  const [port, tlsPort] = [await freePort(), await freePort()];
+  const directory = temporaryFolder("nginx");
+  // The worker may run as another user.
+  chmodSync(directory, 0o755);
+  const pass = `proxy_pass http://127.0.0.1:${servicePort}/;`;
+  // With a filter, nginx drops the length of a response.
+  const filter = "sub_filter_types *; sub_filter absent absent;";
+  const paths = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(
+    (name) => `${name}_temp_path ${name};`,
+  );
+  writeFileSync(
+    join(directory, "nginx.conf"),
+    `daemon off; pid nginx.pid; events { worker_connections 2048; }
+    http {
+      access_log off; ${paths.join(" ")}
+      server {
+        listen 127.0.0.1:${port};
+        listen 127.0.0.1:${tlsPort} ssl;
+        ssl_certificate ${tlsFiles}certificate.pem;
+        ssl_certificate_key ${tlsFiles}key.pem;
+        keepalive_requests 3;
+        location / { ${pass} }
+        location /chunked/ { ${pass} ${filter} }
+        location /unframed/ { ${pass} ${filter} chunked_transfer_encoding off; }
+      }
+    }`,
+  );
+  const nginx = spawn("nginx", ["-p", directory, "-c", "nginx.conf", "-e", "stderr"], {
+    stdio: "inherit",
+  });
+  const exited = once(nginx, "exit");
+  process.on("exit", () => nginx.kill());
+  const envoy = await startEnvoy({ grpcPorts: [], appPort: servicePort });
+  const url = `http://127.0.0.1:${port}`;
+  await eventually(() => fetch(url));
+  return {
+    urls: {
+      envoy: envoy.url,
+      nginx: url,
+      "nginx-chunked": `${url}/chunked`,
+      "nginx-unframed": `${url}/unframed`,
+      "nginx-tls": `https://127.0.0.1:${tlsPort}`,
+    },
+    async stop() {
+      nginx.kill();
+      await Promise.all([exited, envoy.stop()]);
+    },
+  };
+}

@@ -1,0 +1,81 @@
+"""Concurrent checks of clients/python share a request. python.test.ts starts the service."""
+
+import asyncio
+import json
+import math
+import os
+import unittest
+from unittest import mock
+
+from tidegate_client import AsyncClient, TidegateError
+from tidegate_client._async_client import guard_request
+
+
+class Batches(unittest.IsolatedAsyncioTestCase):
+    async def asyncSetUp(self):
+        self.client = AsyncClient([os.environ["URL"]] * 2, timeout=20)
+        await self.client.ping()
+        self.sizes, self.before_answer = [], lambda: None
+        remote = self.client._sync._own.remote
+        post = remote._post
+
+        def record(endpoint, data, *rest):
+            self.sizes.append(len(json.loads(data)["calls"]))
+            answers = post(endpoint, data, *rest)
+            self.before_answer()
+            return answers
+
+        remote._post = record
+
+    def check(self, key="", **fields):
+        return asyncio.create_task(self.client.check("api", self.id() + key, **fields))
+
+    def guard(self, policy):
+        return asyncio.create_task(guard_request(self.client._sync, {"policy": policy, "key": self.id()}))
+
+    def cancel_in_flight(self, task):
+        self.before_answer = lambda: task.get_loop().call_soon_threadsafe(task.cancel)
+
+    async def test_each_check_gets_its_own_answer(self):
+        decisions = await asyncio.gather(*(self.check(str(number)) for number in range(70)))
+        self.assertEqual([one.key for one in decisions], [f"{self.id()}{number}" for number in range(70)])
+        self.assertEqual(sorted(self.sizes), [6, 32, 32])
+
+    async def test_a_mistake_affects_only_its_caller(self):
+        wrong = self.check(plan="misspelt"), self.check(limits=[{"limit": math.inf}]), self.check(cost=-1)
+        *errors, decision = await asyncio.gather(*wrong, self.check(), return_exceptions=True)
+        self.assertEqual([type(error) for error in errors], [TidegateError] * 3)
+        self.assertEqual((decision.source, self.sizes), ("local", [2]))
+
+    async def test_a_cancellation_affects_only_its_caller(self):
+        unsent, sent, patient = self.check(), self.check(), self.check()
+        self.cancel_in_flight(sent)
+        await asyncio.sleep(0)
+        unsent.cancel()
+        self.assertEqual(((await patient).remaining, sent.cancelled(), self.sizes), (1, True, [2]))
+
+    async def test_a_lost_batch_is_one_failure_and_is_not_sent_again(self):
+        self.before_answer = mock.Mock(side_effect=[OSError("cut"), None])
+        with self.assertNoLogs("tidegate_client"):
+            decisions = await asyncio.gather(*(self.check(plan="pro") for _ in range(7)))
+        self.assertEqual({one.source for one in decisions}, {"fail-open"})
+        self.assertEqual((await self.check(plan="pro")).remaining, 2)
+
+    async def test_a_flood_of_one_key_lets_no_other_key_fail_open(self):
+        await self.check("quiet", cost=3)
+        decisions = await asyncio.gather(*(self.check("hot" if number % 50 else "quiet") for number in range(1000)))
+        self.assertEqual([one.key for one in decisions if one], [f"{self.id()}hot"] * 3)
+
+    async def test_a_middleware_shares_a_request_within_a_policy_without_permits(self):
+        await asyncio.gather(*(self.guard(policy) for policy in ["api", "queue", "jobs"] * 2))
+        self.assertEqual(sorted(self.sizes), [1, 1, 2, 2])
+
+    async def test_a_cancelled_request_releases_a_permit_that_the_catalog_lacks(self):
+        self.client._sync._own.remote.catalog["limits"]["jobs"][""] = []
+        self.cancel_in_flight(task := self.guard("jobs"))
+        await asyncio.wait([task])
+        async with self.client.schedule("jobs", self.id(), max_wait=30) as turn:
+            self.assertTrue(turn)
+
+
+unittest.main()
