@@ -158,7 +158,7 @@ export const policyEntries = {
   }),
   timeout: optional(withUnit(option("timeout")), {
     description: "[how long a check waits for the store](failures.md): `1ms` to `1s`",
-    otherwise: "`50ms`",
+    otherwise: "`50ms`; for Envoy, [80 % of its timeout](gateways.md)",
   }),
   onStoreFailure: optional(word(FAILURE_ANSWERS), {
     description: "the answer if the store times out: [`allow`, `deny` or `local`](failures.md)",

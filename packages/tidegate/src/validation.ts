@@ -69,7 +69,12 @@ export { countedKey } from "./policy/counted-key.ts";
 export { LargeMap } from "./policy/large-map.ts";
 export type { LimitSet } from "./policy/limit-set.ts";
 export { effectText, validateOverride, writtenLimits } from "./policy/overrides.ts";
-export { createPolicy, MAX_RECORD_MS, MAX_TIMEOUT_MS } from "./policy/policy.ts";
+export {
+  createPolicy,
+  DEFAULT_TIMEOUT_MS,
+  MAX_RECORD_MS,
+  MAX_TIMEOUT_MS,
+} from "./policy/policy.ts";
 export { COORDINATIONS, FAILURE_ANSWERS, PARTITIONS } from "./policy/policy-options.ts";
 export {
   MAX_ID_LENGTH,

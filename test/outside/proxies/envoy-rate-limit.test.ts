@@ -40,7 +40,7 @@ envoy:
     edge:
       overridePolicy: plans
       descriptors: [{ key: user, policy: users }, { key: team, policy: teams }]
-    chat: { chargeDenied: true, descriptors: [{ key: user, policy: tokens }] }
+    chat: { chargeDenied: true, descriptors: [{ key: tokens, policy: tokens }, { key: requests }] }
 `;
 
 const by = (key: string, more: object = {}) => ({
@@ -317,4 +317,42 @@ test("with `tidegate ratelimit`, Envoy reads the metadata, and denies while Redi
   );
   await redis.stop();
   assert.equal(await next("bob"), "500 null");
+});
+
+test("the page's limit of requests holds beside its budget, also in parallel and without a cost", async (t) => {
+  const service = await startTidegate(block("policies:\n  chat-requests"));
+  const envoy = await startProxy(service.grpcPort);
+  t.after(() => Promise.all([envoy.stop(), service.stop()]));
+  for (const [user, path] of [
+    ["ann", "/chat?x-tokens=5"],
+    ["bob", "/chat"],
+  ] as const) {
+    const answers = await Promise.all(Array.from({ length: 30 }, () => send(envoy, user, path)));
+    assert.equal(answers.filter((answer) => answer.startsWith("200")).length, 10, user);
+  }
+});
+
+test("under Istio's timeout, a short pause of Redis fails no request; and a misspelt rule is named", async (t) => {
+  const redis = await startRedis();
+  const rules = `{ domain: edge, descriptors: [{ key: user, ${limitOf(1_000)} }, { key: Team, ${limitOf(1)} }] }`;
+  const variables = {
+    REDIS_URL: `127.0.0.1:${redis.port}`,
+    REDIS_TIMEOUT: "",
+    LIMIT_RESPONSE_HEADERS_ENABLED: "true",
+  };
+  const service = await startRatelimit(t, rules, variables);
+  const envoy = await startProxy(service.addresses.grpc.port, "10s");
+  t.after(() => Promise.all([envoy.stop(), redis.stop()]));
+  await eventually(async () => assert.match(await send(envoy, "ann", "/"), /^200/));
+  await redis.client.client("PAUSE", 300);
+  const { status, headers } = await fetch(envoy.url, {
+    headers: { "x-user": "bob", "x-team": "red" },
+  });
+  assert.deepEqual(
+    [status, headers.get("ratelimit-limit"), headers.get("ratelimit-remaining")],
+    [200, "1000", "999"],
+  );
+  await eventually(() =>
+    assert.match(service.stderr(), /team.*matches no rule.*nearest rule.*Team/),
+  );
 });

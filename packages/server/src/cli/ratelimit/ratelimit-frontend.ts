@@ -23,11 +23,12 @@ const NO_REDIS = new ProblemError("store-unavailable", "Redis does not answer.")
 export async function openRatelimit(
   context: FrontendContext,
   { envoy }: Configuration,
-  { health, prometheus, sendsMetadata }: RatelimitOptions,
+  { health, prometheus, sendsMetadata, headers }: RatelimitOptions,
 ): Promise<OpenFrontend | undefined> {
   const { grpcServices, httpRoutes, readiness, node } = context;
   const service = grpcServices.find((grpcService) => grpcService instanceof RateLimitService)!;
   const metrics = prometheus && new RuleMetrics(envoy?.fileDefaults?.nearLimit);
+  service.numberHeaders = headers;
   service.extension = (message) => {
     const addMetadata = sendsMetadata ? metadataWriter(message) : undefined;
     return (response, answered) => {

@@ -4,6 +4,7 @@ import { posix } from "node:path";
 import { MAX_TIMEOUT_MS, show } from "tidegate/validation";
 import { merge } from "../../base/merge.ts";
 import type { Environment } from "../../config/environment.ts";
+import type { NumberHeaders } from "../../frontends/envoy/write-response.ts";
 
 /** The options that tidegate.yaml does not have. */
 export interface RatelimitOptions {
@@ -12,6 +13,7 @@ export interface RatelimitOptions {
   readonly tls?: { readonly isOn?: boolean; readonly name?: string };
   readonly health?: { readonly needsRedis?: boolean; readonly needsLimits?: boolean };
   readonly prometheus?: { readonly host: string; readonly port: number; readonly path?: string };
+  readonly headers?: NumberHeaders;
   readonly sendsMetadata?: boolean;
 }
 
@@ -46,6 +48,7 @@ const xdsTls = (read: Read) => usesXds(read) && isOn("CONFIG_GRPC_XDS_SERVER_USE
 const grpcTls = isOn("GRPC_SERVER_USE_TLS");
 const redisTls = isOn("REDIS_TLS");
 const prometheus = isOn("USE_PROMETHEUS");
+const sendsHeaders = isOn("LIMIT_RESPONSE_HEADERS_ENABLED");
 
 const number = (text: string) => (Number.isNaN(Number(text)) ? text : Number(text));
 /** In Go, 0.0.0.0 includes IPv6. */
@@ -198,7 +201,14 @@ export const VARIABLES: Readonly<Record<string, Row>> = {
   NEAR_LIMIT_RATIO: { to: "envoy.fileDefaults.nearLimit", as: number },
   RESPONSE_DYNAMIC_METADATA: { to: "own.sendsMetadata", as: flag },
   ...ifOn("QUOTA_MODE", "set quota_mode in the rules"),
-  ...ifOn("LIMIT_RESPONSE_HEADERS_ENABLED", "set enable_x_ratelimit_headers in Envoy's filter"),
+  LIMIT_RESPONSE_HEADERS_ENABLED: { as: flag },
+  LIMIT_LIMIT_HEADER: { to: "own.headers.limit", if: sendsHeaders, default: "RateLimit-Limit" },
+  LIMIT_REMAINING_HEADER: {
+    to: "own.headers.remaining",
+    if: sendsHeaders,
+    default: "RateLimit-Remaining",
+  },
+  LIMIT_RESET_HEADER: { to: "own.headers.reset", if: sendsHeaders, default: "RateLimit-Reset" },
   USE_PROMETHEUS: { as: flag },
   PROMETHEUS_ADDR: { to: "own.prometheus", if: prometheus, default: ":9090", as: listenAddress },
   PROMETHEUS_PATH: { to: "own.prometheus.path", if: prometheus },

@@ -2,7 +2,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { show } from "tidegate/validation";
-import { summarizeLimits } from "tidegate-control";
+import { allLimitsOf, summarizeLimits } from "tidegate-control";
 import type { Path } from "tidegate-schema";
 import type { Loading } from "../../config/loading.ts";
 import { checkPemFiles } from "../../config/pem-files.ts";
@@ -106,6 +106,16 @@ export function withImported(
   };
 }
 
+const MIXED =
+  "limits both requests and a unit, in a domain with chargeDenied. If the cost comes after the response, the " +
+  "request is counted only then, so parallel and failed requests pass. Use two policies with two descriptors " +
+  "(docs/envoy.md#costs-after-the-response)";
+
+function mixesUnits({ policies }: LimiterSettings, { policy, setting }: PolicyUse): boolean {
+  if (setting !== "policy" || !Object.hasOwn(policies, policy)) return false;
+  return new Set(allLimitsOf(policies[policy]!).map(({ unit }) => unit === undefined)).size > 1;
+}
+
 export function checkEnvoy(settings: EnvoySettings & LimiterSettings, loading: Loading): void {
   const { domains = {}, quotas = [], xds } = settings.envoy ?? {};
   if (loading.isSet("envoy.fileDefaults") && !hasImportedPolicies(loading))
@@ -118,6 +128,12 @@ export function checkEnvoy(settings: EnvoySettings & LimiterSettings, loading: L
     const uses = policyUsesOf(name, domain);
     for (const { path, setting, policy } of uses)
       requirePolicy(settings, [...path, setting], policy, loading);
+    for (const policy of new Set(
+      uses
+        .filter((use) => domain.chargeDenied && mixesUnits(settings, use))
+        .map((use) => use.policy),
+    ))
+      loading.warnings.push(`the policy ${show(policy)} ${MIXED}`);
     const deciding = new Set(
       uses.filter((use) => use.setting !== "replaces").map((use) => use.policy),
     );

@@ -16,7 +16,7 @@ export interface IndexedDomain extends Domain {
 
 /** Receives the descriptors that are not counted as Envoy asks. */
 export interface Misses {
-  noRule(): void;
+  noRule(name: string, domain: IndexedDomain, entries: Descriptor["entries"]): void;
   ignoredOverride(reason: string): void;
 }
 
@@ -43,7 +43,7 @@ export function questionsOf(
       misses.ignoredOverride(messageOf(error));
     }
     const found = findRule(domain.tree, descriptor.entries);
-    if (found === undefined) return void misses.noRule();
+    if (found === undefined) return void misses.noRule(request.domain, domain, descriptor.entries);
     const { policy, plan, unit, replaces, alternative } = found.rule;
     if (replaces !== undefined) {
       replaced ??= [];

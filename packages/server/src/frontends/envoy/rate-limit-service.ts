@@ -2,7 +2,15 @@
 // token or permission gets one, and a call before the first limits of xDS. Any fault that Envoy's client could cause is
 // answered with a denial.
 
-import { MAX_LIST_REQUESTS, messageOf, requestError, show } from "tidegate/validation";
+import { withDefaultTimeout } from "tidegate/internal/service";
+import {
+  DEFAULT_TIMEOUT_MS,
+  MAX_LIST_REQUESTS,
+  MAX_TIMEOUT_MS,
+  messageOf,
+  requestError,
+  show,
+} from "tidegate/validation";
 import type { Caller } from "../../access/caller.ts";
 import { andThen, type NowOrLater } from "../../base/now-or-later.ts";
 import { ProblemError } from "../../base/problem.ts";
@@ -20,10 +28,12 @@ import { type IndexedDomain, questionsOf } from "./questions.ts";
 import { type RateLimitRequest, readRequest } from "./read-request.ts";
 import { RequestReports } from "./request-reports.ts";
 import { createRuleTree } from "./rule-tree.ts";
-import { type DescriptorStatus, writeResponse } from "./write-response.ts";
+import { createUnmatchedReport } from "./unmatched.ts";
+import { type DescriptorStatus, type NumberHeaders, writeResponse } from "./write-response.ts";
 
 const SERVICE = "envoy.service.ratelimit.v3.RateLimitService";
 const METHOD = "ShouldRateLimit";
+const STORE_SHARE = 0.8;
 const ALLOWED: DescriptorStatus = { isDenied: false };
 const DENIED: DescriptorStatus = { isDenied: true };
 /** Created once, because a stack trace takes longer than a decision. */
@@ -39,6 +49,7 @@ export interface AnsweredRequest {
 export class RateLimitService implements GrpcService {
   /** Receives each message of a known domain. Its result may change the response, or throw a ProblemError. */
   extension?: (message: Buffer) => (response: Buffer, answered: AnsweredRequest) => Buffer;
+  numberHeaders: NumberHeaders | undefined;
   /** Whether a control plane has yet to send its first limits. */
   lacksLimits = () => false;
   readonly name = SERVICE;
@@ -48,6 +59,7 @@ export class RateLimitService implements GrpcService {
   readonly #context: FrontendContext;
   readonly #misses: ReturnType<typeof createMisses>;
   readonly #askOptions: AskOptions;
+  readonly #byTimeout = new Map<number, AskOptions>();
   readonly #observe: (durationMs: number) => void;
 
   constructor(context: FrontendContext, envoy: EnvoySection) {
@@ -120,15 +132,34 @@ export class RateLimitService implements GrpcService {
       throw requestError("descriptors", `at most ${MAX_LIST_REQUESTS} with a limit`, asked.length);
     const finish = this.extension?.(message);
     const write = () => {
-      const response = writeResponse(questions.map(this.#statusOf), domain.headers !== false);
+      const response = writeResponse(
+        questions.map(this.#statusOf),
+        domain.headers !== false,
+        this.numberHeaders,
+      );
       return finish ? finish(response, { request, domain, questions }) : response;
     };
     if (asked.length === 0) return write();
     const endSpan = tracing?.grpc(`${SERVICE}/${METHOD}`, call.metadata);
-    return andThen(askLimiter(asked, this.#askOptions), () => {
+    return andThen(askLimiter(asked, this.#optionsFor(call.head.timeoutMs)), () => {
       endSpan?.(STATUS.ok, (asked.find(({ isDenied }) => isDenied) ?? asked[0]!).decision);
       return write();
     });
+  }
+
+  /** The store gets most of the caller's timeout, but no less than the default: no caller can force a fail-open. */
+  #optionsFor(callerMs: number | undefined): AskOptions {
+    // In steps of 10 ms, because each timeout has a circuit.
+    const timeoutMs = Math.min(
+      10 * Math.floor((STORE_SHARE * (callerMs ?? 0)) / 10),
+      MAX_TIMEOUT_MS,
+    );
+    if (timeoutMs <= DEFAULT_TIMEOUT_MS || !this.#context.node.isShared) return this.#askOptions;
+    if (!this.#byTimeout.has(timeoutMs)) {
+      const limiter = withDefaultTimeout(this.#context.limiter, timeoutMs);
+      this.#byTimeout.set(timeoutMs, { ...this.#askOptions, limiter });
+    }
+    return this.#byTimeout.get(timeoutMs)!;
   }
 
   /**
@@ -175,7 +206,8 @@ function indexDomains(envoy: EnvoySection | undefined): Map<string, IndexedDomai
 }
 
 /** Counts and logs the calls that are not limited as Envoy asks. */
-function createMisses({ metrics, timers, logger, node }: FrontendContext) {
+function createMisses(context: FrontendContext) {
+  const { metrics, timers, logger, node } = context;
   const counts: Record<string, number> = {};
   metrics.add(() => [
     {
@@ -208,8 +240,13 @@ function createMisses({ metrics, timers, logger, node }: FrontendContext) {
       log(reason);
     };
   };
+  const countUnmatched = counter("no-rule");
+  const reportUnmatched = createUnmatchedReport(context);
   return {
-    noRule: counter("no-rule"),
+    noRule(...descriptor: Parameters<typeof reportUnmatched>) {
+      countUnmatched();
+      reportUnmatched(...descriptor);
+    },
     rejected: problem(
       "rejected",
       "a call of Envoy was rejected, so Envoy allows the request unless it has failure_mode_deny",

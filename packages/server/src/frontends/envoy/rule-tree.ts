@@ -66,6 +66,19 @@ export function findRule(
   return branch && { rule: branch.rule, key: keyOf(values) };
 }
 
+/** Returns the rules of the entries before the first one without a rule, and whether some rule has that one's key. */
+export function findMismatch(tree: RuleTree, entries: readonly DescriptorEntry[]) {
+  const matched: DescriptorRule[] = [];
+  let rules = tree;
+  for (const { key, value } of entries) {
+    const branch = rules.has(key) && findBranch(rules.get(key)!, value);
+    if (!branch) return { matched, hasKey: rules.has(key) };
+    matched.push(branch.rule);
+    rules = branch.next;
+  }
+  return { matched, hasKey: false };
+}
+
 function findBranch({ exact, patterns }: Branches, value: string): Branch | undefined {
   const found = exact.size > 0 ? exact.get(value) : undefined;
   if (found !== undefined) return found;

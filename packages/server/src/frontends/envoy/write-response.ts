@@ -19,6 +19,9 @@ export interface DescriptorStatus {
   readonly description?: PolicyDescription;
 }
 
+/** The names of envoyproxy/ratelimit's three headers, which each have one number of the strictest limit. */
+export type NumberHeaders = Readonly<Record<"limit" | "remaining" | "reset", string>>;
+
 type Decided = Required<DescriptorStatus>;
 
 const OK = 1;
@@ -26,20 +29,33 @@ const OVER_LIMIT = 2;
 const DAY_SECONDS = 86_400;
 
 /** @param hasHeaders whether to send `RateLimit` and `RateLimit-Policy`. The advice to retry does not depend on it. */
-export function writeResponse(statuses: readonly DescriptorStatus[], hasHeaders: boolean): Buffer {
+export function writeResponse(
+  statuses: readonly DescriptorStatus[],
+  hasHeaders: boolean,
+  names?: NumberHeaders,
+): Buffer {
   const isDenied = statuses.some((status) => status.isDenied);
-  const bound = isDenied || hasHeaders ? strictest(statuses, isDenied) : undefined;
+  const bound = isDenied || hasHeaders || names ? strictest(statuses, isDenied) : undefined;
   const headers = bound ? rateLimitHeaders(bound.decision, bound.description) : {};
   return writer.encode(() => {
     writer.int64(1, isDenied ? OVER_LIMIT : OK);
     for (const status of statuses) writer.nested(2, () => writeStatus(status));
     for (const name in headers) {
       if (name === "RateLimit" || name === "RateLimit-Policy" ? !hasHeaders : !isDenied) continue;
-      writer.nested(3, () => {
-        writer.string(1, name);
-        writer.string(2, headers[name as keyof RateLimitHeaders]);
-      });
+      writeHeader(name, headers[name as keyof RateLimitHeaders]!);
     }
+    // An unlimited key has no numbers.
+    if (!names || !bound || (!isDenied && bound.description.limits.length === 0)) return;
+    writeHeader(names.limit, bound.decision.limit);
+    writeHeader(names.remaining, bound.decision.remaining);
+    writeHeader(names.reset, Math.ceil(bound.decision.resetAfterMs / 1_000));
+  });
+}
+
+function writeHeader(name: string, value: string | number): void {
+  writer.nested(3, () => {
+    writer.string(1, name);
+    writer.string(2, `${value}`);
   });
 }
 

@@ -9,7 +9,10 @@ export interface ServerCall {
   /** The headers of the request, in order. Values are Latin-1. */
   readonly metadata: readonly HeaderField[];
   /** Single headers, found once for all requests with equal headers. */
-  readonly head: { readonly authorization: string | undefined };
+  readonly head: {
+    readonly authorization: string | undefined;
+    readonly timeoutMs?: number | undefined;
+  };
   /** The connection, to identify the client. Do not read or write it. */
   readonly socket: Socket;
   /** Sends one message. A unary handler calls `reply` instead. */

@@ -3,7 +3,7 @@
 
 import { type Decision, EARLIEST_US, withCrossed } from "../../decision.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
-import { isNever, type Policy } from "../../policy/policy.ts";
+import { isNever, isSamePolicy, type Policy } from "../../policy/policy.ts";
 
 /** Maximum number of denials. The oldest are dropped first. */
 const MAX_DENIALS = 20_000;
@@ -90,7 +90,7 @@ export class DenialCache {
     down: boolean,
   ): Decision | undefined {
     const denial = this.#get(policy.name, key);
-    if (denial === undefined || denial.policy !== policy) return undefined;
+    if (denial === undefined || !isSamePolicy(denial.policy, policy)) return undefined;
     const { askedAt, until, decision } = denial;
     // A smaller cost may be allowed, unless the key is blocked. The limit of a blocked key is reported as 0.
     if (cost < denial.cost && decision.limit > 0) return undefined;

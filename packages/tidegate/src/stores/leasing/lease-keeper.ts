@@ -6,7 +6,7 @@
 // A lease is dropped if its key is idle or reset, or if its limits change. It then only serves the checks that already
 // wait for it, and returns the rest.
 
-import type { Policy } from "../../policy/policy.ts";
+import { isSamePolicy, type Policy } from "../../policy/policy.ts";
 import { withoutUnit } from "../../ports/parts.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Outcome } from "../../ports/store.ts";
@@ -71,7 +71,7 @@ export class LeaseKeeper {
   /** Returns the lease of a key. Creates one if there is none, or if the policy's limits have changed. */
   leaseOf(policy: Policy, key: string, now: number): Lease {
     const known = this.#leases.find(policy.name, key);
-    if (known !== undefined && known.policy === policy) return known;
+    if (known !== undefined && isSamePolicy(known.policy, policy)) return known;
     this.#sweepLater();
     if (known === undefined) return this.#leases.create(policy, key, now);
     // The limits have changed. Held units were debited from the old limits and are returned.

@@ -26,8 +26,7 @@ export class LeaseWaits {
    * Makes a check wait for the next grant. It is answered at once if the store is unavailable, or if too many
    * checks wait.
    */
-  wait(lease: Lease, cost: number): Decision | Promise<Decision> {
-    const { policy, key } = lease;
+  wait(lease: Lease, { policy, key, cost }: Part): Decision | Promise<Decision> {
     const check = { policy, key, cost, requests: 0 };
     if (this.#options.store.isDown(policy, key))
       return this.#options.store.takeAlone([check]).decision;

@@ -213,7 +213,7 @@ export class LeasingStore implements StoreProtocol {
     lease.demand.add(cost, now);
     return this.#keeper.isRare(lease, now)
       ? this.#store.decide(policy, key, cost, true)
-      : this.#waits.wait(lease, cost);
+      : this.#waits.wait(lease, { policy, key, cost });
   }
 }
 

@@ -42,6 +42,11 @@ const withoutUsage = (body: object, answer: object, charged: Row["charged"]): Ro
 
 const ROWS: Record<string, Row> = {
   "a whole stream without usage pays its text and a half": withoutUsage({}, PLAIN, [15, 6]),
+  "so does a body with a usage of zeros and no finish reason": withoutUsage(
+    {},
+    { ...usage(0, 0), choices: [{ message: { content: words(4) }, finish_reason: null }] },
+    [15, 6],
+  ),
   "so does a whole body": withoutUsage({}, { choices: [answer({ content: words(4) })] }, [15, 6]),
   "the margin ends at the maximum": withoutUsage({ max_tokens: 5 }, PLAIN, [15, 5]),
   "each event is a token at least": withoutUsage({}, [said("1"), said("2"), ended()], [15, 2]),

@@ -1,0 +1,66 @@
+// The cases of docs/gateways.md, with a gRPC client in the place of the gateway.
+
+import assert from "node:assert/strict";
+import { type TestContext, test } from "node:test";
+import { adminOf } from "../admin/support.ts";
+import { descriptor, serveFiles } from "./support.ts";
+
+const window = (limit: number, more = "") =>
+  `{ algorithm: fixed-window, limit: ${limit}, window: 36500d, ${more} }`;
+
+const serve = (t: TestContext, domain: string, limits = window(10_000)) =>
+  serveFiles(t, {
+    "tidegate.yaml": `policies: { api: { limits: [${limits}] } }\nenvoy: { domains: { edge: { ${domain} } } }`,
+  });
+
+test("a descriptor without a rule is named by its keys, and a flood of them is not", async (t) => {
+  const rules =
+    "descriptors: [{ key: path, value: /a, policy: api }, { key: x-user-id, policy: api }]";
+  const { ask, service, log } = await serve(t, rules);
+  for (const entries of ["X-User-ID=secret", "x-user-id=secret plan=secret", "path=secret"])
+    await ask(entries, entries);
+  await ask(...Array.from({ length: 200 }, (_, index) => `${index}${"k".repeat(200)}=secret`));
+  const { problems } = (await adminOf(service.addresses.admin.port).status()).nodes[0]!;
+  assert.match(
+    problems[0]!,
+    /keys \["X-User-ID"\] matches no rule of the domain "edge".*has the keys \["x-user-id"\]/,
+  );
+  assert.match(problems[1]!, /keys \["x-user-id", "plan"\].*has the keys \["x-user-id"\]/);
+  const logged = JSON.stringify(log.lines);
+  assert.deepEqual([problems.length, logged.match(/matches no rule/g)!.length], [5, 6]);
+  assert.match(logged, /path\W+ are for other values/);
+  assert.doesNotMatch(logged + problems, /secret/);
+});
+
+test("a rule that mixes requests and tokens gets a warning if costs may come after the response", async (t) => {
+  const limits = `${window(10, "name: calls")}, ${window(10_000, "name: tokens, unit: tokens")}`;
+  for (const chargeDenied of [true, false]) {
+    const { warnings } = await serve(
+      t,
+      `chargeDenied: ${chargeDenied}, descriptors: [{ key: user, policy: api, unit: tokens }]`,
+      limits,
+    );
+    assert.equal(/Use two policies/.test(`${warnings}`), chargeDenied);
+  }
+});
+
+for (const [mode, tokenize, chargeDenied, prompt, served] of [
+  ["its default mode serves one request beyond the budget at most", false, true, 100, 12_200],
+  ["with tokenize and chargeDenied, a denied prompt ends the budget", true, true, 12_000, 0],
+  ["with tokenize alone, large answers are free", true, false, 100, 61_000],
+] as const)
+  test(`agentgateway: ${mode}`, async (t) => {
+    const { ask } = await serve(
+      t,
+      `chargeDenied: ${chargeDenied}, descriptors: [{ key: user, policy: api }]`,
+    );
+    const send = (value: number) => ask(descriptor("user=ann", { hitsAddend: { value } }));
+    let tokens = 0;
+    for (const input of [prompt, ...Array(9).fill(100)]) {
+      const estimate = tokenize ? input : 0;
+      if (!(await send(estimate)).startsWith("OK")) continue;
+      await send(input + 6_000 - estimate);
+      tokens += input + 6_000;
+    }
+    assert.equal(tokens, served);
+  });
