@@ -109,8 +109,9 @@ function readPart({
     usage: tokensOf(usage),
     // The Responses API reports a usage only at its end.
     isFinal: !hasFailed || usage.raw?.input_tokens_details !== undefined,
-    // The SDK also ends a cut stream with a reason, but the provider has sent none.
-    finishReason: !hasFailed && finishReason?.raw ? finishReason.unified : undefined,
+    // The SDK also ends a cut stream with a reason, but the provider has sent none. A result with content is whole.
+    finishReason:
+      !hasFailed && (finishReason?.raw || textsOf(content)) ? finishReason?.unified : undefined,
   };
 }
 

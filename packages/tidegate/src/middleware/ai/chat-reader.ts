@@ -54,7 +54,11 @@ export function createChatReader(body: Json): (event: Json) => UsageReport {
   };
   return (event) => {
     const choices = listOf(event.choices);
-    const endings = choices.flatMap((choice) => choice.finish_reason || []);
+    // A message without a stream is whole. Ollama sends it without a reason if it stops a repeating answer.
+    const isWhole = ({ message, delta }: Json) => message && !delta && !body.stream;
+    const endings = choices.flatMap(
+      (choice) => choice.finish_reason || (isWhole(choice) ? "stop" : []),
+    );
     hasFinished ||= endings.length > 0;
     for (const { index } of choices) answers = Math.max(answers, (countOf(index) ?? 0) + 1);
     const messages = choices.map(({ delta, message, text }) => delta ?? message ?? text);

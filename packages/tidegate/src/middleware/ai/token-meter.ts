@@ -165,9 +165,7 @@ export class TokenMeter {
 
   /** Whether the model has ended by itself, so that all of its text has arrived. */
   #isWhole(isComplete: boolean): boolean {
-    // Without a stream, a JSON body that has text is whole. Ollama sends no reason if it stops a repeating answer.
-    const hasEnded = Boolean(this.#finishReason) || (!this.#asked.isStream && this.#pieces === 1);
-    return this.#isFinal || (isComplete && hasEnded && !this.#error);
+    return this.#isFinal || (isComplete && Boolean(this.#finishReason) && !this.#error);
   }
 
   /** The output that the text or the report proves. */
