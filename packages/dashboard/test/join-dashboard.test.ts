@@ -177,6 +177,11 @@ describe("code below the changes", together, () => {
       limiter.setPolicy("api", { ...api, limits: upTo(9) });
       await limiter.reset({ policy: "api", key });
       assert.deepEqual([await allows(limiter, key), limitOf(limiter, "bob")], [false, 9]);
+      const deployed = create({
+        policies: { api: { ...api, overrides: [{ key, unlimited: true }] } },
+      });
+      await joinDashboard(deployed);
+      assert.equal(await allows(deployed, key), false);
       await undo(block);
       await reaches(limiter, key, 50);
     });

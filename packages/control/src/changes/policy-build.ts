@@ -80,7 +80,8 @@ export class PolicyBuild {
     else {
       yield* this.update(overriddenKeys(log.latestIn(name)));
       yield* this.update(this.#keysOfCode());
-      if (file?.code) this.policy.compiled.overrides.yields = this.#yieldsToBlock.bind(this);
+      if (file?.code || file?.published)
+        this.policy.compiled.overrides.yields = this.#yieldsToBlock.bind(this);
     }
     return this;
   }
@@ -205,7 +206,7 @@ export class PolicyBuild {
     return this.fits(entry.options) ? entry.options : undefined;
   }
 
-  /** The most specific override applies, so one of setOverride() would lift an operator's block of a wider pattern. */
+  /** The most specific override applies, so one of the code would lift an operator's block of a wider pattern. */
   #yieldsToBlock(pattern: string, key: string, nowUs: number): boolean {
     const nowMs = nowUs / 1_000;
     const isBlocked = this.policy!.compiled.overrides.someMatch(
@@ -215,7 +216,7 @@ export class PolicyBuild {
         match.key !== pattern &&
         this.changesOf(match.key, nowMs).other !== undefined,
     );
-    if (!isBlocked || this.file!.code!.getAt(pattern, nowUs)?.isOption !== false) return false;
+    if (!isBlocked) return false;
     const { plan, other } = this.changesOf(pattern, nowMs);
     return plan === undefined && other === undefined;
   }

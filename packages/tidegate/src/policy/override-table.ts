@@ -40,7 +40,7 @@ export class OverrideTable {
   size = 0;
   /** By suffix: limits that an override has, or had. Keys may still have counts under them. */
   readonly units = new Map<string, Policy>();
-  /** Whether find() skips the override of a pattern for a key. Set once the limiter has joined the dashboard. */
+  /** Whether find() skips the override of a pattern for a key. Only for the policies of a joined application. */
   yields: ((pattern: string, key: string, nowUs: number) => boolean) | undefined;
   /** By canonical key. */
   readonly #entries = new LargeMap<TableEntry>();
