@@ -147,7 +147,14 @@ function answerThroughput(section: Section): Answer {
   const ratioAt = (load: Load, ours: string) => figure(section, ours, nameOf(load)).value;
   const comparisons = LOADS.map((load) => {
     const leads = load.isUsual === true;
-    return { work: nameOf(load), other: FLEXIBLE, ratio: ratioAt(load, BUCKET), leads };
+    const checks =
+      load.inFlight === 1 ? "one check at a time" : `${count(load.inFlight)} concurrent checks`;
+    return {
+      work: `${checks} on ${load.isCluster ? "a Cluster" : "Redis"}`,
+      other: FLEXIBLE,
+      ratio: ratioAt(load, BUCKET),
+      leads,
+    };
   });
   const [one, few, many, cluster, most] = comparisons.map((each) => show(each.ratio, "ratio"));
   return {

@@ -1,4 +1,4 @@
-// The text of docs/benchmarks.md, and the chart and the sentence of README.md. Words such as "ahead" follow from the
+// The text of docs/benchmarks.md, and the table of README.md. Words such as "ahead" follow from the
 // figures.
 
 import type { Answer, Comparison, Run } from "../benchmark.ts";
@@ -62,21 +62,23 @@ export function ratiosChart(answers: readonly Answer[]): Chart {
   };
 }
 
-/** Returns the chart as text: each leading ratio, and the range of the other ratios to each limiter. */
-export function readmeSentence(answers: readonly Answer[]): string {
+/** Returns a table of the leading ratios, the best one for each further limiter, and all losses. */
+export function readmeTable(answers: readonly Answer[]): string {
   const { leading, others } = comparisonsOf(answers);
-  const beside = (comparisons: readonly Comparison[], join: (ratios: string[]) => string) => {
-    const byOther = Map.groupBy(comparisons, ({ other }) => other);
-    return Array.from(byOther, ([other, own]) => {
-      return `${other}: ${join(own.map(({ ratio, work }) => `${show(ratio, "ratio")} (${work})`))}`;
-    }).join("; ");
-  };
-  const range = (ratios: string[]) => [...new Set([ratios.at(-1), ratios[0]])].join(" to ");
-  return (
-    "Most applications have many processes with a few checks each, or a Cluster. Checks a second in one process, " +
-    `beside ${beside(leading, (ratios) => ratios.join(", "))}.\n\n` +
-    `The [same run](docs/benchmarks.md) also measures other work. Beside ${beside(others, range)}.`
+  const isShown = (comparison: Comparison) =>
+    comparison.ratio < 1 ||
+    [...leading, ...others].find(({ other }) => other === comparison.other) === comparison;
+  const rows = [...leading, ...others.filter(isShown)].map(
+    ({ work, other, ratio }) => `| ${work} | ${sayRatio(ratio)} ${other} |`,
   );
+  return ["| work | Tidegate is |", "|---|---|", ...rows].join("\n");
+}
+
+function sayRatio(ratio: number): string {
+  if (ratio < 1 - NOISE) return `${Math.round(100 * (1 - ratio))} % slower than`;
+  return ratio > 1 + NOISE
+    ? `${Number(ratio.toPrecision(2))} times as fast as`
+    : "about as fast as";
 }
 
 function comparisonsOf(answers: readonly Answer[]) {

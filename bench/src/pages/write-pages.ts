@@ -8,7 +8,7 @@ import { sectionToMarkdown } from "../report/markdown.ts";
 import { replacePart } from "../report/page.ts";
 import type { Section } from "../report/section.ts";
 import { wrapProse } from "../report/wrap.ts";
-import { mainPage, ratiosChart, readmeSentence } from "./main-page.ts";
+import { mainPage, ratiosChart, readmeTable } from "./main-page.ts";
 import { promisesPage } from "./promises-page.ts";
 
 const SAME_RUN = "from the same run as the [benchmarks](../benchmarks.md)";
@@ -48,7 +48,7 @@ export function writePages(root: string, benchmarks: readonly Benchmark[], run: 
     }
   }
   write(root, "docs/measurements/tables.md", wrapProse(`${tables.join("\n\n")}\n`));
-  write(root, "README.md", withPart(root, "README.md", README_PART, readmeSentence(answers)));
+  write(root, "README.md", withPart(root, "README.md", README_PART, readmeTable(answers)));
 }
 
 /** Writes the tables of a benchmark to their place in its handwritten page, and its charts. */

@@ -5,6 +5,7 @@ import { test } from "node:test";
 import { eventually } from "../../support/eventually.ts";
 import { followPage } from "../../support/follow-page.ts";
 import { startRedis } from "../../support/redis-server.ts";
+import { read } from "../../tidy/repository-files.ts";
 
 test("npm start prints the banner, and answers curl and grpcurl", () =>
   followPage("README.md", async (terminal, block) => {
@@ -13,7 +14,8 @@ test("npm start prints the banner, and answers curl and grpcurl", () =>
     const banner = await terminal.withPorts(block("is listening"));
     await eventually(() => assert.ok(output().includes(banner), output()));
     assert.match(await terminal.run(block("grpcurl")), /"allowed":true.*"allowed": true/s);
-    assert.match(await terminal.run(block("npm pack")), /^tidegate-.*\.tgz$/m);
+    const [, pack] = /`(npm pack .*?)`/.exec(read("README.md"))!;
+    assert.match(await terminal.run(pack!), /^tidegate-.*\.tgz$/m);
   }));
 
 test("grpcurl lists the service, and calls it", () =>

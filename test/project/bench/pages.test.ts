@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LONG_SCENARIOS, WHOLE_RUN } from "../../../bench/src/benchmarks.ts";
-import { mainPage, ratiosChart, readmeSentence } from "../../../bench/src/pages/main-page.ts";
+import { mainPage, ratiosChart, readmeTable } from "../../../bench/src/pages/main-page.ts";
 import { requirePlaces } from "../../../bench/src/pages/write-pages.ts";
 import { drawChart } from "../../../bench/src/report/chart.ts";
 import type { Section } from "../../../bench/src/report/section.ts";
@@ -39,9 +39,13 @@ test("the summary counts wins, and names every other result", () => {
   assert.doesNotMatch(mainPage(RUN, answersOf({ b: 4 }), []), /Level|Behind/);
 });
 
-test("the README names the weakest result beside the best", () => {
-  const sentence = readmeSentence(answersOf({ a: 0.5, b: 4, c: 2 }));
-  assert.match(sentence, /Beside X: 0\.50 × \(a\) to 4\.00 × \(b\)\.$/);
+test("the README names every loss beside the best result", () => {
+  const table = readmeTable(answersOf({ a: 0.5, b: 4, c: 2, d: 0.97 }));
+  assert.deepEqual(table.split("\n").slice(2), [
+    "| b | 4 times as fast as X |",
+    "| d | about as fast as X |",
+    "| a | 50 % slower than X |",
+  ]);
 });
 
 test("the chart and the README begin with the usual workloads, whatever their ratios", () => {
@@ -50,10 +54,7 @@ test("the chart and the README begin with the usual workloads, whatever their ra
     ratiosChart(answers).groups.map((bars) => bars.map(({ label }) => label)),
     [["usual a ÷ X", "usual b ÷ X"], ["rare ÷ X"]],
   );
-  assert.match(
-    readmeSentence(answers),
-    /0\.50 × \(usual a\), 2\.00 × \(usual b\)\..*4\.00 × \(rare\)/s,
-  );
+  assert.match(readmeTable(answers), /usual a . 50 % slower.*usual b . 2 times/s);
   assert.match(mainPage(RUN, answers, []), /\*\*ahead\*\* in 2 of these 3 /);
 });
 
