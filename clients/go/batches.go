@@ -8,8 +8,6 @@ import (
 const (
 	// Two full batches can be in flight, so the answer to one shows that the timeout of the other is no outage.
 	maxBatchCalls = maxInFlight / 2
-	// With this many requests in flight, further checks gather.
-	gatherFrom = 2
 	// Without this bound, a check would wait for two round trips to a distant or slow service.
 	maxGatherTime = time.Millisecond
 )
@@ -25,8 +23,8 @@ type batch struct {
 
 func newBatch(first []byte) *batch { return &batch{calls: [][]byte{first}, done: make(chan struct{})} }
 
-// batches lets concurrent checks share a request. A batch is sent when it is full, when fewer than gatherFrom
-// requests are in flight, or after maxGatherTime.
+// batches lets concurrent checks share a request. A batch is sent when it is full, when no other is in flight, or
+// after maxGatherTime.
 type batches struct {
 	remote   *remote
 	mutex    sync.Mutex
@@ -53,7 +51,7 @@ func (b *batches) add(policy string, encoded []byte, mayShare bool) (*batch, int
 		return open, len(open.calls) - 1
 	}
 	created := newBatch(encoded)
-	if b.inFlight < gatherFrom {
+	if b.inFlight == 0 {
 		b.send(created)
 		return created, 0
 	}
@@ -82,7 +80,7 @@ func (b *batches) send(closed *batch) {
 		defer close(closed.done)
 		b.mutex.Lock()
 		defer b.mutex.Unlock()
-		if b.inFlight--; b.inFlight < gatherFrom {
+		if b.inFlight--; b.inFlight == 0 {
 			for policy := range b.open {
 				b.flush(policy)
 			}

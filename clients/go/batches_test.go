@@ -70,10 +70,10 @@ func together(count int, call func(index int)) {
 }
 
 func TestEachCheckGetsItsOwnAnswerAndOnlyAnOpenBatchWaits(t *testing.T) {
-	expectBatches(t, "[1 1 6 32]", func(t *testing.T, client *Client, _ *distant) {
+	expectBatches(t, "[1 7 32]", func(t *testing.T, client *Client, _ *distant) {
 		together(40, func(index int) {
 			key, started, want := rand.Text(), time.Now(), " local 1s"
-			if index >= 34 {
+			if index >= 33 {
 				want = " local 1.001s"
 			}
 			decision, _ := client.Check(t.Context(), Request{Policy: "api", Key: key})
@@ -83,7 +83,7 @@ func TestEachCheckGetsItsOwnAnswerAndOnlyAnOpenBatchWaits(t *testing.T) {
 }
 
 func TestAMistakeOrATimeoutAffectsOnlyItsCaller(t *testing.T) {
-	expectBatches(t, "[1 1 3]", func(t *testing.T, client *Client, _ *distant) {
+	expectBatches(t, "[1 4]", func(t *testing.T, client *Client, _ *distant) {
 		brief, cancel := context.WithTimeout(t.Context(), time.Second/2)
 		defer cancel()
 		together(6, func(index int) {
@@ -103,7 +103,7 @@ func TestAMistakeOrATimeoutAffectsOnlyItsCaller(t *testing.T) {
 }
 
 func TestALostBatchIsNotSentAgain(t *testing.T) {
-	expectBatches(t, "[1 1 1 5]", func(t *testing.T, client *Client, network *distant) {
+	expectBatches(t, "[1 1 6]", func(t *testing.T, client *Client, network *distant) {
 		request := Request{Policy: "api", Key: rand.Text(), Plan: "pro"}
 		network.isLossy = true
 		together(7, func(int) {
@@ -117,7 +117,7 @@ func TestALostBatchIsNotSentAgain(t *testing.T) {
 }
 
 func TestAMiddlewareSharesARequestWithinAPolicyWithoutPermits(t *testing.T) {
-	expectBatches(t, "[1 1 1 1 1 2 2]", func(t *testing.T, client *Client, _ *distant) {
+	expectBatches(t, "[1 1 1 1 2 3]", func(t *testing.T, client *Client, _ *distant) {
 		together(9, func(index int) {
 			request := Request{Policy: []string{"jobs", "api", "queue"}[index%3], Key: rand.Text()}
 			_, err := client.decide(t.Context(), "guard", nil, request)
