@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -55,7 +56,9 @@ func TestALateCallBehindAFailedCallIsAnOutage(t *testing.T) {
 		for range maxInFlight - 1 {
 			client.remote.takeTurn()
 		}
-		go expectSource(t, client, "fail-open")
+		var ahead sync.WaitGroup
+		defer ahead.Wait()
+		ahead.Go(func() { expectSource(t, client, "fail-open") })
 		time.Sleep(time.Millisecond)
 		expectSource(t, client, "fail-open")
 	})
