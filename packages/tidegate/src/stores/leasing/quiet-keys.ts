@@ -2,8 +2,10 @@
 // The share is a token bucket, kept as in GCRA. Nothing but time refills it, which gives the bound in
 // docs/decisions/0017-quiet-keys.md.
 
-import type { Decision } from "../../decision.ts";
-import { createFailOpen } from "../../decisions/store-failure.ts";
+import { raise } from "../../algorithms/dispatch.ts";
+import { freshState } from "../../algorithms/key-state.ts";
+import { mapLimits } from "../../algorithms/state.ts";
+import { createDecision, type Decision } from "../../decision.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { nameOfPart } from "../../ports/parts.ts";
@@ -17,8 +19,9 @@ export const MAX_QUIET_KEYS = 100_000;
 interface Share {
   /** When it is full again. */
   fullAt: number;
-  /** Units that this node has allowed alone, and that the store has not counted. */
+  /** Units that this node has allowed alone, and that the store has not counted, as of `takenAt`. */
   unreported: number;
+  takenAt: number;
   /** Until then, the key's requests go to the store. */
   loudUntil: number;
 }
@@ -40,7 +43,6 @@ export class QuietKeys {
     if (share === undefined) return false;
     share.fullAt = Math.max(share.fullAt, now);
     const inUse = (share.fullAt - now) / size.unitUs;
-    share.unreported = Math.min(share.unreported, Math.ceil(inUse));
     if (now >= share.loudUntil && inUse + part.cost <= size.units) return true;
     share.loudUntil = Math.max(share.loudUntil, now + size.unitUs);
     this.report(part, now);
@@ -54,24 +56,22 @@ export class QuietKeys {
     if (size === undefined || !this.allows(part, now)) return undefined;
     const share = this.#shares.get(nameOfPart(part))!;
     share.fullAt += cost * size.unitUs;
-    share.unreported += cost;
-    const unused = createFailOpen(policy, key, cost, now);
-    const resetAfterMs = Math.ceil((share.unreported * slowestUnitUs(policy)) / 1_000);
-    return {
-      ...unused,
-      remaining: unused.remaining - share.unreported,
-      resetAfterMs,
-      source: "lease",
-    };
+    const inUse = Math.ceil((share.fullAt - now) / size.unitUs);
+    share.unreported = Math.min(unreportedAt(share, policy, now) + cost, inUse);
+    share.takenAt = now;
+    const state = freshState(policy.limits, now);
+    mapLimits(policy.limits, state, (limit, own) => raise(limit, own, share.unreported));
+    return createDecision(policy, key, state, { cost, wait: 0, source: "lease" });
   }
 
   /** Charges the units that a key has in use here. If that fails, they stay uncounted, which the bound allows. */
   report({ policy, key }: Part, now: number): void {
     const share = policy.maxOvershoot > 0 && this.#shares.get(nameOfPart({ policy, key }));
     if (!share || share.unreported === 0) return;
-    const parts = [{ policy, key, cost: share.unreported }];
+    const cost = unreportedAt(share, policy, now);
+    const parts = [{ policy, key, cost }];
     share.unreported = 0;
-    if (share.fullAt > now && policy.leasable)
+    if (cost > 0 && policy.leasable)
       Promise.resolve(this.#store.run({ kind: "take", parts, chargeDenied: true })).catch(
         () => undefined,
       );
@@ -111,10 +111,16 @@ export class QuietKeys {
       else if (Math.max(share.fullAt, share.loudUntil) < now) this.#shares.delete(other!);
     }
     if (this.#shares.size >= MAX_QUIET_KEYS) return undefined;
-    const share = { fullAt: now, unreported: 0, loudUntil: now };
+    const share = { fullAt: now, unreported: 0, takenAt: now, loudUntil: now };
     this.#shares.set(ownCopy(name), share);
     return share;
   }
+}
+
+/** Leaves out the units that a bucket has regained since. Charging them would deny a caller within its limit. */
+function unreportedAt({ unreported, takenAt }: Share, { limits }: Policy, now: number): number {
+  const unitUs = Math.min(...limits.map(({ windowUs, limit }) => windowUs / limit));
+  return Math.max(unreported - Math.floor((now - takenAt) / unitUs), 0);
 }
 
 function slowestUnitUs({ limits }: Policy): number {

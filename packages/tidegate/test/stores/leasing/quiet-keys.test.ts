@@ -115,3 +115,21 @@ test("quotas, thresholds and usage are rejected with maxOvershoot", async () => 
   await assert.rejects(nodes.limiter.usage(KEY), /policy must be one without maxOvershoot/);
   await nodes.close();
 });
+
+test("units that the bucket has regained are not charged, so a caller within its limit is not denied", async () => {
+  const nodes = await createNodes();
+  for (const node of [0, 1]) await nodes.allowed(10, "k", node);
+  // The bucket is full again, but each share has regained only two units.
+  await nodes.timer.advanceMs(720_000);
+  for (const node of [0, 1]) assert.equal((await nodes.check("k", 50, node)).allowed, true);
+  await nodes.close();
+});
+
+test("a decision from a share has the reset and the nearLimit of the limit that it names", async () => {
+  const second = tokenBucket({ capacity: 20, refill: "20/s" });
+  const nodes = createHybridNodes([...limits, second], { maxOvershoot: 0.5, nearLimit: 0.5 });
+  await nodes.timer.advanceMs(3_500);
+  const { limit, remaining, resetAfterMs, nearLimit } = await nodes.check("k", 10);
+  assert.deepEqual([limit, remaining, resetAfterMs, nearLimit], [20, 10, 500, true]);
+  await nodes.close();
+});
