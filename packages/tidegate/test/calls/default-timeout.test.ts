@@ -43,3 +43,17 @@ for (const coordination of ["central", "hybrid"] as const) {
     await nodes.close();
   });
 }
+
+test("a view keeps its timeout for a lease that a caller with a shorter one has begun", async () => {
+  const { limiter, store, timer, check } = createHybridNodes();
+  await check("k");
+  store.set("hung");
+  let source = "none yet";
+  const answer = withDefaultTimeout(limiter, 400).check({ ...KEY, cost: 900 });
+  void answer.then((decision) => (source = decision.source));
+  await settled();
+  await timer.advanceMs(300).then(settled);
+  assert.equal(source, "none yet");
+  await timer.advanceMs(150).then(settled);
+  assert.equal(source, "fail-open");
+});

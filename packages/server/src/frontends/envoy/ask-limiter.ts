@@ -49,6 +49,19 @@ export function askLimiter(
   return check(options.limiter, questions);
 }
 
+const isCheck = ({ kind, noUnits }: DescriptorCall) => kind === "check" && !noUnits;
+
+/** Returns how often askLimiter() may wait for the store, one call after another. */
+export function countSteps(questions: readonly DescriptorCall[]): number {
+  if (questions.length === 1) return 1;
+  return (
+    Number(questions.some(({ kind }) => kind === "refund")) +
+    Number(questions.some(({ alternative }) => alternative)) +
+    Number(questions.some((question) => question.kind !== "refund" && !isCheck(question))) +
+    Number(questions.some(isCheck))
+  );
+}
+
 async function askInSteps(
   all: readonly DescriptorCall[],
   { limiter, refundFailed, report }: AskOptions,
@@ -63,7 +76,6 @@ async function askInSteps(
   const open = questions.filter(
     (question) => question.kind === "charge" || question.alternative !== "exhausted",
   );
-  const isCheck = ({ kind, noUnits }: DescriptorCall) => kind === "check" && !noUnits;
   await askEach(
     open.filter((question) => !isCheck(question)),
     peekOrCharge,

@@ -21,7 +21,7 @@ import { STATUS } from "../../net/http2/status.ts";
 import { by } from "../../telemetry/exposition.ts";
 import { seldom } from "../../telemetry/fault-log.ts";
 import type { FrontendContext, GrpcService } from "../frontend.ts";
-import { type AskOptions, askLimiter, type DescriptorCall } from "./ask-limiter.ts";
+import { type AskOptions, askLimiter, countSteps, type DescriptorCall } from "./ask-limiter.ts";
 import { toBytes } from "./descriptor-key.ts";
 import type { EnvoySection } from "./envoy-settings.ts";
 import { type IndexedDomain, questionsOf } from "./questions.ts";
@@ -141,19 +141,17 @@ export class RateLimitService implements GrpcService {
     };
     if (asked.length === 0) return write();
     const endSpan = tracing?.grpc(`${SERVICE}/${METHOD}`, call.metadata);
-    return andThen(askLimiter(asked, this.#optionsFor(call.head.timeoutMs)), () => {
+    const options = this.#optionsFor((call.head.timeoutMs ?? 0) / countSteps(asked));
+    return andThen(askLimiter(asked, options), () => {
       endSpan?.(STATUS.ok, (asked.find(({ isDenied }) => isDenied) ?? asked[0]!).decision);
       return write();
     });
   }
 
   /** The store gets most of the caller's timeout, but no less than the default: no caller can force a fail-open. */
-  #optionsFor(callerMs: number | undefined): AskOptions {
+  #optionsFor(callerMs: number): AskOptions {
     // In steps of 10 ms, because each timeout has a circuit.
-    const timeoutMs = Math.min(
-      10 * Math.floor((STORE_SHARE * (callerMs ?? 0)) / 10),
-      MAX_TIMEOUT_MS,
-    );
+    const timeoutMs = Math.min(10 * Math.floor((STORE_SHARE * callerMs) / 10), MAX_TIMEOUT_MS);
     if (timeoutMs <= DEFAULT_TIMEOUT_MS || !this.#context.node.isShared) return this.#askOptions;
     if (!this.#byTimeout.has(timeoutMs)) {
       const limiter = withDefaultTimeout(this.#context.limiter, timeoutMs);

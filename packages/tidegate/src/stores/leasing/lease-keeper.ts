@@ -71,7 +71,10 @@ export class LeaseKeeper {
   /** Returns the lease of a key. Creates one if there is none, or if the policy's limits have changed. */
   leaseOf(policy: Policy, key: string, now: number): Lease {
     const known = this.#leases.find(policy.name, key);
-    if (known !== undefined && isSamePolicy(known.policy, policy)) return known;
+    if (known !== undefined && isSamePolicy(known.policy, policy)) {
+      if (policy.timeoutMs > known.policy.timeoutMs) known.policy = policy;
+      return known;
+    }
     this.#sweepLater();
     if (known === undefined) return this.#leases.create(policy, key, now);
     // The limits have changed. Held units were debited from the old limits and are returned.

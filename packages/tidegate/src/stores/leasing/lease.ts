@@ -78,7 +78,8 @@ const NO_CHECKS: LeaseWaiter[] = [];
 const NO_CROSSINGS: readonly Crossing[] = [];
 
 export class Lease {
-  readonly policy: Policy;
+  /** If callers have different timeouts, the copy with the longest: they all wait for the same requests. */
+  policy: Policy;
   readonly key: string;
   readonly held = new HeldUnits();
   readonly demand: Demand;
