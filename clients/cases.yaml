@@ -270,10 +270,10 @@ cases:
 
   a job that starts late holds back the next one, although the leaky bucket is empty:
     - open: {}
-    - check: &late { policy: api, limits: [{ algorithm: leaky-bucket, rate: 20/m, queue: 10 }] }
+    - check: &late { policy: api, limits: [{ algorithm: leaky-bucket, rate: 10/m, queue: 10 }] }
     - schedule: { job: late, requests: [{ policy: many }, *late] }
     - { usage: { policy: many }, eventually: true, expect: { limits.0.held: 1 } }
-    - stall: { ms: 6000 }
+    - stall: { ms: 12000 }
     - { job: { job: late }, eventually: true, expect: { allowed: true } }
     - schedule: { <<: *late, job: next, maxWaitMs: 0 }
     - { job: { job: next }, eventually: true, expect: { allowed: false } }
