@@ -47,6 +47,17 @@ export function readSidebar() {
   }));
 }
 
+/** Returns llms.txt, the table of contents for language models. Its links lead to the Markdown of the pages. */
+export function readLlmsText(description) {
+  const lists = read(CONTENTS)
+    .match(/^## .*\n\n(- .*\n)+/gm)
+    .join("\n");
+  const link = ({ text, path }) => `[${text}](${sitePath(path)})`;
+  // The format has a colon between a link and its note.
+  const items = lists.replace(/^- \[(.+?)\](\(.+?\))([^:\n]+)/gm, "- [$1$3]$2");
+  return `# Tidegate\n\n> ${description}\n\n${replaceLinks(CONTENTS, items, link)}`;
+}
+
 export function copyPages(directory, reference, environment) {
   const address = repositoryUrl(environment);
   // The loop also visits the paths that it adds.

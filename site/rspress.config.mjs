@@ -1,8 +1,8 @@
 // Settings of the documentation site: `npm run docs`. The build fails on a dead link or anchor.
 
-import { cpSync, readFileSync, rmSync } from "node:fs";
+import { cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { copyPages, readSidebar } from "./pages.mjs";
+import { copyPages, readLlmsText, readSidebar } from "./pages.mjs";
 import { writeReference } from "./reference.mjs";
 import { writeIndexPlugin } from "./search/write-index.mjs";
 
@@ -13,23 +13,34 @@ copyPages(root, reference, process.env);
 cpSync(new URL("icon.svg", import.meta.url), join(root, "public", "icon.svg"));
 const manifest = new URL("../packages/tidegate/package.json", import.meta.url);
 const { version } = JSON.parse(readFileSync(manifest, "utf8"));
+const outDir = join(import.meta.dirname, "dist", "html");
+const description =
+  "A distributed rate limiter: a library for JavaScript, and a service for every language and proxy.";
+
+const llmsPlugin = {
+  name: "llms-text",
+  afterBuild() {
+    cpSync(root, outDir, { recursive: true, filter: (path) => path !== join(root, "public") });
+    writeFileSync(join(outDir, "llms.txt"), readLlmsText(description));
+  },
+};
 
 // biome-ignore lint/style/noDefaultExport: Rspress reads the default export.
 export default {
   root,
-  outDir: join(import.meta.dirname, "dist", "html"),
+  outDir,
   title: "Tidegate",
-  description:
-    "A distributed rate limiter: a library for JavaScript, and a service for every language and proxy.",
+  description,
   icon: new URL("icon.svg", import.meta.url),
   logo: "/icon.svg",
   logoText: "Tidegate",
   globalStyles: join(import.meta.dirname, "style.css"),
   globalUIComponents: [join(import.meta.dirname, "tabs.mjs")],
-  plugins: [writeIndexPlugin()],
+  plugins: [writeIndexPlugin(), llmsPlugin],
   search: { searchHooks: join(import.meta.dirname, "search", "hooks.mjs") },
   // Links end in .html, so that any file server can serve the site.
   route: { cleanUrls: false },
+  // The pages are Markdown already, so llmsPlugin only copies them.
   llms: false,
   // A sitemap needs a public address.
   sitemap: false,

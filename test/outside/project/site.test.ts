@@ -107,6 +107,22 @@ const QUESTIONS = {
   timeout: "failures",
   "skip health checks": "middleware",
   "reset a user's counter": "calls",
+  "server action": "recipes/server-actions",
+  SvelteKit: "recipes/sveltekit",
+  Prisma: "stores",
+  "GraphQL cost": "recipes/graphql",
+  "does it work on Vercel": "faq",
+  "AWS Lambda": "faq",
+  Supabase: "faq",
+  "is MySQL supported": "faq",
+  ElastiCache: "faq",
+  "whitelist a customer": "policies",
+  "ban an abusive user": "policies",
+  "limit each MCP tool": "recipes/mcp",
+  "OTP SMS codes": "faq",
+  "does it stop DDoS": "faq",
+  GDPR: "faq",
+  "monthly quota per API key": "recipes/plans",
 };
 
 test("the search answers questions", async (t) => {
@@ -135,6 +151,15 @@ test("the search answers questions", async (t) => {
     await page.getByText("For Hono 4").waitFor();
     assert.equal(await page.locator(".tab:visible").count(), 1);
   });
+});
+
+test("llms.txt leads to the Markdown of every page in the sidebar", async () => {
+  const get = async (path: string) => (await fetch(base + path)).text();
+  const text = await get("llms.txt");
+  assert.match(text, /^# Tidegate\n\n> .+\n\n## Start\n/);
+  const links = [...text.matchAll(/^- \[.+?\]\((\S+\.md)\)(: .+)?$/gm)];
+  assert.equal(links.length, read("docs/README.md").match(/^- /gm)!.length);
+  for (const [, path] of links) assert.match(await get(path!), /^# /m, path);
 });
 
 test("the browser builds no index, and the one of the build has only pages for users", () => {
