@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
+import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { promisify } from "node:util";
@@ -72,14 +73,40 @@ test("an application appears, a key is blocked, and a policy returns to its code
   await see(page, "From the code of shop");
   await visit(page, "nodes");
   await see(page, /^Application$/);
+  const own = page.locator(".card", { hasText: "Dashboard: it checks no requests" });
+  assert.doesNotMatch(await own.innerText(), /File|Leases/);
+  assert.match(await ask("nodes"), /revision \d+, dashboard\n/);
   await assertUsable(page);
 
   // The dashboard takes no share of the limits in an outage.
   await eventually(async () => assert.equal(await redis.client.zcard("shop:nodes"), 1));
+
+  const other = createLimiter({
+    store: redisStore({ url: redis.url, prefix: "shop" }),
+    policies: { login: { limits: [tokenBucket({ capacity: 9, refill: "1/m" })] } },
+  });
+  t.after(() => other.close());
+  await joinDashboard(other, { name: "blog" });
+  await see(own, "define login differently");
+  await other.close();
 
   await page.close();
   running.child.kill();
   const { stdout, stderr } = await running;
   assert.match(stdout, /Prefix +shop\n.*joinDashboard/s);
   assert.match(stderr, /"addresses":\{"admin":\{[^}]*\}\}/);
+});
+
+test("the banner lists only the callers that can use the dashboard", async (t) => {
+  const redis = await startRedis();
+  const line = `${COMMAND} ${redis.url} --port ${await freePort()} --banner`;
+  const env = { ...process.env, TIDEGATE_ADMIN_TOKEN: "0123456789abcdef".repeat(3) };
+  const child = execFile(process.execPath, [TIDEGATE_COMMAND, ...line.split(" ")], { env });
+  t.after(() => {
+    child.kill();
+    return redis.stop();
+  });
+  const [banner] = await once(child.stdout!, "data");
+  assert.match(banner, /Callers +admin: /);
+  assert.doesNotMatch(banner, /anonymous/);
 });

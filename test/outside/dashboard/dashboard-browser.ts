@@ -68,6 +68,13 @@ export const see = (within: Page | Locator, text: string | RegExp) =>
 export const press = (within: Page | Locator, name: string) =>
   within.getByRole("button", { name, exact: true }).first().click();
 
+/** Moves the cursor to the end of the first chart. */
+export async function pointAtLastStep(page: Page): Promise<void> {
+  const chart = page.locator(".u-over").first();
+  await chart.hover();
+  await chart.hover({ position: { x: (await chart.boundingBox())!.width - 2, y: 20 } });
+}
+
 /** Submits the open form. */
 export async function submit(page: Page, reason = "ticket 7"): Promise<void> {
   await page.getByLabel("Reason").fill(reason);

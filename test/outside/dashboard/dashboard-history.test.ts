@@ -16,6 +16,7 @@ import {
   check,
   openDashboard,
   POLICIES,
+  pointAtLastStep,
   press,
   save,
   see,
@@ -106,11 +107,43 @@ test("three clicks find who was denied at 03:00, by which limit, and whether Red
   await page.getByLabel("To", { exact: true }).fill("2027-02-02T04:30");
   await press(page, "Show");
   await see(card(page, "Events"), "for 20 min");
+  await pointAtLastStep(page);
   await see(card(page, "Requests").locator(".u-legend"), /04:29:00 UTC$/);
   await visit(page, `policy?name=login&at=${Date.parse(at("04:05")) / 1_000}`);
   await see(page, "store outage: ");
   await visit(page, "key?policy=api&key=nobody&last=24h");
   await see(page, "This key has no history in this range");
+});
+
+test("a first visit fills the chart with the traffic so far, and leads with numbers on a phone", async (t) => {
+  let page: Page;
+  t.after(() => page?.close());
+  const { timers, jump } = createClock(at("09:00"));
+  const limits = [{ algorithm: "sliding-log", limit: 3, window: "1d" }] as const;
+  const node = await startRecording(t, { policies: { api: { limits } } }, timers);
+  for (let sent = 0; sent < 5; sent += 1) await node.check("ann");
+  jump(70_000);
+  await node.check("bob");
+  page = await openDashboard(t, { adminPort: node.service.addresses.admin.port }, "", at("09:01"));
+  const legendIs = (...values: string[]) =>
+    eventually(async () =>
+      assert.deepEqual(await page.locator(".u-value").allInnerTexts(), values),
+    );
+  await see(page, "Local access only");
+  await legendIs("all 3 min", "4", "2");
+  await pointAtLastStep(page);
+  await legendIs("2 Feb, 09:01:00 UTC, so far", "1", "0");
+  await page.getByRole("link", { name: "1h" }).click();
+  await legendIs("all 61 min", "4", "2");
+  await visit(page, "key?policy=api&key=ann");
+  await legendIs("all 3 min", "3", "2", "at the peak", "3", "3");
+
+  await page.setViewportSize({ width: 400, height: 700 });
+  const from = page.getByLabel("From", { exact: true });
+  assert.equal(await from.isVisible(), false);
+  await page.getByText("Custom", { exact: true }).click();
+  await from.waitFor();
+  await assertUsable(page);
 });
 
 test("a key whose costly requests are denied is not green, and its form opens with the limit in force", async (t) => {
@@ -184,7 +217,7 @@ test("with the permission read alone, no page has a button that changes somethin
   for (const path of ["policy?name=api", "key?policy=api&key=vip", "changes"]) {
     await visit(page, path);
     await see(page.locator("main"), "vip");
-    const buttons = await page.locator("main button").allInnerTexts();
+    const buttons = await page.locator("main button").allTextContents();
     assert.deepEqual(
       buttons.filter((name) => !name.startsWith("Show") && name !== "Apply"),
       [],

@@ -11,6 +11,7 @@ import {
   check,
   openDashboard,
   POLICIES,
+  pointAtLastStep,
   press,
   save,
   see,
@@ -112,6 +113,7 @@ test("in an outage, the other node is unknown, and the warning links to its poli
   await page.reload();
   await see(page, "per minute, partly unknown");
   await assertUsable(page);
+  await pointAtLastStep(page);
   await see(page.locator(".u-legend"), ", so far");
   const events = (await page.getByText("Redis is still down.").boundingBox())!;
   assert.ok(events.y + events.height < 900, "the outage is on the first screen");

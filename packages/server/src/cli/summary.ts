@@ -41,12 +41,18 @@ export function sayPeers(
 }
 
 /** Returns table rows about TLS and the callers; none if they are not configured. */
-export function sayAccess({ access, tls }: Configuration): TableRow[] {
+export function sayAccess(
+  { access, tls }: Configuration,
+  { onlyAdminPort = false } = {},
+): TableRow[] {
   const clients = tls.clientCa && `, client certificates are ${tls.clientCertificate}`;
   const callers = Object.entries({
     ...(access?.anonymous && { anonymous: access.anonymous }),
     ...access?.callers,
-  });
+  }).filter(
+    ([, { permissions }]) =>
+      !onlyAdminPort || permissions.some((name) => name === "read" || name === "admin"),
+  );
   const lines = callers.map(([name, { permissions, policies }]) => {
     return `${name}: ${permissions.join(", ")} for ${policies ? sayFirst(policies) : "all policies"}`;
   });

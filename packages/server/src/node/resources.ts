@@ -178,6 +178,7 @@ const policyTraffic = resource(
 const nodeStatus = resource("Node", {
   name: text(),
   application: v.optional(text("Name of the application that has joined. Absent for a service")),
+  isDashboard: optionalOf(v.boolean(), "True for `tidegate dashboard`, which checks no requests"),
   version: text(),
   startedAt: time(),
   store: text('"memory", or the URL of Redis without its password'),

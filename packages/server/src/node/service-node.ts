@@ -57,7 +57,7 @@ export interface ServiceNode extends WatchedLimiter {
 }
 
 type NodeParts = WatchedLimiter &
-  Pick<NodeSurroundings, "logger"> &
+  Pick<NodeSurroundings, "logger" | "onlyWatches"> &
   Pick<ServiceNode, "configuration" | "control" | "timers">;
 
 /** @throws TidegateError INVALID_OPTION if the configuration is wrong, or the file of changes cannot be read. */
@@ -89,8 +89,8 @@ export async function openNode(
       isStopping: () => watched.readiness.draining,
       report: (problems) => control.problems.set("counts", problems),
     });
-    const { timers, logger } = around;
-    return createNode({ ...watched, configuration, control, timers, logger });
+    const { timers, logger, onlyWatches = false } = around;
+    return createNode({ ...watched, configuration, control, timers, logger, onlyWatches });
   } catch (error) {
     await watched.close();
     throw error;
@@ -132,6 +132,7 @@ function createNode(options: NodeParts): ServiceNode {
   const report = withoutOverlap(() => {
     const status = {
       name,
+      ...(options.onlyWatches && { isDashboard: true }),
       startedAt,
       version: readVersion(),
       store: options.storeName,

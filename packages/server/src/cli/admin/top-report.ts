@@ -90,10 +90,12 @@ export function writeNodes({ nodes, degraded }: Omit<ServiceStatus, "traffic">):
 function sayNode(node: NodeStatus): string[] {
   const { version, startedAt, store, readiness, revision, fileHash, problems } = node;
   const { ready, draining, gossip } = readiness;
-  const written = node.application ? "code" : "file";
+  const written = node.isDashboard
+    ? "dashboard"
+    : `${node.application ? "code" : "file"} ${fileHash}`;
   const state = draining ? "stopping" : ready ? "ready" : "not ready";
   return [
-    `${state}, version ${version}, started at ${startedAt}, revision ${revision}, ${written} ${fileHash}`,
+    `${state}, version ${version}, started at ${startedAt}, revision ${revision}, ${written}`,
     ...(node.application ? [`application ${node.application}`] : []),
     `store ${store}: ${readiness.store}`,
     ...(gossip

@@ -81,7 +81,7 @@ function writeDashboardBanner({
     ["Open", [`${configuration.tls.cert ? "https" : "http"}://${authority(addresses.admin)}`]],
     ["Redis", [sayStore(configuration) + down]],
     ["Prefix", [configuration.redis.prefix]],
-    ...sayAccess(configuration),
+    ...sayAccess(configuration, { onlyAdminPort: true }),
     ["From", file ? [file] : []],
   ]);
   return `

@@ -2,9 +2,9 @@
 
 import { useLayoutEffect, useRef } from "preact/hooks";
 import uPlot from "uplot";
-import { localTime, short } from "./format.js";
+import { duration, localTime, short } from "./format.js";
 import { html } from "./html.js";
-import { between, withRange } from "./range.js";
+import { between, currentRange, withRange } from "./range.js";
 
 /** @import { History } from "../../../../node/history-resources.ts" */
 
@@ -54,14 +54,35 @@ const DARK = matchMedia("(prefers-color-scheme: dark)");
 /** @param {Omit<Props, "history"> & { history: History | undefined }} props */
 export function Chart(props) {
   if (props.history === undefined || props.lines.length === 0) {
-    const text =
-      props.history?.isOn && props.history.gaps.length === 0
-        ? "Nothing to draw in this range."
-        : "Unknown.";
+    const text = whyEmpty(props.history);
     return html`<p class="empty ${props.isSmall ? "small-chart" : ""}">${text}</p>`;
   }
   const key = [props.history.isUnfinished, ...props.lines.map(({ label }) => label)].join();
   return html`<${Plot} key=${key} ...${props} />`;
+}
+
+/** @param {History | undefined} history */
+function whyEmpty(history) {
+  if (!history?.isOn || history.gaps.length > 0) return "Unknown.";
+  return currentRange() || history.policies.length > 0
+    ? "Nothing to draw in this range."
+    : "New requests take about 20 seconds to appear here.";
+}
+
+/**
+ * "Now" begins a step before the first request or fault of its hour, so that young traffic fills the chart. All charts
+ * of a page begin together.
+ * @param {History} history
+ */
+function firstStep({ from, stepMs, policies, events, gaps }) {
+  if (currentRange() || gaps.length > 0) return 0;
+  const requests = policies
+    .map(({ points }) => points.findIndex(({ allowed, denied }) => allowed + denied > 0))
+    .filter((index) => index >= 0);
+  const faults = events
+    .filter(({ kind }) => isFault(kind))
+    .map(({ at }) => Math.floor((Date.parse(at) - Date.parse(from)) / stepMs));
+  return requests.length > 0 ? Math.max(0, Math.min(...requests, ...faults) - 1) : 0;
 }
 
 /** @param {Props} props */
@@ -69,28 +90,32 @@ function Plot({ title, history, lines, isSmall = false }) {
   const element = useRef(/** @type {HTMLElement | null} */ (null));
   const plot = useRef(/** @type {uPlot | undefined} */ (undefined));
   const events = useRef(history.events);
-  events.current = history.events;
   const from = secondsOf(history.from);
   const step = history.stepMs / 1_000;
   const steps = Math.round((secondsOf(history.to) - from) / step);
   // One more point ends the last step.
   const times = Array.from({ length: steps + 1 }, (_, index) => from + index * step);
+  const first = firstStep(history);
+  events.current = history.events.filter(
+    ({ at }) => first === 0 || secondsOf(at) >= from + first * step,
+  );
   // If a part of the history is missing, an empty step is unknown, not zero.
   const isUnknown = (/** @type {number} */ index) =>
     history.gaps.length > 0 &&
     !lines.some(({ values }) => typeof values !== "number" && values[index]);
-  // A line would drop at an unfinished step. So it ends before that step, whose count is a dot at the last point.
-  const lastWhole = Math.max(steps - (history.isUnfinished ? 2 : 1), 0);
-  const indexes = times.map((_, index) =>
-    index === steps ? steps - 1 : Math.min(index, lastWhole),
-  );
-  const columns = lines.map(({ values }) =>
-    indexes.map((index) =>
-      typeof values === "number" ? values : isUnknown(index) ? null : (values[index] ?? 0),
-    ),
-  );
+  const columns = lines.map(({ values }) => {
+    if (typeof values === "number") return times.slice(first).map(() => values);
+    const counts = times
+      .slice(1)
+      .map((_, index) => (isUnknown(index) ? null : (values[index] ?? 0)));
+    const last = counts.pop() ?? null;
+    const before = counts.at(-1) ?? null;
+    // A line must not drop at an unfinished step. It then ends before that step, whose count is only a dot.
+    const drops = history.isUnfinished && Number(last) < Number(before);
+    return [...counts, drops ? before : last, last].slice(first);
+  });
   /** @type {uPlot.AlignedData} */
-  const data = [times, ...columns];
+  const data = [times.slice(first), ...columns];
   useLayoutEffect(() => plot.current?.setData(data));
   useLayoutEffect(() => {
     const parent = /** @type {HTMLElement} */ (element.current);
@@ -180,10 +205,21 @@ function plotOptions(lines, isSmall, isUnfinished) {
       ? new Date(seconds * 1_000).toLocaleDateString("en-GB", { day: "numeric", month: "short" })
       : time;
   };
-  /** Without a cursor, the legend has the last step. @type {(format: typeof clock) => uPlot.Series.Value} */
+  /** A limit applies to one step, so a total beside it would mislead. */
+  const hasLimit = lines.some(({ values }) => typeof values === "number");
+  /** @param {uPlot} plot @param {number} series */
+  const summary = ({ data }, series) => {
+    const values = Array.from(data[series] ?? [], Number);
+    if (hasLimit) return series === 0 ? "at the peak" : short(Math.max(...values));
+    if (series === 0) return `all ${duration(1_000 * (Number(values.at(-1)) - Number(values[0])))}`;
+    // The last step has two points, and its count is in the second.
+    return short(values.toSpliced(-2, 1).reduce((sum, value) => sum + value, 0));
+  };
+  /** Without a cursor, the legend sums up the chart. @type {(format: typeof clock) => uPlot.Series.Value} */
   const legend = (format) => (plot, _value, series, index) => {
-    const isLast = (index ?? Infinity) >= plot.data[0].length - 2;
-    const value = plot.data[series]?.at(isLast ? (series === 0 ? -2 : -1) : Number(index));
+    if (typeof index !== "number") return summary(plot, series);
+    const isLast = index >= plot.data[0].length - 2;
+    const value = plot.data[series]?.at(isLast ? (series === 0 ? -2 : -1) : index);
     if (typeof value !== "number") return "unknown";
     return format(value) + (series === 0 && isLast && isUnfinished ? ", so far" : "");
   };
@@ -239,7 +275,9 @@ function seriesOf({ label, tone, values, isPart }, isUnfinished) {
       fill: () => colour("surface"),
       filter: ({ data }) => (hasDot ? [data[0].length - 1] : null),
     },
-    paths: (plot, series, first, last) =>
-      stepped?.(plot, series, first, last - Number(hasDot)) ?? null,
+    paths: (plot, series, first, last) => {
+      const drops = plot.data[series]?.at(-1) !== plot.data[series]?.at(-2);
+      return stepped?.(plot, series, first, last - Number(drops)) ?? null;
+    },
   });
 }

@@ -27,6 +27,10 @@ export function Card({ title, aside, children }) {
   </section>`;
 }
 
+/** Shows the names between backticks as code. @param {string} sentence */
+export const withCode = (sentence) =>
+  sentence.split(/`([^`]+)`/).map((part, index) => (index % 2 ? html`<code>${part}</code>` : part));
+
 /** Strangers choose keys, so invisible characters are shown as escapes. @param {{ value: string }} props */
 export function Key({ value }) {
   const visible = value.replace(

@@ -5,7 +5,7 @@ import { useLayoutEffect, useState } from "preact/hooks";
 import { hasToken, isAccessProblem, setToken, useResource } from "./api.js";
 import { ChangeDialog } from "./change-dialog.js";
 import { ChangesPage, undoForm } from "./changes-page.js";
-import { Loading, PageHead } from "./components.js";
+import { Loading, PageHead, withCode } from "./components.js";
 import { linkTo, pageOf, withLocalTimes } from "./format.js";
 import { html } from "./html.js";
 import { KeyPage } from "./key-page.js";
@@ -30,6 +30,8 @@ const PAGES = new Map([
   ["changes", ChangesPage],
 ]);
 const MENU = { "": "Overview", nodes: "Nodes", changes: "Changes" };
+const LOCAL_ONLY =
+  "Only browsers on the dashboard's machine have access. Set TIDEGATE_ADMIN_TOKEN to sign in from elsewhere.";
 
 const UnknownPage = () =>
   html`<${PageHead} title="Unknown page" note="Choose a page from the menu." />`;
@@ -83,13 +85,16 @@ function Header({ page, caller, isLive }) {
     ([name, label]) =>
       html`<a href=${linkTo(name)} aria-current=${name === page && "page"}>${label}</a>`,
   );
+  const isLocal = !hasToken() && caller === "local";
   return html`<header>
     <p class="brand"><img src="dashboard/icon.svg" alt="" />Tidegate</p>
     <nav aria-label="Pages">${links}</nav>
     <${SearchForm} />
     <div class="actions caller">
       <span class="badge ${isLive ? "good" : "bad"}">${isLive ? "live" : "offline"}</span>
-      <span class="muted">${hasToken() || caller !== "local" ? `Signed in as ${caller}` : "No sign-in"}</span>
+      <span class="muted" title=${isLocal ? LOCAL_ONLY : undefined}>
+        ${isLocal ? "Local access only" : `Signed in as ${caller}`}
+      </span>
       ${hasToken() && html`<button onClick=${() => setToken()}>Sign out</button>`}
     </div>
   </header>`;
@@ -143,9 +148,10 @@ function Linked({ sentence, since }) {
     const name = policies.find((policy) => policy.name === part.replaceAll("`", ""))?.name;
     return name ? link("policy", name, { name }) : part;
   });
-  if (parts.some((part) => typeof part !== "string")) return parts;
+  const shown = parts.map((part) => (typeof part === "string" ? withCode(part) : part));
+  if (parts.some((part) => typeof part !== "string")) return shown;
   const isOverload = sentence.includes(" is overloaded: ");
-  return html`${parts} · ${isOverload ? link("", "See the traffic") : link("nodes", "See the nodes")}`;
+  return html`${shown} · ${isOverload ? link("", "See the traffic") : link("nodes", "See the nodes")}`;
 }
 
 /** @param {{ change: ChangeEntry, open: (form: Form) => void, dismiss: () => void }} props */

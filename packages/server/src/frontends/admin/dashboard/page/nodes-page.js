@@ -1,6 +1,6 @@
 // The nodes that answer: their versions, store, leases and gossip.
 
-import { Card, Facts, PageHead } from "./components.js";
+import { Card, Facts, PageHead, withCode } from "./components.js";
 import { duration, exact, localTime, plural } from "./format.js";
 import { Events, Range, useHistory } from "./history.js";
 import { html } from "./html.js";
@@ -54,17 +54,19 @@ function NodeCard({ node, reference = node, filesDiffer }) {
     ({ address, state, reason: cause }) =>
       html`<p>${address} ${badge(state, state === "reachable")} ${cause}</p>`,
   );
+  const isCompared = filesDiffer && !node.application && !reference.isDashboard;
+  const hash = isCompared ? compared("fileHash") : node.fileHash;
   const facts = {
+    Role: node.isDashboard ? "Dashboard: it checks no requests" : undefined,
     Application: node.application,
     Version: compared("version"),
     Started: localTime(node.startedAt),
     Problems: node.problemsSince && `since ${localTime(node.problemsSince)}`,
     Revision: compared("revision"),
-    [node.application ? "Code" : "File"]:
-      filesDiffer && !node.application ? compared("fileHash") : node.fileHash,
+    [node.application ? "Code" : "File"]: node.isDashboard ? undefined : hash,
     Store: html`${node.store} ${node.store !== "memory" && badge(store, store === "reachable")}`,
     Circuit: circuits.length > 0 ? circuitLines : undefined,
-    Leases: leases.length > 0 ? leases : "none",
+    Leases: node.isDashboard ? undefined : leases.length > 0 ? leases : "none",
     Gossip:
       gossip &&
       `${exact(gossip.reachable)} of ${exact(gossip.nodes)} reachable, lag ${duration(gossip.lagMs)}`,
@@ -73,7 +75,7 @@ function NodeCard({ node, reference = node, filesDiffer }) {
     Peers: peers.length > 0 ? peers : undefined,
   };
   return html`<${Card} title=${node.name} aside=${badge(ready ? "ready" : draining ? "draining" : "starting", ready)}>
-    ${node.problems.map((problem) => html`<p class="notice warn">${problem}</p>`)}
+    ${node.problems.map((problem) => html`<p class="notice warn">${withCode(problem)}</p>`)}
     <${Facts} of=${facts} />
   <//>`;
 }

@@ -62,11 +62,14 @@ export function RangePicker({ present = "Now" }) {
   };
   return html`<div class="range">
     <nav aria-label="Time range">${links}</nav>
-    <form class="actions" onSubmit=${withFields(submit)}>
-      <${TimeField} name="From" time=${(range ?? lastMinutes(60)).from} />
-      <${TimeField} name="To" time=${range?.to ?? iso(Date.now() + MINUTE_MS)} />
-      <button>Show</button>
-    </form>
+    <details open=${!chosen}>
+      <summary>Custom</summary>
+      <form class="actions" onSubmit=${withFields(submit)}>
+        <${TimeField} name="From" time=${(range ?? lastMinutes(60)).from} />
+        <${TimeField} name="To" time=${range?.to ?? iso(Date.now() + MINUTE_MS)} />
+        <button>Show</button>
+      </form>
+    </details>
   </div>`;
 }
 
