@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
-import { test } from "node:test";
+import { type TestContext, test } from "node:test";
 import { promisify } from "node:util";
 import { createLimiter, tokenBucket } from "tidegate";
 import { redisStore } from "tidegate/redis";
@@ -20,6 +20,17 @@ const COMMAND = /^tidegate (.+) redis:\S+$/m.exec(PAGE)![1];
 
 const tidegate = (line: string) =>
   promisify(execFile)(process.execPath, [TIDEGATE_COMMAND, ...line.split(" ")]);
+
+/** Joins a second application, which defines `login` differently. */
+async function joinBlog(t: TestContext, url: string) {
+  const limiter = createLimiter({
+    store: redisStore({ url, prefix: "shop" }),
+    policies: { login: { limits: [tokenBucket({ capacity: 9, refill: "1/m" })] } },
+  });
+  t.after(() => limiter.close());
+  await joinDashboard(limiter, { name: "blog" });
+  return limiter;
+}
 
 test("an application appears, a key is blocked, and a policy returns to its code", async (t) => {
   const redis = await startRedis();
@@ -81,12 +92,7 @@ test("an application appears, a key is blocked, and a policy returns to its code
   // The dashboard takes no share of the limits in an outage.
   await eventually(async () => assert.equal(await redis.client.zcard("shop:nodes"), 1));
 
-  const other = createLimiter({
-    store: redisStore({ url: redis.url, prefix: "shop" }),
-    policies: { login: { limits: [tokenBucket({ capacity: 9, refill: "1/m" })] } },
-  });
-  t.after(() => other.close());
-  await joinDashboard(other, { name: "blog" });
+  const other = await joinBlog(t, redis.url);
   await see(own, "define login differently");
   await other.close();
 
