@@ -20,6 +20,7 @@ const NAMES: Readonly<Record<ContenderName, string>> = {
 };
 const OVER = "units over the limit";
 const COMMANDS = "Redis commands per request";
+const REDIS_TIME = "Redis CPU per request";
 const UPDATES = "key updates per request";
 /** Leases must save nine of ten commands, compared with one for each request. */
 const COMMANDS_AT_MOST = 0.1;
@@ -58,25 +59,30 @@ async function runContenders(workload: Workload, { quick }: Effort): Promise<Sec
 
 function answerOf(sections: readonly Section[]): Answer {
   const all = (column?: string) => sections.map((one) => figure(one, NAMES.hybrid, column).value);
-  const percent = (share: number) => show(100 * share, "%");
+  const sayTime = (section: Section) => {
+    const [hybrid, central] = [NAMES.hybrid, NAMES.central].map(
+      (name) => figure(section, name, REDIS_TIME).value,
+    );
+    return `${section.title}: **${show(hybrid! / central!, "ratio")}**.`;
+  };
   const over = all(OVER).reduce((sum, units) => sum + units);
   const bar = (section: Section, contender: string) => {
-    const { value, unit } = figure(section, contender, COMMANDS);
+    const { value, unit } = figure(section, contender, REDIS_TIME);
     const tone = contender === NAMES.hybrid ? ("ours" as const) : ("other" as const);
     return { label: `${section.title}, ${contender}`, value, text: show(value, unit), tone };
   };
   return {
-    question: "How many calls to Redis does hybrid save?",
+    question: "How much work does hybrid save Redis?",
     text:
-      `In each of ${sections.length} workloads, ${NODES} nodes with \`hybrid\` send at least ` +
-      `**${percent(1 - Math.max(...all(COMMANDS)))} fewer** commands than one per request. A command can update ` +
-      `many keys: Redis writes up to ${show(Math.max(...all(UPDATES)), "per request")} values per request. The ` +
+      `At ${count(PER_SECOND)} requests a second on ${NODES} nodes, Redis needs this part of the processor time ` +
+      `that it needs with \`central\`. ${sections.map(sayTime).join(" ")} Leases pay only for busy keys: see ` +
+      "[ordinary traffic](measurements/hybrid.md#ordinary-traffic). The " +
       `nodes allow **${count(over)} units over the limit**, and at least ${show(Math.min(...all()), "of ideal")} ` +
       "as much as one ideal limiter.",
     name: "hybrid",
     chart: {
-      title: COMMANDS,
-      hint: "less is better; a limiter without batches sends 1",
+      title: REDIS_TIME,
+      hint: "less is better",
       groups: sections.map((section) => [bar(section, NAMES.hybrid), bar(section, NAMES.central)]),
     },
     section: sections[0]!,
@@ -108,7 +114,7 @@ function row(contender: string, result: RunResult): Measurement {
       { title: OVER, unit: "units", value: result.over },
       each(COMMANDS, redis.calls),
       each(UPDATES, redis.updates),
-      us("Redis CPU per request", redis.cpuUs / requests),
+      us(REDIS_TIME, redis.cpuUs / requests),
       us("node CPU per request", nodeCpuUs / requests),
       us("p50", 1_000 * latency.percentile(0.5)),
       us("p99", 1_000 * latency.percentile(0.99)),

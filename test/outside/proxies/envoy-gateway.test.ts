@@ -5,8 +5,6 @@ import { once } from "node:events";
 import { type TestContext, test } from "node:test";
 import { parseDuration } from "tidegate/validation";
 import { parse } from "yaml";
-import { translateVariables } from "../../../packages/server/src/cli/ratelimit/variables.ts";
-import { valueAt } from "../../../packages/server/src/config/settings.ts";
 import { startRatelimit } from "../../../packages/server/test/cli/ratelimit-support.ts";
 import { requestOf } from "../../../packages/server/test/frontends/envoy/support.ts";
 import { codeBlocks } from "../../support/code-blocks.ts";
@@ -140,9 +138,10 @@ test("quotas and metadata of xDS work as those of a file", async (t) => {
 test("the page names the default admin port, and a timeout for Envoy above that of the policies", () => {
   assert.match(forward!, / 8082\n$/);
   const { rateLimit, provider } = parse(values!).config.envoyGateway;
-  const [{ name, value }] = provider.kubernetes.rateLimitDeployment.container.env;
-  const { settings, warnings } = translateVariables({ [name]: value });
-  const storeTimeout = valueAt(settings, "envoy.fileDefaults.timeout") as string;
-  assert.deepEqual(warnings, []);
-  assert.ok(parseDuration("timeout", rateLimit.timeout) > parseDuration("timeout", storeTimeout));
+  assert.equal(
+    provider.kubernetes.rateLimitDeployment.container.env,
+    undefined,
+    "the policies follow that of Envoy",
+  );
+  assert.ok(0.8 * parseDuration("timeout", rateLimit.timeout) > parseDuration("timeout", "50ms"));
 });
