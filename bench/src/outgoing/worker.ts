@@ -73,6 +73,14 @@ const CLIENTS = {
       // A process must not count as gone on a busy machine.
       clientTimeout: 600_000,
     });
+    // It was dropped all the same under load. See findings/bottleneck-does-not-rejoin-after-a-pause.sh.
+    const run = bottleneck._store.runScript.bind(bottleneck._store);
+    bottleneck._store.runScript = (...script: unknown[]) =>
+      run(...script).catch(async (error: Error) => {
+        if (!error.message.endsWith("UNKNOWN_CLIENT")) throw error;
+        await run("register_client", [bottleneck.queued()]);
+        return run(...script);
+      });
     bottleneck.on("failed", (error: { retryAfterMs?: number }) => error.retryAfterMs);
     return bottleneck.wrap(async () => {
       const response = await fetch(url);
