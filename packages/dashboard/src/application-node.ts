@@ -48,7 +48,7 @@ export class ApplicationNode {
   readonly #control: Follower;
   readonly #cluster: ThroughRedis;
   readonly #recorder: Recorder;
-  readonly #stops: (() => void)[] = [];
+  readonly #stops: (() => unknown)[] = [];
   #shedAtMs = Number.NEGATIVE_INFINITY;
   #isClosed = false;
 
@@ -99,6 +99,7 @@ export class ApplicationNode {
       logger,
     });
     this.#stops.push(
+      link.listen({ onWarning: (warning) => telemetry.onWarning(warning) }),
       timers.every(ROTATE_EVERY_MS, () => telemetry.rotate()),
       timers.every(1_000, publisher.publishIfDue),
     );
@@ -108,8 +109,8 @@ export class ApplicationNode {
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    for (const stop of this.#stops) stop();
-    await Promise.all([this.#recorder.close(LAST_WRITE_MS), this.#control.stop()]);
+    const stopped = this.#stops.map((stop) => stop());
+    await Promise.all([...stopped, this.#recorder.close(LAST_WRITE_MS), this.#control.stop()]);
     await this.#cluster.close();
   }
 

@@ -89,10 +89,16 @@ describe("a first check", { skip: withoutRedis }, () => {
           });
           context.after(() => limiter.close());
           const startedMs = performance.now();
-          const first = limiter.check(request);
+          // With hybrid, the third check waits for a lease.
+          const first = Promise.all(
+            [1, 2, 3].map(() => limiter.check({ ...request, key: `${gate.port}` })),
+          );
           await eventually(() => assert.ok(performance.now() - startedMs > 100));
           gate.open();
-          assert.equal((await first).source, coordination === "central" ? "store" : "lease");
+          assert.deepEqual(
+            (await first).map(({ source }) => source),
+            ["store", "store", coordination === "central" ? "store" : "lease"],
+          );
         });
       });
     }

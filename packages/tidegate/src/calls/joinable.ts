@@ -4,7 +4,7 @@
 import type { Limiter } from "../limiter.ts";
 import { compilePolicy } from "../policy/coordination-rules.ts";
 import type { StoreLink } from "../ports/store.ts";
-import type { CircuitChange, InternalTelemetry, Warning } from "../ports/telemetry.ts";
+import type { CircuitChange, InternalTelemetry } from "../ports/telemetry.ts";
 import type { CallContext } from "./call-context.ts";
 
 /** If the shape of Joinable changes, so must this name. */
@@ -40,7 +40,6 @@ export class StoreEvents {
     | {
         onCircuitChange(change: CircuitChange): void;
         shed(): void;
-        onWarning(warning: Warning): void;
       }
     | undefined;
   heldUnits: () => Iterable<ReadonlyMap<string, number>> = () => [];
@@ -51,10 +50,6 @@ export class StoreEvents {
       onCircuitChange: (change) => {
         hooks?.onCircuitChange?.(change);
         this.listener?.onCircuitChange(change);
-      },
-      onWarning: (warning) => {
-        hooks?.onWarning?.(warning);
-        this.listener?.onWarning(warning);
       },
       shed: () => {
         hooks?.shed?.();

@@ -4,7 +4,7 @@
 const MEMORY_S = 0.5;
 
 export class Demand {
-  /** Requests since the last pause. */
+  /** Recent requests. Each pause halves them, so a single one does not make a busy key rare. */
   streak = 0;
   /** Units requested since the last call of `rateAt()`. */
   requested = 0;
@@ -22,7 +22,7 @@ export class Demand {
   }
 
   add(units: number, now: number): void {
-    if (now - this.requestedAt > this.pauseUs) this.streak = 0;
+    if (now - this.requestedAt > this.pauseUs) this.streak = Math.floor(this.streak / 2);
     if (units > 0) this.streak += 1;
     this.requested += units;
     this.requestedAt = now;

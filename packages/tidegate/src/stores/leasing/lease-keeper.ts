@@ -25,7 +25,7 @@ const LEASES_PER_STEP = 1_000;
 /** With this many open lease requests, the store decides lists with new keys. A fifth of the most calls in flight. */
 const CROWDED = 100;
 
-/** A key is rare for this many requests after a pause. */
+/** A key is rare up to this many recent requests. */
 const RARE_REQUESTS = 2;
 
 export interface LeaseKeeperOptions extends Timing {

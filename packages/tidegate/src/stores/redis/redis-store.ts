@@ -7,6 +7,7 @@ import { IS_WORKER } from "../../platform/node-module.ts";
 import { type Store, wrapStore } from "../../ports/handles.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Scheduler } from "../../ports/scheduler.ts";
+import type { StoreLink } from "../../ports/store.ts";
 import { microtaskScheduler, systemScheduler, systemTimer } from "../../runtime/system.ts";
 import { createSystemClock, watchPauses } from "../../runtime/system-clock.ts";
 import { shareStore } from "../share-store.ts";
@@ -117,7 +118,15 @@ export function redisStore(options: RedisStoreOptions): Store {
     if (store.closed) store = connect(checked);
     return store;
   });
-  const link = { prefix, hasHashTag: hashTag !== undefined, connect: () => commandsOf(options) };
+  const link: StoreLink = {
+    prefix,
+    hasHashTag: hashTag !== undefined,
+    connect: () => commandsOf(options),
+    listen(telemetry) {
+      store.attach(telemetry);
+      return () => store.detach(telemetry);
+    },
+  };
   return wrapStore(store.isServerless ? shared : Object.assign(shared, { link }), options);
 }
 

@@ -101,9 +101,7 @@ for (const coordination of ["central", "hybrid"] as const) {
     }
     await advanceMs(100);
     const { "overload false": shed, ...others } = await tally(answers);
-    assert.deepEqual(Object.keys(others), [
-      coordination === "central" ? "store true" : "lease true",
-    ]);
+    assert.deepEqual(Object.keys(others), ["store true"]);
     // The store can answer half of them, and wastes little of that on calls that are over.
     assert.ok(shed! > 4_000 && shed! < 6_600, `${shed} were shed`);
     assert.equal(events.opened, 0);
