@@ -3,7 +3,7 @@
 
 local now, max, min, call, given, list, nextKey, nextCommand, policyOf, readPolicy, readLeaseRequest, otherHolds,
   FIRST_POLICY, grantOf, holdOf, changeHold, heldOf, reply, NEVER, blockedFor, block, positionTaken, ledgerOf, states,
-  stateOf, writeState, peekState, peek, takeFrom, charge, giveBack, commons, readCommon, writeCommons, readRecord,
+  stateOf, writeState, peekState, peek, takeFrom, giveBack, commons, readCommon, writeCommons, readRecord,
   partText, writeRecord, changeRecord, filled, push, answerStanding, repeatAnswer, take, takeShare, takeOrCharge,
   settle, extend, addLevels, pushLevels, values = ...
 
