@@ -88,7 +88,14 @@ async function serve(program: string, args: string[], place: { folder: string; p
       child.kill(name);
       // Each process of PostgreSQL has a process group of its own.
       const children = readFileSync(`/proc/${child.pid}/task/${child.pid}/children`, "utf8");
-      for (const pid of children.match(/\d+/g) ?? []) process.kill(Number(pid), name);
+      for (const pid of children.match(/\d+/g) ?? []) {
+        try {
+          process.kill(Number(pid), name);
+        } catch (error) {
+          // The backend of a closed connection may have ended since.
+          if ((error as NodeJS.ErrnoException).code !== "ESRCH") throw error;
+        }
+      }
     },
     async crash() {
       process.off("exit", end);
