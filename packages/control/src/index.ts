@@ -32,7 +32,7 @@ export {
 } from "./changes/file-policies.ts";
 export { type Follower, type FollowerOptions, followChanges } from "./changes/follow-changes.ts";
 export { isBlockedSince, layered, optionsOf } from "./changes/layers.ts";
-export { LivePolicies, type LivePoliciesOptions, type PolicySet } from "./changes/live-policies.ts";
+export { LivePolicies, type PolicySet } from "./changes/live-policies.ts";
 export { LivePolicy } from "./changes/live-policy.ts";
 export {
   findMisfit,
@@ -83,7 +83,7 @@ export { ROTATE_EVERY_MS } from "./traffic/distinct-keys.ts";
 export { GossipCounts } from "./traffic/gossip-counts.ts";
 export { allLimitsOf, factsOf, isStored, type PolicyFacts } from "./traffic/policy-facts.ts";
 export { PolicyCounts, ServiceTelemetry } from "./traffic/service-telemetry.ts";
-export { SOURCE_INDEX, SOURCES } from "./traffic/sources.ts";
+export { SOURCES } from "./traffic/sources.ts";
 export type { StoreHealth } from "./traffic/store-circuits.ts";
 export {
   CIRCUIT_LEVELS,

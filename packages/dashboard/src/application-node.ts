@@ -10,6 +10,7 @@ import {
   type Change,
   type Follower,
   followChanges,
+  MINUTE_MS,
   POLL_MS,
   Recorder,
   ROTATE_EVERY_MS,
@@ -18,7 +19,7 @@ import {
   type StoreHealth,
   writeReport,
 } from "tidegate-control";
-import { type Logger, systemTimers as timers, toMs } from "tidegate-control/base";
+import { type Logger, sleep, systemTimers as timers, toMs } from "tidegate-control/base";
 import { ThroughRedis } from "tidegate-control/redis";
 import manifest from "../package.json" with { type: "json" };
 import { CodePolicies } from "./code-policies.ts";
@@ -31,7 +32,6 @@ type Parts = Joinable & { readonly link: StoreLink };
 const START_MS = 3_000;
 /** Dozens of processes may stop together, and write their history one after another. */
 const LAST_WRITE_MS = 8_000;
-const MINUTE_MS = 60_000;
 const NO_RULES = { validate() {}, keyForms: new Map() };
 
 export class ApplicationNode {
@@ -144,7 +144,7 @@ export class ApplicationNode {
         return problems.set("sync", [
           `blocks, plans and overrides are missing until Redis answers: ${this.#redis.failure}`,
         ]);
-      await new Promise<void>((resolve) => timers.after(POLL_MS, resolve));
+      await sleep(POLL_MS, timers);
     }
   }
 

@@ -15,6 +15,7 @@ export {
   mapSteps,
   nextTick,
   type Steps,
+  sleep,
   systemTimers,
   type TickTimers,
   type Timers,

@@ -50,6 +50,10 @@ export function within(
   });
 }
 
+export function sleep(ms: number, timers: Pick<Timers, "after">): Promise<void> {
+  return new Promise((resolve) => timers.after(ms, resolve));
+}
+
 export function nextTick(timers: Pick<Timers, "afterTick">): Promise<void> {
   return new Promise((resolve) => timers.afterTick(resolve));
 }

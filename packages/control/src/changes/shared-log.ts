@@ -10,7 +10,7 @@ import { toIso } from "../base/dates.ts";
 import { NotStoredError } from "../base/not-stored.ts";
 import { createQueue } from "../base/queue.ts";
 import { drawBytes } from "../base/random.ts";
-import { inSlices, mapSteps, type Steps } from "../base/timers.ts";
+import { inSlices, mapSteps, type Steps, sleep } from "../base/timers.ts";
 import { withoutOverlap } from "../base/without-overlap.ts";
 import {
   type Cluster,
@@ -115,7 +115,7 @@ export class SharedLog implements LogReplica {
   async catchUpFirst(): Promise<void> {
     await this.catchUp();
     if (!this.#hasDiscarded) return;
-    await new Promise<void>((resolve) => this.#options.timers.after(WRITE_BACK_MS, resolve));
+    await sleep(WRITE_BACK_MS, this.#options.timers);
     await this.catchUp();
   }
 

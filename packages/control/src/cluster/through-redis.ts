@@ -4,7 +4,7 @@
 import type { RedisCommands } from "tidegate/internal/redis";
 import { messageOf } from "tidegate/validation";
 import { type ClaimPage, PAGE_ENTRIES, RETENTION_MS } from "tidegate-quota";
-import { type Timers, within } from "../base/timers.ts";
+import { sleep, type Timers, within } from "../base/timers.ts";
 import {
   type Cluster,
   DIGEST_RANGE,
@@ -224,7 +224,7 @@ export class ThroughRedis implements Cluster, LogReplica {
       if (retries === 0 || !reports.includes(null)) {
         return new Map(names.map((name, index) => [name, reports[index] ?? undefined]));
       }
-      await new Promise<void>((resolve) => this.#timers.after(POLL_MS, resolve));
+      await sleep(POLL_MS, this.#timers);
     }
   }
 

@@ -6,7 +6,7 @@ import { countedKey, messageOf } from "tidegate/validation";
 import { toMs } from "../base/dates.ts";
 import type { Logger } from "../base/logger.ts";
 import { drawBytes } from "../base/random.ts";
-import { inSlices, mapSteps, type Timers, within } from "../base/timers.ts";
+import { inSlices, mapSteps, sleep, type Timers, within } from "../base/timers.ts";
 import { withoutOverlap } from "../base/without-overlap.ts";
 import type { StepPage, StepStore } from "../cluster/cluster.ts";
 import type { ServiceTelemetry } from "../traffic/service-telemetry.ts";
@@ -255,7 +255,7 @@ export class Recorder {
       // Processes that have started together also write together. Two or three of them need no backoff.
       const backoffMs =
         tries < 2 ? 0 : (drawBytes(1)[0]! / 256) * Math.min(25 * 2 ** tries, MAX_BACKOFF_MS);
-      if (backoffMs > 0) await new Promise<void>((resolve) => timers.after(backoffMs, resolve));
+      if (backoffMs > 0) await sleep(backoffMs, timers);
     }
     throw new Error("other nodes were writing at the same time");
   }

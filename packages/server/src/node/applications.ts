@@ -45,7 +45,8 @@ export function followApplications(
     const isAlone = isShown && policies.fileHash === NO_POLICIES;
     const isForeign = (name: string) => published.has(name) || (isAlone && !known.has(name));
     const rejected = await policies.setPublished(published, { isShown, isForeign });
-    const all = [...unreadable, ...rejected, ...[...published].flatMap(sayDifference)];
+    const differences = [...published].flatMap(sayDifference);
+    const all = [...unreadable, ...rejected, ...differences];
     if (isShown) problems.set("applications", all.slice(0, MAX_PROBLEMS));
     applied = { state, inForce };
   }

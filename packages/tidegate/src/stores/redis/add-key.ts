@@ -160,7 +160,7 @@ function argumentsOfSum(
   const lists = sums
     .filter(isLog)
     .map((sum) => packDoubles(entriesOf(stateOfCount(sum, now)).flat()));
-  return [before, ...[value, ...lists].map(toHex), expiryOf(endUs)];
+  return [before, toHex(value), ...lists.map(toHex), expiryOf(endUs)];
 }
 
 function readLog(hex: string): EntryLog {
