@@ -91,6 +91,19 @@ test("one command sets the version everywhere, dates the changelog, commits and 
   assert.match(changelog, new RegExp(`\n## Unreleased\n\n## ${NEXT} - \\d{4}-\\d\\d-\\d\\d\n`));
 });
 
+test("a first release keeps the version that the packages have, and only dates the changelog", {
+  skip: FORMER.includes("-") && "a pre-release has no entry",
+}, async () => {
+  const output =
+    await shell(`git clone -q --no-tags . ../first; cd ../first; git reset -q --hard HEAD^
+    git config user.name Ada; git config user.email ada@example.com
+    npm version ${FORMER} > /dev/null; git describe; git diff --unified=0 HEAD^ | grep '^[+-]'`);
+  assert.equal(
+    output.replace(/\d{4}-\d\d-\d\d/, "DATE"),
+    `v${FORMER}\n--- a/CHANGELOG.md\n+++ b/CHANGELOG.md\n+## ${FORMER} - DATE\n+\n`,
+  );
+});
+
 test("a release needs the tag of its version, and a registry", async () => {
   await step("check");
   const failure = (pattern: RegExp) => (error: { stdout: string }) => pattern.test(error.stdout);
