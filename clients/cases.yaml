@@ -512,7 +512,7 @@ cases:
           type: https://iana.org/assignments/http-problem-types#temporary-reduced-capacity
           title: Request cannot be satisfied due to temporary server capacity constraints
           status: 503
-          detail: The rate limiter is temporarily unavailable; try again in 1 second.
+          detail: The rate limiter is temporarily unavailable. Try again in 1 second.
     - serve: { policy: shared }
     - { get: {}, times: 2, expect: { status: 200 } }
     - get: {}
@@ -523,7 +523,7 @@ cases:
           type: https://iana.org/assignments/http-problem-types#quota-exceeded
           title: Request cannot be satisfied as assigned quota has been exceeded
           status: 429
-          detail: /^The limit "daily" of 2 has 0 left, which is less than the request costs; try again in 43\d{3} seconds\.$/
+          detail: Too many requests. Try again in 12 hours.
           violated-policies: [daily]
     - { warnings: {}, expect: { count: 1 } }
     - service: start
@@ -562,7 +562,7 @@ cases:
         cache-control: no-store
         body: /<h1>Too many requests\. Try again in 12 hours\.</
     - serve: { policy: closed, cost: 3 }
-    - { get: { accept: text/html }, expect: { status: 429, body: /Waiting does not help/ } }
+    - { get: { accept: text/html }, expect: { status: 429, body: /Retrying will not help/ } }
     - { get: {}, expect: { status: 429, retry-after: null, x-should-retry: "false" } }
     - serve: { policy: trial }
     - { get: {}, times: 3, expect: { status: 200, ratelimit: null, ratelimit-policy: null } }

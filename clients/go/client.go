@@ -38,7 +38,7 @@ func (o Options) validate() error {
 	case len(o.URLs) == 0 || slices.ContainsFunc(o.URLs, func(url string) bool { return !validURL.MatchString(url) }):
 		return mistake(`URLs must look like "http://127.0.0.1:8080", without a user or a query`)
 	case !validToken.MatchString(o.Token):
-		return mistake("Token must be printable ASCII without spaces; remove a line break at its end")
+		return mistake("Token must be printable ASCII without spaces; check for a trailing newline")
 	case o.Timeout < time.Millisecond || o.Timeout > time.Minute:
 		return mistake("Timeout must be from 1ms to 1m, got %v", o.Timeout)
 	case !slices.Contains([]FailureMode{"", Allow, Deny, Local}, o.OnServiceFailure):
@@ -124,7 +124,7 @@ func (c *Client) decide(ctx context.Context, method string, hint *waiter, reques
 		reservation, err := c.remote.reservation(sent, index)
 		if errors.Is(err, errOverload) {
 			c.remote.warn(`This process is too busy to make its calls in time. Some are denied with the source ` +
-				`"overload". Make fewer calls at once, or raise the Timeout of the client.`)
+				`"overload". Make fewer calls at once, or raise the client's Timeout.`)
 		}
 		if errors.Is(err, ErrUnavailable) {
 			reservation, err = c.fallback.decide(c.remote.catalog.Load(), method, requests, errors.Is(err, errOverload))

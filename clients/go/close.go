@@ -16,7 +16,7 @@ func (c *Client) Close(ctx context.Context) {
 		time.Sleep(closePoll)
 	}
 	for reservation := range c.running.Range {
-		c.remote.warn("Jobs still ran when the context of Close ended, so their permits were released. Allow more time.")
+		c.remote.warn("Jobs were still running when Close timed out, so their permits were released. Allow more time.")
 		_, _ = reservation.(*Reservation).Settle(Settlement{Outcome: Other})
 	}
 	c.remote.pending.send(true)

@@ -6,6 +6,7 @@ import (
 	"math"
 	"net/http"
 	"strings"
+	"time"
 )
 
 const denialPage = `<!doctype html><html lang="en"><meta name="viewport" content="width=device-width">` +
@@ -32,17 +33,22 @@ var waitUnits = []struct {
 
 func denialMessage(decision Decision) string {
 	if decision.RetryAfter == Never {
-		return "This request is not allowed. Waiting does not help."
+		return "This request is not allowed. Retrying will not help."
 	}
 	reason := "Too many requests"
 	if decision.Denial.Status != http.StatusTooManyRequests {
 		reason = "The service is unavailable"
 	}
-	seconds := math.Ceil(decision.RetryAfter.Seconds())
+	return reason + ". " + retryAdvice(decision.RetryAfter)
+}
+
+// retryAdvice rounds a long wait up to minutes, hours or days.
+func retryAdvice(wait time.Duration) string {
+	seconds := math.Ceil(wait.Seconds())
 	for _, unit := range waitUnits {
 		if seconds >= 2*unit.seconds {
-			return fmt.Sprintf("%s. Try again in %.0f %s.", reason, math.Ceil(seconds/unit.seconds), unit.name)
+			return fmt.Sprintf("Try again in %.0f %s.", math.Ceil(seconds/unit.seconds), unit.name)
 		}
 	}
-	return reason + ". Try again in 1 second."
+	return "Try again in 1 second."
 }

@@ -222,8 +222,8 @@ func (f *fallback) count(method string, request Request, limits []limit) (Decisi
 		case amount > size:
 			own = own.denied(time.Second)
 		case amount > own.Remaining:
-			own = own.denied(duration((b.used + float64(amount-size)) / perMs))
 			own.OnlyHeld = l.hasPermits()
+			own = own.denied(duration((b.used + float64(amount-size)) / perMs))
 		case method != "check" || !l.hasPermits():
 			own.Remaining -= amount
 			charges = append(charges, charge{l, b, amount, size})
@@ -285,12 +285,11 @@ func (h *localHold) correct(settlement Settlement) {
 // denied returns a denial with the headers and the body that the service would write.
 func (d Decision) denied(wait time.Duration) Decision {
 	d.Allowed, d.RetryAfter, d.Delay = false, wait, 0
-	name := fmt.Sprintf("limit %q of %d", d.LimitName, d.Limit)
 	d.Denial = &Problem{
 		Type:             problemTypes + "quota-exceeded",
 		Title:            "Request cannot be satisfied as assigned quota has been exceeded",
 		Status:           http.StatusTooManyRequests,
-		Detail:           "The request costs more than the " + name + " can ever allow; waiting does not help.",
+		Detail:           "This request is larger than the rate limit allows. Retrying will not help.",
 		ViolatedPolicies: []string{d.LimitName},
 	}
 	if wait == Never {
@@ -299,17 +298,17 @@ func (d Decision) denied(wait time.Duration) Decision {
 	}
 	seconds := int64(math.Ceil(wait.Seconds()))
 	d.Headers = map[string]string{"Retry-After": fmt.Sprint(seconds)}
-	again := fmt.Sprintf("try again in %d seconds.", seconds)
-	if seconds == 1 {
-		again = "try again in 1 second."
+	again := retryAdvice(wait)
+	d.Denial.Detail = "Too many requests. " + again
+	if d.OnlyHeld {
+		d.Denial.Detail = "Too many requests at once. " + again
 	}
-	d.Denial.Detail = fmt.Sprintf("The %s has %d left, which is less than the request costs; %s", name, d.Remaining, again)
 	if d.Source == "fail-closed" || d.Source == "overload" {
 		d.Denial = &Problem{
 			Type:   problemTypes + "temporary-reduced-capacity",
 			Title:  "Request cannot be satisfied due to temporary server capacity constraints",
 			Status: http.StatusServiceUnavailable,
-			Detail: "The rate limiter is temporarily unavailable; " + again,
+			Detail: "The rate limiter is temporarily unavailable. " + again,
 		}
 	}
 	return d

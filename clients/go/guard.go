@@ -106,7 +106,7 @@ func (g Guard[R]) decide(ctx context.Context, client *Client, r R, peer Peer) (*
 			return reservation, err
 		}
 	}
-	client.remote.warn("The limits of policy " + g.Policy + " apply in place of an unknown plan.")
+	client.remote.warn("Using the default limits of policy " + g.Policy + " for an unknown plan.")
 	request.Plan = ""
 	return client.decide(ctx, "guard", nil, request)
 }

@@ -15,7 +15,7 @@ const (
 
 	givenUp = "A settlement was lost, because the service did not accept it in time. The estimate stays charged."
 	gone    = "The service no longer has a reservation, so its estimate stays charged and its permits are free. Its " +
-		"ttl has ended, its key was reset, or the service has restarted. Use Run, Extend or a longer TTL."
+		"ttl expired, its key was reset, or the service restarted. Use Run, Extend or a longer TTL."
 )
 
 // hold identifies a reservation in later calls.

@@ -82,7 +82,8 @@ var keyPattern = regexp.MustCompile(`\*|^(\d+\.){3}\d+/\d+$`)
 
 func (c *Client) warnOfPattern(key string) {
 	if keyPattern.MatchString(key) {
-		c.remote.warn(`Reset or Block got a key with a "*" or an IP range, and changed only the key with exactly ` +
-			"that name. To reset many keys, put a version into them and raise it. To block many, use an override.")
+		c.remote.warn(`Reset and Block do not support "*" patterns or IP ranges, so only the key with exactly ` +
+			"that name was changed. To reset many keys, include a version number in them and increase it. " +
+			"To block many, use an override.")
 	}
 }

@@ -103,14 +103,14 @@ func (r *remote) newEndpoint(url string) *endpoint {
 		OnStateChange: func(_ string, from, to gobreaker.State) {
 			if from == gobreaker.StateClosed && errors.Is(*e.last.Load(), errRejected) && r.catalog.Load() == nil {
 				r.Logger.Warn("The Tidegate service rejects the client. Unless another endpoint answers, every call "+
-					"fails. Check the Token or the certificate of the client.", "url", url, "error", *e.last.Load())
+					"fails. Check the client's Token or certificate.", "url", url, "error", *e.last.Load())
 			} else if from == gobreaker.StateClosed {
 				r.Logger.Warn("The Tidegate service is unavailable. Unless another endpoint answers, limits are not "+
-					"enforced as configured. Check that it runs, and the URLs, Token and Timeout of the client.",
+					"enforced as configured. Check that it is running, and check the client's URLs, Token and Timeout.",
 					"url", url, "error", *e.last.Load())
 			} else if to == gobreaker.StateClosed {
 				hasClosed = true
-				r.Logger.Info("The Tidegate service answers again.", "url", url)
+				r.Logger.Info("The Tidegate service is available again.", "url", url)
 			}
 		},
 	})

@@ -76,7 +76,7 @@ export function readSettings(options: ClientOptions): ClientSettings {
     throw optionError("url", `1 to ${MAX_URLS} URLs`, urls.length);
   for (const url of urls) validateUrl(url, options);
   if (token !== undefined && !(typeof token === "string" && /^[!-~]+$/.test(token))) {
-    const remedy = "remove a line break at its end";
+    const remedy = "check for a trailing newline";
     throw invalid({ path: ["token"], expected: "printable ASCII without spaces", remedy });
   }
   if (onServiceFailure !== undefined)
@@ -98,7 +98,7 @@ function validateFallback(options: ClientOptions): void {
   const isNeeded =
     onServiceFailure === "local" || (expectedClients ?? initialPolicies) !== undefined;
   if (!isNeeded && localFallback === undefined) return;
-  const expected = 'the function of this name from "tidegate-client"';
+  const expected = 'the localFallback function exported by "tidegate-client"';
   const remedy = 'expectedClients, initialPolicies and onServiceFailure: "local" need it';
   throw optionError("localFallback", expected, localFallback, remedy);
 }
@@ -110,8 +110,8 @@ function validateUrl(url: unknown, { fetch }: ClientOptions): void {
       throw optionError("url", "an HTTP URL, because this runtime has no Unix sockets", url);
     if (fetch !== undefined) throw optionError("fetch", "left out for a Unix socket", fetch);
   } else if (text.includes("@")) {
-    const remedy = "use the option token";
-    throw invalid({ path: ["url"], wrong: "must have no user or password", remedy });
+    const remedy = "use the token option instead";
+    throw invalid({ path: ["url"], wrong: "must not contain a user name or password", remedy });
   } else if (!/^https?:\/\/[^?#]+$/.test(text) || !URL.canParse(text)) {
     throw optionError(
       "url",

@@ -111,6 +111,6 @@ async function inMirror(change: () => Promise<void>): Promise<void> {
 
 function rejectChange(): never {
   const message =
-    "a client cannot change policies; edit the file of the service, or use its admin API";
+    "a client cannot change policies; edit the service's configuration file, or use its admin API";
   throw new TidegateError("INVALID_OPTION", message);
 }

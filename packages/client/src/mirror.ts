@@ -90,7 +90,7 @@ export class Mirror {
       }
       this.#openLimiter(catalog);
     } catch (error) {
-      const message = `The client cannot read the policies of the service; update it: ${messageOf(error)}`;
+      const message = `The client cannot read the service's policies; upgrade tidegate-client: ${messageOf(error)}`;
       this.#telemetry.onWarning?.({ code: "TIDEGATE_CLIENT_OUTDATED", message });
     }
   }
@@ -142,8 +142,8 @@ export class Mirror {
     if (names.length === 0 || (localFallback ?? onServiceFailure) !== undefined) return;
     const message =
       `These policies have onStoreFailure: local, but the client has no local fallback: ${names.join(", ")}. ` +
-      "While the service is unavailable, it allows their requests without a count. " +
-      'Import localFallback from "tidegate-client", and pass it to createClient().';
+      "While the service is unavailable, it allows their requests without counting them. Import localFallback " +
+      'from "tidegate-client", and pass it to createClient().';
     this.#telemetry.onWarning?.({ code: "TIDEGATE_NO_LOCAL_FALLBACK", message });
   }
 
@@ -165,7 +165,7 @@ export class Mirror {
 }
 
 function noPolicies(): TidegateError {
-  const message = "the service has sent no policy; check the permissions of the client's token";
+  const message = "the service sent no policies; check the permissions of the client's token";
   return new TidegateError("UNKNOWN_POLICY", message, { field: "policy" });
 }
 

@@ -11,11 +11,11 @@ const work = () => assert.fail("the work ran");
 const MISTAKES: [call: (limiter: Limiter) => Promise<unknown>, message: string][] = [
   [
     (limiter) => limiter.checkEach([request], { id: "a" } as never),
-    'unknown option "id" of checkEach; known are signal',
+    'unknown option "id" of checkEach; expected signal',
   ],
   [
     (limiter) => limiter.check(request, { plan: "pro" } as never),
-    'unknown option "plan" of check; known are id, chargeDenied, signal',
+    'unknown option "plan" of check; expected one of id, chargeDenied, signal',
   ],
   [
     (limiter) => limiter.schedule(request, work, { maxwait: "1s" } as never),
@@ -23,7 +23,7 @@ const MISTAKES: [call: (limiter: Limiter) => Promise<unknown>, message: string][
   ],
   [
     (limiter) => limiter.reserve(request, { maxWait: "1s" } as never),
-    'unknown option "maxWait" of reserve; known are id, ttl, signal',
+    'unknown option "maxWait" of reserve; expected one of id, ttl, signal',
   ],
   [
     (limiter) => limiter.reserve(request, "5m" as never),

@@ -142,7 +142,7 @@ export class ApplicationNode {
       if (changes.hasSynced) return publisher.publishIfDue();
       if (timers.now() > untilMs)
         return problems.set("sync", [
-          `blocks, plans and overrides are missing until Redis answers: ${this.#redis.failure}`,
+          `blocks, plans and overrides do not apply until Redis is reachable: ${this.#redis.failure}`,
         ]);
       await sleep(POLL_MS, timers);
     }
@@ -165,7 +165,7 @@ export class ApplicationNode {
       await this.#limiter.reset({ policy, key: key! });
     } catch (reason) {
       if (!this.#isClosed)
-        this.#logger.warn({ reason }, `the reset #${revision} failed; repeat it`);
+        this.#logger.warn({ reason }, `the reset #${revision} failed; run it again`);
     }
   }
 
@@ -207,7 +207,7 @@ function loggerOf(onWarning: (warning: Warning) => void): Logger {
       message: `Dashboard: ${message}${reason ? ` (${reason})` : ""}.`,
     });
   const info = (fields: { topic?: string }) => {
-    if (fields.topic === "sync") warn({}, "Redis answers, and all changes are in force");
+    if (fields.topic === "sync") warn({}, "Redis is reachable, and all changes are applied");
   };
   return { debug() {}, info, warn, error: warn };
 }

@@ -30,9 +30,9 @@ export async function joinDashboard(limiter: Limiter, options: JoinOptions = {})
   if (joinable === undefined)
     throw invalid({
       path: ["limiter"],
-      expected: "from createLimiter(), of the same version as tidegate-dashboard",
+      expected: "created by createLimiter() from the same Tidegate version as tidegate-dashboard",
       remedy:
-        "`npm ls tidegate` lists the versions; a client of the service is on its dashboard already",
+        "`npm ls tidegate` lists the versions; with tidegate-client, use the service's own dashboard",
     });
   const { link, context } = joinable;
   context.requireOpen();
@@ -47,7 +47,7 @@ export async function joinDashboard(limiter: Limiter, options: JoinOptions = {})
   if (variable !== undefined)
     throw invalid({
       path: ["limiter"],
-      sentence: `joinDashboard() needs timers between requests, but ${variable} shows a serverless runtime`,
+      sentence: `joinDashboard() needs timers between requests, but ${variable} indicates a serverless runtime`,
       remedy: USE_THE_SERVICE,
     });
   const { name = defaultName() } = options;

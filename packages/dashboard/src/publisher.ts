@@ -25,8 +25,8 @@ interface PublisherOptions {
 
 const WEEK_MS = 7 * 86_400_000;
 const NO_SECRET =
-  "the history has no keys of this process, because the dashboard wants them hashed; " +
-  "set TIDEGATE_HISTORY_SECRET to the dashboard's history.secret";
+  "this process's keys are left out of the history, because the dashboard requires hashed keys; set " +
+  "TIDEGATE_HISTORY_SECRET to the dashboard's history.secret";
 
 export class Publisher {
   /** Changes in place. No key is recorded until Redis has answered, since the dashboard may forbid that. */

@@ -136,7 +136,7 @@ describe("changes of an operator", together, () => {
     const both = await Promise.all([join(), join({}, { client: redis.client })]).finally(() =>
       process.kill(redis.pid, "SIGCONT"),
     );
-    await warns(/missing until Redis answers/);
+    await warns(/do not apply until Redis is reachable/);
     for (const limiter of both) await reaches(limiter, "eve", 0);
   });
 
@@ -221,7 +221,7 @@ describe("code below the changes", together, () => {
     });
     limiter.setOverride("api", "ada", { plan: "pro" });
     assert.deepEqual([limitOf(limiter, "ada"), limitOf(limiter, "bob")], [50, 5]);
-    await warns(/change #1 is not in force/);
+    await warns(/change #1 could not be applied/);
   });
 });
 
@@ -281,7 +281,7 @@ describe("traffic of an application", together, () => {
       assert.equal((await run(url)).stdout, "joined\n");
     await assert.rejects(
       run(redis.url, { AWS_LAMBDA_FUNCTION_NAME: "f" }),
-      /shows a serverless runtime/,
+      /indicates a serverless runtime/,
     );
   });
 });
@@ -357,7 +357,10 @@ describe("other clients and copies", together, () => {
 test("other stores, other objects and a closed limiter are rejected", async () => {
   const limiter = createLimiter({ policies: { api: { limits: upTo(1) } } });
   await assert.rejects(joinDashboard(limiter), /store must be a redisStore\(\)/);
-  await assert.rejects(joinDashboard({ ...limiter }), /limiter must be from createLimiter\(\)/);
+  await assert.rejects(
+    joinDashboard({ ...limiter }),
+    /limiter must be created by createLimiter\(\)/,
+  );
   await limiter.close();
   await assert.rejects(joinDashboard(limiter), { code: "LIMITER_CLOSED" });
 });

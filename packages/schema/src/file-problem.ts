@@ -37,6 +37,6 @@ export function whyUnreadable(error: unknown): string {
   const { code, message } = error as { code?: string; message: string };
   if (code === "ENOENT") return "there is no such file";
   if (code === "EISDIR") return "it is a directory";
-  if (code === "EACCES") return "this user may not read it";
+  if (code === "EACCES") return "permission denied";
   return message;
 }

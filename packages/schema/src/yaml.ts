@@ -118,14 +118,14 @@ export class YamlFile {
       if (directive.kind === "yaml" && directive.version !== "1.2")
         this.#addAt(
           0,
-          `the file must be YAML 1.2, got %YAML ${directive.version}: leave the line out`,
+          `the file must be YAML 1.2, got %YAML ${directive.version}: remove that line`,
         );
     if (this.#next[0]! < this.#events.length) {
       const second = this.#text.lastIndexOf(
         "\n---",
         this.#offsetOf(this.#next[0]! + 1) || undefined,
       );
-      this.#addAt(second + 1, "the file must hold one document: leave `---` out");
+      this.#addAt(second + 1, "the file must contain a single YAML document: remove `---`");
     }
     if (this.problems.length > 0) return undefined;
     return document
@@ -153,7 +153,7 @@ export class YamlFile {
       const name = this.#text.slice(event.anchorStart, event.anchorEnd);
       if (event.type !== EVENT_ID.ALIAS) anchors.set(name, node);
       else if (anchors.has(name)) this.#targets.set(node, anchors.get(name)!);
-      else this.#add(node, redactText(`*${name} refers to nothing: no &${name} is before it`));
+      else this.#add(node, redactText(`*${name} is undefined: there is no &${name} above it`));
     }
   }
 
@@ -306,7 +306,7 @@ function hasAnchor(event: Event): event is Extract<Event, { anchorStart: number 
 }
 
 function describeSyntax(reason: string): string {
-  if (reason.startsWith("tab char")) return "YAML is not indented with tabs: use spaces";
+  if (reason.startsWith("tab char")) return "YAML cannot be indented with tabs: use spaces";
   if (reason.startsWith("nesting")) return "the file is nested too deeply";
   if (reason === "deficient indentation")
     return "not valid YAML: close the bracket or quote before this line, or indent the line";

@@ -59,7 +59,7 @@ const WRONG: readonly (readonly [string, RegExp, Record<string, string>?])[] = [
   [caller(`${VALID}, policies: `), /policies must be the name of a policy/],
   [caller(`${VALID}, policies: [a*b]`), /policies\[0\] must be the name of a policy/],
   [caller("certificate: shop, permissions: [check]"), /certificate needs tls.clientCa/],
-  [`access: { callers: { a: { ${VALID} }, b: { ${VALID} } } }\n`, /access.callers.a has the same/],
+  [`access: { callers: { a: { ${VALID} }, b: { ${VALID} } } }\n`, /access.callers.a uses it too/],
   [`access: { callers: { local: { ${VALID} } } }\n`, /access.callers.local has an invalid name/],
   ["access: { anonymous: { permissions: [admin] } }\n", /permissions\[0\] must be .* got "admin"/],
   ["tls: { clientCertificate: required }\n", /tls.clientCa must be set together with/],

@@ -39,7 +39,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "unknown key without a similar one",
     `${POLICIES}metrics: true\n`,
-    '2:1: unknown key "metrics"; known are policies, applications, defaultPolicy, region, store, redis, ' +
+    '2:1: unknown key "metrics"; expected one of policies, applications, defaultPolicy, region, store, redis, ' +
       "coordination, expectedNodes, maxMemory, host, ports, reusePort, peers, gossip, envoy, forwardAuth, socket, " +
       "resp, access, tls, tracing, log, drain, data, changes, history",
   ],
@@ -49,14 +49,14 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
     `<<: {}\n${POLICIES}`,
     "1:1: << is a merge key, which YAML 1.2 does not have: write the keys out",
   ],
-  ["alias to nothing", `${POLICIES}host: *h\n`, "2:7: *h refers to nothing: no &h is before it"],
+  ["alias to nothing", `${POLICIES}host: *h\n`, "2:7: *h is undefined: there is no &h above it"],
   [
     "a list as a key",
     `${POLICIES}[a]: 1\n`,
     "2:1: a key must be a string, and not a map, a list or an alias",
   ],
   // Syntax.
-  ["tab", `policies:\n\tapi: 1\n`, "2:1: YAML is not indented with tabs: use spaces"],
+  ["tab", `policies:\n\tapi: 1\n`, "2:1: YAML cannot be indented with tabs: use spaces"],
   [
     "open bracket",
     "policies: [1, 2\nstore: memory\n",
@@ -76,12 +76,12 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "two documents",
     `${POLICIES}---\n${POLICIES}`,
-    "2:1: the file must hold one document: leave `---` out",
+    "2:1: the file must contain a single YAML document: remove `---`",
   ],
   [
     "older version of YAML",
     `%YAML 1.1\n---\n${POLICIES}`,
-    "1:1: the file must be YAML 1.2, got %YAML 1.1: leave the line out",
+    "1:1: the file must be YAML 1.2, got %YAML 1.1: remove that line",
   ],
   ["tag", `${POLICIES}host: !x a\n`, "2:7: tags such as ! and !! are not supported: !x"],
   [
@@ -111,7 +111,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
     `store of the library: ${url}`,
     `${POLICIES}store: ${url}\n`,
     `2:8: store cannot be a database: only the library has that store, in "tidegate/${/postgres|sqlite/.exec(url)}"; ` +
-      "use a Redis, or memory, whose counts the service can keep in files",
+      "use Redis, or use memory, which the service can save to disk",
   ]),
   [
     "unsupported store",
@@ -166,7 +166,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "unknown port",
     `${POLICIES}ports: { metrics: 1 }\n`,
-    '2:10: unknown key "metrics" of ports; known are http, grpc, admin',
+    '2:10: unknown key "metrics" of ports; expected one of http, grpc, admin',
   ],
   [
     "log level",

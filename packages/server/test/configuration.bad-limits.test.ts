@@ -113,7 +113,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "option of another algorithm",
     limit("{ algorithm: token-bucket, capacity: 1, refill: 1/s, window: 1s }"),
-    `1:82: unknown key "window" of ${L}; known are algorithm, capacity, refill, name, unit, soft`,
+    `1:82: unknown key "window" of ${L}; expected one of algorithm, capacity, refill, name, unit, soft`,
   ],
   [
     "limit's name",
@@ -164,7 +164,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "a soft leaky bucket",
     limit("{ algorithm: leaky-bucket, rate: 10/s, queue: 1, soft: true }"),
-    `1:78: unknown key "soft" of ${L}; known are algorithm, rate, queue, name, unit`,
+    `1:78: unknown key "soft" of ${L}; expected one of algorithm, rate, queue, name, unit`,
   ],
   [
     "queue with a too long wait",

@@ -65,7 +65,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "unsupported option",
     policy(`{ priority: 1, limits: [${LIMIT}] }`),
-    '1:20: unknown key "priority" of policies.api; known are limits, plans, coordination, nearLimit, ' +
+    '1:20: unknown key "priority" of policies.api; expected one of limits, plans, coordination, nearLimit, ' +
       "thresholds, shadow, " +
       "blockFor, idTtl, overrides, timeout, onStoreFailure, syncInterval, leaseFraction, maxOvershoot, partition, " +
       "regions, overridesFile",

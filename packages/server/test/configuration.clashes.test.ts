@@ -103,7 +103,7 @@ const clashes: readonly (readonly [string, string, Environment, ...string[]])[] 
     "unknown default policy without a similar name",
     `defaultPolicy: other\n${POLICIES}`,
     {},
-    'tidegate.yaml:1:16: defaultPolicy must be the name of a policy, got "other"; there are api',
+    'tidegate.yaml:1:16: defaultPolicy must be the name of a policy, got "other"; available policies: api',
   ],
   [
     "unknown default policy among many policies",
@@ -121,7 +121,7 @@ const clashes: readonly (readonly [string, string, Environment, ...string[]])[] 
     "unknown default policy, by variable",
     POLICIES,
     { TIDEGATE_DEFAULT_POLICY: "login" },
-    'defaultPolicy must be the name of a policy, got "login" (from TIDEGATE_DEFAULT_POLICY); there are api',
+    'defaultPolicy must be the name of a policy, got "login" (from TIDEGATE_DEFAULT_POLICY); available policies: api',
   ],
   [
     "default policy that is itself invalid",

@@ -226,8 +226,8 @@ const wrong: readonly (readonly [string, string, Environment, ...string[]])[] = 
     withPeers("redis: redis://:hunter2@h\ntransport: redis"),
     TRUSTED,
     `1:15: ${SOURCE}`,
-    '4:3: unknown key "redis" of peers; known are host, port, advertise, members, dns, secret, tls',
-    '5:3: unknown key "transport" of peers; known are host, port, advertise, members, dns, secret, tls',
+    '4:3: unknown key "redis" of peers; expected one of host, port, advertise, members, dns, secret, tls',
+    '5:3: unknown key "transport" of peers; expected one of host, port, advertise, members, dns, secret, tls',
   ],
   [
     "peers.port equal to another port",
@@ -346,7 +346,7 @@ test("mutual TLS works without a secret", async () => {
   const { "c.pem": cert, "k.pem": key, "a.pem": ca } = files;
   assert.partialDeepStrictEqual(await read(), { cert, key, ca, name: "n" });
   assert.deepEqual(await read({ "k.pem": pem("key.pem") }), [
-    "tidegate.yaml:5:28: peers.tls.key must be the key of the certificate of peers.tls.cert, got another one",
+    "tidegate.yaml:5:28: peers.tls.key must be the private key for peers.tls.cert, got another one",
   ]);
   const problems = (await read({
     "k.pem": "hunter2",
@@ -361,10 +361,7 @@ test("mutual TLS works without a secret", async () => {
     problems[1]!,
     /:5:31: peers.tls.key must be a file with an unencrypted private key in PEM, got/,
   );
-  assert.match(
-    problems[2]!,
-    /:5:42: peers.tls.ca must be a file with the certificate of an authority in PEM/,
-  );
+  assert.match(problems[2]!, /:5:42: peers.tls.ca must be a file with a CA certificate in PEM/);
   assert.equal(problems.length, 3);
   assert.ok(!problems.join().includes("hunter2"));
 });

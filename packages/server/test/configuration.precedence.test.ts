@@ -215,8 +215,8 @@ test("a misspelt variable causes a warning; variables of other programs do not",
     PATH: "/bin",
   };
   assert.deepEqual((await load(undefined, environment)).warnings, [
-    "TIDEGATE_LOGLEVEL is not a variable of Tidegate; did you mean TIDEGATE_LOG_LEVEL?",
-    "tidegate_http_port is not a variable of Tidegate; did you mean TIDEGATE_HTTP_PORT?",
+    "TIDEGATE_LOGLEVEL is not a Tidegate variable; did you mean TIDEGATE_LOG_LEVEL?",
+    "tidegate_http_port is not a Tidegate variable; did you mean TIDEGATE_HTTP_PORT?",
   ]);
 });
 
@@ -359,7 +359,7 @@ test("a file with a similar name causes a warning", async () => {
   await inDirectory({ "tidegate.yml": POLICIES }, async (directory) => {
     const { warnings } = await loadConfiguration({ environment: {}, directory });
     assert.deepEqual(warnings, [
-      "tidegate.yml is not read; name it tidegate.yaml, or pass --config tidegate.yml",
+      "tidegate.yml is ignored; rename it to tidegate.yaml, or pass --config tidegate.yml",
     ]);
   });
 });

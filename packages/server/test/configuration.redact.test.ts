@@ -72,6 +72,6 @@ test("a URL in the wrong variable does not show its password", async () => {
 test("a private key in place of its file is not shown", async () => {
   const environment = { TIDEGATE_TLS_KEY: "-----BEGIN PRIVATE KEY-----\nS3CRET" };
   assert.deepEqual(rejected(await load(POLICIES, environment)), [
-    "TIDEGATE_TLS_KEY must be the name of a file in PEM, got its content",
+    "TIDEGATE_TLS_KEY must be the path of a PEM file, got its content",
   ]);
 });

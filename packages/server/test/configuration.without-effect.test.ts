@@ -79,7 +79,10 @@ test("a block, a reset and an explanation tell that a forward auth endpoint has 
     await problems(),
     new RegExp(`^change #${block.revision} has no effect on forwardAuth.web`),
   );
-  assert.match((await admin.explain({ policy: "api", key })).summary, /no key of forwardAuth.web/);
+  assert.match(
+    (await admin.explain({ policy: "api", key })).summary,
+    /cannot come from forwardAuth.web/,
+  );
   for (const one of [key, `${key}|*`]) {
     const { summary } = await admin.call("POST", "/policies/api/reset", { key: one });
     assert.match(summary, /no effect on forwardAuth.web/);
@@ -102,7 +105,7 @@ test("other changes that do less than they seem to tell so", async (context) => 
   const { call, override } = adminOf(service.addresses.admin.port);
   const reset = async (key: string) => (await call("POST", "/policies/api/reset", { key })).summary;
   assert.match((await override({ key: "a", blocked: true })).summary, /but the policy has shadow/);
-  assert.match(await reset("user:*"), /takes no patterns/);
+  assert.match(await reset("user:*"), /does not support patterns/);
   assert.equal(await reset("user:7"), "counts cleared");
   const put = (more: object) =>
     call("PUT", "/policies/new", { definition: { limits: bucket(1), ...more } });
@@ -140,8 +143,8 @@ for (const [text, environment, warning] of [
   [POLICIES + forwardAuth("ip, trustedHops: 1"), {}, /^$/],
   [POLICIES, { TIDEGATE_REGION: "eu" }, /^region has no effect/],
   [REDIS + policy("regions: { eu: 1 }"), { TIDEGATE_REGION: "eu" }, /^$/],
-  [POLICIES, { TIDEGATE_REDIS_URL: "redis://a" }, /^TIDEGATE_REDIS_URL is not a variable/],
-  [POLICIES, { TIDEGATE_PORT: "9000" }, /^TIDEGATE_PORT is not a variable/],
+  [POLICIES, { TIDEGATE_REDIS_URL: "redis://a" }, /^TIDEGATE_REDIS_URL is not a Tidegate variable/],
+  [POLICIES, { TIDEGATE_PORT: "9000" }, /^TIDEGATE_PORT is not a Tidegate variable/],
   [POLICIES, { TIDEGATE_SHOP_TOKEN: "a", TIDEGATE_VALKEY_PORT: "tcp://10.0.0.1:6379" }, /^$/],
 ] as const) {
   test(`warns ${warning} for ${text.slice(-50).trim()} ${Object.keys(environment)}`, async () => {

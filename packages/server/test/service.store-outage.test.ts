@@ -114,7 +114,7 @@ describe("store outage", { skip: withoutRedis }, () => {
     // These two lines come by the clock: after a second, and after five.
     assert.match(
       added.map(({ message }) => `${message}\n`).join(""),
-      /^((the store does not answer|cannot exchange changes of limits).*\n){0,2}$/,
+      /^((the store is unavailable|cannot sync limit changes).*\n){0,2}$/,
     );
 
     const again = await startRedis({ port: redis.port });
@@ -196,7 +196,7 @@ describe("store outage", { skip: withoutRedis }, () => {
       assert.match(reason!, /WRONGPASS/);
     });
     // On a busy machine, the first ping may time out.
-    const lines = log.lines.filter(({ message }) => message === "the store does not answer");
+    const lines = log.lines.filter(({ message }) => message === "the store is unavailable");
     assert.match(JSON.stringify(lines), /WRONGPASS/);
   });
 

@@ -27,7 +27,7 @@ test("start and stop write one log line each, requests none", async (context) =>
     await http("POST", "/v1/check", { policy: "nope", key: "a" });
   }
   await service.drain();
-  assert.deepEqual(messages(log), ["the store answers", "started", "draining", "stopped"]);
+  assert.deepEqual(messages(log), ["the store is available", "started", "draining", "stopped"]);
   assert.deepEqual(log.lines[1]!.fields, {
     addresses: service.addresses,
     policies: ["api", "login"],
@@ -52,7 +52,7 @@ test("the service starts and is ready without its store, and reports the outage"
   assert.equal((await http("GET", "/healthz")).status, 200);
   store.pingAnswer = undefined;
   timers.advance(1_000);
-  await until(() => messages(log).includes("the store answers"));
+  await until(() => messages(log).includes("the store is available"));
   const back = await http("GET", "/readyz");
   assert.equal(back.status, 200);
   assert.deepEqual(back.json, { ...body, store: "reachable" });
@@ -60,7 +60,11 @@ test("the service starts and is ready without its store, and reports the outage"
     timers.advance(1_000);
     assert.equal(await service.storeAnswers(), true);
   }
-  assert.deepEqual(messages(log), ["the store does not answer", "started", "the store answers"]);
+  assert.deepEqual(messages(log), [
+    "the store is unavailable",
+    "started",
+    "the store is available",
+  ]);
 });
 
 test("the service is starting until the first ping ends, and /readyz does not wait", async (context) => {

@@ -63,7 +63,8 @@ test("the docs explain every key and every fault", () => {
   const said = read.problems.map(({ message }) => message);
   const known = said.flatMap((message) => {
     const names =
-      /; known are (.*)$/.exec(message)?.[1] ?? /\.fault must be (.*), got/.exec(message)?.[1];
+      /; expected one of (.*)$/.exec(message)?.[1] ??
+      /\.fault must be (.*), got/.exec(message)?.[1];
     return names?.split(/, | or /) ?? [];
   });
   assert.ok(known.length > 40, known.join());

@@ -111,7 +111,7 @@ export function formatPath(path: FieldPath): string {
  */
 export const OVERLOADED = /* @__PURE__ */ new TidegateError(
   "STORE_UNAVAILABLE",
-  "overloaded: more calls arrive than can be answered within their timeout; try again in 1 s",
+  "overloaded: calls are arriving faster than they can be answered; try again in 1 s",
 );
 
 /** Returns the message of an error, or the text of any other value that was thrown. */
@@ -142,4 +142,4 @@ export function isUnavailable(error: unknown): error is TidegateError {
   return error instanceof TidegateError && error.code === "STORE_UNAVAILABLE";
 }
 
-export const MEMORY_FULL = "memory is full of limited keys; raise maxBytes";
+export const MEMORY_FULL = "memory is full of rate-limited keys; raise maxBytes";

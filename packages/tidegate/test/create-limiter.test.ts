@@ -113,13 +113,13 @@ test("invalid requests reject with an error that names the field", async () => {
       { policy: "toString", key: "a" },
       "policy",
       "UNKNOWN_POLICY",
-      'unknown policy "toString" of this limiter; known are api, login',
+      'unknown policy "toString" of this limiter; expected one of api, login',
     ],
     [
       { key: "a" },
       "policy",
       "INVALID_REQUEST",
-      "policy must be named, since the limiter has no defaultPolicy",
+      "policy must be set, because the limiter has no defaultPolicy",
     ],
   ];
   for (const [request, field, code, message] of table) {
@@ -166,7 +166,7 @@ test("a long unknown policy name is rejected without a search for similar names"
   await assert.rejects(limiter.check(request), (error: Error) => {
     assert.match(
       error.message,
-      /^unknown policy "x+\.\.\." of this limiter; known are api, login$/,
+      /^unknown policy "x+\.\.\." of this limiter; expected one of api, login$/,
     );
     return true;
   });

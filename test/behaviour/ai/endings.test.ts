@@ -160,7 +160,7 @@ for (const [name, connect] of Object.entries(CLIENTS))
         const asked = client(isAiSdk && isGateway ? 0 : 2).ask("Hello");
         const error = await asked.catch((thrown) => thrown);
         assert.equal(statusOf(error), 429);
-        assert.match(error.message, /try again in 120 seconds/);
+        assert.match(error.message, /Try again in 2 minutes/);
         assert.deepEqual([seen.tries, seen.requests], [1, 0]);
       });
 

@@ -181,7 +181,7 @@ test("saved counts of gossip in a newer format are skipped, with a warning", asy
   const node = await startWith(context, files, await aloneWithGossip());
   assert.match(
     JSON.stringify(node.log.lines),
-    /counts of gossip are skipped, because another version/,
+    /gossip counts were skipped, because another version/,
   );
   assert.equal((await node.client.usage(ANN)).limits[0]!.used, 0);
 });
@@ -208,7 +208,7 @@ test("a service does not start on a file of changes in a newer format", (context
 test("an override with a newer option is reported, and not applied in part", async (context) => {
   const files = editChanges((text) => text.replace('"until":"2099', '"from":"2098","until":"2099'));
   const node = await startWith(context, files);
-  assert.match((await node.status()).nodes[0]!.problems.join(), /#4 is not in force.*from/);
+  assert.match((await node.status()).nodes[0]!.problems.join(), /#4 could not be applied.*from/);
   assert.equal((await node.check("eve", 1, "fixed")).allowed, true);
 });
 

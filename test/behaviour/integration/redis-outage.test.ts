@@ -156,7 +156,7 @@ describe("a Redis that hangs", options, () => {
     await check(limiter);
     process.kill(server.pid, "SIGSTOP");
     const waiting = Array.from({ length: 100_000 }, () => check(limiter).catch(codeOf));
-    await assert.rejects(check(limiter), /overloaded: more calls arrive/);
+    await assert.rejects(check(limiter), /overloaded: calls are arriving faster/);
     assert.deepEqual(new Set(await Promise.all(waiting)), new Set(["STORE_UNAVAILABLE"]));
     process.kill(server.pid, "SIGCONT");
     assert.equal((await eventually(() => check(limiter))).allowed, true);
@@ -362,7 +362,7 @@ describe("a store", options, () => {
     for (const message of said) {
       assert.match(
         message,
-        /use a redis\+cluster:\/\/ URL or a client of a Cluster \((MOVED|CROSSSLOT)/,
+        /use a redis\+cluster:\/\/ URL or a Cluster client \((MOVED|CROSSSLOT)/,
       );
     }
     await Promise.all([...limiters, both].map((limiter) => limiter.close()));

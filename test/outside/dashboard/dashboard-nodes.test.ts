@@ -128,13 +128,16 @@ test("in an outage, the other node is unknown, and the warning links to its poli
   await check(node, "a", 1, "login");
   for (const path of ["", "policy?name=login", "key?policy=login&key=a", "search?key=a", "nodes"]) {
     await visit(page, path);
-    await see(page, "The history has only the last minutes");
+    await see(page, "The history shows only the last few minutes");
     const text = (await page.locator("main").textContent())!;
     assert.equal(
       text.match(/ECONNREFUSED|no connection \((?!connect ECONNREFUSED)/g)?.length,
       1,
       text,
     );
-    assert.doesNotMatch(text, /fail-(open|closed)|gave no answer|Failure decides|by login/);
+    assert.doesNotMatch(
+      text,
+      /fail-(open|closed)|gave no answer|Failure (decides|applies)|by login/,
+    );
   }
 });

@@ -144,7 +144,7 @@ describe("with a Prometheus", () => {
   test("an alert fires if Redis comes back empty", async () => {
     assert.equal(await count('ALERTS{alertname="TidegateLostData"}'), 0);
     await redis.stop();
-    await eventually(() => assert.match(services[0]!.log(), /the store does not answer/));
+    await eventually(() => assert.match(services[0]!.log(), /the store is unavailable/));
     redis = await startRedis({ port: redis.port });
     await fires("TidegateLostData");
   });

@@ -232,7 +232,7 @@ describe("other cases", () => {
     for (const connect of Object.values(FOR_OLLAMA))
       await assert.rejects(connect(ollama.url, budget).ask(PROMPT), {
         status_code: 429,
-        message: /try again in/,
+        message: /Try again in/,
       });
   });
 

@@ -59,7 +59,10 @@ for (const data of ["", "data: { directory: kept }\n"]) {
       await service.block();
       await assert.rejects(terminal.run("tidegate migrate"), /Set store/);
       await terminal.write("tidegate.yaml", data + block(STORE));
-      await assert.rejects(terminal.run("tidegate migrate"), /a service still saves its counts/);
+      await assert.rejects(
+        terminal.run("tidegate migrate"),
+        /a running service is still saving its counts/,
+      );
       await service.stop();
       await terminal.start(REDIS, "6379");
 
@@ -112,7 +115,7 @@ test("backups of files and of Redis are restored, and the loss shows", () =>
     const log = await spendAround(block("--rdb"));
     await service.block();
     await terminal.run("redis-cli -p 6379 shutdown");
-    await eventually(() => assert.match(log(), /the store does not answer/));
+    await eventually(() => assert.match(log(), /the store is unavailable/));
     await terminal.start(block("mkdir restored").replace("6379", "'6379'"), "6379");
     await service.hasSpent(100);
     assert.equal(await terminal.run(block("config set")), "OK\n");

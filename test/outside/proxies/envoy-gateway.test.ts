@@ -56,7 +56,7 @@ test("the command of the image follows Envoy Gateway", async (t) => {
   const send = await startShop(t, service.addresses.grpc.port);
   const logs = (pattern: RegExp) => eventually(() => assert.match(service.stderr(), pattern));
 
-  await logs(/No limit of xDS is enforced: cannot get limits .*ECONNREFUSED/);
+  await logs(/No xDS limits are enforced: cannot get limits .*ECONNREFUSED/);
   assert.doesNotMatch(service.stderr(), /not supported|has no effect/);
   assert.equal(await send("ann", 4), "500,500,500,500");
 
@@ -73,7 +73,7 @@ test("the command of the image follows Envoy Gateway", async (t) => {
 
   assert.match(await first.send(null), /^rejected /);
   await first.stop();
-  await logs(/The last limits of xDS stay, and may be stale: cannot get limits/);
+  await logs(/The last limits from xDS still apply, and may be stale: cannot get limits/);
   assert.deepEqual([await send("ann"), await service.health()], ["429", 200]);
 
   // The same version as before the restart, with another limit.
@@ -103,7 +103,7 @@ test("the settings of the page work, and need their certificates", async (t) => 
       (await fetch(`http://127.0.0.1:${service.adminPort}/admin/v1/status`)).text();
   };
   for (const [xds, expected] of [
-    [{ cert: undefined, key: undefined }, /No limit of xDS is enforced: cannot get limits/],
+    [{ cert: undefined, key: undefined }, /No xDS limits are enforced: cannot get limits/],
     [{ ca: undefined }, /cannot get limits .*certificate/],
     [{ serverName: "other.test" }, /cannot get limits .*other\.test/],
   ] as const) {

@@ -205,7 +205,7 @@ test("workerd: calls that end with their request do not block later ones", async
   await assertExact(running, "log");
   await assert.rejects(
     running.call("redisStore", { url: "redis://127.0.0.1" }),
-    /url needs a socket.*pass a client of @upstash\/redis/,
+    /url needs a socket.*pass an @upstash\/redis client/,
   );
 });
 
@@ -230,7 +230,7 @@ test("Bun's client on a Cluster fails, and the warning names the remedy", async 
   const { call, check, warned } = await start(t, { ...SETUPS["Bun's client"]!, behind: "cluster" });
   await call("stretchTimers", 1);
   await Promise.all([..."abcdefgh"].map((key) => check(key)));
-  await warned(/it is a node of a Cluster/);
+  await warned(/it is a Redis Cluster node/);
 });
 
 test("the code of the page has the right types", async () => {

@@ -48,14 +48,14 @@ HTTP_OVERLOAD = 429, 503, 504, 529
 UNUSED = {"used": 0, "outcome": "other"}
 MAX_SLEEP_SECONDS = 0.25
 CLOSE_POLL_SECONDS = 0.01
-CUT_SHORT = "Jobs still ran when the timeout of close() ended, so their permits were released. Raise the timeout."
+CUT_SHORT = "Jobs were still running when close() timed out, so their permits were released. Raise the timeout."
 EXACT_KEY = (
-    'reset or block got a key with a "*" or an IP range, and changed only the key with exactly that name. '
-    "To reset many keys, put a version into them and raise it. To block many, use an override."
+    'reset and block do not support "*" patterns or IP ranges, so only the key with exactly that name was changed. '
+    "To reset many keys, include a version number in them and increase it. To block many, use an override."
 )
 SHED = (
     'This process is too busy to make its calls in time. Some are denied with the source "overload". Make fewer calls '
-    "at once, or raise the timeout of the client."
+    "at once, or raise the client's timeout."
 )
 
 
@@ -100,7 +100,7 @@ class Client:
         if not urls or not all(re.fullmatch(r"https?://[^?#@\s]+", one) for one in urls):
             raise ValueError('url must be a URL such as "http://127.0.0.1:8080" without a user, or a list of them')
         if token is not None and not re.fullmatch("[!-~]+", token):
-            raise ValueError("token must be printable ASCII without spaces; remove a line break at its end")
+            raise ValueError("token must be printable ASCII without spaces; check for a trailing newline")
         if not 0 < timeout <= 60:
             raise ValueError(f"timeout must be above 0 and at most 60 seconds, got {timeout!r}")
         if on_service_failure not in (None, *get_args(OnFailure)):
@@ -289,7 +289,7 @@ class Client:
                 # The answer may have brought the catalog.
                 if not self._lacks_plan(body):
                     raise
-        self._own.keeper.warn(f"The limits of policy {body['policy']} apply in place of an unknown plan.")
+        self._own.keeper.warn(f"Using the default limits of policy {body['policy']} for an unknown plan.")
         return self._decide("guard", present(**body | {"plan": None}))
 
     def _lacks_plan(self, body: Json) -> bool:

@@ -10,6 +10,7 @@ from ._decision import MAX_UNITS, Cost, Decision, Json, OnFailure, TidegateError
 
 SLOTS = 65_536
 RETRY_SECONDS = 1.0
+WAIT_UNITS = ("days", 86400), ("hours", 3600), ("minutes", 60), ("seconds", 1)
 PROBLEM_TYPES = "https://iana.org/assignments/http-problem-types#"
 
 
@@ -148,26 +149,32 @@ def has_permits(limit: Json) -> bool:
     return limit["algorithm"] in ("concurrency", "adaptive")
 
 
+def retry_advice(wait: float) -> str:
+    """Rounds a long wait up to minutes, hours or days."""
+    seconds = math.ceil(wait)
+    waits = (f"{math.ceil(seconds / size)} {unit}" for unit, size in WAIT_UNITS if seconds >= 2 * size)
+    return f"Try again in {next(waits, '1 second')}."
+
+
 def deny(decision: Decision, wait: float | None) -> Decision:
     """Returns a denial with the headers and the body that the service would write."""
-    limit = f'limit "{decision.limit_name}" of {decision.limit}'
     problem: Json = {
         "type": PROBLEM_TYPES + "quota-exceeded",
         "title": "Request cannot be satisfied as assigned quota has been exceeded",
         "status": 429,
-        "detail": f"The request costs more than the {limit} can ever allow; waiting does not help.",
+        "detail": "This request is larger than the rate limit allows. Retrying will not help.",
         "violated-policies": [decision.limit_name],
     }
     if wait is None:
         return replace(decision, allowed=False, retry_after=None, headers={"X-Should-Retry": "false"}, problem=problem)
     seconds = max(1, math.ceil(wait))
-    again = f"try again in {seconds} second{'' if seconds == 1 else 's'}."
-    problem["detail"] = f"The {limit} has {decision.remaining} left, which is less than the request costs; {again}"
+    again = retry_advice(wait)
+    problem["detail"] = f"Too many requests{' at once' if decision.only_held else ''}. {again}"
     if decision.source in ("fail-closed", "overload"):
         problem = {
             "type": PROBLEM_TYPES + "temporary-reduced-capacity",
             "title": "Request cannot be satisfied due to temporary server capacity constraints",
             "status": 503,
-            "detail": f"The rate limiter is temporarily unavailable; {again}",
+            "detail": f"The rate limiter is temporarily unavailable. {again}",
         }
     return replace(decision, allowed=False, retry_after=wait, headers={"Retry-After": str(seconds)}, problem=problem)

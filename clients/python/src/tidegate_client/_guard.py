@@ -1,7 +1,6 @@
 """The part of a middleware that is the same for each framework."""
 
 import json
-import math
 import time
 import weakref
 from collections.abc import Awaitable, Callable
@@ -12,13 +11,13 @@ from typing import Any, Generic, Required, TypedDict, TypeVar
 from ._address import address_key
 from ._client import Client, outcome_of
 from ._decision import Cost, Decision, Json, Limits, Outcome, body_of, present
+from ._fallback import retry_advice
 
 T = TypeVar("T")
 R = TypeVar("R")
 Of = Callable[[R], T | Awaitable[T]]
 
 FUNCTIONS = "key", "cost", "plan", "limits"
-UNITS = ("days", 86400), ("hours", 3600), ("minutes", 60), ("seconds", 1)
 PAGE = (
     '<!doctype html><html lang="en"><meta name="viewport" content="width=device-width">'
     "<title>{0}</title><h1>{0}</h1></html>"
@@ -135,11 +134,9 @@ def validate_client(client: object, kind: type) -> None:
 
 def message_of(status: int, retry_after: float | None) -> str:
     if retry_after is None:
-        return "This request is not allowed. Waiting does not help."
+        return "This request is not allowed. Retrying will not help."
     reason = "Too many requests" if status == 429 else "The service is unavailable"
-    seconds = math.ceil(retry_after)
-    waits = (f"{math.ceil(seconds / size)} {unit}" for unit, size in UNITS if seconds >= 2 * size)
-    return f"{reason}. Try again in {next(waits, '1 second')}."
+    return f"{reason}. {retry_advice(retry_after)}"
 
 
 def denial_of(decision: Decision, accept: str = "") -> tuple[int, dict[str, str], bytes]:

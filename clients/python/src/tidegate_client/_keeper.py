@@ -21,7 +21,7 @@ MAX_PENDING_BYTES = 2**25
 GIVEN_UP = "A settlement was lost, because the service did not accept it in time. The estimate stays charged."
 GONE = (
     "The service no longer has a reservation, so its estimate stays charged and its permits are free. Its ttl has "
-    "ended during an outage or a pause of this process, its key was reset, or the service has restarted."
+    "expired during an outage or a pause of this process, its key was reset, or the service has restarted."
 )
 
 log = logging.getLogger("tidegate_client")

@@ -20,11 +20,11 @@ BATCH = '{"ready":true,"timeoutMs":%d,"catalogVersion":%s,"calls":[%s]}'
 OVERLOADED = "the client has more calls than it can make in time"
 UNAVAILABLE = (
     "The Tidegate service at %s is unavailable (%s). Unless another endpoint answers, limits are not enforced as "
-    "configured. Check that the service runs, and the url, token and timeout of the client."
+    "configured. Check that the service is running, and check the client's url, token and timeout."
 )
 REJECTED = (
     "The Tidegate service at %s rejects the client (%s). Unless another endpoint answers, every call fails. Check the "
-    "token or the certificate of the client."
+    "client's token or certificate."
 )
 
 log = logging.getLogger("tidegate_client")
@@ -84,7 +84,7 @@ class Endpoint:
         failures, self.failures, self.is_new = self.failures, 0, False
         self.answered_at = monotonic()
         if failures >= MAX_FAILURES:
-            log.info("The Tidegate service at %s answers again.", self.url)
+            log.info("The Tidegate service at %s is available again.", self.url)
 
     def failed(self, reason: str) -> bool:
         """Returns whether this opens the circuit."""

@@ -231,7 +231,7 @@ export function tryParseChange(text: string): Change | undefined {
   }
 }
 
-export const DAMAGED = "the log of changes is damaged, or from a newer version";
+export const DAMAGED = "the change log is damaged, or was written by a newer version";
 
 function isChange({ id, at, kind, policy, key = "", revision, isSet, after }: Change): boolean {
   const hasValue = !isSet || (typeof after === "object" && after !== null);

@@ -70,5 +70,5 @@ export function findHidden(
           `override remove${kind === "plan" ? " --plan" : ""}`,
         ];
   const edited = `was edited in the ${file?.code || file?.published ? "code" : "file"}`;
-  return `${subject} ${edited}, but a change by ${author} replaces it; \`tidegate ${command}\` ends that`;
+  return `${subject} ${edited}, but a change by ${author} replaces it; \`tidegate ${command}\` removes that change`;
 }

@@ -339,7 +339,7 @@ export class LivePolicies {
     const { configuration, log } = this.#options;
     const { defaultPolicy } = configuration;
     if (defaultPolicy !== undefined && !Object.hasOwn(policies, defaultPolicy)) {
-      const expected = `kept with the defaultPolicy "${defaultPolicy}" until a restart`;
+      const expected = `a set that still includes the defaultPolicy "${defaultPolicy}" (removing it needs a restart)`;
       throw optionError("policies", expected, Object.keys(policies));
     }
     const builds: PolicyBuild[] = [];

@@ -123,7 +123,7 @@ export function compilerFor(node: {
     if (coordination !== "local" && !isPossible) {
       const field = ["policies", name, "coordination"];
       const remedy = `restart it with ${coordination === "gossip" ? "peers" : "a Redis as its store"}`;
-      throw optionError(field, "one that the running service has", coordination, remedy);
+      throw optionError(field, "one that the service was started with", coordination, remedy);
     }
     return new LivePolicy(name, options, node.compilePolicy);
   };

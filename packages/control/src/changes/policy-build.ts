@@ -273,8 +273,8 @@ export class PolicyBuild {
       yield;
     }
     const problem =
-      `policy ${this.name} no longer exists, so its blocks and overrides (${count}) have no effect; ` +
-      "restore it, or find them with `tidegate changes`, set them for its successor, and undo them";
+      `policy ${this.name} no longer exists, so its blocks and overrides (${count}) have no effect; restore it, ` +
+      "or find them with `tidegate changes`, add them to the new policy, and undo the old ones";
     // No override has a key with two stars.
     if (count > 0) this.#report("**", problem);
   }
@@ -284,7 +284,11 @@ export class PolicyBuild {
   }
 
   #reject({ revision, key = WHOLE_POLICY }: Change, error: unknown): void {
-    this.#report(key, `change #${revision} is not in force; undo it: ${messageOf(error)}`, true);
+    this.#report(
+      key,
+      `change #${revision} could not be applied and should be undone: ${messageOf(error)}`,
+      true,
+    );
   }
 
   #report(key: string, text: string | undefined, isRejected = false): void {

@@ -74,7 +74,7 @@ export class Problems {
       this.#logger.warn({ topic }, problem);
     }
     if (before.length > 0 && problems.length === 0) {
-      this.#logger.info({ topic, problem: before[0] }, "the problem has ended");
+      this.#logger.info({ topic, problem: before[0] }, "the problem is resolved");
     }
   }
 

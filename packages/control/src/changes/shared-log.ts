@@ -181,7 +181,7 @@ export class SharedLog implements LogReplica {
         return problems.set("sync", []);
       }
       if (timers.now() - this.#syncedAtMs < PATIENCE_MS || problems.of("sync").length > 0) return;
-      const problem = `cannot exchange changes of limits; the known ones stay in force: ${messageOf(error)}`;
+      const problem = `cannot sync limit changes; the last known ones still apply: ${messageOf(error)}`;
       problems.set("sync", [problem]);
     }
   }
@@ -228,7 +228,7 @@ export class SharedLog implements LogReplica {
     const seconds = `${Math.round(Math.abs(aheadMs) / 1_000)} s`;
     const problem =
       `the clock of this node is ${seconds} ${aheadMs > 0 ? "ahead of" : "behind"} that of ${name}; blocks and ` +
-      "overrides end by the clock of Redis, or of most peers; correct the wrong clock, for example by NTP";
+      "overrides expire by the clock of Redis, or of most peers; fix the clock that is wrong, for example with NTP";
     problems.recur("clock", "", problem);
   }
 
@@ -328,12 +328,12 @@ export class SharedLog implements LogReplica {
 }
 
 const LOST =
-  "Redis has lost the log of changes, or it was damaged; this node writes its blocks and overrides back. " +
-  "Check that Redis has persistence and maxmemory-policy noeviction, or set changes.file";
+  "Redis has lost the change log, or it was damaged; this node is restoring its blocks and overrides. Check that " +
+  "Redis has persistence and maxmemory-policy noeviction, or set changes.file";
 const EMPTY =
-  "Redis has no log of changes, so this node copies its saved blocks and overrides there. " +
-  "That is expected at the first start with this Redis";
-const UNCERTAIN = "The change may not be stored; look at the list of changes before you repeat it";
+  "Redis has no change log, so this node is copying its saved blocks and overrides there. This is normal the " +
+  "first time you use this Redis";
+const UNCERTAIN = "The change may not have been saved; check the list of changes before you retry";
 
 function reject(outcome: string): (error: unknown) => never {
   return (error) => {

@@ -249,8 +249,8 @@ export class ThroughRedis implements Cluster, LogReplica {
     const most = bytesOf("maxmemory");
     if (most > 0 && 100 * bytesOf("used_memory") > HISTORY_PERCENT * most) {
       throw new Error(
-        `Redis uses over ${HISTORY_PERCENT} % of its maxmemory, and the rest is for the counts: ` +
-          "raise maxmemory, or shorten history.keep",
+        `Redis uses over ${HISTORY_PERCENT} % of its maxmemory, and the rest is reserved for counts: raise ` +
+          "maxmemory, or shorten history.keep",
       );
     }
   }

@@ -153,7 +153,7 @@ export class Recorder {
           await this.#write(nameOf(stepMs, startOf(part.minuteMs, stepMs)), part, step);
         if (this.#parts[0] === part) this.#parts.shift();
       }
-      if (this.#failures >= LOGGED_FAILURES) logger.info({}, "the history is written again");
+      if (this.#failures >= LOGGED_FAILURES) logger.info({}, "writing the history works again");
       this.#failures = 0;
       this.failure = undefined;
     } catch (error) {
@@ -164,7 +164,7 @@ export class Recorder {
       if (this.#failures !== LOGGED_FAILURES) return;
       logger.warn(
         { reason: this.failure },
-        "cannot write the history: up to a day waits in memory",
+        "cannot write the history; buffering up to a day of it in memory",
       );
     }
   });

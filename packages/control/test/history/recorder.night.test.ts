@@ -53,7 +53,10 @@ test("a night in Redis outlasts an outage and all nodes", {
   }
   const during = await nodes[0]!.history({ policy: "login" });
   assert.equal(during.policies[0]!.denied, 60);
-  assert.match(during.gaps.join(), /^The history has only the last minutes of this node, because/);
+  assert.match(
+    during.gaps.join(),
+    /^The history shows only the last few minutes on this node, because/,
+  );
   await proxy.turn({ kind: "pass" });
   await eventually(() =>
     onAll(async (node) => {

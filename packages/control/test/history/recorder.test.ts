@@ -208,7 +208,7 @@ test("a disk that cannot be written is logged once, and loses nothing", async ()
   }
   rmSync(directory);
   await recorder.flush().then(recorder.flush);
-  assert.match(lines.join("|"), /^cannot write the history[^|]*\|the history is written again$/);
+  assert.match(lines.join("|"), /^cannot write the history[^|]*\|writing the history works again$/);
   assert.equal((await read()).tallies[0]!.denied, 3);
 });
 

@@ -126,7 +126,7 @@ export const accessFeature = {
     for (const [name, { certificate }] of Object.entries(access?.callers ?? {})) {
       if (certificate === undefined || loading.isSet("tls.clientCa")) continue;
       const wrong =
-        "needs tls.clientCa: set it to the file of the authority that signs client certificates";
+        "needs tls.clientCa: set it to the certificate file of the CA that signs client certificates";
       loading.report(["access", "callers", name, "certificate"], { wrong });
     }
     if (loading.isSet("envoy.xds") || loading.isSet("applications")) return;
@@ -165,7 +165,7 @@ function readTokens(callers: Callers, loading: Loading): Callers {
         if (owner === formatPath(path)) owners.set(credential, owner);
         else
           loading.report([...path, key], {
-            wrong: `must identify one caller, but ${owner} has the same`,
+            wrong: `must be unique, but ${owner} uses it too`,
           });
       }
     }

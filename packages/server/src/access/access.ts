@@ -145,12 +145,12 @@ export class Access {
     const caller = this.identify(request.socket, request.headers);
     // A page of another origin does not have the token, but the browser lends it its address and its certificate.
     if ((isOpen || tokenIn(authorization) === undefined) && isCrossOrigin(request)) {
-      throw this.#reject("forbidden", "A page of another origin may not call the admin API.");
+      throw this.#reject("forbidden", "Cross-origin requests to the admin API are not allowed.");
     }
     if (readers.has(caller)) return caller;
     if (!isOpen && readers.size === 0 && caller.name === ANONYMOUS)
       throw this.#needsToken(
-        "The file has access, but no admin. Start the service with TIDEGATE_ADMIN_TOKEN.",
+        "The access section of the configuration defines no admin. Start the service with TIDEGATE_ADMIN_TOKEN.",
       );
     if (!isOpen)
       throw this.#lacks(caller, request.method === "GET" ? '"read" or "admin"' : '"admin"');
@@ -158,7 +158,7 @@ export class Access {
     if (reason === undefined) return LOCAL_ADMIN;
     throw this.#reject(
       "forbidden",
-      `Without access configuration, admin calls must come from the machine of the service, but this one ${reason}. ` +
+      `Until access is configured, admin calls must come from the service's own machine, but this one ${reason}. ` +
         "Start the service with a token in TIDEGATE_ADMIN_TOKEN, and send that token.",
     );
   }
@@ -168,7 +168,7 @@ export class Access {
     const { anonymous, allowsAnonymous, tokens, certificates } = this.#callers;
     if (names === undefined && this.#needsCertificate) {
       const detail =
-        "The connection needs a valid client certificate of the authority in tls.clientCa.";
+        "The connection needs a valid client certificate signed by the CA in tls.clientCa.";
       throw this.#reject("unauthenticated", detail);
     }
     if (token === undefined) {
@@ -198,8 +198,8 @@ export class Access {
     // An open service reads no token, so sending one is no remedy.
     if (this.#callers.isOpen) {
       const remedy =
-        "Grant it under access in the service's file, and set TIDEGATE_ADMIN_TOKEN, which the dashboard and " +
-        "tidegate top then need: see docs/access.md.";
+        "Grant it under access in the configuration file. The dashboard and tidegate top will then need a token, " +
+        "so set TIDEGATE_ADMIN_TOKEN too. See docs/access.md.";
       return this.#reject(
         "unauthenticated",
         `This call needs the permission ${permission}. ${remedy}`,

@@ -16,10 +16,10 @@ export function whyNotLocal({ socket, headers }: IncomingMessage): string | unde
   if (!/^(::1|(::ffff:)?127\.0\.0\.1)$/.test(socket.remoteAddress ?? ""))
     return "comes from another address";
   const proxied = Object.keys(headers).find((name) => PROXY_HEADERS.test(name));
-  if (proxied !== undefined) return `has the header ${proxied} of a proxy`;
+  if (proxied !== undefined) return `has the proxy header ${proxied}`;
   // The owner of any other name can point it to 127.0.0.1 (DNS rebinding).
   const host = (headers.host ?? "").replace(/:\d+$/, "").replace(/^\[(.*)\]$/, "$1");
-  return isLoopback(host) ? undefined : "names another host than localhost or 127.0.0.1";
+  return isLoopback(host) ? undefined : "is addressed to a host other than localhost or 127.0.0.1";
 }
 
 /** Whether a browser sent the request for a page of another origin. */

@@ -71,10 +71,7 @@ export function problemOf(error: unknown, unexpected: (error: unknown) => void):
     return new ProblemError("stopping", "The service is stopping; try another node.");
   unexpected(error);
   if (code === "STORE_UNAVAILABLE") return STORE_UNAVAILABLE;
-  return new ProblemError(
-    "internal-error",
-    "Internal error; the log of the service has the cause.",
-  );
+  return new ProblemError("internal-error", "Internal error; see the service's log for the cause.");
 }
 
 /** Created once, because overload answers many calls with it, and a stack trace takes longer than a decision. */

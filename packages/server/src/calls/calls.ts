@@ -174,7 +174,11 @@ function oneOrList(input: CallInput): Requests {
     return input.id === undefined ? (input as CheckRequest) : singleOf(input);
   const stray = REQUEST_FIELDS.find((field) => input[field] !== undefined);
   if (stray === undefined) return input.requests;
-  throw requestError(stray, "left out beside requests: each request has its own", input[stray]);
+  throw requestError(
+    stray,
+    "left out when requests is set: put it in each request instead",
+    input[stray],
+  );
 }
 
 /** Beside `requests`, the policy and key are those of the reservation's decision. They are ignored. */

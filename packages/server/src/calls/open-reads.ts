@@ -9,7 +9,7 @@ export const MAX_OPEN_READS = 25_000;
 
 const TOO_MANY = new ProblemError(
   "overloaded",
-  `The usage of ${MAX_OPEN_READS} keys is being read; try again, with fewer calls at once.`,
+  `The usage of ${MAX_OPEN_READS} keys is already being read; try again with fewer calls at once.`,
 );
 
 const openOf = new WeakMap<Limiter, number>();

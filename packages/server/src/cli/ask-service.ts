@@ -73,7 +73,7 @@ export function rejectionError({ url, status, body }: ServiceResponse): CommandE
     status === 401 ? "Set TIDEGATE_TOKEN, or TIDEGATE_CERT and TIDEGATE_KEY." : undefined;
   if (typeof problem?.detail === "string") return new CommandError(problem.detail, remedy);
   return new CommandError(
-    `${url} returned ${status}, but no answer of Tidegate. Is this the URL of another service?`,
+    `${url} returned ${status}, but the response is not from Tidegate. Is this the URL of another service?`,
   );
 }
 

@@ -58,6 +58,6 @@ export function distrustError(
   if (!/CERT|UNABLE_TO_VERIFY/.test(code)) return undefined;
   return new CommandError(
     `the certificate of ${url} is not trusted: ${message.split(";", 1)[0]}`,
-    "Set TIDEGATE_CA to the file of its authority, and use a name of the certificate in --url.",
+    "Set TIDEGATE_CA to the CA's certificate file, and use a host name in --url that the certificate covers.",
   );
 }

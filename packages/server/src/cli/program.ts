@@ -9,9 +9,9 @@ import { MAX_UNITS, parseCost, parsePercent, wholeNumber } from "./option-values
 
 const EXAMPLES = `
 Examples:
-  tidegate serve                                  serve ./tidegate.yaml, or example policies without it
+  tidegate serve                                  serve ./tidegate.yaml, or example policies if there is none
   tidegate serve --config limits.yaml             serve that file
-  tidegate dashboard redis://127.0.0.1:6379       show the applications that have joined on that Redis
+  tidegate dashboard redis://127.0.0.1:6379       show the applications that share this Redis
   tidegate check login user:42                    send a check to the local service; exit 0 allowed, 1 denied
   tidegate check api user:42 --cost 5 --json      take five units, print the answer as JSON
   tidegate explain login user:42                  show why a key is denied, and until when
@@ -19,9 +19,9 @@ Examples:
                                                   raise the limit of one key, on all nodes
   tidegate ready                                  check whether the local service is ready; exit 0 ready, 1 not
   tidegate config check tidegate.yaml             check a file, for example in CI; exit 0 valid, 2 invalid
-  tidegate token new                              make a token for a caller
-  tidegate recommend access.log                   show whom each of several limits would deny
-  tidegate simulate --list                        list the scenarios of this package
+  tidegate token new                              create a token for a caller
+  tidegate recommend access.log                   suggest a limit based on an access log
+  tidegate simulate --list                        list the built-in scenarios
   tidegate simulate redis-killed --html page.html compare configurations while Redis is down
 
 Environment variables override the file: TIDEGATE_STORE, TIDEGATE_COORDINATION, TIDEGATE_DEFAULT_POLICY,
@@ -29,7 +29,7 @@ TIDEGATE_EXPECTED_NODES, TIDEGATE_HOST, TIDEGATE_HTTP_PORT, TIDEGATE_GRPC_PORT, 
 TIDEGATE_DRAIN_TIMEOUT. TIDEGATE_CONFIG is the path of the file.
 
 Commands that call a service send the token in TIDEGATE_TOKEN. With https:// in --url, they trust the
-authority in the file TIDEGATE_CA, and present the client certificate in the files TIDEGATE_CERT and TIDEGATE_KEY.
+CA in the file TIDEGATE_CA, and present the client certificate in the files TIDEGATE_CERT and TIDEGATE_KEY.
 `;
 
 /**
@@ -41,7 +41,7 @@ export function createProgram(context: Context, done: (code: number) => void): C
     .description("Run and test Tidegate, a distributed rate limiter.")
     .version(readVersion(), "-V, --version", "print the version")
     .helpOption("-h, --help", "print this help")
-    .helpCommand("help [command]", "print the help of a command")
+    .helpCommand("help [command]", "print help for a command")
     .configureOutput({
       writeOut: (text) => context.stdout.write(text),
       writeErr: (text) => context.stderr.write(text),
@@ -68,28 +68,34 @@ function addServe(program: Command, context: Context, done: (code: number) => vo
     .command("serve")
     .description("Run the service: HTTP, gRPC and metrics.")
     .option("-c, --config <file>", "the configuration file (default: tidegate.yaml, if present)")
-    .option("--banner", "print how to call the service, also without a terminal")
+    .option("--banner", "print the getting-started banner even if the output is not a terminal")
     .action(async (options: { config?: string; banner?: true }) => {
       const { serve } = await import("./serve/serve.ts");
       done(await serve(options, context));
     });
   program
     .command("dashboard")
-    .description("Run only the dashboard and the admin API, for applications (experimental).")
-    .argument("[url]", "the Redis of the applications (default: TIDEGATE_STORE)")
-    .option("--prefix <prefix>", "the prefix of their redisStore(), if they set one")
-    .option("--port <port>", "the port of the dashboard (default: 8082)")
-    .option("-c, --config <file>", "access, TLS and history (default: tidegate.yaml, if present)")
-    .option("--banner", "print how to use the dashboard, also without a terminal")
+    .description("Run the dashboard and admin API for apps that use the library (experimental).")
+    .argument("[url]", "URL of the Redis that your applications use (default: TIDEGATE_STORE)")
+    .option("--prefix <prefix>", "the prefix they pass to redisStore(), if any")
+    .option("--port <port>", "port to listen on (default: 8082)")
+    .option(
+      "-c, --config <file>",
+      "file with access, TLS and history settings (default: tidegate.yaml, if present)",
+    )
+    .option("--banner", "print the getting-started banner even if the output is not a terminal")
     .action(async (url: string | undefined, options) => {
       const { dashboard } = await import("./serve/dashboard.ts");
       done(await dashboard({ ...options, url }, context));
     });
   program
     .command("ratelimit")
-    .description("Run the service in the place of envoyproxy/ratelimit, with its variables.")
-    .option("-c, --config <file>", "more settings (default: tidegate.yaml, if present)")
-    .argument("[ignored...]", "envoyproxy/ratelimit ignores its arguments too")
+    .description("Run as a replacement for envoyproxy/ratelimit, using its environment variables.")
+    .option(
+      "-c, --config <file>",
+      "file with additional settings (default: tidegate.yaml, if present)",
+    )
+    .argument("[ignored...]", "ignored, as they are by envoyproxy/ratelimit")
     .action(async (ignored: string[], options: { config?: string }) => {
       const { ratelimit } = await import("./ratelimit/ratelimit.ts");
       done(await ratelimit({ ...options, ignored }, context));
@@ -100,14 +106,21 @@ function addCheck(program: Command, context: Context, done: (code: number) => vo
   program
     .command("check")
     .description(
-      "Send one request to a running service. Exits with 0 allowed, 1 denied, 2 no answer.",
+      "Send one check to a running service. Exits 0 if allowed, 1 if denied, 2 on error.",
     )
-    .argument("<policy>", 'name of the policy; "" is the default policy')
-    .argument("<key>", "key to count for, such as user:42")
-    .option("--cost <units>", "such as 5 or tokens=1200,images=1 (default: 1)", parseCost)
-    .option("--plan <plan>", "a plan of the policy; needs the permission choose")
-    .option("--priority <priority>", "normal or high, for an adaptive limit; high needs choose")
-    .option("--peek", "return the current state and take nothing")
+    .argument("<policy>", 'policy name, or "" for the default policy')
+    .argument("<key>", "key to check, such as user:42")
+    .option(
+      "--cost <units>",
+      "request cost, such as 5 or tokens=1200,images=1 (default: 1)",
+      parseCost,
+    )
+    .option("--plan <plan>", 'plan to use; needs the "choose" permission')
+    .option(
+      "--priority <priority>",
+      'normal or high, for adaptive limits; high needs the "choose" permission',
+    )
+    .option("--peek", "show the result without counting the request")
     .option("--url <url>", "URL of the service", "http://127.0.0.1:8080")
     .option("--json", "print the answer as JSON")
     .action(async (policy: string, key: string, options) => {
@@ -119,9 +132,7 @@ function addCheck(program: Command, context: Context, done: (code: number) => vo
 function addReady(program: Command, context: Context, done: (code: number) => void): void {
   program
     .command("ready")
-    .description(
-      "Check whether the service on this machine is ready. Exits with 0 if it is ready, or 1.",
-    )
+    .description("Check whether the local service is ready. Exits 0 if it is, 1 if not.")
     .option("--url <url>", "URL of the service (default: the one that `tidegate serve` uses)")
     .action(async ({ url }: { url?: string }) => {
       const { ready } = await import("./ready/ready.ts");
@@ -133,7 +144,7 @@ function addConfig(program: Command, context: Context, done: (code: number) => v
   const config = program.command("config").description("Work with configuration files.");
   config
     .command("check")
-    .description("Check a file and print its settings. Exits with 0 valid, 2 invalid.")
+    .description("Validate a file and print its settings. Exits 0 if valid, 2 if not.")
     .argument("<file>", "the configuration file")
     .action(async (file: string) => {
       const { checkConfig } = await import("./config/config-check.ts");
@@ -141,7 +152,9 @@ function addConfig(program: Command, context: Context, done: (code: number) => v
     });
   config
     .command("import")
-    .description("Print files of envoyproxy/ratelimit as a tidegate.yaml.")
+    .description(
+      "Convert envoyproxy/ratelimit configuration files and print them as a tidegate.yaml.",
+    )
     .argument("<paths...>", "the files, or their folders")
     .action(async (paths: string[]) => {
       const { importConfig } = await import("./config/config-import.ts");
@@ -152,9 +165,12 @@ function addConfig(program: Command, context: Context, done: (code: number) => v
 function addMigrate(program: Command, context: Context, done: (code: number) => void): void {
   program
     .command("migrate")
-    .description("Add the counts and changes of the data directory to Redis. Safe to repeat.")
-    .option("-c, --config <file>", "the configuration file with the store (default: tidegate.yaml)")
-    .option("--from <directory>", "the data directory (default: that of the configuration)")
+    .description("Copy counts and changes from the data directory to Redis. Safe to run again.")
+    .option(
+      "-c, --config <file>",
+      "configuration file that names your Redis (default: tidegate.yaml)",
+    )
+    .option("--from <directory>", "the data directory (default: the configured one)")
     .action(async (options) => {
       const { migrate } = await import("./migrate/migrate.ts");
       done(await migrate(options, context));
@@ -164,9 +180,9 @@ function addMigrate(program: Command, context: Context, done: (code: number) => 
 function addToken(program: Command, context: Context, done: (code: number) => void): void {
   program
     .command("token")
-    .description("Work with the tokens of callers.")
+    .description("Work with access tokens.")
     .command("new")
-    .description("Print a new token, and on standard error the lines that configure it.")
+    .description("Print a new token. The configuration to add for it goes to standard error.")
     .action(async () => {
       const { newToken } = await import("./token/token-new.ts");
       done(newToken(context));
@@ -177,18 +193,18 @@ function addSimulate(program: Command, context: Context, done: (code: number) =>
   program
     .command("simulate")
     .description(
-      "Simulate a scenario in virtual time: several configurations with the same traffic and faults. Exits with 0, " +
-        "1 if a check failed, or 2 if the scenario is invalid.",
+      "Compare configurations under the same simulated traffic and faults. Exits 1 if a check fails, 2 if the " +
+        "scenario is invalid.",
     )
     .argument("[scenario]", "a YAML file, or a name from --list")
-    .option("--list", "list the scenarios of this package")
+    .option("--list", "list the built-in scenarios")
     .option(
       "--seed <number>",
       "seed to use instead of the one in the scenario",
       wholeNumber(0, 2 ** 32 - 1),
     )
     .option("--json <file>", "write the report as JSON")
-    .option("--html <file>", "write one page with charts")
+    .option("--html <file>", "write the report as an HTML page with charts")
     .action(async (scenario: string | undefined, options: { list?: boolean }, command: Command) => {
       if (!options.list && scenario === undefined)
         command.error("error: pass a scenario, or --list");
@@ -198,28 +214,33 @@ function addSimulate(program: Command, context: Context, done: (code: number) =>
 }
 
 function addRecommend(program: Command, context: Context, done: (code: number) => void): void {
-  const algorithm = new Option("--algorithm <algorithm>", "the algorithm of the limits")
+  const algorithm = new Option("--algorithm <algorithm>", "algorithm to try")
     .choices(["token-bucket", "fixed-window", "sliding-window", "sliding-log"])
     .default("token-bucket");
   program
     .command("recommend")
-    .description("Replay an access log, and show whom each of several limits would deny.")
-    .argument("<file>", "the log of a web server, JSON lines or CSV; plain or gzip")
-    .option("--window <duration>", "the limits are units per this time", "1m")
+    .description("Suggest a limit by replaying an access log and showing who would be denied.")
+    .argument("<file>", "a web server log, JSON lines or CSV, optionally gzipped")
+    .option("--window <duration>", "time window of the limits to try", "1m")
     .addOption(algorithm)
     .option(
       "--ladder <units>",
-      "such as 10,50,100 (default: from the peaks of the callers)",
+      "limits to try, such as 10,50,100 (default: based on the callers' peak rates)",
       (text) => text.split(",").map(wholeNumber(1, MAX_UNITS)),
     )
-    .option("--deny <percent>", "most callers that the result may deny", parsePercent, 1)
+    .option(
+      "--deny <percent>",
+      "highest percentage of callers that the suggested limit may deny",
+      parsePercent,
+      1,
+    )
     .option(
       "--key <field>",
-      "field with the caller (default: key, or else the client's IP address)",
+      "log field that identifies the caller (default: key, or else the client's IP address)",
     )
-    .option("--cost <field>", "field with the units of a request (default: each costs 1)")
-    .option("--time <field>", "field with the time, if it has an unusual name")
-    .option("--policy <policy>", "the policy in the printed command", "api")
+    .option("--cost <field>", "log field with the cost of a request (default: each costs 1)")
+    .option("--time <field>", "log field with the timestamp, if it is not detected")
+    .option("--policy <policy>", "policy name to use in the suggested command", "api")
     .option("--json", "print the result as JSON")
     .action(async (file: string, options) => {
       const { recommend } = await import("./recommend/recommend.ts");

@@ -60,6 +60,6 @@ export function findSlips(environment: Environment, variables: readonly string[]
     const remedy = meant
       ? `did you mean ${PREFIX}${meant}?`
       : "docs/configuration.md lists them all";
-    return [`${name} is not a variable of Tidegate; ${remedy}`];
+    return [`${name} is not a Tidegate variable; ${remedy}`];
   });
 }

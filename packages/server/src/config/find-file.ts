@@ -54,5 +54,5 @@ export function findFile({ file, environment, directory }: LoadOptions): FoundFi
 function findOtherNames(directory: string): string[] {
   return ["tidegate.yml", "tidegate.json"]
     .filter((name) => statSync(resolve(directory, name), { throwIfNoEntry: false })?.isFile())
-    .map((name) => `${name} is not read; name it ${DEFAULT_FILE}, or pass --config ${name}`);
+    .map((name) => `${name} is ignored; rename it to ${DEFAULT_FILE}, or pass --config ${name}`);
 }

@@ -9,11 +9,11 @@ import type { Loading } from "./loading.ts";
 
 /** Declares a setting that names a file in PEM. */
 export function pemFile(description: string) {
-  return optional(fileName("the name of a file in PEM", { asWritten: false }), { description });
+  return optional(fileName("the path of a PEM file", { asWritten: false }), { description });
 }
 
 const parseCertificate = (pem: string) => new X509Certificate(pem);
-const AUTHORITY = ["a file with the certificate of an authority", parseCertificate] as const;
+const AUTHORITY = ["a file with a CA certificate", parseCertificate] as const;
 
 /** The content of each file, by its key in a section. */
 const CONTENTS = {
@@ -55,7 +55,7 @@ export function checkPemFiles<Section extends PemFiles>(
   }
   const { cert, key } = parsed as { cert?: X509Certificate; key?: never };
   if (cert && key && !cert.checkPrivateKey(key)) {
-    const expected = `the key of the certificate of ${name}.cert`;
+    const expected = `the private key for ${name}.cert`;
     loading.report(`${name}.key`, { expected, got: "another one" });
   }
   return { ...section, ...paths };

@@ -17,7 +17,8 @@ export function reusePortProblems({ name, options, coordination }: ProposedPolic
   if (needsStore(coordination) && !isAdaptive) return [];
   const cause = isAdaptive ? "an adaptive limit" : `coordination ${coordination}`;
   const wrong = `cannot be true, because the policy ${name} has ${cause}, which counts in one process`;
-  const remedy = "count in Redis, by central or hybrid, or serve that policy on other ports";
+  const remedy =
+    "use Redis with central or hybrid coordination, or serve that policy on other ports";
   return [{ path: ["reusePort"], wrong, remedy }];
 }
 
@@ -28,7 +29,7 @@ export const reusePortFeature: Feature<CommonSettings & Partial<TelemetrySetting
       loading.report(path, { wrong: "does not work with reusePort", remedy });
     if (ports.admin === 0)
       loading.report("ports.admin", {
-        expected: "a fixed port with reusePort, as the name of this service",
+        expected: "a fixed port when reusePort is set, because it identifies this service",
         got: "0",
       });
     if (loading.isSet("envoy.xds"))
@@ -38,6 +39,6 @@ export const reusePortFeature: Feature<CommonSettings & Partial<TelemetrySetting
       );
     const paths = log?.denials?.file === "stdout" ? OWN_PATHS : [...OWN_PATHS, "log.denials.file"];
     for (const path of paths.filter((path) => loading.isSet(path) && !loading.variables.has(path)))
-      reject(path, "each service needs a path of its own; set it by its environment variable");
+      reject(path, "each service needs its own path; set it with the environment variable");
   },
 };

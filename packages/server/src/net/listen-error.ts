@@ -24,7 +24,7 @@ export interface PortSettings extends Address {
 
 const REASONS: Readonly<Record<string, string>> = {
   EADDRINUSE: "another program already listens there",
-  EACCES: "permission denied (ports below 1024 need a privilege)",
+  EACCES: "permission denied (ports below 1024 need elevated privileges)",
 };
 
 /** Has the code INVALID_OPTION, and the setting of the port as its field. */

@@ -104,7 +104,7 @@ function sayDifference([name, { differs, applications }]: [string, PublishedPoli
     applications.length === 1
       ? `the processes of ${applications[0]} have different versions of \`${name}\` in their code, as during a ` +
         "deployment; each follows its own, and the newest is shown"
-      : `${sayFirst(applications)} define \`${name}\` differently, but share its counts and changes; that of ` +
-        `${applications[0]} is shown; rename one policy, or give each application its own prefix`,
+      : `${sayFirst(applications)} define \`${name}\` differently, but share its counts and changes; showing the ` +
+        `version from ${applications[0]}; rename one policy, or give each application its own prefix`,
   ];
 }

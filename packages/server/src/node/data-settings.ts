@@ -78,8 +78,8 @@ export async function findUnread(
   const warnings: string[] = [];
   if (existsSync(join(folder, MIGRATED)))
     warnings.push(
-      `${folder} was migrated to Redis, and lacks the counts and changes since then; ` +
-        `set store, or delete its file "${MIGRATED}" to go on without Redis`,
+      `${folder} was migrated to Redis, so its counts and changes are out of date; set store, or delete its file ` +
+        `"${MIGRATED}" to go on without Redis`,
     );
   const old = resolve(directory, `${stemOf(file)}.changes.jsonl`);
   if (settings.changes?.file === undefined && existsSync(old))
@@ -90,8 +90,8 @@ export async function findUnread(
   const others = folders.map((path) => basename(path));
   if (others.length > 0)
     warnings.push(
-      `${folder} is new, so this service starts without saved counts and changes; ` +
-        `if it only has another port now, stop it and replace that folder with its old one: ${sayFirst(others)}`,
+      `${folder} is new, so this service starts without saved counts and changes; if you only changed its port, ` +
+        `stop it and replace that folder with the old one: ${sayFirst(others)}`,
     );
   return warnings;
 }

@@ -37,7 +37,8 @@ export function openDenials(
   const report = (problems: readonly string[]) => control.problems.set("denials", problems);
   const { denials } = configuration.log;
   const file = denials?.file;
-  if (denials && !file) report(["log.denials has no effect: set its file to a name or to stdout"]);
+  if (denials && !file)
+    report(["log.denials has no effect: set log.denials.file to a path or to stdout"]);
   const log = file
     ? new DenialLog({ ...denials, file, timers, report, describe, idOf })
     : undefined;

@@ -111,8 +111,8 @@ export async function openLimiter(
     ping: async () => (gossip?.hasJoined === false ? store?.ping() : limiter.ping()),
     timers,
     changed(state, cause) {
-      if (state === "reachable") logger.info({ store: state }, "the store answers");
-      else logger.warn({ store: state, reason: reasonOf(cause) }, "the store does not answer");
+      if (state === "reachable") logger.info({ store: state }, "the store is available");
+      else logger.warn({ store: state, reason: reasonOf(cause) }, "the store is unavailable");
       readiness.update();
     },
   });

@@ -78,8 +78,8 @@ export function requirePolicy(
   if (name === undefined || loading.isWrong(["policies", name])) return undefined;
   if (Object.hasOwn(policies, name)) return policies[name];
   const names = Object.keys(policies);
-  const known = names.join(", ") || "none in the file, and those of xDS cannot be named";
-  const all = names.length <= MAX_NAMES ? `there are ${known}` : undefined;
+  const known = names.join(", ") || "none in the file, and xDS policies cannot be used here";
+  const all = names.length <= MAX_NAMES ? `available policies: ${known}` : undefined;
   const remedy = didYouMean(name, names) ?? all;
   // A file without policies is reported already.
   if (names.length > 0 || loading.isSet("envoy.xds"))
@@ -109,7 +109,11 @@ export const policyFeature = {
     const all = Object.entries(settings.policies);
     if (settings.applications && settings.store === "memory" && !loading.isWrong("store")) {
       const remedy = "set it, or pass it as in `tidegate dashboard redis://127.0.0.1:6379`";
-      loading.report("store", { expected: "the Redis of the applications", got: "memory", remedy });
+      loading.report("store", {
+        expected: "the URL of the Redis that your applications use",
+        got: "memory",
+        remedy,
+      });
     }
     if (all.length === 0 && !settings.applications && !hasImportedPolicies(loading)) {
       const wrong = loading.isSet("policies")

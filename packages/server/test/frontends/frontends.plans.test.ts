@@ -85,9 +85,9 @@ test("a forward auth endpoint still limits if its header is missing or wrong, an
     ["3", "3", "2", "2"],
   );
   assert.deepEqual((await admin.status()).nodes[0]!.problems, [
-    '/forward-auth/app received "constructor" in X-Plan, which is no plan of api; the plan free applies',
+    '/forward-auth/app received "constructor" in X-Plan, which is not a plan of api; the plan free applies',
     "/forward-auth/web received no X-Plan; the limits of the policy apply",
-    '/forward-auth/web received "free, pro" in X-Plan, which is no plan of api; the limits of the policy apply',
+    '/forward-auth/web received "free, pro" in X-Plan, which is not a plan of api; the limits of the policy apply',
   ]);
 });
 
@@ -187,7 +187,7 @@ test("a reload that removes the plan of an override made at run time reports it"
   await service.reload({ configuration: { ...configuration, policies: { api } } });
   assert.match(
     (await admin.status()).nodes[0]!.problems.join(),
-    RegExp(`change #${revision} is not in force.*plan`),
+    RegExp(`change #${revision} could not be applied.*plan`),
   );
 });
 

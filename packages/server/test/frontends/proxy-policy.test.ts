@@ -52,7 +52,7 @@ test("a new forward auth endpoint suspends an earlier change that it cannot enfo
   await service.reload({ configuration: { ...configuration, forwardAuth: { web: endpoint } } });
   const headers = { "x-forwarded-for": "192.0.2.1" };
   assert.equal((await http("GET", "/forward-auth/web", undefined, { headers })).status, 429);
-  assert.match(JSON.stringify(log.lines), /is not in force.*a proxy can neither/);
+  assert.match(JSON.stringify(log.lines), /could not be applied.*a proxy can neither/);
 });
 
 test("a policy that replaces one of envoy.files must suit a proxy", async () => {

@@ -117,7 +117,7 @@ describe("published policies", together, () => {
     await join();
     assert.match(
       (await call("PUT", "/policies/apo", { definition: api })).summary,
-      /but no application/,
+      /but no connected application/,
     );
   });
 
@@ -202,7 +202,7 @@ describe("explain", together, () => {
     for (const policy of ["api", "own"]) {
       const { summary, freshness } = await explain({ ...EVE, policy });
       assert.match(summary, /has at most 5 of 5 left/);
-      assert.match(freshness, /lacks the units .*maxOvershoot/);
+      assert.match(freshness, /units that the store does not count .*maxOvershoot/);
     }
   });
 

@@ -94,7 +94,7 @@ test("explain has every limit and the author of the override, and takes nothing"
   );
   await node.override({ key: "user:*", blocked: true, author: "ada" }, "login");
   assert.partialDeepStrictEqual(await node.explain(query), {
-    summary: "Denied: an override blocks the key. Waiting does not help.",
+    summary: "Denied: an override blocks the key. Retrying will not help.",
     ...{ allowedAt: null, revision: 1, override: { key: "user:*", origin: { author: "ada" } } },
   });
 });
@@ -159,7 +159,7 @@ test("explain promises no time if the missing units are only held", async (conte
   const { summary, onlyHeld } = await node.explain(query);
   assert.match(
     summary,
-    /0 of 2 left. The missing units are only held, and may come back at any time.$/,
+    /0 of 2 left. The remaining units are reserved, and may be released at any time.$/,
   );
   assert.equal(onlyHeld, true);
 });

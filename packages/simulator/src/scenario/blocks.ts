@@ -50,7 +50,7 @@ export const instant: Schema<string | number> = either(
 );
 
 export function nameOf(most: number): Schema<string> {
-  return text(`a name of 1 to ${most} letters`, new RegExp(`^[\\s\\S]{1,${most}}$`));
+  return text(`a name of 1 to ${most} characters`, new RegExp(`^[\\s\\S]{1,${most}}$`));
 }
 
 /** A number whose range depends on other parts. */

@@ -30,7 +30,7 @@ const keysEntries = {
   /** Number of keys, 1 to 100,000. */
   count: whole(1, MAX_KEYS),
   /** Text before the number. Default "user:". */
-  prefix: optional(text("a string of at most 100 letters", /^[\s\S]{0,100}$/)),
+  prefix: optional(text("a string of at most 100 characters", /^[\s\S]{0,100}$/)),
   /** "even" (default): all keys are equally frequent. "zipf": key n is 1/n^exponent times as frequent as key 1. */
   distribution: optional(word(["even", "zipf"])),
   /** Exponent of "zipf", 0.1 to 5. Default 1. */

@@ -138,7 +138,7 @@ const wrongLogs: readonly (readonly [written: string, said: RegExp])[] = [
   ["log: a.csv, rate: 5", /^s.yaml:5:25: traffic\[0\].rate must be left out if the stream replays/],
   [
     "log: a.csv, other: b",
-    /^s.yaml:5:19: unknown key "other" of traffic\[0\]; known are .*, speed, requests, log, fields$/,
+    /^s.yaml:5:19: unknown key "other" of traffic\[0\]; expected one of .*, speed, requests, log, fields$/,
   ],
   ["log: a.csv, requests: []", /^s.yaml:5:29: traffic\[0\].requests must be left out with a log$/],
   ["rate: 5, keys: [a], fields: {}", /^s.yaml:5:35: .*fields must be left out without a log$/],

@@ -15,7 +15,7 @@ const right: Scenario = {
 };
 
 const wrong: readonly (readonly [Record<string, unknown>, string, RegExp])[] = [
-  [{ name: 1 }, "name", /^name must be a name of 1 to 120 letters, got 1$/],
+  [{ name: 1 }, "name", /^name must be a name of 1 to 120 characters, got 1$/],
   [{ duration: "long" }, "duration", /^duration must be a duration such as/],
   [{ duration: "2d" }, "duration", /^duration must be a duration of at most 1d, got "2d"/],
   [{ churn: "1s" }, "churn", /^churn must be a duration from 1m to 1d, got "1s"/],

@@ -40,16 +40,17 @@ export function createAnswer(
         telemetry?.adapted?.(name, key, adaptation);
         if (adaptation.isStarved) {
           const message =
-            `This node allows almost no normal priority under policy ${name}, because the backend stays slower than ` +
-            `${Math.ceil(adaptation.targetMs)} ms. Unless other traffic fills the backend, raise the target.`;
+            `This node is denying almost all normal-priority requests for policy ${name}, because the backend ` +
+            `stays slower than ${Math.ceil(adaptation.targetMs)} ms. Unless other traffic is overloading the ` +
+            "backend, raise the target.";
           warn({ code: "TIDEGATE_STARVED", message }, name);
         }
         if (adaptation.unloadedMs === undefined) return;
         const ms = Math.ceil(adaptation.unloadedMs);
         const message =
-          `The backend of policy ${name} takes ${ms} ms with almost no requests from this node, more than the target ` +
-          `of its adaptive limit. For now the limit holds ${2 * ms} ms. If no other traffic overloads the backend, ` +
-          `set target to about "${3 * ms}ms".`;
+          `The backend of policy ${name} takes ${ms} ms with almost no requests from this node, more than the ` +
+          `target of its adaptive limit. For now the limit aims for ${2 * ms} ms. If no other traffic overloads ` +
+          `the backend, set target to about "${3 * ms}ms".`;
         warn({ code: "TIDEGATE_TARGET_TOO_LOW", message }, name);
       },
     },
@@ -57,8 +58,8 @@ export function createAnswer(
       if (!isMissing) return;
       isMissing = false;
       const message =
-        `A settlement of policy ${withoutUnit(part!.policy.name)} found no permit of its adaptive limit on this ` +
-        "node: its ttl has ended, it was settled before, or another node granted it. Send reserve, extend and " +
+        `A settlement for policy ${withoutUnit(part!.policy.name)} found no permit for its adaptive limit on this ` +
+        "node: the permit expired, was already settled, or came from another node. Send reserve, extend and " +
         "settle to the same node, not through a load balancer.";
       warn({ code: "TIDEGATE_PERMIT_NOT_HERE", message }, part!.policy.name);
     },

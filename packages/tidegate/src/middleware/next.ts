@@ -56,5 +56,5 @@ const NO_ADDRESS =
   "that sets X-Forwarded-For, as on Vercel, write trustProxy: 1";
 
 const NOT_IN_PROXY =
-  "policy must have no concurrency limit, and refundWhen must be left out, in a proxy or middleware of Next.js: it " +
-  "ends before the route runs; wrap the route handler instead";
+  "concurrency limits and refundWhen do not work in a Next.js proxy or middleware, because it finishes before the " +
+  "route runs; wrap the route handler instead";

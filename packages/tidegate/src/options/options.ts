@@ -154,7 +154,9 @@ export function unknownName(
 /** Suggests the nearest valid name or, if none is near, lists them all. */
 function suggestName(name: string, known: readonly string[]): string {
   const meant = nearest(name, known);
-  return meant === undefined ? `known are ${known.join(", ")}` : `did you mean ${show(meant)}?`;
+  return meant === undefined
+    ? `expected ${known.length > 1 ? "one of " : ""}${known.join(", ")}`
+    : `did you mean ${show(meant)}?`;
 }
 
 /** Returns the remedy "did you mean …?" if the value looks like a misspelt candidate. */

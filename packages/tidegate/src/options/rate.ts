@@ -54,10 +54,12 @@ export function parseRate(field: FieldName, value: unknown): Rate {
   const { milliseconds } = reading;
   if (number.digits === 0n) throw unread(BLOCKED_OR_UNLIMITED);
   if (named || number.decimals > 0) {
-    const problem = named ? "units have no name" : "units are whole";
+    const problem = named
+      ? "the amount must be a plain number"
+      : "the amount must be a whole number";
     throw unread(`${problem}${suggestion(number, milliseconds)}`);
   }
-  if (number.digits > MAX_UNITS) throw unread(`units are at most ${MAX_UNITS}`);
+  if (number.digits > MAX_UNITS) throw unread(`the amount must be at most ${MAX_UNITS}`);
   return { units: Number(number.digits), periodUs: milliseconds * 1_000 };
 }
 

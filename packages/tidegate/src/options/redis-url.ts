@@ -52,10 +52,7 @@ export function parseRedisUrl(url: string): RedisUrl {
     sentinelPassword: parameters.get("sentinelPassword"),
   };
   if (kind !== "sentinel" && /(^|&)sentinel/.test(query)) {
-    throw urlError(
-      "redis+sentinel://hosts/master-name if it has a user or password of Sentinels",
-      url,
-    );
+    throw urlError("redis+sentinel://hosts/master-name if it has a Sentinel user or password", url);
   }
   if (kind === "socket") {
     if (hosts !== "" || path === "" || address.tls) {
@@ -105,7 +102,7 @@ function parseDatabase(
   const found = parameter === undefined ? path : [...path, parameter];
   const [database = "0"] = found;
   if (/^\d{1,5}$/.test(database) && found.length < 2) return Number(database);
-  throw urlError("a URL with one number of a database, such as /0 or ?db=0", url);
+  throw urlError("a URL with a single database number, such as /0 or ?db=0", url);
 }
 
 function parseFamily(text = "0", url: string): RedisUrl["family"] {
@@ -139,7 +136,7 @@ function parseNode(text: string, kind: RedisUrl["kind"], url: string) {
 function urlError(expected: string, url: unknown): TidegateError {
   const got = typeof url === "string" ? `"${redactRedisUrl(url).slice(0, 200)}"` : String(url);
   const remedy = /^"postgres/i.test(got)
-    ? 'for PostgreSQL, use postgresStore of "tidegate/postgres"'
+    ? 'for PostgreSQL, use postgresStore from "tidegate/postgres"'
     : undefined;
   return invalid({ path: ["url"], expected, got, remedy });
 }

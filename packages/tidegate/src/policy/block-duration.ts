@@ -51,7 +51,8 @@ function readHeader(text: unknown, nowMs: number): number {
 
 function shortened(duration: unknown) {
   const message =
-    `block got the duration ${show(duration)}, which looks like the time in a header and is more than a day away. ` +
-    'The key is blocked for one day; reset ends that early. For a longer block, pass a duration such as "30d".';
+    `block() was given ${show(duration)}, which looks like a time from a header and is more than a day away. The ` +
+    "key is blocked for one day; reset() lifts the block sooner. For a longer block, pass a duration such as " +
+    '"30d".';
   return { code: "TIDEGATE_BLOCK_SHORTENED", message } as const;
 }

@@ -5,8 +5,9 @@
 export const EXACT_KEY_WARNING = {
   code: "TIDEGATE_EXACT_KEY",
   message:
-    'reset or block got a key with a "*" or an IP range, and changed only the key with exactly that name. ' +
-    "To reset many keys, put a version into them and raise it. To block many, use an override.",
+    'reset() and block() do not support "*" patterns or IP ranges, so only the key with exactly that name was ' +
+    "changed. To reset many keys, include a version number in them and increase it. To block many, use an " +
+    "override.",
 };
 
 /** An IPv6 network is left out, because it is the usual key of one client. */

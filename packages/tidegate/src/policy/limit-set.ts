@@ -32,7 +32,7 @@ export function createLimitSet(
     limits.some(({ algorithm }) => algorithm === "adaptive")
   ) {
     const expected =
-      "left out beside an adaptive limit: one denial would block the backend for all callers";
+      "left out with an adaptive limit: one denial would block the backend for all callers";
     throw invalid({ path: ["policies", base.name, "blockFor"], expected });
   }
   const suffixes = limits.map(suffixOf);

@@ -50,7 +50,7 @@ export function validateThresholds({ name, settings }: PolicyBase, quotas: strin
     if (!quotas.includes(limitName))
       throw optionError(
         [...path, limitName],
-        "the name of a window or a log in limits or plans",
+        "the name of a window or sliding-log limit in limits or plans",
         limitName,
       );
 }

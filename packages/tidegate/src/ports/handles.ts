@@ -50,7 +50,7 @@ export function wrapGossip(protocol: GossipProtocol): Gossip {
 
 /** @throws TidegateError INVALID_OPTION, as unwrapStore(). */
 export function unwrapGossip(gossip: Gossip): GossipProtocol {
-  return unwrap("gossip", gossip, 'made by gossip() of "tidegate/gossip"') as GossipProtocol;
+  return unwrap("gossip", gossip, 'made by gossip() from "tidegate/gossip"') as GossipProtocol;
 }
 
 function unwrap(option: "store" | "gossip", handle: unknown, expected: string): unknown {
@@ -59,7 +59,7 @@ function unwrap(option: "store" | "gossip", handle: unknown, expected: string): 
   if (version === undefined) throw optionError(option, expected, handle);
   throw invalid({
     path: [option],
-    wrong: "comes from another version of Tidegate than createLimiter()",
+    wrong: "comes from a different version of Tidegate than createLimiter()",
     remedy: "install only one version; `npm ls tidegate` lists them",
   });
 }

@@ -16,7 +16,7 @@ export function guardHook<Arguments extends unknown[]>(
   const report = (error: unknown) => {
     if (Math.abs(Date.now() - warnedAt) < QUIET_MS) return;
     warnedAt = Date.now();
-    const message = `The hook ${name} failed, and does not get this event again: ${describe(error)}`;
+    const message = `The hook ${name} failed, and will not be retried for this event: ${describe(error)}`;
     warn({ code: "TIDEGATE_HOOK_FAILED", message });
   };
   return (...args) => {

@@ -13,19 +13,19 @@ const QUIET_US = 10_000_000;
 const OVERLOADED: Warning = {
   code: "TIDEGATE_OVERLOADED",
   message:
-    'More calls arrive than can be decided within their timeout. Some are denied with the source "overload", those ' +
-    "of the busiest keys first. Make fewer calls at once, or raise the timeout. In a database, the row of a key may " +
-    'also be locked: if many processes share the key, use the coordination "hybrid".',
+    'Calls are arriving faster than they can be decided, so some are denied with the source "overload", starting ' +
+    "with the busiest keys. Make fewer calls at once, or raise the timeout. With a database, the cause may also " +
+    'be a locked row: if many processes share a key, use the coordination "hybrid".',
 };
 
 const MESSAGES = {
-  back: "The shared store answers again: limits are enforced.",
+  back: "The shared store is available again: limits are enforced.",
   unavailable(node: string, reason: string | undefined): string {
     const store = node === "" ? "the shared store" : `node ${node} of the shared store`;
     return (
-      `Limits are not enforced as configured: ${store} is unavailable (${reason}). Until it answers, ` +
-      "onStoreFailure of each policy decides; the default allows all requests. Check that it runs, and its " +
-      "URL, password and permissions."
+      `Limits are not enforced as configured: ${store} is unavailable (${reason}). Until it is back, each policy ` +
+      "follows its onStoreFailure setting; the default allows all requests. Check that the store is running and " +
+      "that its URL, password and permissions are correct."
     );
   },
 };
@@ -34,17 +34,18 @@ export type OutageMessages = typeof MESSAGES;
 
 /** The same for a client of the service. */
 export const SERVICE_MESSAGES = {
-  back: "The Tidegate service answers again.",
+  back: "The Tidegate service is available again.",
   unavailable: (node: string, reason: string | undefined) =>
     `The Tidegate service at ${node} is unavailable (${reason}). Unless another endpoint answers, limits are not ` +
-    "enforced as configured: the fallback decides, and by default allows all requests; but if the token was never " +
-    "accepted, every call fails. Check that the service runs, and the url, token and timeout of the client.",
+    "enforced as configured: the fallback applies, and by default allows all requests. If the token was never " +
+    "accepted, every call fails instead. Check that the service is running, and check the client's url, token and " +
+    "timeout.",
 };
 
 export function memoryFull(policy: string): Warning {
   const message =
-    `Memory is full of limited keys, so new keys of policy ${policy} share counts, and some are denied too early. ` +
-    "Raise maxBytes, or check that the key does not change with each request.";
+    `Memory is full of rate-limited keys, so new keys of policy ${policy} share counts, and some are denied too ` +
+    "early. Raise maxBytes, or check that the key does not change with each request.";
   return { code: "TIDEGATE_MEMORY_FULL", message };
 }
 

@@ -59,7 +59,7 @@ export function testCalls(name: string, serve: ServeCalls): void {
       assert.deepEqual((await Promise.all([status(), status(), status()])).sort(), [200, 200, 429]);
       const { retryAfterMs, detail } = await call().reply;
       assert.deepEqual([retryAfterMs, handled()], [60_000, 2]);
-      assert.match(detail!, /"login" of 2 has 0 left/);
+      assert.match(detail!, /^Too many requests\. Try again in 60 seconds\.$/);
       assert.equal(await status({ "x-user": "ada" }), 200);
       clock.advanceMs(60_000);
       assert.equal(await status(), 200);

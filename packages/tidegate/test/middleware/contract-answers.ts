@@ -44,8 +44,7 @@ export function describeAnswers(serve: Serve, problemType: string): void {
       type: "https://iana.org/assignments/http-problem-types#quota-exceeded",
       title: "Request cannot be satisfied as assigned quota has been exceeded",
       status: 429,
-      detail:
-        'The limit "api" of 3 has 0 left, which is less than the request costs; try again in 29 seconds.',
+      detail: "Too many requests. Try again in 29 seconds.",
       "violated-policies": ["api"],
     });
   });
@@ -100,7 +99,10 @@ export function describeAnswers(serve: Serve, problemType: string): void {
     assert.equal(response.status, 429);
     assert.equal(response.headers.get("retry-after"), null);
     assert.equal(response.headers.get("ratelimit"), '"api";r=3');
-    assert.match(((await response.json()) as { detail: string }).detail, /waiting does not help/);
+    assert.match(
+      ((await response.json()) as { detail: string }).detail,
+      /larger than the rate limit allows. Retrying will not help/,
+    );
   });
 
   it("counts HEAD and OPTIONS, and answers them without a body", async () => {

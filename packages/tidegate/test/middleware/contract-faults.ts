@@ -169,7 +169,7 @@ export function describeFaults(
       type: "https://iana.org/assignments/http-problem-types#temporary-reduced-capacity",
       title: "Request cannot be satisfied due to temporary server capacity constraints",
       status: 503,
-      detail: "The rate limiter is temporarily unavailable; try again in 1 second.",
+      detail: "The rate limiter is temporarily unavailable. Try again in 1 second.",
     });
     const dear = await serve({ guards: [{ ...guard, cost: 4 }] });
     const never = await get(dear);

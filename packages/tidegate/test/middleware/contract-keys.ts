@@ -68,7 +68,7 @@ export function describeKeys(serve: Serve): void {
       assert.equal(mallory.status, 429);
       assert.deepEqual(mallory.fields, ['"blocked";q=0', '"blocked";r=0', null]);
       const problem = mallory.body as Record<string, unknown>;
-      assert.equal(problem.detail, "Requests of this caller are blocked; waiting does not help.");
+      assert.equal(problem.detail, "Your requests are blocked. Retrying will not help.");
       assert.deepEqual(problem["violated-policies"], ["blocked"]);
       assert.equal(server.handled(), handled);
     });
@@ -83,7 +83,7 @@ export function describeKeys(serve: Serve): void {
     assert.deepEqual(blocked.fields, ['"blocked";q=0', '"blocked";r=0;t=90', "90"]);
     assert.equal(
       (blocked.body as { detail: string }).detail,
-      "Requests of this caller are blocked; try again in 90 seconds.",
+      "Your requests are blocked. Try again in 90 seconds.",
     );
     clock.advanceMs(90_000);
     const free = await ask("eve");

@@ -50,7 +50,7 @@ test("denialMessage rounds the wait up, and does not blame the caller for an out
       denialMessage({ ...denied, retryAfterMs }),
       `Too many requests. Try again in ${wait}.`,
     );
-  assert.match(denialMessage(denied), /Waiting does not help/);
+  assert.match(denialMessage(denied), /Retrying will not help/);
   assert.match(
     denialMessage({ ...denied, source: "overload", retryAfterMs: 1 }),
     /^The service is unavailable/,

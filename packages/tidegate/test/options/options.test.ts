@@ -76,7 +76,7 @@ const table: Rejected[] = [
   [
     "refill fraction",
     () => tokenBucket({ capacity: 1, refill: "0.5/s" }),
-    `refill must be ${RATE}, got "0.5/s" (units are whole: write "1/2s")`,
+    `refill must be ${RATE}, got "0.5/s" (the amount must be a whole number: write "1/2s")`,
   ],
   [
     "refill too slow",
@@ -189,7 +189,7 @@ const table: Rejected[] = [
   [
     "policy option unknown",
     () => createLimiter({ policies: { api: { ...api, onFailure: "deny" } as never } }),
-    'unknown option "onFailure" of policies.api; known are limits, plans, coordination, ' +
+    'unknown option "onFailure" of policies.api; expected one of limits, plans, coordination, ' +
       "overrides, nearLimit, thresholds, " +
       "shadow, blockFor, idTtl, timeout, onStoreFailure, syncInterval, leaseFraction, " +
       "maxOvershoot, partition, regions",
@@ -272,7 +272,7 @@ const table: Rejected[] = [
   [
     "central in memory",
     () => createLimiter({ policies: { api }, coordination: "central" }),
-    'coordination "central" needs a store that nodes share, such as redisStore(), got one in memory; ' +
+    'coordination "central" needs a store that nodes share, such as redisStore(), got a memory store; ' +
       'pass a redisStore(), or set coordination to "local"; in a test, pass a manualClock() and no store',
   ],
   [

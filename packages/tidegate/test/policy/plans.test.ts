@@ -131,7 +131,7 @@ test("wrong plans and limits name their field", async () => {
     });
   assert.throws(
     () => limiter.setPolicy("api", { plans: API.plans } as never),
-    /limits must be set beside plans/,
+    /limits must be set as well as plans/,
   );
   await assert.rejects(limiter.check([ann, { ...ann, plan: "pro" }]), {
     field: "requests[1].limits",

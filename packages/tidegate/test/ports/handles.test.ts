@@ -87,7 +87,10 @@ test("a subclass of TidegateError has only its own instances", () => {
 
 test("a store of another version is rejected, and so is anything that is no handle", () => {
   const create = (store: unknown) => () => createLimiter({ policies, store: store as never });
-  assert.throws(create({ "~store": { version: 99 } }), /store comes from another version.*npm ls/);
+  assert.throws(
+    create({ "~store": { version: 99 } }),
+    /store comes from a different version.*npm ls/,
+  );
   for (const store of [new InMemory(), null, "redis://127.0.0.1"])
     assert.throws(create(store), /store must be a store made by a function such as redisStore/);
 });

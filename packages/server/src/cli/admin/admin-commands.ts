@@ -6,7 +6,7 @@ import { collect, MAX_UNITS, parseCost, wholeNumber } from "../option-values.ts"
 import type { AdminActions } from "./admin.ts";
 import { withRange } from "./time-range.ts";
 
-const LIMIT = 'such as "token-bucket capacity=100 refill=10/s"; repeat it for more';
+const LIMIT = 'such as "token-bucket capacity=100 refill=10/s"; can be repeated';
 
 /** Adds a command that runs an action of admin.ts. */
 type Add = (parent: Command, usage: string, action: keyof AdminActions) => Command;
@@ -31,23 +31,21 @@ export function addAdminCommands(
     ),
     "the denials of the last 15 minutes",
   )
-    .description(
-      "Show why a key is denied or allowed, in one policy or in all, or look up the id of a denial.",
-    )
+    .description("Explain why a key is denied or allowed, or look up a denial by its id.")
     .option(
       "--cost <units>",
-      "such as 5 or tokens=1200,images=1 (default: that of its denials, or 1)",
+      "request cost, such as 5 or tokens=1200,images=1 (default: the denied cost, or 1)",
       parseCost,
     )
-    .option("--plan <plan>", "plan of the request (default: that of the key's last charge)");
-  withRange(add(program, "top [policy]", "top"), "the last two minutes, live in a terminal")
-    .description("List the keys with the most denials and the most use, over all nodes.")
-    .option("--first <number>", "keys in each list (default: 5)", wholeNumber(1, 20));
+    .option("--plan <plan>", "plan to check against (default: the plan the key last used)");
+  withRange(add(program, "top [policy]", "top"), "the last two minutes, updated live in a terminal")
+    .description("List the most denied and the busiest keys across all nodes.")
+    .option("--first <number>", "number of keys in each list (default: 5)", wholeNumber(1, 20));
   add(program, "nodes", "listNodes").description("List the nodes, with their stores and problems.");
   addPolicy(program, add);
   addOverride(program, add);
   withEnd(add(program, "block <policy> <key>", "block")).description(
-    "Deny all requests of a key or pattern.",
+    "Deny all requests from a key or key pattern.",
   );
   withReason(add(program, "reset <policy> <key>", "reset")).description(
     "Clear the counts of a key. This cannot be undone.",
@@ -55,9 +53,9 @@ export function addAdminCommands(
   withPage(
     add(program, "changes", "listChanges"),
     "policy, key, author, reason or summary",
-  ).description("List the changes made while the service runs, newest first.");
+  ).description("List the changes made at run time, newest first.");
   withReason(add(program, "undo <number>", "undo")).description(
-    "Undo a change: 4 for #4 in `tidegate changes`.",
+    "Undo a change, using its number from `tidegate changes`.",
   );
 }
 
@@ -65,39 +63,48 @@ function addPolicy(program: Command, add: Add): void {
   const policy = program
     .command("policy")
     .description("Show and change the policies of a running service.");
-  add(policy, "list", "listPolicies").description("List the policies in force.");
+  add(policy, "list", "listPolicies").description("List the active policies.");
   add(policy, "export", "exportPolicies")
-    .description("Print the policies and overrides in force as a file to commit.")
+    .description("Print the active policies and overrides as YAML that you can commit.")
     .option(
       "--directory <directory>",
-      "for the CSV files of policies with many plans (default: the current one)",
+      "where to write CSV files for policies that assign many plans (default: current directory)",
     );
   withRevision(add(policy, "set <policy>", "setPolicy"))
-    .description("Add a policy, or change one. Counts and overrides stay.")
-    .option("--limit <limit>", `replaces the limits, ${LIMIT}`, collect)
-    .option("--shadow", "count requests, but deny none")
+    .description("Add or change a policy, keeping its counts and overrides.")
+    .option("--limit <limit>", `replace the policy's limits with this one, ${LIMIT}`, collect)
+    .option("--shadow", "count requests without denying any")
     .option("--no-shadow", "enforce the limits")
-    .option("--file <file>", "the whole policy in YAML, as below its name in the configuration");
+    .option(
+      "--file <file>",
+      "read the whole policy from a YAML file (its settings only, without its name)",
+    );
   withRevision(add(policy, "revert <policy>", "revertPolicy")).description(
-    "Return to the policy in the file or the code; remove it if there is none.",
+    "Restore a policy to its definition in the file or code, or remove it if it has none.",
   );
 }
 
 function addOverride(program: Command, add: Add): void {
-  const override = program.command("override").description("Give a key or pattern other limits.");
+  const override = program
+    .command("override")
+    .description("Give a key or key pattern its own limits.");
   withPage(
     add(override, "list [policy]", "listOverrides"),
-    'key or plan; or "blocked"',
-  ).description("List the overrides and blocks in force.");
+    'key or plan (or pass "blocked")',
+  ).description("List the active overrides and blocks.");
   withEnd(add(override, "set <policy> <key>", "setOverride"))
-    .description("Set other limits or a plan for a key or pattern. Counts stay.")
+    .description("Set custom limits or a plan for a key or key pattern, keeping its counts.")
     .option(
       "--limit <limit>",
-      `replaces the limit of the same name, or else the most similar one; ${LIMIT}`,
+      `replace the limit with the same name (or the most similar one), ${LIMIT}`,
       collect,
     )
-    .option("--plan <plan>", "a plan of the policy, whichever one the requests choose")
-    .addOption(new Option("--only", "no other limit than --limit stays in force").conflicts("plan"))
+    .option("--plan <plan>", "put the key on this plan, even if its requests ask for another")
+    .addOption(
+      new Option("--only", "apply only --limit, and drop the policy's other limits").conflicts(
+        "plan",
+      ),
+    )
     .addOption(
       new Option("--unlimited", "allow all requests").conflicts(["limit", "plan", "only"]),
     );
@@ -108,27 +115,27 @@ function addOverride(program: Command, add: Add): void {
 
 function withPage(command: Command, fields: string): Command {
   return command
-    .option("--search <text>", `a part of the ${fields}`)
-    .option("--first <number>", "list at most so many (default: 100)", wholeNumber(1, MAX_UNITS));
+    .option("--search <text>", `filter by ${fields}`)
+    .option("--first <number>", "maximum number of rows (default: 100)", wholeNumber(1, MAX_UNITS));
 }
 
 function withReason(command: Command): Command {
   return command
-    .requiredOption("--reason <text>", "the reason, for the list of changes")
-    .option("--author <name>", "default: your user name");
+    .requiredOption("--reason <text>", "why you are doing this; shown in `tidegate changes`")
+    .option("--author <name>", "who is making the change (default: your user name)");
 }
 
 function withRevision(command: Command): Command {
   const description =
-    "the number of the last change that you have seen; needed to replace an earlier change";
+    "number of the latest change you have seen; required to overwrite an earlier change";
   return withReason(command).option("--revision <number>", description, wholeNumber(0, MAX_UNITS));
 }
 
 function withEnd(command: Command): Command {
   return withRevision(command)
-    .option("--for <duration>", "end after this time, such as 2h (default: no end)")
+    .option("--for <duration>", "expire after this long, such as 2h (default: never)")
     .addOption(
-      new Option("--until <time>", "end at this time, such as 2027-01-31T12:00:00Z").conflicts(
+      new Option("--until <time>", "expire at this time, such as 2027-01-31T12:00:00Z").conflicts(
         "for",
       ),
     );

@@ -53,7 +53,7 @@ export function writeExplanations(all: readonly Explanation[]): string {
   return [
     ...all.slice(0, 1).map(({ key }) => `The key ${quote(key)} in all policies:\n`),
     ...(rows.length > 0 ? [writeTable(rows)] : []),
-    ...(others.length > 0 ? [`Allowed, and no denial is known: ${sayFirst(others)}.`] : []),
+    ...(others.length > 0 ? [`Allowed, with no recorded denials: ${sayFirst(others)}.`] : []),
     ...new Set(all.flatMap(({ gaps = [] }) => gaps)),
     "For the limits of one policy: tidegate explain POLICY KEY\n",
   ].join("\n");
@@ -80,7 +80,7 @@ export function writePolicies({ revision, policies }: PolicyList): string {
         ...plans,
         ...(origin || code ? [sayOrigin({ origin, code })] : []),
         ...(origin && code ? [`replaces the code until \`tidegate policy revert ${name}\``] : []),
-        ...(code?.isRunning === false ? ["no process with it has joined at present"] : []),
+        ...(code?.isRunning === false ? ["no process with this policy is connected"] : []),
       ],
     ] as const;
   });
@@ -148,7 +148,7 @@ function sayAuthor({ at, author, caller, reason }: Origin): string {
 
 function sayLimits({ limits }: Explanation): string[] {
   return limits.map(({ name, remaining, limit, resetAfterMs, summary, fairShare }) => {
-    const full = resetAfterMs === 0 ? "" : `, all back in ${sayDuration(resetAfterMs)}`;
+    const full = resetAfterMs === 0 ? "" : `, full again in ${sayDuration(resetAfterMs)}`;
     const left = fairShare ? "left for this key" : `of ${sayNumber(limit)} left`;
     return `${name}: ${sayNumber(remaining)} ${left}${full} (${summary})`;
   });

@@ -115,7 +115,7 @@ export class AdminActions {
       if (isRecent) query.set("from", systemTimers.timestamp(60_000));
       const history = await this.#get<History>(`/history?${query}`);
       if (!history.isOn && !isRecent)
-        throw new Error("the history is switched off; leave out --from and --to");
+        throw new Error("history is turned off, so --from and --to cannot be used");
       // A policy that was removed still has its history.
       if (policy !== undefined && history.policies.length === 0) await this.#findPolicies(policy);
       const title = `From ${history.from} to ${to === undefined ? "now" : history.to}`;
@@ -151,7 +151,7 @@ export class AdminActions {
       files.set(name!, (await this.#ask(`${pathOf(policy!)}/overrides?format=csv`)).text);
     // Otherwise a key could be in both files, or in neither.
     if (files.size > 0 && text !== (await this.#ask("/policies?format=yaml")).text)
-      throw new Error("the policies changed during the export; repeat it");
+      throw new Error("the policies changed during the export; run it again");
     for (const [name, rows] of files) {
       const path = resolve(this.#context.directory, this.#options.directory ?? ".", name);
       writeFileSync(path, rows);

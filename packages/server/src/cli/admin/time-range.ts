@@ -10,8 +10,12 @@ const DAY_MS = 86_400_000;
 export function withRange(command: Command, otherwise: string): Command {
   const parse = (text: string) => parseTime(text, toMs(systemTimers.timestamp()));
   return command
-    .option("--from <time>", `such as ${FORMS} (default: ${otherwise})`, parse)
-    .option("--to <time>", "the end of that range (default: now)", parse);
+    .option(
+      "--from <time>",
+      `start of the time range, such as ${FORMS} (default: ${otherwise})`,
+      parse,
+    )
+    .option("--to <time>", "end of the time range (default: now)", parse);
 }
 
 /** Returns a time in ISO 8601. A time of day stands for the last one that has passed. */

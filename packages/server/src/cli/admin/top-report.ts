@@ -48,7 +48,9 @@ function writePolicy(traffic: TopTraffic["policies"][number], first: number): st
     const rows = keys.slice(0, first).map((ranked) => [ranked.count, say(ranked)] as const);
     const rest = rows.reduce((left, [listed]) => left - listed, total);
     return align(
-      rest > 0 ? [...rows, [rest, "more, of keys that are not listed or were not kept"]] : rows,
+      rest > 0
+        ? [...rows, [rest, "more from keys that are not listed or were not recorded"]]
+        : rows,
     );
   };
   const figures = [

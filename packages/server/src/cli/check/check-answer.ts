@@ -6,10 +6,10 @@ import { sayCost, sayDuration, sayNumber, sayPercent } from "../../base/words.ts
 
 /** The sources that a sentence names. */
 const SOURCES: Partial<Record<Source, string>> = {
-  lease: "by this node's lease",
-  fallback: "by this node's share, because the store does not answer",
-  "fail-open": "not counted, because the store does not answer",
-  "fail-closed": "because the store does not answer",
+  lease: "from this node's lease",
+  fallback: "using this node's share of the limit, because the store is unavailable",
+  "fail-open": "not counted, because the store is unavailable",
+  "fail-closed": "because the store is unavailable",
   overload: "because the service is overloaded",
 };
 
@@ -54,12 +54,12 @@ function sayDenied(decision: Decision, cost: Cost): string {
   }
   if (retryAfterMs === null) {
     const above = `${sayCost(cost)} is above the limit of ${sayNumber(limit)}`;
-    return `denied, and no wait helps: ${above} (${of})`;
+    return `denied, and retrying will not help: ${above} (${of})`;
   }
   const parts = [
     "denied",
     SOURCES[decision.source],
-    decision.onlyHeld && "the missing units are only held",
+    decision.onlyHeld && "the remaining units are reserved for now",
     `retry in ${sayDuration(retryAfterMs)}`,
   ];
   const left = isCounted(decision) ? `: ${sayLeft(decision)}` : "";

@@ -66,7 +66,7 @@ export async function migrate({ config, from }: MigrateOptions, context: Context
   } catch (error) {
     throw new CommandError(
       `the migration is not complete: ${messageOf(error)}`,
-      "Correct that, and run the command again. It counts nothing twice.",
+      "Fix the problem and run the command again. Nothing will be counted twice.",
     );
   } finally {
     await shared.close();
@@ -91,14 +91,14 @@ async function findNodes(directory: string) {
     const used = counts.find(({ isFree }) => !isFree);
     if (used)
       throw new CommandError(
-        `a service still saves its counts in ${used.path}`,
+        `a running service is still saving its counts in ${used.path}`,
         "Stop it, or restart it with Redis as its store. Then run the command again.",
       );
     nodes.push({ folder, counts });
   }
   if (nodes.length > 0) return nodes;
   throw new CommandError(
-    `${directory} has no folder of a service, such as port-8080`,
+    `${directory} contains no service folder, such as port-8080`,
     "Pass the data directory with --from.",
   );
 }
@@ -116,7 +116,8 @@ async function moveChanges(
   const changes = log.changes.filter(({ at }) => at > head.compactedAt);
   if (changes.length < log.changes.length)
     warn(
-      `changes before ${head.compactedAt} are skipped, because the log in Redis is compacted; make missing ones again`,
+      `changes before ${head.compactedAt} are skipped, because the log in Redis is compacted; reapply any that ` +
+        "are missing",
     );
   for (const added of pagesOf(changes)) await shared.write({ added, removed: [] });
   return changes.length;

@@ -69,7 +69,7 @@ async function load(folder: SurveyedFolder, warn: Target["warn"]) {
     });
     if (fault) warn(`${path} is damaged (${fault}); only its intact lines are moved`);
   }
-  if (hasGossip) warn(`${folder.path} has counts of gossip; they are not moved`);
+  if (hasGossip) warn(`${folder.path} has gossip counts; they are not moved`);
   // Two services may have equal counts.
   hash.update(JSON.stringify([folder.name, await readTimes(paths)]));
   return { store, digest: hash.digest("hex").slice(0, 12) };

@@ -19,7 +19,9 @@ export function ratelimit(
   const { settings, options, problems, warnings } = translateVariables(context.environment);
   if (problems.length > 0) throw new CommandError(problems.join("\n"));
   if (given.ignored.length > 0)
-    warnings.push("the arguments are ignored; to name a file of Tidegate, set TIDEGATE_CONFIG");
+    warnings.push(
+      "the arguments are ignored; to use a Tidegate configuration file, set TIDEGATE_CONFIG",
+    );
   return serve(given, context, { translated: settings, warnings, frontends: frontendsOf(options) });
 }
 

@@ -45,7 +45,9 @@ async function evaluate(file: string, flags: RecommendFlags, { directory, stderr
       `warning: the log is shorter than --window ${window}, so the limits are too low\n`,
     );
   if (flags.cost !== undefined && log.requests.every(({ cost }) => cost === 1))
-    stderr.write(`warning: no request of ${show(file)} has a cost but 1 in ${show(flags.cost)}\n`);
+    stderr.write(
+      `warning: every request in ${show(file)} costs 1; check the field ${show(flags.cost)}\n`,
+    );
   const byRequest = callersOf(log, windowMs);
   const callers = new Set(byRequest);
   const ladder = await replayLadder(log, byRequest, flags.ladder ?? stepsOf(callers), (units) => {
@@ -95,7 +97,7 @@ function writeLadder(result: Recommendation, { algorithm, window, deny }: Recomm
       ? `None of these limits denies ${bound}. Pass higher ones in --ladder, or raise --deny.`
       : `${sayNumber(recommended)} per ${window} is the lowest of these limits that denies ${bound}.\n` +
         `Look at its share of requests: busy callers may be your best customers.\n` +
-        `To try it on live traffic, create a shadow policy, and add it to the lists of your callers:\n\n  ${command}`;
+        `To try it on live traffic, create a shadow policy and check it along with the current one:\n\n  ${command}`;
   const head = `${sayNumber(requests)} requests of ${sayNumber(callers)} callers in ${sayDuration(durationMs)}`;
   const table = lines.map((line) => line.trimEnd()).join("\n");
   return `${head}, against a ${algorithm} for each caller:\n\n${table}\n\n${advice}\n`;

@@ -92,7 +92,7 @@ ${table}
 
     await joinDashboard(limiter); // from the package tidegate-dashboard
 
-  Ctrl-C stops the dashboard. Its changes stay in force.
+  Ctrl-C stops the dashboard. Changes you made in it still apply.
 
 `;
 }

@@ -55,7 +55,7 @@ export async function serve(
   if ("problems" in loaded) {
     if (log === undefined) reportProblems(loaded, context);
     for (const problem of loaded.problems)
-      log?.error({ problem: formatProblem(problem) }, "the configuration is wrong");
+      log?.error({ problem: formatProblem(problem) }, "the configuration is invalid");
     return EXIT.unusable;
   }
   const source = { ...options, file: loaded.file };
@@ -78,7 +78,7 @@ export async function serve(
   await stopped;
   follower.stop();
   if (stdout.isTTY === true) {
-    stdout.write("\n  Stopping: calls in flight finish first. Ctrl-C again stops at once.\n");
+    stdout.write("\n  Stopping: waiting for calls in flight. Press Ctrl-C again to stop now.\n");
   }
   await service.drain();
   return EXIT.ok;

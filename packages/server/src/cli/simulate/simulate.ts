@@ -91,7 +91,7 @@ function load(named: string, context: Context): Scenario | undefined {
     bytes = isShipped ? loadShippedScenario(named) : readFileSync(resolve(directory, named));
   } catch (error) {
     const reason = whyUnreadable(error);
-    const shipped = didYouMean(named, names) ?? `available are ${names.join(", ")}`;
+    const shipped = didYouMean(named, names) ?? `the built-in scenarios are ${names.join(", ")}`;
     stderr.write(`the scenario ${JSON.stringify(named)} cannot be read: ${reason}; ${shipped}\n`);
     return undefined;
   }

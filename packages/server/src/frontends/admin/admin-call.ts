@@ -39,7 +39,7 @@ function sayUnknown(call: AdminCall, name: string): string {
     control: { policies },
   } = call.node;
   if (!applications && policies.published.has(name))
-    return `This policy is in the code of an application. Set applications: true, or run \`tidegate dashboard\`.`;
+    return "This policy is defined in an application's code. Set applications: true, or run `tidegate dashboard`.";
   if (applications && policies.byName.size === 0)
     return "No application has joined on this Redis and prefix. Call joinDashboard(limiter) in one.";
   return unknownName("policy", name, "this service", policyNames(call));

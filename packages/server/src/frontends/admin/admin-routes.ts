@@ -353,7 +353,7 @@ async function reset(call: EditCall, { key }: FieldsOf<typeof keyRequest>) {
   await node.limiter.reset({ policy, key }).catch(() => {
     throw new ProblemError(
       "store-unavailable",
-      "The reset is recorded, but the store did not confirm it; repeat it.",
+      "The reset is recorded, but the store did not confirm it; try again.",
     );
   });
   return recorded;

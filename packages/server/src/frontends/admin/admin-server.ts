@@ -58,7 +58,7 @@ export async function startAdminServer(
     "/dashboard/*": dashboard,
     "/admin/*": async (request, response) => (await loadApi())(request, response),
   };
-  const hint = "this port has /metrics, /healthz, /readyz, /admin/v1, and the dashboard at /";
+  const hint = "this port serves /metrics, /healthz, /readyz, /admin/v1, and the dashboard at /";
   const server = createWebServer(context, createRouter(routes, hint, context).listener);
   return {
     address: await listen(server, port),

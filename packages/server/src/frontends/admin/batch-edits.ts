@@ -48,8 +48,7 @@ export function* editsOf(
     const wanted =
       index < set.length ? readBody(override, item, (inner) => [...path, ...inner]) : undefined;
     const key = wanted?.key ?? (item as string);
-    if (keys.has(canonicalKey(key)))
-      throw invalid({ path, wrong: `has the key ${show(key)}, which the request has twice` });
+    if (keys.has(canonicalKey(key))) throw invalid({ path, wrong: `repeats the key ${show(key)}` });
     keys.add(canonicalKey(key));
     const value = wanted && untilOf(wanted) > nowMs ? defineOverride(wanted) : null;
     const written = policies.inFile(by.policy, key) as OverrideDefinition | null;
@@ -72,7 +71,7 @@ export function* editsOf(
         other && isBlockedSince(other, written) && untilOf(written!) > nowMs ? undefined : other;
       const isFree = top ? isOwn(top, by) : written === null || isPlanOnly(written);
       if (isFree || by.revision !== undefined) edits.push(editOf("override", value));
-      else keep(`${sayOrigin(top, isCode)}. To replace it, pass the revision that you have seen`);
+      else keep(`${sayOrigin(top, isCode)}. To replace it, pass the current revision`);
       continue;
     }
     // A key that gets a plan, or leaves, loses the limits that this author gave it before.

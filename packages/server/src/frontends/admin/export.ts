@@ -64,7 +64,7 @@ export function* exportYaml(
       );
     if (covered > 0)
       pieces.add(
-        `    # Left out: ${covered} blocks or limits that cover a key's override only for a while.\n`,
+        `    # Left out: ${covered} blocks or limits that temporarily replace a key's override.\n`,
       );
     let heading = "    overrides:\n";
     for (const override of lasting(control, name, nowMs)) {

@@ -32,7 +32,7 @@ function remedyOf({ kind, policy, key, value }: Edit, policies: LivePolicies): s
   );
   const lines = [`To ${isBlock ? "block the key" : "change it"} now, add this to ${FILE}.`];
   if (!policies.inFile(policy, undefined))
-    lines.push("The file lacks this policy: add its limits too.");
+    lines.push("This policy is not in the file, so add its limits too.");
   if (policies.inFile(policy, key))
     lines.push("Remove the key's other entry, in overrides or in the overridesFile.");
   return [

@@ -172,7 +172,7 @@ export function readOverride(
 ): OverrideOptions {
   if (durationMs !== undefined) {
     if (override.until !== undefined)
-      throw requestError("until", "left out if there is for", override.until);
+      throw requestError("until", 'left out when "for" is set', override.until);
     override.until = toIso(nowMs + durationMs);
   }
   readBody(policy, { limits, plans, overrides: [override] }, (path) => path.slice(2));

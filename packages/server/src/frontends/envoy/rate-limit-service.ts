@@ -37,7 +37,7 @@ const STORE_SHARE = 0.8;
 const ALLOWED: DescriptorStatus = { isDenied: false };
 const DENIED: DescriptorStatus = { isDenied: true };
 /** Created once, because a stack trace takes longer than a decision. */
-const NO_LIMITS = new ProblemError("store-unavailable", "No limits have arrived by xDS yet.");
+const NO_LIMITS = new ProblemError("store-unavailable", "No limits have arrived over xDS yet.");
 
 /** A request with a question for each descriptor that has a limit. */
 export interface AnsweredRequest {
@@ -117,7 +117,7 @@ export class RateLimitService implements GrpcService {
     const domain = this.#domains.get(request.domain);
     if (domain === undefined) {
       if (this.lacksLimits()) throw NO_LIMITS;
-      this.#misses.unknownDomain(`envoy.domains and envoy.files lack ${show(request.domain)}`);
+      this.#misses.unknownDomain(`${show(request.domain)} is not in envoy.domains or envoy.files`);
       return writeResponse(
         request.descriptors.map(() => ALLOWED),
         false,
@@ -247,7 +247,7 @@ function createMisses(context: FrontendContext) {
     },
     rejected: problem(
       "rejected",
-      "a call of Envoy was rejected, so Envoy allows the request unless it has failure_mode_deny",
+      "a call from Envoy was rejected, so Envoy allows the request unless it has failure_mode_deny",
     ),
     refund: warning("refund", "could not refund units for Envoy"),
     unknownDomain: problem(
@@ -256,8 +256,8 @@ function createMisses(context: FrontendContext) {
     ),
     ignoredOverride: warning(
       "ignored-override",
-      "ignored a limit override of Envoy; the rules decide",
+      "ignored a limit override from Envoy; the configured rules apply",
     ),
-    error: warning("error", "denied a call of Envoy that could not be decided"),
+    error: warning("error", "denied a call from Envoy that could not be decided"),
   };
 }

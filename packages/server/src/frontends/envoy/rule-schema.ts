@@ -50,7 +50,10 @@ export function reportRepeats(
 ) {
   for (const [index, id] of rules.map(idOf).entries()) {
     if (seen.has(id))
-      report({ path: [index], wrong: "has the key and value of an earlier rule: join the two" });
+      report({
+        path: [index],
+        wrong: "has the same key and value as an earlier rule: merge the two",
+      });
     seen.add(id);
   }
 }

@@ -86,7 +86,7 @@ function planOf(
   if (named || plan === undefined) {
     const path = pathOf(request);
     const wrong = named
-      ? `${show(named)} in ${planHeader}, which is no plan of ${policy}`
+      ? `${show(named)} in ${planHeader}, which is not a plan of ${policy}`
       : `no ${planHeader}`;
     const instead =
       plan === undefined ? "the limits of the policy apply" : `the plan ${plan} applies`;

@@ -106,7 +106,7 @@ export function decodeBlockRequest(bytes: Buffer) {
     if (field === RETRY_AFTER) text = reader.string("retry_after");
   });
   if (text !== "" && milliseconds !== undefined)
-    throw new WireError("duration_ms must be left out beside retry_after");
+    throw new WireError("duration_ms must be left out when retry_after is set");
   return { policy, key, plan, limits, duration: milliseconds ?? text };
 }
 
@@ -194,7 +194,7 @@ function readFields(reader: WireReader, position = TOP): RequestFields {
   if (json !== "") fields.limits = parseLimits(json, reader, position);
   if (units === undefined) return fields;
   if (fields.cost !== undefined)
-    throw new WireError(`${path}cost must be left out beside cost_by_unit`);
+    throw new WireError(`${path}cost must be left out when cost_by_unit is set`);
   fields.cost = Object.fromEntries(units);
   return fields;
 }
@@ -211,7 +211,7 @@ function withUnit(reader: WireReader, path: string, units: [string, number][] = 
 }
 
 function withRequest(reader: WireReader, path: string, requests: CheckRequest[] = []) {
-  if (path !== "") throw new WireError(`${path}requests must be left out: a list has no lists`);
+  if (path !== "") throw new WireError(`${path}requests must be left out: lists cannot be nested`);
   requireRoom("requests", requests, MAX_LIST_REQUESTS);
   const fields = readNested(reader, ["requests", requests.length]);
   requests.push(singleOf(fields));

@@ -31,7 +31,7 @@ export const respFrontend: Frontend<typeof schema> = {
   validatePolicy({ name, options, coordination }, _, { resp }) {
     if (name !== resp.throttlePolicy) return [];
     const reject = (expected: string) => [{ path: THROTTLE, expected, got: show(name) }];
-    if (!options) return reject("kept in the policies until a restart");
+    if (!options) return reject("an existing policy (removing it needs a restart)");
     // CL.THROTTLE replaces the limits of the policy.
     if (coordination === "gossip") return reject("a policy without gossip");
     return [];

@@ -21,7 +21,7 @@ export function findCaveat(
     return "only once a process with this policy has joined";
   const { published, fileHash } = policies;
   if (value !== null && fileHash === NO_POLICIES && published.size > 0 && !published.has(policy))
-    return "no application that has joined has this policy in its code";
+    return "no connected application defines this policy";
   if (kind === "policy") {
     const options = value as PolicyDefinition | null;
     return options ? sayUnusedOptions(options, policies.coordinationOf(options)) : undefined;
@@ -38,7 +38,9 @@ export function findCaveat(
     .find((candidate) => !candidate.fits(key, kind !== "reset"));
   if (form !== undefined) return `it has no effect on ${form.description}`;
   if (kind === "reset")
-    return looksLikePattern(key) ? "only for this exact key: a reset takes no patterns" : undefined;
+    return looksLikePattern(key)
+      ? "only for this exact key: reset does not support patterns"
+      : undefined;
   const live = policies.byName.get(policy);
   const current = live?.overrides.get(key);
   if (kind === "plan")

@@ -40,7 +40,7 @@ export async function openControl(options: ControlOptions, rules: PolicyRules): 
   const rewritten = () =>
     logger.warn(
       { file: path },
-      "the file of changes was deleted, or changed by another process; the changes are saved again",
+      "the changes file was deleted or modified by another process; saving the changes again",
     );
   const file = path === undefined ? undefined : new ChangeFile(path, rewritten);
   const batches = new RecentBatches();
@@ -58,7 +58,7 @@ export async function openControl(options: ControlOptions, rules: PolicyRules): 
   });
   options.metrics.add(() => controlMetrics(policies, problems));
   if (saved)
-    logger.info({ file: path, revision: policies.revision }, "applied the saved changes of limits");
+    logger.info({ file: path, revision: policies.revision }, "applied the saved limit changes");
   const repeatBatches = withoutOverlap(() =>
     batches.repeat(changes, policies, sharedClock.nowMs()),
   );

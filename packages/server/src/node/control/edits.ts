@@ -123,7 +123,8 @@ export function nothingToRemove(
   const reason = hasPlan
     ? "is only a plan. To remove that, pass plan: true (--plan on the command line)"
     : missing;
-  const later = "If an earlier change of it reaches this node later, the node removes it then.";
+  const later =
+    "If an earlier change to it is still on its way to this node, it will be removed when it arrives.";
   return new ProblemError("not-found", `${subjectOf(target)} ${reason}. ${later}`);
 }
 
@@ -154,8 +155,8 @@ export function findChange(
   }
   const dropped = log.compactedAt && ` Changes that ended before ${log.compactedAt} are deleted.`;
   const detail =
-    `No change that you may see has the number ${show(name)}.${dropped} ` +
-    "`tidegate changes --search TEXT` lists the numbers, by policy, key, author or reason.";
+    `Change ${show(name)} does not exist, or you do not have access to it.${dropped} \`tidegate changes --search ` +
+    "TEXT` finds changes by policy, key, author or reason.";
   throw new ProblemError("not-found", detail);
 }
 
@@ -245,8 +246,8 @@ function* rejectTooMany(log: ChangeLog, changes: readonly Change[], nowMs: numbe
     added[0]!.kind === "policy" ? [...new Set([...log.policies(), added[0]!.policy])] : [];
   if (bytes <= most && names.filter(isPolicy).length <= MAX_POLICIES) return;
   const detail =
-    `The changes in force may have ${most / 2 ** 20} MiB and ${MAX_POLICIES} policies at most. ` +
-    "Move them to the configuration file (`tidegate policy export`), and then remove them.";
+    `Changes made at run time are limited to ${most / 2 ** 20} MiB and ${MAX_POLICIES} policies. Move them to the ` +
+    "configuration file (`tidegate policy export`), and then remove them.";
   throw new ProblemError("conflict", detail);
 }
 

@@ -56,8 +56,8 @@ export class CountsClock {
     if (this.#isBehind(loadMs)) this.#steppedUs = 1_000 * (loadMs - latestMs);
     if (this.#isBehind(nowMs))
       this.#problem =
-        `the clock showed ${toIso(nowMs)} at the start, but counts were already saved at ${toIso(latestMs)}; ` +
-        "the counts are kept, but windows, blocks and overrides end by this clock; if it is wrong, correct it";
+        `the clock showed ${toIso(nowMs)} at the start, but counts were already saved at ${toIso(latestMs)}; the ` +
+        "counts are kept, but windows, blocks and overrides expire by this clock; if it is wrong, correct it";
     const stopMs = isCorrected ? latestMs : savedMs;
     if (nowMs - stopMs <= LONG_STOP_MS) return undefined;
     return `the counts were saved at ${toIso(stopMs)}, and the clock shows ${toIso(nowMs)}`;

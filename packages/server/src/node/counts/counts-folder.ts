@@ -112,7 +112,8 @@ export class CountsFolder {
     if (replaced.length > 0)
       logger.warn(
         { loaded: loaded.join(), replaced: replaced.join() },
-        'a backup was copied over the counts: loading the files listed in "owner"; others get the ending .replaced',
+        'a backup was copied over the counts: loading the files listed in "owner", and renaming the others to ' +
+          "*.replaced",
       );
     return loaded;
   }

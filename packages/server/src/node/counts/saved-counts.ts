@@ -104,7 +104,7 @@ export class SavedCounts {
   /** Why the loaded counts are incomplete; undefined if there is no sign of that. */
   get loss(): string | undefined {
     if (this.#folder.isCopy) return "the data directory was restored from a backup";
-    return this.#faults.size > 0 ? "a file of counts is damaged" : undefined;
+    return this.#faults.size > 0 ? "a counts file is damaged" : undefined;
   }
 
   /** Loads all that can be read. No fault of the disk makes it fail. */
@@ -217,7 +217,7 @@ export class SavedCounts {
       });
     };
     const failed = (error: unknown) =>
-      logger.warn({ reason: messageOf(error) }, "the last counts may not be saved");
+      logger.warn({ reason: messageOf(error) }, "the latest counts may not have been saved");
     if (!(await within(CLOSE_TIMEOUT_MS, timers, finish().catch(failed))))
       failed("the disk is too slow");
     this.#stopTimer?.();
@@ -237,7 +237,7 @@ export class SavedCounts {
     if (!this.#isFileGone)
       this.#options.logger.warn(
         { folder: this.#folder.path },
-        "the files of counts were deleted or replaced; writing them again. To restore a backup, stop the service first",
+        "the counts files were deleted or replaced; writing them again. To restore a backup, stop the service first",
       );
     this.#isFileGone = true;
   }
@@ -376,15 +376,15 @@ export class SavedCounts {
     const { timers, directory } = this.#options;
     const isRecent = timers.now() - this.#startMs < DAMAGE_SHOWN_MS;
     const problems = Array.from(isRecent ? this.#faults : [], ([path, fault]) => {
-      const rest = "the rest is loaded, and the file gets the ending .damaged";
+      const rest = "the rest was loaded, and the file is renamed to *.damaged";
       return `some counts may be lost, because ${path} is damaged (${fault}); ${rest}`;
     });
     if (isRecent && this.clock.problem) problems.push(this.clock.problem);
     if (failure !== undefined) {
       const reason = (failure as NodeJS.ErrnoException).code ?? messageOf(failure);
       problems.unshift(
-        `the counts cannot be saved in ${directory} (${reason}), so a restart would lose them; ` +
-          "set data.directory to a writable directory with room, or set data.counts to false",
+        `the counts cannot be saved in ${directory} (${reason}), so a restart would lose them; set data.directory ` +
+          "to a writable directory with free space, or set data.counts to false",
       );
     }
     this.#watcher?.report(problems);

@@ -30,7 +30,7 @@ export function openHistory(options: HistoryOptions): Recorder | undefined {
     logger.warn({ reason: messageOf(error) }, "cannot delete old history");
   if (base) removeExpired(directory, isExpired).catch(warn);
   if (!settings.enabled) return undefined;
-  const lost = () => logger.warn({ directory }, "the history was deleted; it begins again now");
+  const lost = () => logger.warn({ directory }, "the history was deleted; starting a new one");
   const store =
     shared ?? (base ? stepsInFiles(directory, isExpired, lost) : stepsInMemory(isExpired));
   return new Recorder({ ...options, settings, store });

@@ -13,12 +13,12 @@ export function explainCode(node: ServiceNode, explanation: Explanation): Explan
   const names = sayFirst(published.applications);
   const code = policies.codeOf(explanation.policy);
   if (code === undefined) {
-    const note = `This is the policy of the file. That in the code of ${names} may differ.`;
+    const note = `This policy is from the configuration file. The one in the code of ${names} may differ.`;
     return { ...explanation, freshness: `${explanation.freshness} ${note}` };
   }
   const reach = code.isRunning
-    ? `Only the processes of ${names} that have joined follow blocks and other changes.`
-    : `No process of ${names} has joined at present, so none follows blocks and other changes.`;
+    ? `Blocks and other changes apply only to the processes of ${names} that have joined.`
+    : `No process of ${names} is connected, so blocks and other changes have no effect right now.`;
   const doubt = findDoubt(node, code, explanation);
   if (doubt === undefined)
     return { ...explanation, freshness: `${explanation.freshness} ${reach}` };
@@ -49,9 +49,9 @@ function findDoubt(
   if (definitions.some(({ algorithm }) => algorithm === "adaptive"))
     return "each process has its own adaptive limit";
   if (code.hasHashTag)
-    return "only the application finds the counts, because its store has a hashTag";
+    return "only the application can locate the counts, because its store has a hashTag";
   if (definition.regions && code.regions.some((region) => region !== configuration.region))
-    return "the limits depend on the region, and a process has another region than this node";
+    return "the limits depend on the region, and a process is in a different region from this node";
   if (source !== "store" && source !== "lease")
     return "this node cannot read the counts from Redis now";
   return undefined;

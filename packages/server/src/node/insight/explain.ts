@@ -20,10 +20,10 @@ import { explainCode } from "./explain-code.ts";
 import { showCode, showOverride } from "./policy-list.ts";
 import { deniedCost, historyNoteOf, recentDenials } from "./recent-denials.ts";
 
-const BLOCKERS = "by a call of block or by an earlier denial (blockFor)";
-const ADAPTIVE = " The adaptive limit is the one that this node now has for normal priority.";
+const BLOCKERS = "by a call to block() or by an earlier denial (blockFor)";
+const ADAPTIVE = " The adaptive limit shown is this node's current limit for normal priority.";
 const OVERSHOOT =
-  " The store lacks the units that nodes allow on their own (maxOvershoot), so a node may decide otherwise.";
+  " Nodes can allow extra units that the store does not count (maxOvershoot), so a node may decide differently.";
 
 /**
  * @param asked names a policy that exists. Its default cost is that of the key's denials.
@@ -73,7 +73,7 @@ export async function explain(
       (adaptive.length > 0 ? ADAPTIVE : "");
   const { retryAfterMs, source } = decision;
   const misfit = policies.findMisfit(request.policy, request.key, false);
-  const note = misfit === undefined ? "" : ` This is no key of ${misfit}.`;
+  const note = misfit === undefined ? "" : ` This key cannot come from ${misfit}.`;
   const block = isFixed ? "" : await sayHiddenBlock(node, request, decision);
   const outlook = outlookOf(decision, present);
   const isShare = outlook.limits.some(
@@ -108,7 +108,10 @@ async function sayHiddenBlock({ limiter }: ServiceNode, request: CheckRequest, d
   if ((decision.allowed && !decision.shadow) || decision.limit === 0) return "";
   const { limit, resetAfterMs } = await limiter.peek({ ...request, cost: 0 });
   if (limit > 0) return "";
-  return ` The key is also blocked for ${sayDuration(resetAfterMs)}, ${BLOCKERS}. A higher limit does not end that.`;
+  return (
+    ` The key is also blocked for ${sayDuration(resetAfterMs)}, ${BLOCKERS}. Raising the limit will not lift the ` +
+    "block."
+  );
 }
 
 type ShownLimit = { readonly definition: Limit; readonly windowMs?: number };
@@ -136,10 +139,10 @@ function summarize(decision: Decision, reason: string): string {
   if (allowed) return `Allowed${shadow ? " only because of shadow mode" : ""}: ${reason}.`;
   if (!isCounted(decision)) return `Denied: ${reason}.`;
   if (decision.onlyHeld)
-    return `Denied: ${reason}. The missing units are only held, and may come back at any time.`;
+    return `Denied: ${reason}. The remaining units are reserved, and may be released at any time.`;
   const wait =
     retryAfterMs === null
-      ? "Waiting does not help"
+      ? "Retrying will not help"
       : `Allowed again in ${sayDuration(retryAfterMs)}`;
   return `Denied: ${reason}. ${wait}.`;
 }
@@ -153,11 +156,11 @@ function reasonOf(
   const { limitName, limit, remaining, soft } = decision;
   if (override?.blocked) return "an override blocks the key";
   if (override?.unlimited) return "an override makes the key unlimited";
-  if (decision.source === "overload") return "this node has more calls than it can decide in time";
+  if (decision.source === "overload") return "this node is overloaded";
   if (!isCounted(decision) && decision.retryAfterMs === null)
     return "the request costs more than the limit";
   if (!isCounted(decision))
-    return `the policy ${decision.allowed ? "allows" : "denies"} requests while the store does not answer`;
+    return `the policy ${decision.allowed ? "allows" : "denies"} requests while the store is unavailable`;
   if (limit === 0) return `the key is blocked, ${BLOCKERS}`;
   const about = remaining === 0 ? "nothing" : `about ${sayNumber(remaining)}`;
   const units = `${lacksUnits && remaining > 0 ? "at most " : ""}${sayNumber(remaining)}`;
@@ -174,9 +177,9 @@ function freshnessOf(
 ): string {
   if (!isCounted(decision)) return "The counts are unknown until the store answers.";
   if (decision.source === "fallback")
-    return "Counted by this node alone, with its share of the limits, because the store does not answer.";
+    return "Counted by this node alone, with its share of the limits, because the store is unavailable.";
   if (decision.source === "cache")
-    return "From an earlier denial that this node has cached, because the store does not answer.";
+    return "From an earlier denial that this node has cached, because the store is unavailable.";
   if (coordination === "local" || (coordination === "gossip" && !node.gossip))
     return "Current, from the memory of this node. Each node counts alone.";
   if (coordination === "central") return "Read from the store just now.";

@@ -59,10 +59,13 @@ export async function readHistory(node: ServiceNode, asked: HistoryQuestion): Pr
   );
   const steps = all.slice(1);
   const isCut = steps.some((step) => step.isCut);
-  if (isCut) gaps.add("Some steps were too large or damaged, and lack policies or events.");
+  if (isCut)
+    gaps.add(
+      "Parts of the history were too large or damaged, so some policies or events are missing.",
+    );
   if (steps.some((step) => step.isNewer))
     gaps.add(
-      "Some steps are skipped, because a newer version of Tidegate wrote them; upgrade this node.",
+      "Parts of the history are skipped, because a newer version of Tidegate wrote them; upgrade this node.",
     );
   const { log } = node.control.changes;
   const changes = await inSlices(changesIn(log, range, asked.isShown, keys === "plain"), timers);
@@ -122,7 +125,9 @@ async function collect(
     ]);
     if (local.failure !== undefined) {
       isStored = false;
-      gaps.add(`The history has only the last minutes of this node, because ${local.failure}.`);
+      gaps.add(
+        `The history shows only the last few minutes on this node, because ${local.failure}.`,
+      );
     }
     for (const [name, packed] of peers) if (packed === undefined) silent.add(name);
     for (const [index, step] of local.steps.entries()) {
@@ -142,7 +147,7 @@ async function collect(
   }
   for (const name of silent) gaps.add(`Node ${name} does not answer; its history is missing here.`);
   if (isStored && recorder!.failure !== undefined)
-    gaps.add(`This node could not save its last minutes, because ${recorder!.failure}.`);
+    gaps.add(`This node could not save its recent history, because ${recorder!.failure}.`);
   return steps;
 }
 

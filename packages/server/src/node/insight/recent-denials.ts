@@ -20,10 +20,10 @@ const REASONS: Readonly<Record<string, readonly [reason: string, remedy: string]
     'With onStoreFailure "local" or "allow", the policy allows requests during an outage.',
   ],
   "(other)": ["one of many limits was exceeded", "The history does not name that limit."],
-  "(overload)": ["a node was overloaded", "No limit would have allowed them: add nodes."],
+  "(overload)": ["a node was overloaded", "A higher limit would not have helped: add nodes."],
   "(quota)": [
     "an Envoy had no quota left for the key",
-    "Raise the limit of the key by an override, or lift its block.",
+    "Raise the key's limit with an override, or lift its block.",
   ],
 };
 
@@ -45,7 +45,7 @@ export function historyNoteOf({ key, policies }: History): string | undefined {
     shadowed > 0 &&
       `Without shadow mode, ${sayNumber(shadowed)} of its requests would have been denied.`,
     lost > 0 &&
-      `The history kept no key for ${sayNumber(lost)} of the policy's denials; some may be of this key.`,
+      `The history did not record the key for ${sayNumber(lost)} of the policy's denials; some may belong to this key.`,
   ];
   return notes.filter(Boolean).join(" ") || undefined;
 }

@@ -44,11 +44,11 @@ export async function collectStatus(node: ServiceNode): Promise<StatusView> {
   const traffic = await inSlices(steps, node.timers);
   if (unknownNodes.length > 0)
     degraded.push(
-      `The state and traffic of ${sayFirst(unknownNodes)} are unknown: no report arrives.`,
+      `The state and traffic of ${sayFirst(unknownNodes)} are unknown: no reports are arriving.`,
     );
   for (const { status } of reports.filter(({ isOverloaded }) => isOverloaded)) {
     degraded.push(
-      `Node ${status.name} is overloaded: in the last minute, it denied calls without a count.`,
+      `Node ${status.name} is overloaded: in the last minute, it denied calls without checking their limits.`,
     );
   }
   const withFiles = nodes.filter(
@@ -112,7 +112,7 @@ function describeOutage(
       .map(([name]) => `\`${name}\``);
     return names.length === 0 ? [] : `${sayFirst(names)} ${names.length > 1 ? several : singular}`;
   });
-  const effect = effects.join("; ") || "no policy counts there";
+  const effect = effects.join("; ") || "no policy uses it";
   return [
     `${what} is down${where}${since}${isPart ? ". For its keys," : ":"} ${effect}.`,
     ...new Set(cut.map(({ readiness }) => `Cause: ${readiness.reason ?? "no answer"}.`)),

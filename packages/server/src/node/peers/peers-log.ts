@@ -14,7 +14,8 @@ const ADVICE: Readonly<Record<string, string>> = {
 };
 
 const UNLISTED_REMEDY =
-  "if the peer belongs to another cluster, remove it from peers.members or peers.dns here; else add this node there";
+  "if the peer belongs to another cluster, remove it from peers.members or peers.dns here; otherwise add this " +
+  "node to the peer's list";
 
 export type PeersLog = ReturnType<typeof createPeersLog>;
 

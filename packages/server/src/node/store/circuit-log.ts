@@ -13,8 +13,9 @@ export function createCircuitLog(logger: Logger, timers: Pick<Timers, "every">, 
   const nodes = new Map<string, { readonly count: number; readonly last: NodeChange }>();
   const write = ({ node, state, since, reason }: NodeChange, leftOut?: number) => {
     const fields = { node: node || name, state, leftOut };
-    if (state === "closed") logger.info(fields, "circuit closed: the store decides again");
-    else logger.warn({ ...fields, reason, since }, "circuit opened: onStoreFailure answers");
+    if (state === "closed") logger.info(fields, "circuit closed: using the store again");
+    else
+      logger.warn({ ...fields, reason, since }, "circuit opened: falling back to onStoreFailure");
   };
   const stop = timers.every(SPAN_MS, () => {
     for (const { count, last } of nodes.values())

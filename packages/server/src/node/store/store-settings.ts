@@ -38,7 +38,7 @@ function validateStore(field: string, value: unknown): string {
   const database = /^\s*(postgres|sqlite)/i.exec(value)?.[1]?.toLowerCase();
   if (database !== undefined) {
     const wrong = `cannot be a database: only the library has that store, in "tidegate/${database}"`;
-    const remedy = "use a Redis, or memory, whose counts the service can keep in files";
+    const remedy = "use Redis, or use memory, which the service can save to disk";
     throw invalid({ path: [field], wrong, remedy });
   }
   parseRedisUrl(value);

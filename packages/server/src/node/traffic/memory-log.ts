@@ -10,7 +10,7 @@ export function createMemoryLog(
   telemetry: Pick<ServiceTelemetry, "policies">,
 ): () => void {
   const known = new Map<string, number>();
-  const full = "memory is full of limited keys: new keys share counts; raise maxMemory";
+  const full = "memory is full of rate-limited keys, so new keys share counts; raise maxMemory";
   const log = createConditionLog(logger, full, "memory has room for new keys again");
   return () => {
     const policies: string[] = [];

@@ -30,7 +30,7 @@ test("each admin command does its work, or exits with 2 and the remedy", async (
     ],
     ["override list api", /"a": blocked/],
     ["override remove api a --reason r", /removed/],
-    ["undo 44 --reason r", /the number "44".*tidegate changes --search/, 2],
+    ["undo 44 --reason r", /Change "44" does not exist.*tidegate changes --search/, 2],
     ["undo 1 --reason r", /"z" in api: removed \(undoes #1\)/],
     ["override list", /^No overrides/],
     ["reset api a --reason r --json", /"kind":"reset"/],

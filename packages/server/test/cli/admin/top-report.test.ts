@@ -107,7 +107,7 @@ test("explain without a policy looks at all of them", async (context) => {
     /\n +api +Since .*, 1 of 3 requests were denied.*\n +The next request: Denied/,
   );
   assert.match(text, /\n +login +Denied: an override blocks the key/);
-  assert.match(text, /\nAllowed, and no denial is known: quiet\.\n/);
+  assert.match(text, /\nAllowed, with no recorded denials: quiet\.\n/);
   assert.equal(JSON.parse(await run("explain my_tgd_key --json")).length, 3);
   assert.match(await run("explain a --plan pro"), /pass that policy before the key/);
 });
@@ -224,10 +224,13 @@ test("top and explain count the denials whose keys were not kept", async (contex
   assert.doesNotMatch(await run(`explain api quiet ${NIGHT}`), /History/);
   await send("quiet", 2, 13);
   jump(at("09:00"));
-  assert.match(await run(`explain api quiet ${NIGHT}`), /History .* kept no key for 2 of the/);
+  assert.match(
+    await run(`explain api quiet ${NIGHT}`),
+    /History .* did not record the key for 2 of the/,
+  );
   assert.match(
     await run(`top ${NIGHT}`),
-    /\n +47 {2}more, of keys that are not listed or were not/,
+    /\n +47 {2}more from keys that are not listed or were not/,
   );
 });
 
@@ -239,7 +242,7 @@ test("without a history, top shows the last minute", async (context) => {
     await run("top"),
     /^The last minute\n\napi: 2 allowed, 4 denied.*Most denied +4 {2}"a" by yearly, at a cost of 5\n/s,
   );
-  assert.match(await run(`top ${NIGHT}`), /the history is switched off/);
+  assert.match(await run(`top ${NIGHT}`), /history is turned off/);
 });
 
 test("nodes lists each node with its store", async (context) => {

@@ -96,7 +96,7 @@ const ANSWERS: readonly (readonly [
     "check",
     decisionWith({ ...denied, onlyHeld: true, retryAfterMs: 1_000 }),
     1,
-    "denied, the missing units are only held, retry in 1 s (api: 0 of 100 remaining)",
+    "denied, the remaining units are reserved for now, retry in 1 s (api: 0 of 100 remaining)",
   ],
   [
     NAMED,
@@ -110,42 +110,44 @@ const ANSWERS: readonly (readonly [
     "check",
     decisionWith({ source: "fail-open", remaining: 100, resetAfterMs: 0 }),
     0,
-    "allowed, not counted, because the store does not answer (api)",
+    "allowed, not counted, because the store is unavailable (api)",
   ],
   [
     NAMED,
     "check",
     decisionWith({ ...denied, source: "fail-closed", retryAfterMs: 400 }),
     1,
-    "denied, because the store does not answer, retry in 400 ms (api)",
+    "denied, because the store is unavailable, retry in 400 ms (api)",
   ],
   [
     NAMED,
     "check",
     decisionWith({ source: "fallback", limit: 34, remaining: 33 }),
     0,
-    "allowed, by this node's share, because the store does not answer, 33 of 34 remaining, full again in 100 ms (api)",
+    "allowed, using this node's share of the limit, because the store is unavailable, " +
+      "33 of 34 remaining, full again in 100 ms (api)",
   ],
   [
     NAMED,
     "check",
     decisionWith({ ...denied, source: "fallback", limit: 34 }),
     1,
-    "denied, by this node's share, because the store does not answer, retry in 2 s (api: 0 of 34 remaining)",
+    "denied, using this node's share of the limit, because the store is unavailable, " +
+      "retry in 2 s (api: 0 of 34 remaining)",
   ],
   [
     NAMED,
     "check",
     decisionWith({ source: "lease" }),
     0,
-    "allowed, by this node's lease, 99 of 100 remaining, full again in 100 ms (api)",
+    "allowed, from this node's lease, 99 of 100 remaining, full again in 100 ms (api)",
   ],
   [
     NAMED,
     "check",
     decisionWith({ ...denied, source: "lease" }),
     1,
-    "denied, by this node's lease, retry in 2 s (api: 0 of 100 remaining)",
+    "denied, from this node's lease, retry in 2 s (api: 0 of 100 remaining)",
   ],
   [NAMED, "check", decisionWith(unlimited), 0, "allowed, no limit (api)"],
   [
@@ -174,7 +176,7 @@ const ANSWERS: readonly (readonly [
     "check",
     decisionWith({ ...denied, retryAfterMs: null }),
     1,
-    "denied, and no wait helps: 200 is above the limit of 100 (api)",
+    "denied, and retrying will not help: 200 is above the limit of 100 (api)",
   ],
 ];
 

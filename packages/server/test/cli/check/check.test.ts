@@ -52,7 +52,9 @@ for (const [status, body] of strangers) {
     const url = await answering(t, status, body);
     const { code, stdout, stderr } = await runHere(["check", "api", "a", "--url", url]);
     assert.deepEqual([code, stdout], [2, ""]);
-    const expected = `${url} returned ${status}, but no answer of Tidegate. Is this the URL of another service?`;
+    const expected =
+      `${url} returned ${status}, but the response is not from Tidegate. ` +
+      "Is this the URL of another service?";
     assert.equal(stderr, `tidegate: ${expected}\n`);
   });
 }

@@ -55,7 +55,7 @@ test("environment variables are applied and listed; misspelt ones cause a warnin
   assert.match(stdout, /Set by {4}TIDEGATE_STORE, TIDEGATE_COORDINATION\n$/);
   assert.equal(
     stderr,
-    "warning: TIDEGATE_LOGLEVEL is not a variable of Tidegate; did you mean TIDEGATE_LOG_LEVEL?\n",
+    "warning: TIDEGATE_LOGLEVEL is not a Tidegate variable; did you mean TIDEGATE_LOG_LEVEL?\n",
   );
 });
 

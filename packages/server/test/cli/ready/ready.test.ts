@@ -58,9 +58,9 @@ const answers: readonly (readonly [status: number, body: object, code: number, l
     404,
     { error: "no such page" },
     1,
-    /^not ready: http:\S+ returned 404, but no answer of Tidegate/,
+    /^not ready: http:\S+ returned 404, but the response is not from Tidegate/,
   ],
-  [200, [], 1, /^not ready: http:\S+ returned 200, but no answer of Tidegate/],
+  [200, [], 1, /^not ready: http:\S+ returned 200, but the response is not from Tidegate/],
 ];
 
 for (const [status, body, code, line] of answers) {

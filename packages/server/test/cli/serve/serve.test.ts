@@ -91,7 +91,10 @@ test("with the example policies, five logins are allowed and the sixth is denied
   );
   const never = await ask("--cost", "6");
   assert.equal(never.code, 1);
-  assert.equal(never.stdout, "denied, and no wait helps: 6 is above the limit of 5 (login)\n");
+  assert.equal(
+    never.stdout,
+    "denied, and retrying will not help: 6 is above the limit of 5 (login)\n",
+  );
   const unknown = await runHere(["check", "lgin", "user:1", "--url", `${url}/`]);
   assert.deepEqual([unknown.code, unknown.stdout], [2, ""]);
   assert.match(unknown.stderr, /^tidegate: unknown policy "lgin".*did you mean "login"\?\n$/);
@@ -178,7 +181,7 @@ test("SIGTERM and SIGINT drain and exit with 0; the log is JSON on standard erro
     const { code, stdout, stderr } = await ended;
     assert.deepEqual(
       [code, stdout],
-      [0, `${banner}\n  Stopping: calls in flight finish first. Ctrl-C again stops at once.\n`],
+      [0, `${banner}\n  Stopping: waiting for calls in flight. Press Ctrl-C again to stop now.\n`],
     );
     const messages = stderr
       .trimEnd()

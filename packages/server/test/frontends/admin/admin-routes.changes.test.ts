@@ -261,7 +261,10 @@ test("trap 20: each admin call needs the permission read or admin for its policy
     reader.traffic.map(({ policy }) => policy),
     ["api"],
   );
-  await assert.rejects(as("other").undo({ id: "1" }), /404 No change that you may see/);
+  await assert.rejects(
+    as("other").undo({ id: "1" }),
+    /404 Change .* does not exist, or you do not have access/,
+  );
 });
 
 test("the overrides of the file are not searched again for each change in force", async (context) => {

@@ -36,10 +36,7 @@ test("a batch with a wrong item changes nothing, and names it", async (context) 
     [{ set: [good, { key: "b", plan: "por" }] }, /400 .*overrides\.b\.plan must be pro or team/],
     [{ set: [good, { key: "b", plna: "pro" }] }, /400 unknown key "plna" of set\[1\]/],
     [{ set: [good, null] }, /400 set\[1\]\.key is missing/],
-    [
-      { set: [good], remove: ["a"] },
-      /400 remove\[0\] has the key "a", which the request has twice/,
-    ],
+    [{ set: [good], remove: ["a"] }, /400 remove\[0\] repeats the key "a"/],
     [{ set: onPlan("pro", keysOf(1_001)) }, /400 set must be a list of at most 1000 overrides/],
   ];
   for (const [fields, error] of cases) await assert.rejects(node.batch(fields), error);

@@ -144,7 +144,7 @@ test("while Redis is down, changes stay and new ones are rejected; an empty Redi
   await assert.rejects(node.override({ key: "b", blocked: true }), /503 Nothing was changed/);
   assert.ok(await isBlocked(node, "a"));
   assert.partialDeepStrictEqual(await node.explain({ policy: "api", key: "b" }), {
-    summary: "Allowed: the policy allows requests while the store does not answer.",
+    summary: "Allowed: the policy allows requests while the store is unavailable.",
   });
   await eventually(async () =>
     assert.match(
@@ -173,7 +173,7 @@ test("if Redis evicts the log or its digest, a node writes it back and reports i
     assert.deepEqual((await node.status()).nodes.at(-1)!.problems, []);
     await redis.client.del(key);
     await eventually(async () => assert.equal(await redis.client.exists(...keys), 2));
-    assert.match(JSON.stringify(node.log.lines), /"warn".*Redis has lost the log of changes/);
+    assert.match(JSON.stringify(node.log.lines), /"warn".*Redis has lost the change log/);
     await node.service.drain();
   }
   const restarted = await startNode(context, { policies, store: redis.url });

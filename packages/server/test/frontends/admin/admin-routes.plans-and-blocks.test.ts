@@ -52,7 +52,10 @@ test("a plan that does not fit the key's limits in the file is reported, and lef
   });
   await node.batch({ set: onPlan("wide", ["a"]) });
   assert.equal(await node.limitOf("a"), 3);
-  assert.match((await node.status()).nodes[0]!.problems.join(), /not in force.*at most 8 limits/);
+  assert.match(
+    (await node.status()).nodes[0]!.problems.join(),
+    /could not be applied.*at most 8 limits/,
+  );
 });
 
 test("a block takes no plan away, and an upgrade during it applies afterwards", async (context) => {

@@ -126,7 +126,7 @@ test("evictions from the memory store are counted", async (context) => {
 test("the admin port serves metrics and probes only", async (context) => {
   const store = createManualStore();
   const { service, log } = await startTestService(context, {}, { store });
-  await until(() => log.lines.some(({ message }) => message === "the store answers"));
+  await until(() => log.lines.some(({ message }) => message === "the store is available"));
   const admin = createHttpClient(service.addresses.admin.port);
   const alive = await admin("GET", "/healthz");
   assert.deepEqual([alive.status, alive.json], [200, { alive: true }]);

@@ -214,7 +214,7 @@ test("a wrong token is reported also if its message is too large to be read firs
   await assert.rejects(call(requestOf(`user=${"a".repeat(100_000)}`), "wrong"), {
     code: status.UNAUTHENTICATED,
   });
-  assert.match(JSON.stringify(log.lines), /a call of Envoy was rejected.*The token is unknown/);
+  assert.match(JSON.stringify(log.lines), /a call from Envoy was rejected.*The token is unknown/);
 });
 
 test("trap 1: different values of descriptors never share a key", () => {

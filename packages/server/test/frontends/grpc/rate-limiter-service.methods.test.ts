@@ -211,7 +211,7 @@ test("errors have the same status for every method", async (context) => {
       status.UNAVAILABLE,
       "The service is stopping; try another node.",
     ],
-    [new Error("secret"), status.INTERNAL, "Internal error; the log of the service has the cause."],
+    [new Error("secret"), status.INTERNAL, "Internal error; see the service's log for the cause."],
   ];
   for (const [method, asked, request] of METHODS) {
     for (const [error, code, details] of errors) {
@@ -242,17 +242,17 @@ test("an unreadable message gets a reason and does not reach the limiter", async
     [
       "CheckLimit",
       { cost: 1, cost_by_unit: { tokens: 1 } },
-      "cost must be left out beside cost_by_unit",
+      "cost must be left out when cost_by_unit is set",
     ],
     [
       "CheckLimit",
       { key: "a", requests: [A] },
-      'key must be left out beside requests: each request has its own, got "a"',
+      'key must be left out when requests is set: put it in each request instead, got "a"',
     ],
     [
       "CheckLimits",
       { requests: [{ requests: [A] }] },
-      "requests[0].requests must be left out: a list has no lists",
+      "requests[0].requests must be left out: lists cannot be nested",
     ],
     [
       "CheckLimit",

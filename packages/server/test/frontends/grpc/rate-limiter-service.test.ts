@@ -160,7 +160,7 @@ test("the error names the invalid field", async (context) => {
     [{ policy: "api", key: "k".repeat(65_537) }, status.INVALID_ARGUMENT, /^key must be .* 65537/],
     [{ policy: "api", key: "a", cost: -1 }, status.INVALID_ARGUMENT, /^cost must be/],
     [{ policy: "nope", key: "a" }, status.NOT_FOUND, /^unknown policy "nope"/],
-    [{ key: "a" }, status.INVALID_ARGUMENT, /^policy must be named/],
+    [{ key: "a" }, status.INVALID_ARGUMENT, /^policy must be set, because/],
     [{ policy: "__proto__", key: "a" }, status.NOT_FOUND, /^unknown policy "__proto__"/],
   ];
   for (const method of ["CheckLimit", "GetStatus"]) {
@@ -211,7 +211,7 @@ test("a store outage is no error; an unexpected failure is INTERNAL without deta
   for (let times = 0; times < 3; times += 1) {
     await assert.rejects(failWith(secret), {
       code: status.INTERNAL,
-      details: "Internal error; the log of the service has the cause.",
+      details: "Internal error; see the service's log for the cause.",
     });
   }
   const errors = log.lines.filter(({ level }) => level === "error");

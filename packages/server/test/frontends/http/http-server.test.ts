@@ -118,8 +118,8 @@ const WRONG: readonly (readonly [
   ["POST", "/v1/check", [], 400, "invalid-request", undefined, /an object .* got \[\]/],
   ["POST", "/v1/check", '"a"', 400, "invalid-request", undefined, /an object .* got "a"/],
   ["POST", "/v1/check", "[".repeat(60_000), 400, "invalid-request", undefined, /not JSON/],
-  ["POST", "/v1/check", {}, 400, "invalid-request", "policy", /must be named/],
-  ["POST", "/v1/check", { key: "a" }, 400, "invalid-request", "policy", /must be named/],
+  ["POST", "/v1/check", {}, 400, "invalid-request", "policy", /must be set, because/],
+  ["POST", "/v1/check", { key: "a" }, 400, "invalid-request", "policy", /must be set, because/],
   [
     "POST",
     "/v1/check",

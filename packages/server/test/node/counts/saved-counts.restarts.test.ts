@@ -208,7 +208,7 @@ for (const correction of ["while the service runs", "between two runs"]) {
       await early.assertLeaves(10, left);
       if (left === 480 && correction === "while the service runs") {
         early.correctDate();
-        await early.logs(/the problem has ended/);
+        await early.logs(/the problem is resolved/);
         await early.assertLeaves(0, left);
       }
       await early.logs(/the clock showed 2027-04-16.* saved at 2027-06-15/);
@@ -241,7 +241,7 @@ test("a directory that is deleted under a service is written again", async (t) =
   const next = await open();
   await next.assertLeaves(0, 500);
   assert.equal(await next.blocked(), "a");
-  for (const name of ["counts", "changes", "history"])
+  for (const name of ["counts files", "changes file", "history"])
     assert.match(running.log(), new RegExp(`${name} (was|were) deleted`));
 });
 
@@ -261,5 +261,5 @@ test("a backup that is copied over the directory restores counts and changes", a
     [await restored.take(0, { key: "bob" }), await restored.blocked()],
     [1_000, "a"],
   );
-  await restored.logs(/a backup .* the ending \.replaced/);
+  await restored.logs(/a backup .* renaming the others to \*\.replaced/);
 });

@@ -42,7 +42,10 @@ test("a node of staging at a dead node's address does not merge the clusters", a
     for (const node of production) {
       await node.waitForReachable(2);
       assert.equal(await node.used("api"), 5);
-      assert.match((await node.peer(dead!))!.reason!, /403: this node is not among the members/);
+      assert.match(
+        (await node.peer(dead!))!.reason!,
+        /403: this node is not in the peer's member list/,
+      );
       const [line] = node.log(REJECTED);
       assert.deepEqual([line?.level, line?.peer], ["warn", dead!.address]);
       assert.match(String(line!.remedy), /another cluster, remove it from peers.members/);

@@ -30,7 +30,7 @@ test("opening and closing write one line each, probes none", () => {
   assert.deepEqual(lines(), [
     {
       level: "warn",
-      message: "circuit opened: onStoreFailure answers",
+      message: "circuit opened: falling back to onStoreFailure",
       fields: {
         node: "redis://redis:6379",
         state: "open",
@@ -40,7 +40,7 @@ test("opening and closing write one line each, probes none", () => {
     },
     {
       level: "info",
-      message: "circuit closed: the store decides again",
+      message: "circuit closed: using the store again",
       fields: { node: "redis://redis:6379", state: "closed" },
     },
   ]);

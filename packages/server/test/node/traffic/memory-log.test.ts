@@ -21,7 +21,7 @@ test("full memory is logged once, and once when there is room again", () => {
     {
       level: "warn",
       fields: { policies: ["login"] },
-      message: "memory is full of limited keys: new keys share counts; raise maxMemory",
+      message: "memory is full of rate-limited keys, so new keys share counts; raise maxMemory",
     },
     { level: "info", fields: {}, message: "memory has room for new keys again" },
   ]);

@@ -149,7 +149,7 @@ test("each warning arrives once, and names Redis or the address of the service",
   }
   telemetry.onWarning({ code: "TIDEGATE_STORE_SLOW", message: "slow" });
   const expected = [
-    /STORE_UNAVAILABLE .*Check that it runs/,
+    /STORE_UNAVAILABLE .*Check that the store is running/,
     /STORE_BACK The shared store/,
     /STORE_UNAVAILABLE The Tidegate service at http:\/\/a:1/,
     /STORE_BACK The Tidegate service/,

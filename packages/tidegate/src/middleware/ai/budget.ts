@@ -40,9 +40,9 @@ export interface Turn {
   ): ReadableStream<Chunk>;
 }
 
-const LOST = "The reservation of a model call was lost, so its true cost is not charged.";
+const LOST = "The reservation for a model call was lost, so its actual cost was not charged.";
 const NO_AUDIO_PRICE =
-  "A call had sound, which is charged as text. Add audioInput and audioOutput to the model's price.";
+  "A call included audio, which was charged at the text price. Add audioInput and audioOutput to the model's price.";
 
 export class Budget {
   readonly #readTimeoutMs: number;
@@ -180,7 +180,7 @@ export class Budget {
     const paid = policies.filter(({ limits }) =>
       limits.some(({ unit }) => unit === "microdollars"),
     );
-    const message = `The model ${show(model)} has no price; choose another, or add it to the option prices.`;
+    const message = `The model ${show(model)} has no price; choose another, or add it to the prices option.`;
     if (paid.length > 0 || this.#options.prices) this.warn("TIDEGATE_NO_PRICE", message);
     return paid.some(({ shadow }) => !shadow) ? new DeniedCall(400, message, null) : undefined;
   }

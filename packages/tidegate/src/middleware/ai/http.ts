@@ -101,7 +101,7 @@ function createExchange(owner: string, options: HttpBudgetOptions, extraOptions:
     const api = APIS.find((candidate) => candidate.path.test(path));
     if (api !== undefined) return sendCounted(budget, api, request, parse(await readBody()), send);
     if (FREE_PATH.test(path)) return send();
-    const notCounted = `No budget counts a POST to …/${path.split("/").at(-1)}.`;
+    const notCounted = `A POST to …/${path.split("/").at(-1)} is not counted against any budget.`;
     if (otherPaths === "reject")
       return new DeniedCall(400, notCounted, null).toResponse(/\/api\/\w+$/.test(path));
     budget.warn("TIDEGATE_NOT_COUNTED", `${notCounted} To reject it, set otherPaths: "reject".`);

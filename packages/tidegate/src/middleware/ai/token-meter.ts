@@ -157,7 +157,7 @@ export class TokenMeter {
       found.push(["TIDEGATE_NO_USAGE", `${model} ${NO_USAGE}`]);
     // The token that ends an answer may be counted too.
     if (bound !== undefined && this.#certain > (bound + 1) * answers) {
-      const made = `made ${this.#certain} tokens, although the request allowed ${bound * answers}.`;
+      const made = `generated ${this.#certain} tokens, although the request allowed ${bound * answers}.`;
       found.push(["TIDEGATE_MAXIMUM_IGNORED", `${model} ${made} ${IGNORED}`]);
     }
     return found;
@@ -198,11 +198,11 @@ export class TokenMeter {
 }
 
 const NO_USAGE =
-  "answered without its usage, so the call is charged by its text with a margin, or by its estimate. For a stream of " +
+  "did not report its token usage, so the charge is estimated from the text or the reservation. When streaming " +
   "Chat Completions, set stream_options: { include_usage: true }; with the AI SDK, includeUsage.";
 const TOO_FEW =
-  "reported less output than it sent, so the call is charged by its text with a margin, or by its estimate. " +
-  "llama.cpp reports only the first of several answers: ask for a stream, or for one answer at a time.";
+  "reported less output than it sent, so the charge is estimated from the text or the reservation. llama.cpp " +
+  "reports only the first of several answers: ask for a stream, or for one answer at a time.";
 const IGNORED =
   "All of them are charged, but such calls can exceed a budget. Ollama ignores max_completion_tokens: send " +
   "max_tokens too. Other servers do not count reasoning or tools towards the maximum.";

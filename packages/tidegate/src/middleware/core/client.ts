@@ -39,9 +39,9 @@ export function clientKey(request: object, client: Client): string {
     reportOnce(warn, "TIDEGATE_TRUST_PROXY_TRUE", message);
   } else if (client.ignoresProxy) {
     const message =
-      "A request has the header X-Forwarded-For, but its sender is not a trusted proxy. If this application is " +
-      `behind a proxy, all clients share one limit, under the proxy's IP address: trust it, as in ${example}. If it ` +
-      "is not, the header is forged, and ignored.";
+      "A request has an X-Forwarded-For header, but did not come from a trusted proxy. If this application is " +
+      `behind a proxy, all clients share one limit until you trust it, as in ${example}. Otherwise the header is ` +
+      "forged and was ignored.";
     reportOnce(warn, "TIDEGATE_FORWARDED_FOR_IGNORED", message);
   }
   const key = typeof address === "string" ? addressKey(address, ipv6Prefix) : undefined;
@@ -64,7 +64,12 @@ export function headersKey(
   validateOptions("clientIp", options, ["trustProxy", "ipv6Prefix"]);
   const { trustProxy, ipv6Prefix = DEFAULT_IPV6_PREFIX } = options;
   if (!trustProxy)
-    throw optionError("trustProxy", "the number of your proxies", trustProxy, remedy);
+    throw optionError(
+      "trustProxy",
+      "the number of proxies in front of your application",
+      trustProxy,
+      remedy,
+    );
   validateNumber("trustProxy", trustProxy, { least: 1, most: 16, whole: true });
   const address = forwardedAddress(headers.get("x-forwarded-for") ?? "", trustProxy);
   const key = addressKey(address, validateIpv6Prefix("ipv6Prefix", ipv6Prefix));

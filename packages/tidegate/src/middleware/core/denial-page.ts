@@ -1,15 +1,9 @@
 // A denial for people: a sentence, and a page with it for browsers.
 
 import type { Decision } from "../../decision.ts";
-import { denialProblem, PROBLEM_HEADERS } from "./problem-details.ts";
+import { denialProblem, PROBLEM_HEADERS, retryAdvice } from "./problem-details.ts";
 
 export const PAGE_HEADERS = { ...PROBLEM_HEADERS, "Content-Type": "text/html; charset=utf-8" };
-
-const UNITS = [
-  ["days", 86_400],
-  ["hours", 3_600],
-  ["minutes", 60],
-] as const;
 
 /**
  * Describes a denial to a person, for example beside a form: "Too many requests. Try again in 37 seconds." A long wait
@@ -18,12 +12,11 @@ const UNITS = [
  * const error = decision.allowed ? undefined : denialMessage(decision);
  */
 export function denialMessage(decision: Decision): string {
-  if (decision.retryAfterMs === null) return "This request is not allowed. Waiting does not help.";
+  const advice = retryAdvice(decision.retryAfterMs);
+  if (decision.retryAfterMs === null) return `This request is not allowed. ${advice}`;
   const reason =
     denialProblem(decision).status === 429 ? "Too many requests" : "The service is unavailable";
-  const seconds = Math.max(1, Math.ceil(decision.retryAfterMs / 1_000));
-  const [unit, size] = UNITS.find(([, size]) => seconds >= 2 * size) ?? ["seconds", 1];
-  return `${reason}. Try again in ${Math.ceil(seconds / size)} ${seconds === 1 ? "second" : unit}.`;
+  return `${reason}. ${advice}`;
 }
 
 /** Whether an Accept header is that of a browser that loads a page. A client that also names JSON gets JSON. */

@@ -187,7 +187,7 @@ export class Guard<Request extends object, Response> {
       return createQuestion(this.#options.limiter, request);
     } catch (error) {
       if (!(error instanceof TidegateError && error.problem?.isUnknownPlan)) throw error;
-      const message = `The limits of policy ${request.policy} apply in place of an unknown plan: ${error.message}`;
+      const message = `Using the default limits of policy ${request.policy} for an unknown plan: ${error.message}`;
       reportOnce(this.#settings.warn, "TIDEGATE_UNKNOWN_PLAN", message, request.policy);
       return createQuestion(this.#options.limiter, { ...request, plan: undefined });
     }
@@ -337,7 +337,7 @@ function validateKey(key: unknown): string {
   if (typeof key === "string" && key.length > 0) return key;
   // Larger numbers are rounded, so two users could share a key.
   if (Number.isSafeInteger(key) || typeof key === "bigint") return String(key);
-  const expected = `a non-empty string or a whole number, and the key function returned ${show(key)}`;
+  const expected = `a non-empty string or a whole number, but the key function returned ${show(key)}`;
   const remedy =
     "return a key for every request, such as clientIp(req) for anonymous callers, or exclude requests with skip";
   throw invalid({ path: ["key"], expected, remedy }, "INVALID_REQUEST");

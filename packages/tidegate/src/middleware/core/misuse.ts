@@ -44,8 +44,8 @@ export function reportCountedTwice(warn: Warn, policy: string): void {
 
 export function reportAdaptiveKey(warn: Warn, policy: string): void {
   const message =
-    `The policy "${policy}" has an adaptive limit and the default key, so each client gets a limit of its own, and ` +
-    'many clients still overload the backend. Name the backend instead: key: () => "backend".';
+    `The policy "${policy}" has an adaptive limit and the default key, so each client gets a limit of its own, ` +
+    'and many clients still overload the backend. Use one key for the whole backend instead: key: () => "backend".';
   reportOnce(warn, "TIDEGATE_ADAPTIVE_KEY", message, policy);
 }
 

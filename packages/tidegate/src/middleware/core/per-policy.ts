@@ -49,7 +49,7 @@ export function requireByPolicy(
     if (option === undefined || option === null || isByPolicy(option)) continue;
     throw invalid({
       path: [field],
-      wrong: `must name its policies, or it would apply to ${policies.join(" and ")} alike`,
+      wrong: `must be set per policy, or it would apply to ${policies.join(" and ")} alike`,
       remedy: `write ${field}: { "${policies[0]}": (request) => ... }, with a function for each policy that needs one`,
     });
   }

@@ -40,33 +40,37 @@ export function denialProblem(decision: Decision): QuotaExceededProblem | Reduce
       type: "https://iana.org/assignments/http-problem-types#temporary-reduced-capacity",
       title: "Request cannot be satisfied due to temporary server capacity constraints",
       status: 503,
-      detail: `The rate limiter is temporarily unavailable; ${helps(retryAfterMs)}.`,
+      detail: `The rate limiter is temporarily unavailable. ${retryAdvice(retryAfterMs)}`,
     };
   }
   return {
     type: "https://iana.org/assignments/http-problem-types#quota-exceeded",
     title: "Request cannot be satisfied as assigned quota has been exceeded",
     status: 429,
-    detail: detailOf(decision),
+    detail: `${reasonOf(decision)} ${retryAdvice(retryAfterMs)}`,
     "violated-policies": [decision.limitName],
   };
 }
 
-/** The seconds are those of `Retry-After`, but without its maximum of 20 days. */
-function detailOf({ limitName, limit, remaining, retryAfterMs }: Decision): string {
+function reasonOf({ limit, retryAfterMs, onlyHeld }: Decision): string {
   // Only a blocked key has a limit of 0.
-  if (limit === 0) return `Requests of this caller are blocked; ${helps(retryAfterMs)}.`;
-  if (retryAfterMs === null) {
-    return `The request costs more than the limit "${limitName}" of ${limit} can ever allow; ${helps(null)}.`;
-  }
-  return (
-    `The limit "${limitName}" of ${limit} has ${remaining} left, which is less than the request costs; ` +
-    `${helps(retryAfterMs)}.`
-  );
+  if (limit === 0) return "Your requests are blocked.";
+  if (retryAfterMs === null) return "This request is larger than the rate limit allows.";
+  return onlyHeld ? "Too many requests at once." : "Too many requests.";
 }
 
-function helps(retryAfterMs: number | null): string {
-  if (retryAfterMs === null) return "waiting does not help";
-  const seconds = Math.max(1, Math.ceil(retryAfterMs / 1_000));
-  return `try again in ${seconds} ${seconds === 1 ? "second" : "seconds"}`;
+const UNITS = [
+  ["days", 86_400],
+  ["hours", 3_600],
+  ["minutes", 60],
+  ["seconds", 1],
+] as const;
+
+/** Returns a sentence such as "Try again in 37 seconds." A long wait is rounded up to minutes, hours or days. */
+export function retryAdvice(retryAfterMs: number | null): string {
+  if (retryAfterMs === null) return "Retrying will not help.";
+  const seconds = Math.ceil(retryAfterMs / 1_000);
+  for (const [unit, size] of UNITS)
+    if (seconds >= 2 * size) return `Try again in ${Math.ceil(seconds / size)} ${unit}.`;
+  return "Try again in 1 second.";
 }

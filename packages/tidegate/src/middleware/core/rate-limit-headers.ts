@@ -261,7 +261,7 @@ function structuredString(value: string): string {
   if (!PRINTABLE.test(value)) {
     throw new TidegateError(
       "INVALID_OPTION",
-      `a limit's name must be printable ASCII to stand in a header, got ${JSON.stringify(value)}`,
+      `a limit's name must be printable ASCII to be sent in a header, got ${JSON.stringify(value)}`,
       { field: "name" },
     );
   }

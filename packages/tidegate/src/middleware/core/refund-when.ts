@@ -16,7 +16,7 @@ export function wantsRefund(wants: () => unknown, report: (message: string) => v
   }
   if (typeof answer === "boolean") return answer;
   report(
-    `refundWhen must return true or false synchronously, and returned ${show(answer)}. ${NOTHING}`,
+    `refundWhen must return true or false synchronously, but returned ${show(answer)}. ${NOTHING}`,
   );
   // An async function returned a promise. If its rejection had no handler, it would end the process.
   Promise.resolve(answer).catch(() => {});

@@ -164,7 +164,7 @@ export class Pauses {
     const pauseMs = Math.min(askedMs, this.#maxPauseMs);
     if (askedMs > pauseMs) {
       const message =
-        `An API asked for a pause of ${askedMs / 1_000} s. Calls of the policy "${key.policy ?? "default"}" ` +
+        `An API asked for a pause of ${askedMs / 1_000} s. Calls for the policy "${key.policy ?? "default"}" ` +
         `resume after ${pauseMs / 1_000} s. If the API is right, raise maxPause.`;
       reportOnce(onWarning, "TIDEGATE_MAX_PAUSE", message, key.policy);
     }

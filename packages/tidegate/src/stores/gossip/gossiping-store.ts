@@ -179,7 +179,10 @@ export class GossipingStore implements StoreProtocol {
       );
     }
     if (command.kind === "usage" && !this.#context.cluster.hasJoined)
-      throw new TidegateError("STORE_UNAVAILABLE", "this node has not copied the counts yet");
+      throw new TidegateError(
+        "STORE_UNAVAILABLE",
+        "this node has not received the counts from its peers yet",
+      );
     const outcome = this.#store.run(command);
     if (command.kind === "reset") {
       const { policy, key } = command.part;

@@ -222,7 +222,7 @@ export class Circuit implements ResultCounter {
     const enoughMs = Math.min(Math.ceil(tookMs / 5) * 10, MAX_TIMEOUT_MS);
     const message =
       `The shared store answered after ${tookMs} ms. The timeout is ${this.timeoutMs} ms, so onStoreFailure ` +
-      `decides instead. If the store is always that slow, set the policy's timeout to "${enoughMs}ms", or use a ` +
+      `applies instead. If the store is always that slow, set the policy's timeout to "${enoughMs}ms", or use a ` +
       "closer store.";
     telemetry?.onWarning?.({ code: "TIDEGATE_STORE_SLOW", message });
   }

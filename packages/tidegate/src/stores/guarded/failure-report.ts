@@ -60,7 +60,7 @@ export class FailureReport {
       this.#reportedAt = clock.now();
       const message =
         `${this.#calls === 1 ? "1 call" : `${this.#calls} calls`} to ${this.#where} failed (${this.reason}). ` +
-        "Checks without an answer are not limited as configured: onStoreFailure of their policy decides.";
+        "The affected checks followed their policy's onStoreFailure setting instead of its limits.";
       telemetry?.onWarning?.({ code: "TIDEGATE_STORE_FAILED", message });
     }
     this.#calls = 0;

@@ -210,7 +210,7 @@ function adapt(client: RedisClient): RedisCommands {
     const ordered = !("execute" in client);
     return { cluster: false, ordered, send: (_key, args) => single.sendCommand(args) };
   }
-  const expected = "a client of the package ioredis, redis or @upstash/redis";
+  const expected = "an ioredis, redis or @upstash/redis client";
   const remedy = "for any other client, pass send instead";
   throw invalid({ path: ["client"], expected, got: kindOf(client), remedy });
 }

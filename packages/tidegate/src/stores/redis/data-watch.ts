@@ -35,8 +35,8 @@ return type(info) == 'string' and string.match(info, 'evicted_keys:(%d+)') or 0`
 const LOST: Warning = {
   code: "TIDEGATE_STORE_LOST_DATA",
   message:
-    "Redis has lost data: it was restarted, flushed or replaced, or has evicted keys. Keys that have lost their " +
-    "counts are allowed again. Set appendonly yes and maxmemory-policy noeviction in Redis.",
+    "Redis has lost data: it was restarted, flushed or replaced, or has evicted keys. The affected keys start " +
+    "again with their full limit. Set appendonly yes and maxmemory-policy noeviction in Redis.",
 };
 
 const otherVersion = (format: string): Warning => ({
@@ -115,7 +115,7 @@ export class DataWatch {
     if (!isVolatile) return;
     const message =
       `Redis has appendonly no, but the counts of policy ${this.#long} last a day or more. A restart of Redis can ` +
-      "lose all that was counted since its last snapshot. Set appendonly yes in Redis.";
+      "lose everything counted since its last snapshot. Set appendonly yes in Redis.";
     warn({ code: "TIDEGATE_STORE_NOT_PERSISTENT", message });
   }
 
@@ -134,8 +134,8 @@ export class DataWatch {
     const count = await this.#run(EVICTED, key).catch(() => "0");
     if (count === "0") return LOST;
     const message =
-      `Redis is full, and has evicted ${count} keys since its start. Keys that have lost their counts are allowed ` +
-      "again. Give Redis more memory, and set maxmemory-policy to noeviction.";
+      `Redis is full, and has evicted ${count} keys since its start. The affected keys start again with their ` +
+      "full limit. Give Redis more memory, and set maxmemory-policy to noeviction.";
     return { code: "TIDEGATE_REDIS_EVICTS", message };
   }
 

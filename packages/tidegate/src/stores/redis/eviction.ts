@@ -18,7 +18,7 @@ export async function findEviction(
   const policy = /^maxmemory_policy:(\S+)/m.exec(text)?.[1] ?? "noeviction";
   if (policy === "noeviction") return;
   const message =
-    `Redis has maxmemory-policy ${policy}: if its memory is full, it deletes the counts of limited keys, which are ` +
-    "then allowed again. Set maxmemory-policy to noeviction, on a Redis for Tidegate alone.";
+    `Redis has maxmemory-policy ${policy}: if its memory is full, it deletes the counts of rate-limited keys, ` +
+    "which are then allowed again. Set maxmemory-policy to noeviction, on a Redis that only Tidegate uses.";
   warn({ code: "TIDEGATE_REDIS_EVICTS", message });
 }

@@ -17,17 +17,17 @@ export function describeRedisFault(cause: unknown, cluster: boolean): string {
 
 function remedyOf(reason: string, cluster: boolean): string | undefined {
   if (!cluster && /^(MOVED|ASK|CROSSSLOT|CLUSTERDOWN)\b/.test(reason)) {
-    return "it is a node of a Cluster; use a redis+cluster:// URL or a client of a Cluster";
+    return "it is a Redis Cluster node; use a redis+cluster:// URL or a Cluster client";
   }
   // Redis says NOPERM of a command, and the other text, in several versions, of a command in a script.
   if (/^NOPERM\b|\buser\b.* (can't run|no permissions)/.test(reason)) {
-    return "the Redis user lacks a permission; `redis-cli ACL LOG` names it, and SECURITY.md lists all";
+    return "the Redis user lacks a permission; `redis-cli ACL LOG` names it, and SECURITY.md lists the required ones";
   }
   if (/\bglobal (variable )?'(struct|cjson)'/.test(reason)) {
     return "the server's Lua lacks the library struct or cjson; use Redis or Valkey, or in tests a limiter in memory";
   }
   if (isSlotMoving(reason)) {
-    return "the key's Cluster slot is moving (TRYAGAIN); if that does not end, run `redis-cli --cluster fix`";
+    return "the key's Cluster slot is moving (TRYAGAIN); if this persists, run `redis-cli --cluster fix`";
   }
   if (/\bsentinels\b.*\b(NOAUTH|WRONGPASS)\b/.test(reason)) {
     return "the Sentinels need their own password; add ?sentinelPassword=… to the url, or correct it";

@@ -98,14 +98,21 @@ export function redisStore(options: RedisStoreOptions): Store {
     throw invalid({ path: ["url"], sentence, got: given.join(" and ") || "none" });
   }
   if (send !== undefined && typeof send !== "function") {
-    throw invalid({ path: ["send"], expected: "a function of a command and its arguments" });
+    throw invalid({
+      path: ["send"],
+      expected: "a function that takes a command and its arguments",
+    });
   }
   validateKeyPrefix("prefix", prefix);
   if (hashTag !== undefined && typeof hashTag !== "function") {
-    throw optionError("hashTag", "a function of a policy and a key that returns a string", hashTag);
+    throw optionError(
+      "hashTag",
+      "a function that takes a policy and a key, and returns a string",
+      hashTag,
+    );
   }
   if (url === undefined && tls !== undefined) {
-    const expected = "left out with a client: it is only for the connections of a url";
+    const expected = "left out with a client: it only applies when you pass a url";
     throw invalid({ path: ["tls"], expected });
   }
   const { replicas, maxBatch = DEFAULT_MAX_BATCH } = options;
@@ -159,7 +166,7 @@ function commandsOf({ url, tls, internal, client, send }: RedisStoreOptions): Re
     throw invalid({
       path: [client === undefined ? "url" : "client"],
       wrong: "needs a socket, which a Cloudflare Worker cannot keep between requests",
-      remedy: "pass a client of @upstash/redis, or call a Tidegate service with tidegate-client",
+      remedy: "pass an @upstash/redis client, or call a Tidegate service with tidegate-client",
     });
   }
   return client === undefined
@@ -173,7 +180,7 @@ function waitForReplicas(commands: RedisCommands, replicas: number): ReplicatedC
   throw invalid({
     path: ["replicas"],
     wrong: "needs a client with one connection",
-    remark: "send, Upstash, pools, Clusters and the Sentinels of redis may use several",
+    remark: "send, Upstash, pools, Clusters and node-redis Sentinel clients may use several",
     remedy: "pass a url instead",
   });
 }

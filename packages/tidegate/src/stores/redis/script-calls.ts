@@ -18,8 +18,8 @@ const CALENDAR_TRIES = 3;
 const SKIPPED: Warning = {
   code: "TIDEGATE_OTHER_VERSION",
   message:
-    "Redis has a count that this version of Tidegate cannot read, such as one of a newer algorithm. It starts anew. " +
-    "Run one version on all nodes, and let no other program write under this prefix.",
+    "Redis has a count that this version of Tidegate cannot read, such as one from a newer algorithm. That count " +
+    "restarts from zero. Run one version on all nodes, and make sure no other program writes under this prefix.",
 };
 
 interface ScriptCall {

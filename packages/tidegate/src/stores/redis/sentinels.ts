@@ -15,7 +15,7 @@ const SILENT: Warning = {
   code: "TIDEGATE_REDIS_MISSES_FAILOVERS",
   message:
     `No Sentinel has answered within ${HEARTBEAT_MS} ms, so a failover may go unnoticed, and counts may be stale. ` +
-    "Check the Sentinels of the URL, and the network.",
+    "Check the Sentinels in the URL, and the network.",
 };
 
 /**
@@ -35,7 +35,7 @@ export function followSentinels(
     primary = `${client.stream.remoteAddress}:${client.stream.remotePort}`;
     if (before === undefined || before === primary) return;
     const message =
-      `The primary of Redis has changed from ${before} to ${primary}. Counts that the new one had not received are ` +
+      `The Redis primary has changed from ${before} to ${primary}. Counts that the new one had not received are ` +
       "lost, and their units may be allowed again.";
     warn({ code: "TIDEGATE_REDIS_FAILOVER", message });
   });
@@ -48,7 +48,7 @@ export function followSentinels(
   const rejected = (error: Error) => {
     if (!error.message.startsWith("NOPERM")) return;
     const message =
-      "A Sentinel refuses to announce failovers, so one may lose ten seconds of counts. Give its user the " +
+      "A Sentinel refuses to announce failovers, so a failover may lose ten seconds of counts. Give its user the " +
       `permissions +subscribe and &+switch-master (${error.message}).`;
     warn({ code: "TIDEGATE_REDIS_MISSES_FAILOVERS", message });
   };

@@ -80,8 +80,8 @@ export class Shards {
       const keepsTags = !(await this.#areApart((text) => `{ping}:${text}`));
       this.groupOf = keepsTags ? tagOf : routeOf;
       const message =
-        "hashTag has no effect: the proxy in front of Redis ignores hash tags, so each key of a list is decided in a " +
-        'step of its own. Set enable_hashtagging in Envoy, or hash_tag: "{}" in twemproxy.';
+        "hashTag has no effect: the proxy in front of Redis ignores hash tags, so each key of a list is decided " +
+        'separately. Set enable_hashtagging in Envoy, or hash_tag: "{}" in twemproxy.';
       if (sharesTags && !keepsTags) this.#warn({ code: "TIDEGATE_REDIS_IGNORES_TAGS", message });
     }
     this.isKnown = true;

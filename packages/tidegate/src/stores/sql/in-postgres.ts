@@ -39,14 +39,17 @@ const TIMED_OUT = "57014";
 
 /** By the code and the message of an error. */
 const REMEDIES: readonly (readonly [RegExp, string])[] = [
-  [/^ECONNREFUSED/, "check that the database runs, and the host and the port in the url"],
-  [/^25006/, "the url must lead to the primary, and the role must be allowed to write"],
+  [
+    /^ECONNREFUSED/,
+    "check that the database is running, and that the url has the right host and port",
+  ],
+  [/^25006/, "the url must point to the primary, and the role must be allowed to write"],
   [/^57014/, "check in pg_locks whether another session has locked the table"],
   [/^28P01|client password/, "check the user and the password in the url"],
-  [/^53100/, "give the database more room on its disk"],
+  [/^53100/, "give the database more disk space"],
   [/^53300/, "each process needs one connection; raise max_connections, or use a pooler"],
   [/no encryption/, "if the server needs TLS, add sslmode=verify-full to the url"],
-  [/certificate/, "for a private authority, add sslmode=verify-full&sslrootcert=FILE to the url"],
+  [/certificate/, "for a private CA, add sslmode=verify-full&sslrootcert=FILE to the url"],
 ];
 
 const PGLITE =
@@ -140,7 +143,7 @@ export class InPostgres implements RowDatabase {
     const [ended] = await session.run([sql, `%${this.#tag}`]);
     if (ended!.length > 0)
       throw new Error(
-        "the last commit has not ended; check the disk and the synchronous standbys of the database",
+        "the last commit has not finished; check the disk and the synchronous standbys of the database",
       );
     this.#hasAbandoned = false;
   }

@@ -34,7 +34,7 @@ const SQLITE_BUSY = 5;
 const INSPECT_US = 1_000;
 
 const REMEDIES: readonly (readonly [RegExp, string])[] = [
-  [/^ENOSPC|disk is full|disk I\/O/, "check that the disk is local and has room"],
+  [/^ENOSPC|disk is full|disk I\/O/, "check that the disk is local and has free space"],
   [/not a database|malformed/, `delete ${COUNTS_FILE}* in the directory, which resets all counts`],
   [
     /^E[A-Z]+:|readonly|unable to open/,

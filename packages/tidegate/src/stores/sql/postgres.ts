@@ -23,10 +23,10 @@ export interface PostgresStoreOptions {
 }
 
 const MESSAGES = {
-  back: "PostgreSQL answers again: limits are enforced.",
+  back: "PostgreSQL is available again: limits are enforced.",
   unavailable: (_node: string, reason: string | undefined) =>
-    `Limits are not enforced as configured: PostgreSQL is unavailable (${reason}). Until it answers, onStoreFailure ` +
-    "of each policy decides; by default, each process counts its share of a limit in memory.",
+    `Limits are not enforced as configured: PostgreSQL is unavailable (${reason}). Until it is back, each policy ` +
+    "follows its onStoreFailure setting; by default, each process counts its share of a limit in memory.",
 };
 
 /**
@@ -69,7 +69,7 @@ function configOf(options: PostgresStoreOptions): object {
     throw invalid({
       path: [config === undefined ? "url" : "config"],
       wrong: "needs a socket, which a Cloudflare Worker cannot keep between requests",
-      remedy: 'use durableObjectStore of "tidegate/cloudflare"',
+      remedy: 'use durableObjectStore from "tidegate/cloudflare"',
     });
   }
   if (config === undefined) return { connectionString: validateUrl(url) };
@@ -99,6 +99,6 @@ function validateTable(table: unknown = "counts"): string {
   if (typeof table === "string" && /^([a-z_][a-z\d_]{0,62}\.)?[a-z_][a-z\d_]{0,54}$/.test(table))
     return table.includes(".") ? table : `tidegate.${table}`;
   const expected =
-    'up to 55 small letters, digits and _, with an optional schema, as in "app.limits"';
+    'up to 55 lowercase letters, digits and _, with an optional schema, as in "app.limits"';
   throw optionError("table", expected, table);
 }

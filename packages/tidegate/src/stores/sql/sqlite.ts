@@ -43,8 +43,8 @@ export function sqliteStore(options: SqliteStoreOptions): Store {
   const messages = {
     back: `${path} is available again: limits are enforced.`,
     unavailable: (_node: string, reason: string | undefined) =>
-      `Limits are not enforced as configured: ${path} is unavailable (${reason}). Meanwhile, onStoreFailure of each ` +
-      "policy decides; the default allows all requests.",
+      `Limits are not enforced as configured: ${path} is unavailable (${reason}). Meanwhile, each policy follows ` +
+      "its onStoreFailure setting; the default allows all requests.",
   };
   const store = sqlStore(new InSqlite(path, createWallClock()));
   store.telemetryOf = createTelemetryOf(messages);

@@ -13,7 +13,7 @@ const limits = () => [fixedWindow({ limit: 100, window: "1h" })];
 test("a fixed list with shared limits is rejected at the start, with the remedy", () => {
   const options = { limiter: createSetup().limiter, policy: ["api", "login"], limits };
   assert.throws(() => withRateLimit(() => new Response(), options), {
-    message: /^limits must name its policies, .* api and login alike; write limits: { "api": /,
+    message: /^limits must be set per policy, .* api and login alike; write limits: { "api": /,
   });
 });
 

@@ -112,7 +112,7 @@ test("quotas, thresholds and usage are rejected with maxOvershoot", async () => 
       () => nodes.limiter.setPolicy("api", { ...policy, maxOvershoot: 0.1 }),
       /maxOvershoot must be left out with/,
     );
-  await assert.rejects(nodes.limiter.usage(KEY), /policy must be one without maxOvershoot/);
+  await assert.rejects(nodes.limiter.usage(KEY), /policy must be a policy without maxOvershoot/);
   await nodes.close();
 });
 

@@ -179,5 +179,5 @@ test("full memory causes one process warning, unless a telemetry reports it", (t
   }
   assert.equal(mock.callCount(), 1);
   const [message] = mock.calls[0]!.arguments as unknown as [string];
-  assert.match(message, /^Memory is full of limited keys, .* Raise maxBytes/);
+  assert.match(message, /^Memory is full of rate-limited keys, .* Raise maxBytes/);
 });

@@ -4,7 +4,7 @@ import { redisStore } from "tidegate/redis";
 import { type Rejected, testRejected, untyped } from "../../support/rejected-options.ts";
 
 const unknownClient = (got: string) =>
-  `client must be a client of the package ioredis, redis or @upstash/redis, got ${got}; for any other client, pass ` +
+  `client must be an ioredis, redis or @upstash/redis client, got ${got}; for any other client, pass ` +
   "send instead";
 
 const table: Rejected[] = [
@@ -21,12 +21,12 @@ const table: Rejected[] = [
   [
     "redis send",
     () => redisStore({ send: untyped({ password: "hunter2" }) }),
-    "send must be a function of a command and its arguments",
+    "send must be a function that takes a command and its arguments",
   ],
   [
     "redis send and replicas",
     () => redisStore({ send: async () => 1, replicas: 1 }),
-    "replicas needs a client with one connection (send, Upstash, pools, Clusters and the Sentinels of redis may " +
+    "replicas needs a client with one connection (send, Upstash, pools, Clusters and node-redis Sentinel clients may " +
       "use several); pass a url instead",
   ],
   [
@@ -57,7 +57,7 @@ const table: Rejected[] = [
   [
     "redis client and tls",
     () => redisStore({ client: untyped({}), tls: {} }),
-    "tls must be left out with a client: it is only for the connections of a url",
+    "tls must be left out with a client: it only applies when you pass a url",
   ],
   [
     "certificates without TLS",

@@ -54,14 +54,17 @@ export class XdsClient {
   /** Opens one stream after another, until the signal aborts. */
   async run(): Promise<void> {
     const { url, nodeId } = this.#xds;
-    this.#context.logger.info({ url, nodeId }, "waiting for limits by xDS");
+    this.#context.logger.info({ url, nodeId }, "waiting for limits over xDS");
     for (let waitMs = FIRST_RETRY_MS; !this.#signal.aborted; ) {
       const accepted = this.#accepted;
       // If a name has several addresses, the message is empty.
       const reason = await this.#read().catch((error) => messageOf(error) || error.code);
       if (this.#signal.aborted) return;
       if (this.#accepted > accepted) {
-        this.#context.logger.info({ reason }, "the xDS stream has ended; the limits stay");
+        this.#context.logger.info(
+          { reason },
+          "the xDS stream has ended; keeping the current limits",
+        );
         waitMs = FIRST_RETRY_MS;
       } else this.#report(`cannot get limits from ${url} (${reason.trim()})`);
       await this.#wait(waitMs);
@@ -116,15 +119,15 @@ export class XdsClient {
     const more = warnings.splice(MAX_WARNINGS).length;
     this.#warnings = more > 0 ? [...warnings, `${more} more rules have problems`] : warnings;
     const sizes = { domains: limits.domains.size, policies: limits.policies.size };
-    this.#context.logger.info({ version: response.version, ...sizes }, "received limits by xDS");
+    this.#context.logger.info({ version: response.version, ...sizes }, "received limits over xDS");
   }
 
   /** Shows the warnings, after a failure with its effect. */
   #report(failure?: string): void {
     if (this.#signal.aborted) return;
     const effect = this.#context.hasLimits()
-      ? "The last limits of xDS stay, and may be stale"
-      : "No limit of xDS is enforced";
+      ? "The last limits from xDS still apply, and may be stale"
+      : "No xDS limits are enforced";
     const problems = failure ? [`${effect}: ${failure}`, ...this.#warnings] : this.#warnings;
     this.#context.node.control.problems.set("xds", problems);
     this.#context.tried();

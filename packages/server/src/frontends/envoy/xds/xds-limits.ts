@@ -59,11 +59,16 @@ export class XdsLimits {
       if (file.envoy?.xds === undefined) return {};
       warnings = Object.keys(file.envoy.domains)
         .filter((name) => limits.domains.has(name))
-        .map((name) => `the domain ${show(name)} of xDS is skipped: the file has it too`);
+        .map(
+          (name) =>
+            `the domain ${show(name)} from xDS is skipped: the configuration file also defines it`,
+        );
       for (const [name, options] of Object.entries(file.policies)) {
         const uses = limits.policies.has(name) ? [{ path: [] }] : [];
         for (const problem of proxyProblems({ name, options, coordination: "local" }, uses))
-          warnings.push(`policies.${name} replaces one of xDS, and must be ${problem.expected}`);
+          warnings.push(
+            `policies.${name} replaces a policy from xDS, and must be ${problem.expected}`,
+          );
       }
       return withImported(file, limits);
     });

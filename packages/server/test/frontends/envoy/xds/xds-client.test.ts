@@ -27,7 +27,7 @@ const { root } = protobuf.parse(`syntax = "proto3";
     bool detailed = 6; }
   message Limit { uint32 unit = 1; uint32 requests = 2; bool unlimited = 3; }`);
 const YEAR = 6;
-const NO_LIMITS = { code: 14, details: "No limits have arrived by xDS yet." };
+const NO_LIMITS = { code: 14, details: "No limits have arrived over xDS yet." };
 
 const rule = (key: string, requests: number, more = {}) => ({
   key,
@@ -110,9 +110,9 @@ test("a silent server is reported, and the service is then ready, but its calls 
   timers.advance(5_000);
   assert.equal(await service.ready(), true);
   await assert.rejects(ask("user=ann"), NO_LIMITS);
-  assert.match(warnings().join(), /^No limit of xDS is enforced: .* for the node id "gateway"/);
+  assert.match(warnings().join(), /^No xDS limits are enforced: .* for the node id "gateway"/);
   await server.exchange("1", edge(rule("user", 5)));
-  assert.match(JSON.stringify(log.lines), /the problem has ended/);
+  assert.match(JSON.stringify(log.lines), /the problem is resolved/);
 });
 
 test("each response replaces all limits, counts stay, and an empty list means no limits", async (context) => {
@@ -138,12 +138,12 @@ test("each response replaces all limits, counts stay, and an empty list means no
 test("the first limits make the service ready, and the same limits are not imported again", async (context) => {
   const { server, service, ask, log, warnings } = await start(context);
   const other = { type: TYPE, value: { domain: "other", rules: [rule("", 1)] } };
-  const imports = () => log.lines.filter(({ message }) => message === "received limits by xDS");
+  const imports = () => log.lines.filter(({ message }) => message === "received limits over xDS");
   await server.exchange("1", edge(rule("user", 5)), other);
   assert.equal(await service.ready(), true);
   const { version, error } = await server.exchange("2", other, edge(rule("user", 5)));
   assert.deepEqual([version, error, imports().length, warnings().length], ["2", undefined, 1, 1]);
-  assert.doesNotMatch(JSON.stringify(log.lines), /the problem has ended/);
+  assert.doesNotMatch(JSON.stringify(log.lines), /the problem is resolved/);
   await server.exchange("3", other, edge(rule("user", 6)));
   assert.equal(await ask("user=ann"), "OK 5");
 });
@@ -170,7 +170,7 @@ test("a rule that cannot be used is reported, and the others apply", async (cont
   const expected = [
     /"edge" is skipped: route: rate_limit.unit must be .* got 99/,
     /route > "": key must be a name/,
-    /route > user: the rule has the key and value of an earlier rule/,
+    /route > user: the rule has the same key and value as an earlier rule/,
     /"team" repeats an earlier rule/,
     /a resource without a domain/,
     /detailed_metric has no effect/,
@@ -186,7 +186,7 @@ test("a rejection waits, names the last accepted version, and changes nothing", 
   await until(() => warnings().length === 1);
   assert.match(
     warnings()[0]!,
-    /^The last limits of xDS stay, and may be stale: version "2" .* the type "a listener"/,
+    /^The last limits from xDS still apply, and may be stale: version "2" .* the type "a listener"/,
   );
   timers.advance(1_999);
   assert.equal(await ask("user=ann"), "OK 4");
@@ -215,7 +215,7 @@ test("limits stay when the stream ends, and the next stream names no version", a
   await reconnect((stream) => stream.end());
   assert.match(
     warnings()[0]!,
-    /^The last limits of xDS stay, and may be stale: cannot get .*gRPC status 14: bye/,
+    /^The last limits from xDS still apply, and may be stale: cannot get .*gRPC status 14: bye/,
   );
   await reconnect((stream) => stream.write("<html>"));
   await reconnect((stream) => stream.write(Buffer.from([0, 16, 0, 0, 0])));
@@ -272,10 +272,13 @@ test("a reload keeps the limits of xDS, and the file's policies and domains go f
   await service.reload({ configuration: await configure({}, { policies: { own: OWN }, envoy }) });
   await until(() => server.requests.length === 3 && server.streams[0]!.stream.closed);
   timers.advance(5_000);
-  assert.match(warnings().join(), /^The last limits of xDS stay, and may be stale: .*"other"/);
+  assert.match(
+    warnings().join(),
+    /^The last limits from xDS still apply, and may be stale: .*"other"/,
+  );
   await server.exchange("1", limits);
   assert.deepEqual([await ask("user=ann"), await ask("team=a")], ["no limit", "OK 76"]);
-  assert.match(warnings().join(), /the domain "edge" of xDS is skipped/);
+  assert.match(warnings().join(), /the domain "edge" from xDS is skipped/);
 });
 
 test("limits of xDS end when the file no longer names the server", async (context) => {
@@ -315,7 +318,10 @@ test("a policy of the file that Envoy cannot enforce is reported", async (contex
   const { server, warnings } = await start(context, { policies });
   await server.exchange("1", edge(rule("user", 5), rule("team", 5)));
   assert.equal(warnings().length, 1);
-  assert.match(warnings()[0]!, /^policies.edge.user replaces one of xDS, and must be a policy/);
+  assert.match(
+    warnings()[0]!,
+    /^policies.edge.user replaces a policy from xDS, and must be a policy/,
+  );
 });
 
 test("gossip can count the limits of xDS alone", async (context) => {

@@ -181,7 +181,7 @@ function createListener(options: PeerServerOptions) {
     // Any program can write the header, or leave it out. It keeps clusters apart; a secret or TLS stops attackers.
     if (sender !== undefined && !allows(sender)) {
       rejected("unlisted", 0, addressOf(sender));
-      answer(UNLISTED, "this node is not among the members of the peer");
+      answer(UNLISTED, "this node is not in the peer's member list");
     } else if (method === "POST" && url === REQUEST_PATH && bytes <= MAX_REQUEST_BYTES) {
       const body = await read(request);
       const result = body && (await handler()?.(body).catch(() => undefined));

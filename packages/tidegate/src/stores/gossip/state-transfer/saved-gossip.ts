@@ -75,8 +75,8 @@ export class SavedGossip implements SavedLines {
     }
     if (fault !== undefined) {
       const message =
-        `Saved counts of gossip are skipped, because another version of Tidegate wrote them (${fault}). ` +
-        "They are lost unless a peer has them.";
+        `Saved gossip counts were skipped, because another version of Tidegate wrote them (${fault}). They are ` +
+        "lost unless a peer has them.";
       this.#options.warn({ code: "TIDEGATE_OTHER_VERSION", message });
     }
     for (const node of replica.listed()) {

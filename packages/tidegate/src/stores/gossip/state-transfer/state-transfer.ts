@@ -35,8 +35,8 @@ const INEXACT: Warning = {
   code: "TIDEGATE_COUNTS_MERGED",
   message:
     "Nodes that were cut off from each other could not add up their counts, because their memory was full or they " +
-    "were not members of each other. Each key now has the higher of its counts, so some units are available again. " +
-    "Raise maxBytes (maxMemory), and keep unreachable nodes in the members.",
+    "did not list each other as members. Each key now has the higher of its counts, so some units are available " +
+    "again. Raise maxBytes (maxMemory), and keep unreachable nodes in the members.",
 };
 
 const UNUSED = { count: undefined, unpublished: 0, registers: [] };

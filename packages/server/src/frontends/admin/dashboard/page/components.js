@@ -54,7 +54,7 @@ export function Reach({ code }) {
   const names = code.applications.join(", ");
   return code.isRunning
     ? html`<p class="muted">Changes reach only the processes of ${names} that have joined.</p>`
-    : html`<p class="notice warn">No process of ${names} has joined at present. Changes apply when one does.</p>`;
+    : html`<p class="notice warn">No process of ${names} is connected. Changes apply when one joins.</p>`;
 }
 
 /** @param {Pick<PolicyEntry, "origin" | "code">} props */

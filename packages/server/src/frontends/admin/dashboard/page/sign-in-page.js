@@ -11,7 +11,7 @@ export function SignInPage({ problem }) {
   return html`<main class="sign-in">
     <form class="card" onSubmit=${withFields(submit)}>
       <p class="brand"><img src="dashboard/icon.svg" alt="" />Tidegate</p>
-      <${PageHead} title="Sign in" note="Enter a token with the permission read or admin. Only this tab stores it." />
+      <${PageHead} title="Sign in" note="Enter a token with the read or admin permission. Only this tab stores it." />
       ${(hasToken() || problem.status === 403) && html`<${ProblemNotice} problem=${problem} />`}
       <label>Token<input name="token" type="password" required pattern="[ -~]+" autocomplete="off" autofocus /></label>
       <button class="primary">Sign in</button>
