@@ -49,7 +49,7 @@ export async function startTidegate(
 ): Promise<TidegateProcess> {
   for (let tried = 1; ; tried += 1) {
     try {
-      return await startOnce(yaml, pollMs, [...nodeOptions, command]);
+      return await startOnce(yaml, pollMs, [...nodeOptions, command, "serve"]);
     } catch (error) {
       // Another test may have taken the free port by now.
       if (tried === 3 || !String(error).includes("another program already listens there"))
@@ -67,7 +67,15 @@ export function restartTidegate(
   httpPort: number,
   command: readonly string[] = [TIDEGATE_COMMAND],
 ): Promise<TidegateProcess> {
-  return startOnce(yaml, 20, command, httpPort);
+  return startOnce(yaml, 20, [...command, "serve"], httpPort);
+}
+
+/** Starts `tidegate dashboard`, which opens only the admin port. */
+export function startDashboard(
+  yaml: string,
+  nodeOptions: readonly string[],
+): Promise<TidegateProcess> {
+  return startOnce(yaml, 20, [...nodeOptions, TIDEGATE_COMMAND, "dashboard"]);
 }
 
 async function startOnce(
@@ -82,7 +90,7 @@ async function startOnce(
   const httpPort = port ?? (await freePort());
   const [grpcPort, adminPort] = [await freePort(), await freePort()];
   const startedMs = performance.now();
-  const child = spawn(process.execPath, [...command, "serve", "--config", file], {
+  const child = spawn(process.execPath, [...command, "--config", file], {
     stdio: ["ignore", "ignore", "pipe"],
     env: {
       ...process.env,
@@ -109,7 +117,7 @@ async function startOnce(
     return exited;
   };
   const whenReady = async () => {
-    const ready = await isReady(httpPort);
+    const ready = await isReady(command.at(-1) === "dashboard" ? adminPort : httpPort);
     if (!ready && running.has(child)) throw new Error(`tidegate is not ready: ${log}`);
     return ready;
   };

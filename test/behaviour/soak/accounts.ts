@@ -28,8 +28,8 @@ export interface Disturbance {
   readonly killed?: { readonly position: number; readonly atMs: number };
   /** From the last write that the replica has confirmed, until the old primary is gone. */
   readonly failover?: { readonly fromMs: number; readonly toMs: number };
-  /** Whether Redis was paused. */
-  readonly paused?: boolean;
+  /** Whether the store was paused or unreachable, without a loss of data. */
+  readonly interrupted?: boolean;
   /** The duration of the slowest call. A busy machine stretches the spans of the documentation by as much. */
   readonly slowestMs: number;
 }
@@ -65,7 +65,7 @@ function lostLeasesOf({ coordination, bookings }: KeyAccount, round: Disturbance
     );
     return Math.max(10, 4 * Math.max(0, ...demands));
   };
-  if (round.failover || round.paused || round.slowestMs >= STALL_MS)
+  if (round.failover || round.interrupted || round.slowestMs >= STALL_MS)
     return [...new Set(bookings.map(({ position }) => position))].reduce(
       (sum, p) => sum + lostBy(p),
       0,

@@ -8,18 +8,39 @@ import { type Disturbance, findExcess, type KeyAccount, rangeOf } from "./accoun
 import {
   AUDITED,
   LARGE_LIMIT,
+  type Member,
+  type Nodes,
   POSITIONS,
-  type Services,
   SMALL_LIMIT,
   totalOf,
-} from "./services.ts";
+} from "./nodes.ts";
 import { Round, Traffic } from "./traffic.ts";
 
 /** The visits of the callers before and after each event. */
 const VISITS = 100;
 
-/** Something that happens to the services. Resolves when all of them run again. */
+/** Something that happens to the nodes. Resolves when all of them run again. */
 export type SoakEvent = () => Promise<Omit<Disturbance, "slowestMs"> | undefined>;
+
+/** Sets the override of a key. Without `fields`, it removes the override. */
+export async function changeOverride(
+  admin: Member["admin"],
+  { policy, key }: { policy: string; key: string },
+  fields: object | undefined,
+): Promise<void> {
+  const change = (revision?: number) =>
+    fields === undefined
+      ? admin.call("DELETE", `/policies/${policy}/overrides`, { key })
+      : admin.override({ key, ...fields, revision }, policy);
+  await change().catch(async (error) => {
+    // On a busy machine, the primary may time out, and may still store the change. So repeat that.
+    assert.match(error.message, /^503 .*no answer within/);
+    await eventually(async () => {
+      const { revision } = await admin.overrides();
+      await change(revision).catch(({ message }) => assert.match(message, /^404 /));
+    });
+  });
+}
 
 export class Auditor {
   readonly traffic: Traffic;
@@ -35,17 +56,17 @@ export class Auditor {
     exhausted: 0,
     overshoot: 0,
   };
-  readonly #services: Services;
+  readonly #nodes: Nodes;
   readonly #random: SeededRandom;
   /** The count of each key at its last audit, and the limit of its override. By "policy key". */
   readonly #bases = new Map<string, number>();
   readonly #overrides = new Map<string, number>();
   #rounds = 0;
 
-  constructor(services: Services, random: SeededRandom) {
-    this.#services = services;
+  constructor(nodes: Nodes, random: SeededRandom) {
+    this.#nodes = nodes;
     this.#random = random;
-    this.traffic = new Traffic(services, random);
+    this.traffic = new Traffic(nodes, random);
   }
 
   /** @throws AssertionError if a promise is broken. */
@@ -66,30 +87,23 @@ export class Auditor {
       if (small.used >= SMALL_LIMIT) this.totals.exhausted += 1;
       this.totals.overshoot = Math.max(this.totals.overshoot, small.counted - SMALL_LIMIT);
     }
-    assert.deepEqual([...this.traffic.problems, ...this.#services.errors].slice(0, 5), []);
+    assert.deepEqual([...this.traffic.problems, ...this.#nodes.errors].slice(0, 5), []);
   }
 
   /** Gives a key in use another limit through any node, or removes that override. */
   readonly override: SoakEvent = async () => {
     const random = this.#random;
     const [policy, key] = [random.pick(AUDITED), random.pick(this.traffic.round.sumKeys)];
-    const { admin } = random.pick(this.#services.running);
+    const { admin } = random.pick(this.#nodes.running);
     const name = `${policy} ${key}`;
     const limit = 2 * LARGE_LIMIT + this.#rounds;
     const isRemoval = this.#overrides.delete(name);
     if (!isRemoval) this.#overrides.set(name, limit);
-    const change = (revision?: number) =>
-      isRemoval
-        ? admin.call("DELETE", `/policies/${policy}/overrides`, { key })
-        : admin.override({ key, limits: totalOf(limit), revision }, policy);
-    await change().catch(async (error) => {
-      // On a busy machine, the primary may time out, and may still store the change. So repeat that.
-      assert.match(error.message, /^503 .*no answer within/);
-      await eventually(async () => {
-        const { revision } = await admin.overrides();
-        await change(revision).catch(({ message }) => assert.match(message, /^404 /));
-      });
-    });
+    await changeOverride(
+      admin,
+      { policy, key },
+      isRemoval ? undefined : { limits: totalOf(limit) },
+    );
     return undefined;
   };
 
@@ -110,14 +124,14 @@ export class Auditor {
     const name = `${policy} ${key}`;
     const isSmall = key === round.smallKey;
     const account: KeyAccount = {
-      coordination: !this.#services.store ? "gossip" : policy === "api" ? "central" : "hybrid",
+      coordination: !this.#nodes.store ? "gossip" : policy === "api" ? "central" : "hybrid",
       base: this.#bases.get(name) ?? 0,
       bookings: round.bookings.get(name) ?? [],
     };
     const { counted, least, most } = rangeOf(account, disturbance);
-    const limit = isSmall ? SMALL_LIMIT : (this.#overrides.get(name) ?? this.#services.fileLimit);
+    const limit = isSmall ? SMALL_LIMIT : (this.#overrides.get(name) ?? this.#nodes.fileLimit);
     const read = async () => {
-      const { running } = this.#services;
+      const { running } = this.#nodes;
       const usages = await Promise.all(
         running.map(({ frontends }) => frontends[0]!.usage!({ policy, key })),
       );

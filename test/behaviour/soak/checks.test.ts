@@ -58,3 +58,9 @@ test("steady growth is a leak; warming up and spikes are not", () => {
   const warming = (sample: number) => Math.min(20 + sample, 40) + (sample % 9 === 0 ? 30 : 0);
   assert.deepEqual([leaking, warming, () => Number.NaN].map(isFlat), [false, true, false]);
 });
+
+test("the sixths show a growth that is within the margin", () => {
+  const samples = Array.from({ length: 18 }, (_, sample) => ({ "heap, MiB": sample / 10 }));
+  const sixths = [0.1, 0.4, 0.7, 1, 1.3, 1.6];
+  assert.deepEqual(trendsOf(samples), [{ name: "heap, MiB", sixths, isFlat: true }]);
+});

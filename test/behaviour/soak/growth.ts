@@ -1,12 +1,11 @@
-// Measures the memory, the handles and the files of the services, and finds those that grow.
+// Measures the memory, the handles and the files of the nodes, and finds those that grow.
 
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
-import type { Redis } from "ioredis";
 import { eventually } from "../../support/eventually.ts";
-import type { Member } from "./services.ts";
+import type { TidegateProcess } from "../../support/tidegate-process.ts";
 
-const MIB = 2 ** 20;
+export const MIB = 2 ** 20;
 
 /** The growth that is no leak, from the second quarter of a run to the last. */
 const NOISE = {
@@ -17,45 +16,47 @@ const NOISE = {
   files: 4,
   // A file of counts grows by 8 MiB before it is replaced.
   "largest folder, MiB": 9,
-  "Redis, MiB": 3,
-  "Redis connections": 4,
+  "data, MiB": 3,
+  "rows, MiB": 1,
+  connections: 4,
 };
 
 export type Gauges = Partial<Record<keyof typeof NOISE, number>>;
 
-/** Reads one process after a garbage collection, the data directories of all, and Redis. */
-export async function readGauges(
-  member: Member,
-  directory: string,
-  redis?: Redis,
-): Promise<Gauges> {
-  const { heapUsed, external, rss } = await collectGarbage(member);
-  const page = await member.metrics();
-  const metric = (name: string) => Number(page.match(new RegExp(`^${name} (.+)`, "m"))?.[1]);
-  const info = await redis?.info();
-  const field = (name: string) => Number(info!.match(new RegExp(`^${name}:(\\d+)`, "m"))![1]);
-  const folders = readdirSync(directory).map((name) => filesIn(join(directory, name)));
+/** The options of Node for `readProcess`. Only a collected heap shows a leak. */
+export const COLLECT_ON_SIGNAL = [
+  "--expose-gc",
+  `--import=data:text/javascript,process.on("SIGUSR2", () => {
+    gc();
+    const collected = { ...process.memoryUsage(), handles: process.getActiveResourcesInfo().length };
+    process.stderr.write(JSON.stringify({ collected }) + String.fromCharCode(10));
+  })`,
+];
+
+/** Reads a process after a garbage collection. */
+export async function readProcess({ pid, log }: TidegateProcess): Promise<Gauges> {
+  const from = log().length;
+  process.kill(pid, "SIGUSR2");
+  const { heapUsed, external, rss, handles } = await eventually(
+    () => JSON.parse(/^\{"collected":.*/m.exec(log().slice(from))![0]).collected,
+  );
   return {
     "heap, MiB": (heapUsed + external) / MIB,
     "resident memory, MiB": rss / MIB,
-    // Only Linux has this metric.
-    ...(process.platform === "linux" && { "open files and sockets": metric("process_open_fds") }),
-    "handles and timers": sumOf(
-      Array.from(page.matchAll(/^nodejs_active_resources\{.*\} (.+)/gm), ([, count]) => +count!),
-    ),
-    files: folders.flat().length,
-    "largest folder, MiB": Math.max(0, ...folders.map(sumOf)) / MIB,
-    ...(info && {
-      "Redis, MiB": field("used_memory_dataset") / MIB,
-      "Redis connections": field("connected_clients"),
+    ...(process.platform === "linux" && {
+      "open files and sockets": readdirSync(`/proc/${pid}/fd`).length,
     }),
+    "handles and timers": handles,
   };
 }
 
-function collectGarbage({ process: { pid, log } }: Member): Promise<NodeJS.MemoryUsage> {
-  const from = log().length;
-  process.kill(pid, "SIGUSR2");
-  return eventually(() => JSON.parse(/^\{"collected":.*/m.exec(log().slice(from))![0]).collected);
+/** Reads the data directories of all services. */
+export function readFolders(directory: string): Gauges {
+  const folders = readdirSync(directory).map((name) => filesIn(join(directory, name)));
+  return {
+    files: folders.flat().length,
+    "largest folder, MiB": Math.max(0, ...folders.map(sumOf)) / MIB,
+  };
 }
 
 const sumOf = (numbers: readonly number[]) => numbers.reduce((sum, one) => sum + one, 0);
@@ -71,14 +72,22 @@ function filesIn(folder: string): number[] {
 /** With fewer samples, a single one decides a median, and the run is still warming up. */
 export const LEAST_SAMPLES = 40;
 
-/** Compares the median of the last quarter with that of the second. In the first, caches fill and code is compiled. */
+/**
+ * Compares the median of the last quarter with that of the second. In the first, caches fill and code is compiled. The
+ * medians of the sixths show whether a growth within the margin levels off.
+ */
 export function trendsOf(samples: readonly Gauges[]) {
   return (Object.keys(samples[0]!) as (keyof Gauges)[]).map((name) => {
-    const [, early, , late] = [0, 1, 2, 3].map((quarter) => {
-      const [from, to] = [quarter, quarter + 1].map((end) => (samples.length * end) / 4);
-      const values = samples.slice(Math.floor(from!), Math.ceil(to!)).map((one) => one[name]!);
-      return values.sort((a, b) => a - b)[values.length >> 1]!;
-    }) as [number, number, number, number];
-    return { name, early, late, isFlat: late <= early + NOISE[name] };
+    const values = samples.map((sample) => sample[name]!);
+    const [, early, , late] = mediansOf(values, 4);
+    return { name, sixths: mediansOf(values, 6), isFlat: late! <= early! + NOISE[name] };
+  });
+}
+
+function mediansOf(values: readonly number[], parts: number): number[] {
+  const length = values.length / parts;
+  return Array.from({ length: parts }, (_, index) => {
+    const part = values.slice(Math.floor(index * length), Math.ceil((index + 1) * length));
+    return part.sort((a, b) => a - b)[part.length >> 1]!;
   });
 }

@@ -3,7 +3,7 @@
 import { randomInt } from "node:crypto";
 import { parseDuration } from "../../../packages/tidegate/src/options/duration.ts";
 import { LEAST_SAMPLES, trendsOf } from "./growth.ts";
-import { soak } from "./soak.ts";
+import { type Sample, SETUPS, soak } from "./soak.ts";
 
 const [duration = "5m", seedText = `${randomInt(2 ** 31)}`, ...rest] = process.argv.slice(2);
 const seed = Number(seedText);
@@ -21,21 +21,33 @@ for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exi
 const rounded = (_: string, value: unknown) =>
   typeof value === "number" ? Number(value.toFixed(1)) : value;
 
+/** @throws Error if a gauge has grown beyond its margin. */
+function reportGrowth(setup: string, samples: readonly Sample[]): void {
+  const trends = Object.keys(samples[0]!).flatMap((owner) =>
+    trendsOf(samples.map((sample) => sample[owner]!)).map((trend) => ({ owner, ...trend })),
+  );
+  console.log(`${setup}: the median in each sixth of the events; heaps after a garbage collection`);
+  for (const { owner, name, sixths } of trends) {
+    const cells = sixths.map((value) => value.toFixed(name.endsWith("MiB") ? 1 : 0).padStart(7));
+    console.log(`  ${owner.padEnd(12)}${name.padEnd(22)}${cells.join("")}`);
+  }
+  const grown = trends.find(({ isFlat }) => !isFlat);
+  if (grown) throw new Error(`${setup}: "${grown.name}" of the ${grown.owner} has grown`);
+}
+
 console.log(`npm run soak -- ${duration} ${seed}`);
 await Promise.all(
-  (["redis", "gossip"] as const).map(async (sharing) => {
+  (Object.keys(SETUPS) as (keyof typeof SETUPS)[]).map(async (setup) => {
     const progress = (event: string, gauges: object) => {
       const seconds = Math.round(performance.now() / 1_000);
-      console.log(`${seconds} s, ${sharing}, ${event}: ${JSON.stringify(gauges, rounded)}`);
+      console.log(`${seconds} s, ${setup}, ${event}: ${JSON.stringify(gauges, rounded)}`);
     };
     try {
-      const { samples, ...counts } = await soak({ sharing, durationMs, seed, progress });
-      console.log(`${sharing}: all counts are within their bounds`, counts);
+      const { samples, ...counts } = await soak({ setup, durationMs, seed, progress });
+      console.log(`${setup}: all counts are within their bounds`, counts);
       if (samples.length < LEAST_SAMPLES)
         return console.log("The run is too short to show a leak.");
-      const trends = trendsOf(samples);
-      console.table(JSON.parse(JSON.stringify(trends, rounded)));
-      for (const { name, isFlat } of trends) if (!isFlat) throw new Error(`${name} has grown`);
+      reportGrowth(setup, samples);
     } catch (error) {
       console.error(`FAILED: ${(error as Error).message}`);
       process.exitCode = 1;

@@ -8,6 +8,7 @@ import { startWatched } from "../../support/sentinel.ts";
 import { monotonicMs } from "../faults/orders.ts";
 import { pass } from "../faults/run-fault.ts";
 import type { SoakEvent } from "./audit.ts";
+import { type Gauges, MIB } from "./growth.ts";
 
 /** The Sentinel starts no failover by itself, neither in a pause nor on a busy machine. */
 const DOWN_AFTER_MS = 600_000;
@@ -23,7 +24,7 @@ export async function startFailingRedis(random: SeededRandom) {
     process.kill(master.pid, "SIGSTOP");
     await pass(random.between(300, 3_000));
     process.kill(master.pid, "SIGCONT");
-    return { paused: true };
+    return { interrupted: true };
   };
 
   /** The primary is killed before the promotion or after it, and returns as an empty replica. */
@@ -51,7 +52,14 @@ export async function startFailingRedis(random: SeededRandom) {
   return {
     url: watched.url,
     events: { pause, failover },
-    primary: () => master.client,
+    async readGauges(): Promise<Gauges> {
+      const info = await master.client.info();
+      const field = (name: string) => Number(info.match(new RegExp(`^${name}:(\\d+)`, "m"))![1]);
+      return {
+        "data, MiB": field("used_memory_dataset") / MIB,
+        connections: field("connected_clients"),
+      };
+    },
     async stop() {
       await watched.stop();
       await Promise.all([master.stop(), replica.stop()]);

@@ -18,13 +18,14 @@ const FRONTENDS = [
 ];
 
 describe("a short soak", { concurrency: true, skip: onlyLong }, () => {
-  for (const sharing of ["redis", "gossip"] as const) {
-    const skip = sharing === "redis" && withoutRedis;
-    test(`${sharing}: usage shows the callers' count after each event`, { skip }, async () => {
-      const { calls, exhausted, samples } = await soak({ sharing, durationMs: 0, seed: SEED });
+  for (const setup of ["redis", "gossip"] as const) {
+    const skip = setup === "redis" && withoutRedis;
+    test(`${setup}: usage shows the callers' count after each event`, { skip }, async () => {
+      const { calls, exhausted, samples } = await soak({ setup, durationMs: 0, seed: SEED });
       for (const frontend of FRONTENDS) assert.ok(calls[frontend]! > 0, `${frontend} got calls`);
       assert.ok(exhausted > 0, "some keys have reached their limit");
-      for (const [name, value] of Object.entries(samples.at(-1)!)) assert.ok(value >= 0, name);
+      for (const [name, value] of Object.values(samples.at(-1)!).flatMap(Object.entries))
+        assert.ok(value >= 0, name);
     });
   }
 });

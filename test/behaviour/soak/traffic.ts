@@ -1,4 +1,4 @@
-// Callers that send mixed calls through all frontends of all running services, and book each answer.
+// Callers that send mixed calls through all frontends of all running nodes, and book each answer.
 
 import { randomUUID } from "node:crypto";
 import { isCounted, type Source } from "tidegate";
@@ -10,14 +10,14 @@ import type { Frontend } from "../combinations/world.ts";
 import { monotonicMs } from "../faults/orders.ts";
 import { pass } from "../faults/run-fault.ts";
 import type { Booking } from "./accounts.ts";
-import { AUDITED, type Member, POSITIONS, type Services } from "./services.ts";
+import { AUDITED, type Member, type Nodes, POSITIONS } from "./nodes.ts";
 
 const CALLERS = 4;
 const PAUSE_MS = 25;
 const TTL_MS = 2_000;
 /** Far above every timeout, so that only a call that hangs takes this long. */
 const HANG_MS = 30_000;
-/** The errors of calls that need Redis while it is unreachable. */
+/** The errors of calls that need the store while it is unreachable. */
 const STORE_ERRORS = /STORE_UNAVAILABLE|"status":503|^503 |store could not decide/;
 
 /** The keys of one round, and the calls that they got. */
@@ -60,13 +60,13 @@ export class Traffic {
   readonly calls = new Map<string, number>();
   /** Answers that no fault explains. */
   readonly problems: string[] = [];
-  readonly #services: Services;
+  readonly #nodes: Nodes;
   readonly #random: SeededRandom;
   readonly #callers: Promise<unknown>;
   #isStopped = false;
 
-  constructor(services: Services, random: SeededRandom) {
-    this.#services = services;
+  constructor(nodes: Nodes, random: SeededRandom) {
+    this.#nodes = nodes;
     this.#random = random;
     this.#callers = Promise.all(Array.from({ length: CALLERS }, () => this.#run()));
   }
@@ -80,7 +80,7 @@ export class Traffic {
     const kinds = [this.#check, this.#check, this.#exhaust, this.#reserve, this.#peek, this.#pass];
     while (!this.#isStopped) {
       const { round } = this;
-      const member = this.#random.pick(this.#services.running);
+      const member = this.#random.pick(this.#nodes.running);
       round.busy += 1;
       await this.#random.pick(kinds).call(this, { round, member });
       round.busy -= 1;
@@ -112,7 +112,7 @@ export class Traffic {
   async #exhaust(visit: Visit): Promise<void> {
     const request = { ...this.#sumRequest(visit), key: visit.round.smallKey };
     const frontend = this.#frontendFor(visit, "check", [request]);
-    const knowsUntilMs = this.#services.store ? undefined : await readLag(visit.member);
+    const knowsUntilMs = this.#nodes.store ? undefined : await readLag(visit.member);
     await this.#take({ ...visit, knowsUntilMs }, frontend, [request], () =>
       frontend.check!(request, {}),
     );
@@ -143,15 +143,15 @@ export class Traffic {
   /** Keys that never return, and permits that are never released. */
   async #pass(visit: Visit): Promise<void> {
     const requestOf = (policy: string) => ({ policy, key: randomUUID(), cost: 1 });
-    const kind = this.#random.below(this.#services.store ? 4 : 3);
+    const throttle = visit.member.frontends.find(({ name }) => name === "CL.THROTTLE");
+    const kind = this.#random.below(this.#nodes.store && throttle ? 4 : 3);
     if (kind === 0) {
       const request = requestOf("jobs");
       const frontend = this.#frontendFor(visit, "reserve", [request]);
       await this.#send(visit, frontend, () => frontend.reserve!(request, { ttl: TTL_MS }));
-    } else if (kind === 3) {
+    } else if (kind === 3 && throttle) {
       const limits = [{ algorithm: "token-bucket", capacity: 5, refill: "5/1s" }] as const;
-      const frontend = visit.member.frontends.find(({ name }) => name === "CL.THROTTLE")!;
-      await this.#send(visit, frontend, () => frontend.check!({ ...requestOf("api"), limits }, {}));
+      await this.#send(visit, throttle, () => throttle.check!({ ...requestOf("api"), limits }, {}));
     } else {
       const requests = Array.from({ length: 4 }, () => requestOf("visitors"));
       const frontend = this.#frontendFor(visit, "check", requests);
@@ -199,11 +199,11 @@ export class Traffic {
     const { promise, resolve, reject } = Promise.withResolvers<Result>();
     const cancel = systemTimer.after(HANG_MS, () => reject(new Error("the call hangs")));
     member.inFlight.add(reject);
-    if (this.#services.at(member.position) === member) call().then(resolve, reject);
+    if (this.#nodes.at(member.position) === member) call().then(resolve, reject);
     else reject(new Error("the service has ended"));
     const answer = await promise.catch((error) => {
       const text = `${error.message} ${error.code}`;
-      if (!member.isEnding && !(this.#services.store && STORE_ERRORS.test(text)))
+      if (!member.isEnding && !(this.#nodes.store && STORE_ERRORS.test(text)))
         this.problems.push(`${frontend.name} of node ${member.position} failed: ${text}`);
       return undefined;
     });

@@ -14,7 +14,7 @@ import { createSeededRandom } from "../../support/seeded-random.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { TIDEGATE_COMMAND } from "../../support/tidegate-process.ts";
 import { Auditor } from "./audit.ts";
-import { POSITIONS, Services } from "./services.ts";
+import { Nodes, POSITIONS } from "./nodes.ts";
 
 const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
 const COMMIT = process.env.TIDEGATE_TEST_UPGRADE_FROM;
@@ -37,7 +37,7 @@ function unpack(commit: string, directory: string): void {
 }
 
 /** Each node lists all nodes, and reads the history that both versions have written. */
-async function checkViews({ running }: Services): Promise<void> {
+async function checkViews({ running }: Nodes): Promise<void> {
   for (const { admin, process } of running) {
     await eventually(async () => {
       const { nodes } = await admin.status();
@@ -62,27 +62,27 @@ describe(`three services of ${COMMIT ?? "a commit"}`, { concurrency: true, skip 
     test(`${sharing}: keep counts, overrides and history in an upgrade and a rollback`, async (context) => {
       const former = join(directory, "packages", "server", "bin", "tidegate.js");
       const redis = sharing === "redis" ? await startRedis() : undefined;
-      const services = new Services(redis?.url);
+      const nodes = new Nodes(redis?.url);
       let auditor: Auditor | undefined;
       try {
-        await services.startAll(former);
-        auditor = new Auditor(services, createSeededRandom(SEED));
+        await nodes.startAll([former]);
+        auditor = new Auditor(nodes, createSeededRandom(SEED));
         const { override } = auditor;
         for (const command of [TIDEGATE_COMMAND, former]) {
           for (const position of POSITIONS) {
             await auditor.run(async () => {
               await override();
-              await services.end(position, "drain");
-              await services.start(position, command);
+              await nodes.end(position, "drain");
+              await nodes.start(position, [command]);
               return undefined;
             });
-            await checkViews(services);
+            await checkViews(nodes);
           }
         }
         context.diagnostic(JSON.stringify(auditor.totals));
       } finally {
         await auditor?.traffic.stop();
-        await services.stop();
+        await nodes.stop();
         await redis?.stop();
       }
     });

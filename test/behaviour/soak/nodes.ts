@@ -1,39 +1,32 @@
-// Three service processes that share their counts through Redis or by gossip, with a client for each of their
-// frontends.
+// Three processes that share their counts through a store or by gossip: services, or applications.
 
 import { hash } from "node:crypto";
 import { renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { createClient } from "tidegate-client";
 import { adminOf } from "../../../packages/server/test/frontends/admin/support.ts";
 import { freePort } from "../../support/free-port.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 import {
   restartTidegate,
-  TIDEGATE_COMMAND,
+  startDashboard,
   type TidegateProcess,
 } from "../../support/tidegate-process.ts";
-import { openFrontends } from "../combinations/service-frontends.ts";
 import type { Frontend } from "../combinations/world.ts";
+import { COLLECT_ON_SIGNAL } from "./growth.ts";
+import { type Program, SERVICE, TOKEN } from "./programs.ts";
 
 export const POSITIONS = [0, 1, 2] as const;
-/** The policies whose counts are audited. On Redis, "api" is central and "web" is hybrid. */
+/** The policies whose counts are audited. With a store, "api" is central and "web" is hybrid. */
 export const AUDITED = ["api", "web"] as const;
 /** The limit of the keys that run out. */
 export const SMALL_LIMIT = 40;
 /** The keys "sum:*" have this limit or more, and never reach it. */
 export const LARGE_LIMIT = 1e9;
 
-const TOKEN = "a-token-for-the-callers-of-the-soak";
 const PERMISSIONS = ["check", "hold", "choose", "reset", "block", "admin"];
-/** Only a collected heap shows a leak. */
-const COLLECT_ON_SIGNAL = [
-  "--expose-gc",
-  `--import=data:text/javascript,process.on("SIGUSR2", () => {
-    gc();
-    process.stderr.write(JSON.stringify({ collected: process.memoryUsage() }) + String.fromCharCode(10));
-  })`,
-];
+const ACCESS = {
+  callers: { soak: { tokenHash: `sha256:${hash("sha256", TOKEN)}`, permissions: PERMISSIONS } },
+};
 
 /** A window that does not end during a run, so its count is the sum of all calls. */
 export const totalOf = (limit: number) => [
@@ -45,18 +38,18 @@ export interface Member {
   readonly position: number;
   readonly process: TidegateProcess;
   readonly frontends: readonly Frontend[];
+  /** The admin API of the service, or of the application's dashboard. */
   readonly admin: ReturnType<typeof adminOf>;
-  /** Whether the soak has begun to stop or kill this service. If so, calls to the service may fail. */
+  /** Whether the soak has begun to stop or kill this process. If so, calls to it may fail. */
   isEnding: boolean;
   /** Rejects each call in flight. A client may wait for a reconnection instead. */
   readonly inFlight: Set<(error: Error) => void>;
-  metrics(): Promise<string>;
   closeFrontends(): Promise<void>;
 }
 
-export class Services {
+export class Nodes {
   readonly directory = temporaryFolder("soak");
-  /** The address of Redis. Without it, the services gossip. */
+  /** The URL of Redis or PostgreSQL. Without it, the services gossip. */
   readonly store: string | undefined;
   /** The limit of the keys "sum:*" in the file. */
   fileLimit = LARGE_LIMIT;
@@ -65,9 +58,12 @@ export class Services {
   readonly #members = new Map<number, Member>();
   readonly #ports: { http: number; peers: number }[] = [];
   readonly #respPorts: number[] = [];
+  readonly #program: Program;
+  #dashboard: TidegateProcess | undefined;
 
-  constructor(store?: string) {
+  constructor(store?: string, program = SERVICE) {
     this.store = store;
+    this.#program = program;
   }
 
   get running(): Member[] {
@@ -78,51 +74,36 @@ export class Services {
     return this.#members.get(position)!;
   }
 
-  async startAll(command?: string): Promise<void> {
+  /** Call it before the applications start. */
+  async startDashboard(): Promise<TidegateProcess> {
+    const file = JSON.stringify({ store: this.store, access: ACCESS });
+    this.#dashboard = await startDashboard(file, COLLECT_ON_SIGNAL);
+    return this.#dashboard;
+  }
+
+  async startAll(command?: readonly string[]): Promise<void> {
     for (const _ of POSITIONS)
       this.#ports.push({ http: await freePort(), peers: await freePort() });
     await Promise.all(POSITIONS.map((position) => this.start(position, command)));
   }
 
   /** @param command the `tidegate` command of the version to run. */
-  async start(position: number, command = TIDEGATE_COMMAND): Promise<void> {
+  async start(position: number, command = this.#program.command): Promise<void> {
     // With a new port, a Redis client cannot repeat a command that the last process has carried out.
     const resp = await freePort();
     this.#respPorts[position] = resp;
     const { http } = this.#ports[position]!;
     const started = await restartTidegate(this.#file(position), http, [
       ...COLLECT_ON_SIGNAL,
-      command,
+      ...command,
     ]);
-    const addresses = {
-      http: { port: http },
-      grpc: { port: started.grpcPort },
-      admin: { port: started.adminPort },
-      resp: { host: "127.0.0.1", port: resp },
-    };
-    const { frontends, close } = openFrontends({ addresses }, TOKEN);
-    const url = `http://127.0.0.1:${http}`;
-    const client = createClient({
-      url,
-      token: TOKEN,
-      timeout: "10s",
-      telemetry: { onWarning() {} },
-    });
     this.#members.set(position, {
       position,
       process: started,
-      frontends: [...frontends, { ...client, name: "client" }],
-      admin: adminOf(started.adminPort, TOKEN),
+      ...this.#program.connect(started, resp),
+      admin: adminOf((this.#dashboard ?? started).adminPort, TOKEN),
       isEnding: false,
       inFlight: new Set(),
-      async metrics() {
-        const headers = { authorization: `Bearer ${TOKEN}` };
-        return (await fetch(`http://127.0.0.1:${started.adminPort}/metrics`, { headers })).text();
-      },
-      async closeFrontends() {
-        close();
-        await client.close();
-      },
     });
   }
 
@@ -134,11 +115,10 @@ export class Services {
     this.#members.delete(position);
     await member.closeFrontends();
     for (const reject of member.inFlight) reject(new Error("the service has ended"));
-    const lines = member.process.log().split("\n");
-    this.errors.push(...lines.filter((line) => /^[^{]|"level":"(error|fatal)"/.test(line)));
+    this.#collectErrors(member.process);
   }
 
-  /** Writes another limit into the files, which the services watch. */
+  /** Writes another limit into the files, which the nodes watch. */
   reload(): void {
     this.fileLimit += 1;
     for (const { position, process } of this.running) {
@@ -149,6 +129,14 @@ export class Services {
 
   async stop(): Promise<void> {
     await Promise.all(this.running.map(({ position }) => this.end(position, "stop")));
+    if (this.#dashboard === undefined) return;
+    await this.#dashboard.stop();
+    this.#collectErrors(this.#dashboard);
+  }
+
+  #collectErrors({ log }: TidegateProcess): void {
+    const lines = log().split("\n");
+    this.errors.push(...lines.filter((line) => /^[^{]|"level":"(error|fatal)"/.test(line)));
   }
 
   #file(position: number): string {
@@ -164,11 +152,7 @@ export class Services {
       ...(store ? { store } : { coordination: "gossip", peers }),
       data: { directory: join(this.directory, `node-${position}`) },
       resp: { port: this.#respPorts[position], throttlePolicy: store && "api" },
-      access: {
-        callers: {
-          soak: { tokenHash: `sha256:${hash("sha256", TOKEN)}`, permissions: PERMISSIONS },
-        },
-      },
+      access: ACCESS,
       policies: this.#policies(),
       forwardAuth: Object.fromEntries([1, 2, 3].map(endpoint)),
       envoy: { domains: { edge: { descriptors: [rule] } } },

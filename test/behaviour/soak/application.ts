@@ -1,0 +1,53 @@
+// A process of the soak: an Express application with the library, on PostgreSQL, or on Redis with the dashboard. It
+// takes the file and the port of a service, so that the same code starts, reloads and stops both.
+
+import { readFileSync, watchFile } from "node:fs";
+import express, { type ErrorRequestHandler } from "express";
+import { createLimiter, type PolicyOptions, type Warning } from "tidegate";
+import { rateLimit } from "tidegate/express";
+import { postgresStore } from "tidegate/postgres";
+import { redisStore } from "tidegate/redis";
+import { joinDashboard } from "tidegate-dashboard";
+
+const file = process.argv.at(-1)!;
+const read = (): { store: string; policies: Record<string, PolicyOptions> } =>
+  JSON.parse(readFileSync(file, "utf8"));
+const onWarning = (warning: Warning) =>
+  console.error(JSON.stringify({ level: "warn", ...warning }));
+
+const { store: url, policies } = read();
+const isOnRedis = url.startsWith("redis");
+const store = isOnRedis ? redisStore({ url }) : postgresStore({ url });
+const limiter = createLimiter({ store, policies, telemetry: { onWarning } });
+if (isOnRedis) await joinDashboard(limiter, { name: "soak" });
+watchFile(file, { interval: 200, persistent: false }, () => {
+  for (const [name, policy] of Object.entries(read().policies)) limiter.setPolicy(name, policy);
+});
+
+const app = express().use(express.json());
+app.get("/readyz", (_, res) => limiter.ping().then(() => res.end()));
+app.post(
+  "/limited",
+  rateLimit({
+    limiter,
+    policy: (req) => req.body.policy,
+    key: (req) => req.body.key,
+    cost: (req) => req.body.cost,
+    onDenied: (_, res, decision) => res.json(decision),
+  }),
+  (req, res) => res.json(req.rateLimit),
+);
+app.post("/limiter/:method", async (req, res) => {
+  res.json(await Reflect.get(limiter, req.params.method)(...req.body));
+});
+const report: ErrorRequestHandler = (error, _req, res, _next) =>
+  res.status(500).send(`${error.code}: ${error.message}`);
+app.use(report);
+
+const server = app.listen(Number(process.env.TIDEGATE_HTTP_PORT), "127.0.0.1");
+// The callers close idle connections. If the server did, it could cut off a request.
+server.keepAliveTimeout = 0;
+process.once("SIGTERM", () => {
+  server.prependListener("request", (_, res) => res.setHeader("connection", "close"));
+  server.close(() => limiter.close());
+});

@@ -1,0 +1,17 @@
+// The shortest soak of applications: each kind of event once. `npm run soak -- 30m` is the long one.
+
+import assert from "node:assert/strict";
+import { describe, test } from "node:test";
+import { soak } from "../../behaviour/soak/soak.ts";
+import { SEED } from "../../support/seed.ts";
+import { onlyRelease } from "../../support/size.ts";
+
+describe("a short soak of applications", { concurrency: true, skip: onlyRelease }, () => {
+  for (const setup of ["postgres", "dashboard"] as const) {
+    test(`${setup}: usage shows the callers' count after each event`, async () => {
+      const { calls, exhausted } = await soak({ setup, durationMs: 0, seed: SEED });
+      assert.deepEqual(Object.keys(calls).sort(), ["library", "middleware"]);
+      assert.ok(exhausted > 0, "some keys have reached their limit");
+    });
+  }
+});
