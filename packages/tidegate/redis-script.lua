@@ -2873,7 +2873,7 @@ if nextKey or list and list[nextCommand] then
               else
                 if n <= 92 then
                   F[92] = function(limit) -- withoutStart
-                    return (string.gsub(limit.rule, '^6?c[wp],(%l+),[^,]*', '%1'))
+                    return (string.gsub(limit.rule, '^6c[wp],(%l+),[^,]*', '%1'))
                   end
                 else
                   F[93] = function(old, limit) -- isMoved
@@ -3152,7 +3152,6 @@ if nextKey or list and list[nextCommand] then
                       local limit, i = F[130](rule or id), #counts + 1 -- limitOf
                       local s = limit and i <= 64 and #text >= at - 1 + 8 * limit.width and F[6](limit.width, text, at) -- readNumbers
                       if not s then return nil end
-                      for n = #s + 1, limit.kind and F[3](limit.kind).width or 0 do s[n] = 0 end -- kindOf
                       limits[i], at = limit, at + 8 * limit.width
                       counts[i] = { id = rule and id or F[131](limits, i), limit = limit, s = s } -- countId
                       if limit.kind == 'sl' or limit.kind == 'cc' then limit.entries = key .. ':' .. counts[i].id end
@@ -3182,7 +3181,7 @@ if nextKey or list and list[nextCommand] then
                   if extras.absent and extras.absentUntil > 0 then
                     local ids, numbers = {}, ''
                     for i, count in ipairs(extras.absent) do
-                      ids[i], numbers = count.id, numbers .. pack('<' .. string.rep('d', count.limit.width), unpack(count.s))
+                      ids[i], numbers = count.id, numbers .. pack('<' .. string.rep('d', #count.s), unpack(count.s))
                     end
                     text = pack('<ddd', unpack(extras.merged)) .. table.concat(ids, ';') .. '|' .. numbers
                   end
@@ -3368,14 +3367,13 @@ if nextKey or list and list[nextCommand] then
                       limit = second and F[128](first) and F[128](second) and F[3]('tb').create(0, first, second) -- isRuleNumber, isRuleNumber, kindOf
                     elseif kind == 'fw' and second == 1 or (kind == 'fw' or kind == 'sw' or kind == 'sl') and not second then
                       limit = F[128](first) and F[3](kind).create(0, first, second) -- isRuleNumber, kindOf
-                    elseif find(rule, '^6?c[wp],%l+,[%w/_+-]+$') then
-                      limit = F[3]('cw').create(0, 0, 0, 0, find(rule, '^6?cp')) -- kindOf
-                      limit.width = find(rule, '^cw') and 3 or find(rule, '^cp') and 4
+                    elseif find(rule, '^6c[wp],%l+,[%w/_+-]+$') then
+                      limit = F[3]('cw').create(0, 0, 0, 0, find(rule, '^6cp')) -- kindOf
                     elseif rule == 'cc' then limit = F[3]('cc').create(0) -- kindOf
                     elseif rule == '10fs' then limit = { kind = 'fs' }
                     elseif find(rule, '^%d%d?%l') then limit, reply.hasSkipped = { width = tonumber(string.match(rule, '^%d+')) }, true
                     end
-                    if limit and limit.kind then limit.width = limit.width or F[3](limit.kind).width end -- kindOf
+                    if limit and limit.kind then limit.width = F[3](limit.kind).width end -- kindOf
                     return limit and F[129](limit, text) -- named
                   end
                 end
@@ -3416,4 +3414,4 @@ end
 return reply
 
 -- Written by `npm run lua`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script 1f8dd5560cac7697d4c25119b797132f4a82b928 and "user_script:12", see line 12.
+-- If an error of Redis names the script 3a7355adf2c3af067dab5c7db674955f7d6e7583 and "user_script:12", see line 12.

@@ -10,41 +10,50 @@ import { joinDashboard } from "tidegate-dashboard";
 import { startNode } from "../../../packages/server/test/frontends/admin/support.ts";
 import { eventually } from "../../support/eventually.ts";
 import type { StoredFormat } from "./format.ts";
-import { redisWith } from "./library-formats.ts";
+import { dumpRedis, type RedisDump, redisWith } from "./library-formats.ts";
+import { listNodeOf } from "./service-formats.ts";
 
 const ADMIN = "tidegate:{admin}";
 const history = { enabled: true, keep: 3_600_000, keys: "off" } as const;
 const startDashboard = (context: TestContext, store: string) =>
   startNode(context, { store, applications: true, history });
 
-export const redisOfApplications: StoredFormat<{ publication: string; settings: string }> = {
+/** The publication with its heartbeat and start, the report of a process, and the settings of the history. */
+export const redisOfApplications: StoredFormat<RedisDump> = {
   async record(context) {
-    const { url, client } = await redisWith(context);
+    const server = await redisWith(context);
+    const { url } = server;
     const dashboard = await startDashboard(context, url);
     const policies = { orders: { limits: [fixedWindow({ limit: 7, window: "1m" })] } };
     const limiter = createLimiter({ store: redisStore({ url }), policies });
     limiter.setOverride("orders", "bob", { unlimited: true });
     await joinDashboard(limiter, { name: "shop" });
-    await eventually(() => dashboard.explain({ policy: "orders", key: "ann" })).finally(() =>
-      limiter.close(),
-    );
-    const [publication] = await client.hvals(`${ADMIN}:publications`);
-    return {
-      publication: publication!,
-      settings: (await client.get(`${ADMIN}:history-settings`))!,
-    };
+    return eventually(async () => {
+      await dashboard.explain({ policy: "orders", key: "ann" });
+      const { name } = (await dashboard.status()).nodes.find(({ application }) => application)!;
+      const dump = Object.entries(await dumpRedis(server, `${ADMIN}:*`));
+      return Object.fromEntries(
+        dump.filter(([key]) => !key.includes(":report:") || key.endsWith(name)),
+      );
+    }).finally(() => limiter.close());
   },
-  async read(context, { publication, settings }) {
-    const { url, client } = await redisWith(context);
-    await client.set(`${ADMIN}:history-settings`, settings);
+  async read(context, dump) {
+    const server = await redisWith(context, dump);
+    const { url, client } = server;
     const redis = connectRedis(url, undefined);
     context.after(() => redis.close?.());
-    // A recorded heartbeat would have expired.
-    const received = await eventually(() =>
-      publish(redis, "tidegate", { json: publication, ageMs: 0 }),
+    // The recorded heartbeat has expired, so send a new one.
+    const json = (await client.hvals(`${ADMIN}:publications`))[0]!;
+    assert.deepEqual(
+      await eventually(() => publish(redis, "tidegate", { json, ageMs: 0 })),
+      history,
     );
-    assert.deepEqual(received, history);
     const dashboard = await startDashboard(context, url);
+    await eventually(async () => {
+      const { name } = await listNodeOf(server, dump);
+      const { nodes } = await dashboard.status();
+      assert.equal(nodes.find((node) => node.name === name)?.application, "shop");
+    });
     const { code, definitions, summary } = await eventually(() =>
       dashboard.explain({ policy: "orders", key: "ann" }),
     );

@@ -54,6 +54,10 @@ export async function dumpRedis({ client }: RedisServer, pattern: string): Promi
     const [command, values] = await {
       string: async () => ["SET", [(await client.getBuffer(key))!]] as const,
       list: async () => ["RPUSH", await client.lrangeBuffer(key, 0, -1)] as const,
+      async hash() {
+        const fields = Object.entries(await client.hgetallBuffer(key));
+        return ["HSET", fields.flatMap(([name, value]) => [Buffer.from(name), value])] as const;
+      },
       async zset() {
         const pairs = (await client.callBuffer("ZRANGE", key, 0, -1, "WITHSCORES")) as Buffer[];
         return ["ZADD", pairs.flat().reverse()] as const;

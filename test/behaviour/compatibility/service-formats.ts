@@ -82,6 +82,8 @@ async function writeChanges(node: Started): Promise<void> {
   await node.override({ key: "eve", blocked: true, until: "2099-01-01T00:00:00Z" }, "fixed");
   await node.undo(await node.override({ key: "sam", blocked: true }, "fixed"));
   await node.call("POST", "/policies/fixed/reset", { key: "nobody" });
+  await node.override({ key: "10.0.0.0/8", unlimited: true }, "fixed");
+  await node.override({ key: "kim", limits: [{ ...limits[0], name: "deal" }], only: true }, "saas");
   for (const cost of [70, 5, 3]) await node.check("ann", cost, "added");
 }
 
@@ -91,13 +93,18 @@ async function expectChanges({ client, changes, history, status }: Started): Pro
     const { allowed, denied } = policies.find(({ policy }) => policy === "added")!;
     assert.deepEqual([allowed, denied, gaps], [2, 1, []]);
   });
-  assert.equal((await changes()).length, 7);
+  assert.equal((await changes()).length, 9);
   const usage = (policy: string, key: string) => client.usage({ policy, key });
   assert.equal((await usage("added", "k")).limits[0]!.limit, 77);
   assert.equal((await usage("fixed", "vip:1")).limits[0]!.limit, 77);
   assert.equal((await usage("saas", "bob")).plan, "pro");
   assert.equal((await usage("fixed", "eve")).blocked, true);
   assert.equal((await usage("fixed", "sam")).blocked, false);
+  assert.ok((await client.peek({ policy: "fixed", key: "10.1.2.3", cost: 11 })).allowed);
+  assert.deepEqual(
+    (await usage("saas", "kim")).limits.map(({ name }) => name),
+    ["deal"],
+  );
   assert.ok((await status()).nodes.length > 0);
 }
 

@@ -15,6 +15,13 @@ export function runningClock(): Clock {
 
 const DAY = { limit: 10, window: "1d" };
 const FIXED = { algorithm: "fixed-window", ...DAY } as const;
+const BILLED = {
+  algorithm: "calendar-window",
+  name: "period",
+  limit: 10,
+  per: "month",
+  keepPrevious: true,
+} as const;
 
 /** Gossip has only these. */
 export const DIVISIBLE: Record<string, PolicyOptions> = {
@@ -37,6 +44,8 @@ export const POLICIES: Record<string, PolicyOptions> = {
   share: { limits: [{ algorithm: "fair-share", capacity: 100, refill: "100/d" }] },
   permits: { limits: [{ algorithm: "concurrency", limit: 2, ttl: "1h" }] },
   ai: { limits: [{ ...FIXED, unit: "tokens" }] },
+  refunds: { limits: [{ algorithm: "token-bucket", capacity: 10, refill: "10/d" }] },
+  billing: { limits: [BILLED], plans: { moved: [{ ...BILLED, startsOn: 15, startsAt: "14:30" }] } },
   saas: {
     limits: [{ ...FIXED, name: "day" }],
     plans: { pro: [{ algorithm: "fixed-window", name: "hour", limit: 50, window: "1h" }] },
@@ -48,6 +57,8 @@ const KEYS = ["ann", "ü%}:", "x".repeat(300)];
 
 const ONCE = { policy: "fixed", key: "once", cost: 2 };
 const JOB = { policy: "bucket", key: "job", cost: 5 };
+const REFUNDED = { policy: "refunds", key: "ann", cost: 3 };
+const MOVED = { policy: "billing", key: "ann", plan: "moved" };
 const PERMIT = { policy: "permits", key: "job", cost: 1 };
 
 async function usageOf(limiter: Limiter, request: { policy: string; key: string; plan?: string }) {
@@ -80,6 +91,12 @@ export async function writeStory(limiter: Limiter): Promise<void> {
   await limiter.check({ policy: "ai", key: "ann", cost: { tokens: 7 } });
   await limiter.check({ policy: "saas", key: "ann", cost: 4 });
   await limiter.check({ policy: "saas", key: "ann", cost: 1, plan: "pro" });
+  await limiter.check({ policy: "billing", key: "ann", cost: 4 });
+  await limiter.check(MOVED);
+  // The ledger keeps the position of a refund while earlier and later units are in use.
+  await limiter.check(REFUNDED);
+  for (const id of ["job-3", "job-4"]) await limiter.reserve(REFUNDED, { id, ttl: "1h" });
+  await limiter.settle({ id: "job-3", ttlMs: 3_600_000, requests: [REFUNDED] }, 0);
 }
 
 /** It changes the counts. */
@@ -101,4 +118,13 @@ export async function expectStory(limiter: Limiter): Promise<void> {
   assert.equal((await limiter.usage({ policy: "saas", key: "ann" })).plan, "pro");
   const { remaining } = await limiter.check({ policy: "saas", key: "ann" });
   assert.equal(remaining, 5, "the count of a limit that was not in force");
+  const { used, previous, periodEnd, resetAt } = (await limiter.usage(MOVED)).limits[0]!;
+  assert.deepEqual(
+    [used, previous, periodEnd, resetAt],
+    [5, 0, "2027-02-15T14:30:00.000Z", "2027-03-01T00:00:00.000Z"],
+    "the units from before a move keep their end",
+  );
+  assert.deepEqual(await usageOf(limiter, REFUNDED), [3, 3]);
+  await limiter.settle({ id: "job-4", ttlMs: 3_600_000, requests: [REFUNDED] }, 1);
+  assert.deepEqual(await usageOf(limiter, REFUNDED), [4, 0]);
 }

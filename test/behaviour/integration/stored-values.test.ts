@@ -1,7 +1,5 @@
 // Nodes of an earlier version share the counts of plain limits with this one. The fixture has the Redis keys, decisions
-// and values of commit 9c87c4f1, the last one before the script had two stages. Do not record it again: if a value must
-// change, raise KEY_VERSION. Calendar windows have since become a new kind, which reads the earlier one, but which that
-// version skips: see docs/decisions/0102-a-moved-period.md.
+// and values of version 0.1. Do not record it again: if a value must change, raise KEY_VERSION.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -30,13 +28,6 @@ const lines = readFileSync(new URL("../../fixtures/stored-values.txt", import.me
   .split("\n")
   .map((line) => line.split(" ") as [string, string, string, string, string, string]);
 
-/** Returns a value whose last limit is a calendar window under its present rule, with three more zeros. */
-function converted(hex: string): string {
-  const value = Buffer.from(hex, "hex").toString("latin1");
-  if (!value.includes("cw,")) return hex;
-  return Buffer.from(value.replace("cw,", "6cw,") + "\0".repeat(24), "latin1").toString("hex");
-}
-
 describe("the values of an earlier version", { skip: withoutRedis }, () => {
   let server: RedisServer;
   before(async () => {
@@ -45,7 +36,7 @@ describe("the values of an earlier version", { skip: withoutRedis }, () => {
   after(() => server.stop());
 
   for (const [name, limits] of Object.entries(POLICIES)) {
-    test(`${name}: checks read the earlier bytes, and write the same numbers`, async () => {
+    test(`${name}: checks write the same bytes`, async () => {
       const policy = createPolicy(name, { limits });
       const own = lines.filter(([key]) => key.includes(`{${name}:`));
       assert.notEqual(own.length, 0);
@@ -56,10 +47,8 @@ describe("the values of an earlier version", { skip: withoutRedis }, () => {
         await setRedisClock(server, nowUs);
         const { allowed, remaining } = await store.decide(policy, "user%1", Number(cost), true);
         const value = await server.client.getBuffer(key);
-        const expected = [wasAllowed, left, converted(hex)];
+        const expected = [wasAllowed, left, hex];
         assert.deepEqual([`${allowed}`, `${remaining}`, value?.toString("hex")], expected, atUs);
-        // The next check reads the value of the earlier version.
-        await server.client.set(key, Buffer.from(hex, "hex"), "KEEPTTL");
       }
     });
   }

@@ -28,7 +28,7 @@ export function addCounts(limit: CompiledLimit, state: State, other: State): voi
       numbers[at + 2]! += other.numbers[other.at + 2]!;
       break;
     case "calendar-window":
-      addCalendarWindow(limit, state, other);
+      addCalendarWindow(state, other);
       break;
     case "sliding-log": {
       const all = [...entriesOf(state), ...entriesOf(other)].sort(([a], [b]) => a - b);

@@ -50,7 +50,7 @@ export function carryOver(
     const copied =
       [placed, named].find((count) => isCopied(limit, count, ownCount, now)) ?? ownCount ?? moved;
     if (copied !== undefined) {
-      state.numbers.set(copied.numbers.subarray(0, limit.width), state.at);
+      state.numbers.set(copied.numbers, state.at);
       if (limit.algorithm === "calendar-window" && isMoved(copied.limit, limit)) {
         moveCalendarWindow(limit, state);
         if (copied.limit.name === name) replaced.add(copied);
@@ -116,7 +116,7 @@ function isMoved(before: CompiledLimit, after: CompiledLimit): boolean {
 
 /** Returns the rule of a limit. Of a calendar window, only its length remains. */
 function withoutStart({ rule }: CompiledLimit): string {
-  return rule.replace(/^6?c[wp],(\w+),[^,]*/, "$1");
+  return rule.replace(/^6c[wp],(\w+),[^,]*/, "$1");
 }
 
 export function countsOf(limits: readonly CompiledLimit[], key: State): LimitCount[] {

@@ -292,7 +292,7 @@ export function resetAfterUs(limit: CompiledLimit, state: State): number {
     case "leaky-bucket":
       return resetAfterTokenBucket(limit, state);
     case "calendar-window":
-      return resetAfterCalendarWindow(limit, state);
+      return resetAfterCalendarWindow(state);
     case "fixed-window":
       return countOf(state) > 0 ? windowEnd(limit, state) - state.now : 0;
     case "sliding-window":
@@ -317,7 +317,7 @@ export function lasting(limit: CompiledLimit, state: State): number {
     case "adaptive":
       return 0;
     case "calendar-window":
-      return lastingCalendarWindow(limit, state);
+      return lastingCalendarWindow(state);
     case "sliding-log":
       return lastingSlidingLog(limit, state);
     default:

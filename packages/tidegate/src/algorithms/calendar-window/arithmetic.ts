@@ -34,9 +34,8 @@ export const CALENDAR_WIDTH = 6;
 /** No window is a quarter longer than the one before or after it. */
 const LONGEST = 1.25;
 
-/** A state that was stored under the rule "cw" or "cp" lacks the last numbers. */
-function numberOf({ width }: LimitBase, { numbers, at }: State, offset: number): number {
-  return offset < width ? numbers[at + offset]! : 0;
+function numberOf({ numbers, at }: State, offset: number): number {
+  return numbers[at + offset]!;
 }
 
 function longestOf({ numbers, at }: State): number {
@@ -50,15 +49,16 @@ function longestOf({ numbers, at }: State): number {
  */
 export function advanceCalendarWindow(limit: CalendarWindowLimit, state: State): void {
   const { numbers, at, now } = state;
-  const earlier = numberOf(limit, state, EARLIER);
+  const earlier = numberOf(state, EARLIER);
   const end = numbers[at + END]!;
   const taken = countOf(state) - earlier;
   const isUsed = taken > 0 && now < end;
   if (!isUsed || numbers[at]! > now) {
     const boundaries = limit.calendar.boundariesAround(now);
-    if (end <= now && PREVIOUS < limit.width)
+    if (end <= now) {
       numbers[at + PREVIOUS] = limit.keepsPrevious && end >= boundaries[1]! ? taken : 0;
-    if (end <= now) numbers[at + COUNT] = earlier;
+      numbers[at + COUNT] = earlier;
+    }
     if (!isUsed || numbers[at] !== boundaries[2]) {
       numbers[at] = boundaries[1]!;
       numbers[at + END] = boundaries[2]!;
@@ -85,7 +85,6 @@ function advanceEarlier({ keepsPrevious }: LimitBase, state: State): void {
  */
 export function moveCalendarWindow(limit: CalendarWindowLimit, state: State): void {
   advanceCalendarWindow(limit, state);
-  if (limit.width < CALENDAR_WIDTH) return;
   const { numbers, at, now } = state;
   const [, start, end] = limit.calendar.boundariesAround(now);
   const earlier = numbers[at + EARLIER]!;
@@ -100,25 +99,20 @@ export function moveCalendarWindow(limit: CalendarWindowLimit, state: State): vo
 }
 
 /** Adds the units of another state. Both are advanced. */
-export function addCalendarWindow(limit: LimitBase, { numbers, at }: State, other: State): void {
-  for (const offset of [COUNT, PREVIOUS, EARLIER])
-    if (offset < limit.width) numbers[at + offset]! += numberOf(limit, other, offset);
-  if (EARLIER_END < limit.width)
-    numbers[at + EARLIER_END] = Math.max(
-      numbers[at + EARLIER_END]!,
-      numberOf(limit, other, EARLIER_END),
-    );
+export function addCalendarWindow({ numbers, at }: State, other: State): void {
+  for (const offset of [COUNT, PREVIOUS, EARLIER]) numbers[at + offset]! += numberOf(other, offset);
+  numbers[at + EARLIER_END] = Math.max(numbers[at + EARLIER_END]!, numberOf(other, EARLIER_END));
 }
 
 /** Moves the end of the earlier units to a clock that is `us` ahead. */
-export function shiftEarlier(limit: LimitBase, state: State, us: number): void {
-  if (numberOf(limit, state, EARLIER) > 0) state.numbers[state.at + EARLIER_END]! += us;
+export function shiftEarlier(state: State, us: number): void {
+  if (numberOf(state, EARLIER) > 0) state.numbers[state.at + EARLIER_END]! += us;
 }
 
 /** Returns the instant at which `units` of those in use have returned. */
-function returnOf(limit: LimitBase, state: State, units: number): number {
+function returnOf(state: State, units: number): number {
   const end = state.numbers[state.at + END]!;
-  const earlier = numberOf(limit, state, EARLIER);
+  const earlier = numberOf(state, EARLIER);
   if (earlier === 0) return end;
   const earlierEnd = state.numbers[state.at + EARLIER_END]!;
   if (earlierEnd < end) return units <= earlier ? earlierEnd : end;
@@ -126,18 +120,18 @@ function returnOf(limit: LimitBase, state: State, units: number): number {
 }
 
 export function waitCalendarWindow(limit: LimitBase, state: State, cost: number): number {
-  return waitCount(limit, state, cost, returnOf(limit, state, countOf(state) + cost - limit.limit));
+  return waitCount(limit, state, cost, returnOf(state, countOf(state) + cost - limit.limit));
 }
 
-export function resetAfterCalendarWindow(limit: LimitBase, state: State): number {
-  return countOf(state) > 0 ? returnOf(limit, state, countOf(state)) - state.now : 0;
+export function resetAfterCalendarWindow(state: State): number {
+  return countOf(state) > 0 ? returnOf(state, countOf(state)) - state.now : 0;
 }
 
 /** Returns the units in use of a state that has not been advanced. */
-export function lastingCalendarWindow(limit: LimitBase, state: State): number {
-  const earlier = numberOf(limit, state, EARLIER);
-  const taken = state.now < numberOf(limit, state, END) ? countOf(state) - earlier : 0;
-  return taken + (state.now < numberOf(limit, state, EARLIER_END) ? earlier : 0);
+export function lastingCalendarWindow(state: State): number {
+  const earlier = numberOf(state, EARLIER);
+  const taken = state.now < numberOf(state, END) ? countOf(state) - earlier : 0;
+  return taken + (state.now < numberOf(state, EARLIER_END) ? earlier : 0);
 }
 
 /**
@@ -153,7 +147,7 @@ export function giveCalendarWindow(
   const { numbers, at } = state;
   const takenAt = Math.abs(mark);
   const beforeUs = numbers[at]! - takenAt;
-  const earlier = numberOf(limit, state, EARLIER);
+  const earlier = numberOf(state, EARLIER);
   const isMoved = mark < 0 && beforeUs !== 0 && earlier > 0;
   if (isMoved && numbers[at + EARLIER_END]! - takenAt < longestOf(state)) {
     numbers[at + COUNT]! -= Math.min(units, earlier);
@@ -174,6 +168,6 @@ export function keptForPrevious(
 ): number {
   if (limit.algorithm !== "calendar-window") return 0;
   if (limit.keepsPrevious && countOf(state) > 0)
-    return resetAfterCalendarWindow(limit, state) + longestOf(state);
-  return numberOf(limit, state, PREVIOUS) > 0 ? numberOf(limit, state, END) - state.now : 0;
+    return resetAfterCalendarWindow(state) + longestOf(state);
+  return numberOf(state, PREVIOUS) > 0 ? numberOf(state, END) - state.now : 0;
 }

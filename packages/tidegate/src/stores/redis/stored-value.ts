@@ -13,7 +13,7 @@ export interface StoredValue extends Omit<KeyExtras, "absent"> {
 }
 
 /** By the start of a rule. All other rules begin with their width. */
-const WIDTHS: Record<string, number> = { tb: 2, lb: 2, fw: 2, sw: 3, sl: 3, cw: 3, cp: 4, cc: 4 };
+const WIDTHS: Record<string, number> = { tb: 2, lb: 2, fw: 2, sw: 3, sl: 3, cc: 4 };
 const EXTRAS_BYTES = 33;
 const MERGED_BYTES = 24;
 

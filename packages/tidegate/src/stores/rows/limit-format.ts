@@ -66,16 +66,8 @@ function limitOf([kind, rule = "", most, named, softness, ...more]: string[]): C
     }
     case "calendar-window": {
       const startsOn = numbers[1] || more[1] || undefined;
-      const keepPrevious = /^6?cp/.test(rule);
-      const window = compile({
-        per: first,
-        timeZone: more[0],
-        startsOn,
-        startsAt: more[2],
-        keepPrevious,
-      });
-      // Without the 6, the state lacks its last numbers.
-      return rule.startsWith("6") ? window : { ...window, rule, width: keepPrevious ? 4 : 3 };
+      const keepPrevious = rule.startsWith("6cp");
+      return compile({ per: first, timeZone: more[0], startsOn, startsAt: more[2], keepPrevious });
     }
     case "concurrency":
       return compile({ ttl: numbers[0] });

@@ -78,16 +78,11 @@ export type SavedExtras = [
 /** Without `ledger`, it was removed. */
 export type LedgerRow = [kind: "h", name: string, ledger?: SavedLedger];
 
-/** Refunds, under the names of format 1. */
-interface SavedRefunds extends Omit<Refunds, "positions"> {
-  readonly places: number[];
-}
-
 export type SavedLedger = [
   expiresAt: number,
   resetAt: number,
   rules: string,
-  refunds: readonly SavedRefunds[],
+  refunds: readonly Refunds[],
   holds: readonly KeyHold[],
 ];
 

@@ -187,12 +187,7 @@ export class RowReader {
     const { ledgers } = this.#memory.commands.keys;
     remove(ledgers.records, name);
     if (saved === undefined) return;
-    const [expiresAt, resetAt, rules, savedRefunds, holds] = saved;
-    const refunds = savedRefunds.map(({ passed, places, sizes }) => ({
-      passed,
-      positions: places,
-      sizes,
-    }));
+    const [expiresAt, resetAt, rules, refunds, holds] = saved;
     const unstored = { bytes: 0, before: undefined, after: undefined };
     const ledger = { name, expiresAt, resetAt, rules, refunds, holds, ...unstored };
     ledgers.remember(ledger, 0, 0);

@@ -157,12 +157,7 @@ export class RowWriter {
   }
 
   ledger({ name, expiresAt, resetAt, rules, refunds, holds }: KeyLedger): void {
-    const saved = refunds.map(({ passed, positions, sizes }) => ({
-      passed,
-      places: positions,
-      sizes,
-    }));
-    this.#add(["h", name, [expiresAt, resetAt, rules, saved, holds]], 8);
+    this.#add(["h", name, [expiresAt, resetAt, rules, refunds, holds]], 8);
   }
 
   /** Adds a record, or its absence. */

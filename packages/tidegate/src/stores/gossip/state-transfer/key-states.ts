@@ -168,5 +168,5 @@ function moveWindow(limit: CompiledLimit, state: State, us: number): void {
   numbers[at] = windowStart(limit, middle);
   if (limit.algorithm !== "calendar-window") return;
   numbers[at + 2] = limit.calendar.boundariesAround(middle)[2]!;
-  shiftEarlier(limit, state, us);
+  shiftEarlier(state, us);
 }

@@ -63,7 +63,7 @@ local function continuedCounts(present, limits)
   return from
 end
 
-local function withoutStart(limit) return (string.gsub(limit.rule, '^6?c[wp],(%l+),[^,]*', '%1')) end
+local function withoutStart(limit) return (string.gsub(limit.rule, '^6c[wp],(%l+),[^,]*', '%1')) end
 
 -- Whether both are calendar windows of the same length, with different rules.
 local function isMoved(old, limit) return old.rule ~= limit.rule and withoutStart(old) == withoutStart(limit) end

@@ -6,7 +6,7 @@
 -- three numbers of the merged count, the ids of the absent counts with ";" between them, "|", and their numbers. It is
 -- read only if the limits change. The choice and "@" come last, before the rules.
 
-local min, pack, match, sub, now, kindOf, limitOf, countId, readNumbers = ...
+local min, pack, match, sub, now, limitOf, countId, readNumbers = ...
 
 -- Bytes before the text of the absent counts.
 local EXTRAS_SIZE = 33
@@ -48,7 +48,6 @@ local function readCounts(text, position, key)
     local limit, i = limitOf(rule or id), #counts + 1
     local s = limit and i <= 64 and #text >= at - 1 + 8 * limit.width and readNumbers(limit.width, text, at)
     if not s then return nil end
-    for n = #s + 1, limit.kind and kindOf(limit.kind).width or 0 do s[n] = 0 end
     limits[i], at = limit, at + 8 * limit.width
     counts[i] = { id = rule and id or countId(limits, i), limit = limit, s = s }
     if limit.kind == 'sl' or limit.kind == 'cc' then limit.entries = key .. ':' .. counts[i].id end
@@ -75,7 +74,7 @@ local function headOf(state)
   if extras.absent and extras.absentUntil > 0 then
     local ids, numbers = {}, ''
     for i, count in ipairs(extras.absent) do
-      ids[i], numbers = count.id, numbers .. pack('<' .. string.rep('d', count.limit.width), unpack(count.s))
+      ids[i], numbers = count.id, numbers .. pack('<' .. string.rep('d', #count.s), unpack(count.s))
     end
     text = pack('<ddd', unpack(extras.merged)) .. table.concat(ids, ';') .. '|' .. numbers
   end

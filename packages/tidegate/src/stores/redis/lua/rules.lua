@@ -24,15 +24,13 @@ local function limitOf(text)
     limit = second and isRuleNumber(first) and isRuleNumber(second) and kindOf('tb').create(0, first, second)
   elseif kind == 'fw' and second == 1 or (kind == 'fw' or kind == 'sw' or kind == 'sl') and not second then
     limit = isRuleNumber(first) and kindOf(kind).create(0, first, second)
-  elseif find(rule, '^6?c[wp],%l+,[%w/_+-]+$') then
-    limit = kindOf('cw').create(0, 0, 0, 0, find(rule, '^6?cp'))
-    -- Without the 6, the state lacks its last numbers.
-    limit.width = find(rule, '^cw') and 3 or find(rule, '^cp') and 4
+  elseif find(rule, '^6c[wp],%l+,[%w/_+-]+$') then
+    limit = kindOf('cw').create(0, 0, 0, 0, find(rule, '^6cp'))
   elseif rule == 'cc' then limit = kindOf('cc').create(0)
   elseif rule == '10fs' then limit = { kind = 'fs' }
   elseif find(rule, '^%d%d?%l') then limit, reply.hasSkipped = { width = tonumber(match(rule, '^%d+')) }, true
   end
-  if limit and limit.kind then limit.width = limit.width or kindOf(limit.kind).width end
+  if limit and limit.kind then limit.width = kindOf(limit.kind).width end
   return limit and named(limit, text)
 end
 
