@@ -6,6 +6,7 @@ import { delimiter, join } from "node:path";
 import { condaDirectory, installCondaProgram, POSTGRES } from "./programs/conda-programs.mjs";
 import { DEBIAN_BIN, downloadPrograms } from "./programs/debian-programs.mjs";
 import { buildGoProgram, goDirectory } from "./programs/go-programs.mjs";
+import { cacheDirectory } from "./programs/install-once.mjs";
 import { downloadJavaLibrary, javaDirectory } from "./programs/java-libraries.mjs";
 import {
   ENVOY,
@@ -119,6 +120,9 @@ const env = {
   TIDEGATE_TEST_STORES: JSON.stringify(STORES.map((store) => [store, condaDirectory(store)])),
   TIDEGATE_TEST_MODEL_CLIENTS: pythonDirectory(MODEL_CLIENTS),
   PYTHONPATH: list(...python),
+  // Container images often switch bytecode off. Each start of Python would then compile FastAPI or an SDK anew.
+  PYTHONDONTWRITEBYTECODE: undefined,
+  PYTHONPYCACHEPREFIX: cacheDirectory("python", "bytecode"),
   CLASSPATH: list(...JAVA.map((library) => join(javaDirectory(library), "*"))),
 };
 const all = [...SLOWEST.split(" "), "*"].map((name) => `test/outside/**/${name}.test.ts`);

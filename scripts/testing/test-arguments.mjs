@@ -6,7 +6,7 @@ export const FILE_OPTIONS = [
   "--disable-warning=ExperimentalWarning",
   // A failed test may leave a connection open. Its file would never end.
   "--test-force-exit",
-  `--import=${new URL("blocking-output.mjs", import.meta.url)}`,
+  `--import=${new URL("before-each-file.mjs", import.meta.url)}`,
 ];
 
 const VALUED =

@@ -9,6 +9,7 @@ import { type RedisCluster, type RedisServer, startRedis } from "./redis-server.
 import type { Answer, Ask, Method, WorkerCalls } from "./worker-calls.ts";
 
 const WORKER = fileURLToPath(new URL("../behaviour/races/worker.ts", import.meta.url));
+const RESOLVER = new URL("../../scripts/testing/resolve-sources.mjs", import.meta.url);
 
 /** Number of racing processes. */
 export const FLEET_SIZE = 8;
@@ -141,7 +142,7 @@ interface Pending {
 }
 
 function startWorker(url: string): Worker {
-  const execArgv = ["--conditions=@tidegate/source"];
+  const execArgv = ["--conditions=@tidegate/source", `--import=${RESOLVER}`];
   const child = fork(WORKER, [url], { execArgv, stdio: ["ignore", 2, 2, "ipc"] });
   running.add(child);
   return new Worker(child);

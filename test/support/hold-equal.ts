@@ -47,7 +47,13 @@ async function onRedis(server: RedisServer, clock: ManualClock): Promise<Compare
   await loadScripts(server, clock);
   return {
     open: () => openManualRedis(server, clock, "differential"),
-    setClock: () => setRedisClock(server, clock.now()),
+    setClock() {
+      // The clock and the calls of this tick share one packet, because sending takes half of the test's time.
+      const { stream } = server.client;
+      stream.cork();
+      queueMicrotask(() => setImmediate(() => stream.uncork()));
+      return setRedisClock(server, clock.now());
+    },
     clear: () => server.client.flushdb(),
   };
 }

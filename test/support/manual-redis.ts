@@ -20,9 +20,9 @@ export function openManualRedis(
   server: RedisServer,
   clock: { now(): number },
   prefix: string,
-  script = SCRIPT.text,
+  script?: string,
 ): InRedis {
-  return new InRedis(adaptClient(server.client), onManualClock(script), {
+  return new InRedis(adaptClient(server.client), script ? onManualClock(script) : MANUAL_SCRIPT, {
     prefix,
     nameOf: createKeyNames(prefix, undefined),
     maxBatch: 128,
@@ -37,6 +37,7 @@ const MANUAL_CLOCK = [
   [/call\('PEXPIREAT', key, \w+\)/g, "call('PEXPIRE', key, '3600000')"],
   [/'PX', string\.format.*/g, "'PX', '3600000')"],
 ] as const;
+const MANUAL_SCRIPT = onManualClock(SCRIPT.text);
 
 /** Returns the script with the manual clock. Its keys expire by the real clock, but later than any test ends. */
 export function onManualClock(script: string): Script {

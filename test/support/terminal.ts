@@ -22,6 +22,7 @@ const env = {
   ...userEnvironment,
   PATH: `${ROOT}node_modules/.bin:${process.env.PATH}`,
   TIDEGATE_REDIS_SERVER: process.env.TIDEGATE_REDIS_SERVER,
+  NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE,
   npm_config_audit: "false",
   npm_config_prefer_offline: "true",
   // npx must not download a missing command.

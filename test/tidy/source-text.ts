@@ -13,16 +13,17 @@ export interface SourceText {
 
 /** Reads TypeScript or JavaScript. */
 export function readSource(text: string): SourceText {
-  const uncommented = text.split("");
-  const code = text.split("");
+  let uncommented = "";
+  let code = "";
   for (const { from, to, isComment } of spans(text)) {
-    for (let at = from; at < to; at += 1) {
-      if (text[at] === "\n") continue;
-      code[at] = " ";
-      if (isComment) uncommented[at] = " ";
-    }
+    const before = text.slice(code.length, from);
+    const span = text.slice(from, to);
+    const blank = span.replace(/[^\n]/g, " ");
+    code += before + blank;
+    uncommented += before + (isComment ? blank : span);
   }
-  return { text, uncommented: uncommented.join(""), code: code.join("") };
+  const rest = text.slice(code.length);
+  return { text, uncommented: uncommented + rest, code: code + rest };
 }
 
 /** The same without types. Positions stay the same. */

@@ -49,9 +49,10 @@ export function start(args: readonly string[], options: RunOptions = {}): Runnin
   const { nodeOptions = [], file = BIN } = options;
   // A service keeps its data in its working directory, and must not find that of another test.
   const cwd = options.directory ?? temporaryFolder("command");
+  const { PATH, NODE_COMPILE_CACHE } = process.env;
   const child = spawn(process.execPath, [...nodeOptions, file, ...args], {
     cwd,
-    env: { PATH: process.env.PATH, TMPDIR: tmpdir(), ...options.environment },
+    env: { PATH, NODE_COMPILE_CACHE, TMPDIR: tmpdir(), ...options.environment },
     stdio: ["ignore", "pipe", "pipe"],
     // A command that hangs fails its own test only. Longer than any test runs on a busy machine.
     timeout: 240_000,

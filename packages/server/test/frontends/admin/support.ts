@@ -19,7 +19,14 @@ type Content = { content: Record<string, { schema: { $ref: string } }> };
 export const OPENAPI: {
   paths: Record<string, Record<string, { responses: { 200: Content }; requestBody?: Content }>>;
 } = JSON.parse(readFileSync(new URL("../../../admin-openapi.json", import.meta.url), "utf8"));
-const ajv = new Ajv2020({ strict: false, validateFormats: false }).addSchema(OPENAPI, "admin");
+// Many files compile these schemas, and use each only a few times.
+const ajv = new Ajv2020({
+  strict: false,
+  validateFormats: false,
+  validateSchema: false,
+  inlineRefs: false,
+  code: { optimize: false },
+}).addSchema(OPENAPI, "admin");
 
 /** In the test of an upgrade, earlier versions answer too. They lack the fields that were added since. */
 const IS_UPGRADE = process.env.TIDEGATE_TEST_UPGRADE_FROM !== undefined;
