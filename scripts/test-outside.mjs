@@ -23,7 +23,7 @@ const DEBIAN = {
   "redis-cli": "redis-tools",
   prometheus: "prometheus",
   promtool: "prometheus",
-  chromium: "chromium",
+  "chromium-headless-shell": "chromium-headless-shell",
   nginx: "nginx",
   haproxy: "haproxy",
   nutcracker: "nutcracker",

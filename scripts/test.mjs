@@ -20,6 +20,23 @@ const LONG_TESTS = [
   "packages/{server,simulator}/test/**/*.test.ts",
   ...TESTS,
 ];
+/**
+ * Only `--long` runs these files, unless they are named. They start many processes, work at a large scale, or test the
+ * pages and the examples. Each of the five systems keeps tests on real servers in the short run.
+ */
+const ONLY_LONG = [
+  "test/project/{bench,examples}/*",
+  "test/project/docs/!(contents|generated-files).test.ts",
+  "test/behaviour/{compatibility,seeds,simulations,soak}/*",
+  "test/behaviour/races/!(reservations).test.ts",
+  "test/behaviour/integration/{usage-at-scale,drop-in,foreign-values}.test.ts",
+  "test/behaviour/{ai/endings,combinations/rejected}.test.ts",
+  "packages/*/test/**/*.{restarts,crashes,histories,fuzz,differential,overload,night,pairs,backend}.test.ts",
+  "packages/*/test/**/*.{many-*,large-*,cut-files,lost-batches,wrong-clock}.test.ts",
+  "packages/server/test/{cli/ratelimit/*,node/peers/service-gossip.*,frontends/reuse-port.*}",
+  "packages/simulator/test/{checks/*,envoys/*,simulate.*.test.ts}",
+  "packages/tidegate/test/stores/gossip/state-transfer/*",
+];
 /** None of these needs Redis. The tests of SQLite start other processes, which takes too long. */
 const FAST_TESTS = [
   "packages/{tidegate,quota,schema,simulator}/test/**/!(sqlite*).test.ts",
@@ -48,14 +65,16 @@ if (given.length === 0 || isFast) {
     !(await step("Lint and format (biome)", "@biomejs/biome/bin/biome", ["check", "."])) || failed;
   if (failed) console.log("The checks above failed, so this run will fail. The tests run anyway.");
 }
-const size = isLong ? { all: LONG_TESTS, timeoutMinutes: 20 } : { all: TESTS, timeoutMinutes: 5 };
+const size = isLong
+  ? { all: LONG_TESTS, timeoutMinutes: 20 }
+  : { all: TESTS, exclude: ONLY_LONG, timeoutMinutes: 5 };
 const chosen = isFast ? { given: [], all: FAST_TESTS } : { given };
 const status = await runTests({ parallel: PARALLEL, ...size, ...chosen, env });
 const seconds = Math.round(performance.now() / 1_000);
 console.log(`The run took ${Math.floor(seconds / 60)} min ${seconds % 60} s.`);
 if (!isLong)
   console.log(
-    "`npm run test:long` runs the skipped tests, and the random ones at their full size.",
+    "`npm run test:long` also runs the slow tests, and the random ones at their full size.",
   );
 process.exit(status !== 0 ? status : failed ? 1 : 0);
 

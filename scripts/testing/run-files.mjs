@@ -4,8 +4,13 @@
 import { globSync } from "node:fs";
 import { runPool } from "./pool.mjs";
 
-const { patterns, ...options } = JSON.parse(process.argv[2]);
+const { patterns, exclude, ...options } = JSON.parse(process.argv[2]);
 const files = new Set(patterns.flatMap((pattern) => globSync(pattern).sort()));
+for (const pattern of exclude) {
+  const excluded = globSync(pattern);
+  if (excluded.length === 0) throw new Error(`No file matches ${pattern} any more.`);
+  for (const file of excluded) files.delete(file);
+}
 const failures = await runPool(
   files.values().map((file) => ({ file })),
   options,

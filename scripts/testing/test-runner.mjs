@@ -34,11 +34,12 @@ export function endWithNpm() {
 /**
  * Runs tests, at most `parallel` files at a time; resolves with the exit code. The summary is printed last.
  * @param given the user's arguments. Without any, `all` runs in its order, with a line for each file.
+ * @param exclude patterns of files that such a run leaves out.
  * @param timeoutMinutes ends a test that hangs. At least 30 times what the slowest test takes on a quiet machine.
  */
-export function runTests({ parallel, given, all, timeoutMinutes, env }) {
+export function runTests({ parallel, given, all, exclude = [], timeoutMinutes, env }) {
   if (given.length === 0)
-    return runPlan("run-files.mjs", { patterns: all, parallel, timeoutMinutes }, env);
+    return runPlan("run-files.mjs", { patterns: all, exclude, parallel, timeoutMinutes }, env);
   const args = testRunnerArguments(given, all);
   const seedOption = args.find((one) => one.startsWith("--seed"));
   const seed = seedOption === undefined ? {} : { TIDEGATE_TEST_SEED: readSeed(seedOption) };

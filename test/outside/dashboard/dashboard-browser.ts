@@ -2,10 +2,10 @@
 // violations of the content security policy, and on any request to another host.
 
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
 import { after, type TestContext } from "node:test";
 import axe from "axe-core";
-import { chromium, type Locator, type Page } from "playwright-core";
+import type { Locator, Page } from "playwright-core";
+import { launchChromium } from "../../support/launch-chromium.ts";
 import { startTidegate, type TidegateProcess } from "../../support/tidegate-process.ts";
 
 /** No unit comes back during a test. */
@@ -16,9 +16,7 @@ policies:
     limits: [{ algorithm: token-bucket, capacity: 3, refill: 1/d }]
 `;
 
-export const browser = await chromium.launch({
-  executablePath: execFileSync("sh", ["-c", "command -v chromium"], { encoding: "utf8" }).trim(),
-});
+export const browser = await launchChromium();
 after(() => browser.close());
 
 export async function startNode(t: TestContext, yaml = POLICIES): Promise<TidegateProcess> {

@@ -1,11 +1,10 @@
 // Promise 12: with limits that are never reached, everything but our headers is as without the middleware.
 
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import type { TestContext } from "node:test";
-import { chromium } from "playwright-core";
 import { eventually } from "../../support/eventually.ts";
+import { launchChromium } from "../../support/launch-chromium.ts";
 import { FEATURES, type FeatureName, ORIGIN, type Seen, send } from "./features.ts";
 import type { Upstream } from "./upstream.ts";
 
@@ -112,8 +111,7 @@ async function reachLimit({ url, isOutsideCors }: Limited, upstream: Upstream): 
 
 /** Sends a request with a preflight. Returns its status, that in its body, and whether `Retry-After` is readable. */
 async function readInBrowser(url: string): Promise<unknown> {
-  const executablePath = String(execFileSync("sh", ["-c", "command -v chromium"])).trim();
-  const browser = await chromium.launch({ executablePath });
+  const browser = await launchChromium();
   try {
     const page = await browser.newPage();
     await page.goto(`${ORIGIN}:${new URL(url).port}/plain`);

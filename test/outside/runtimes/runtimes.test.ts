@@ -4,10 +4,10 @@ import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { chromium } from "playwright-core";
 import { codeBlocks } from "../../support/code-blocks.ts";
 import { eventually } from "../../support/eventually.ts";
 import { startFaultProxy } from "../../support/fault-proxy.ts";
+import { launchChromium } from "../../support/launch-chromium.ts";
 import { startRedis } from "../../support/redis-server.ts";
 import { startTidegate, type TidegateProcess } from "../../support/tidegate-process.ts";
 import { BUN, bin, install, project, run, serve, serveWorker, WORKERD } from "./project.ts";
@@ -174,9 +174,7 @@ test("workerd without the modules of Node", async (t) => {
 });
 
 test("Chromium runs a bundle of the library and one of the client", async (t) => {
-  const browser = await chromium.launch({
-    executablePath: (await run("sh", "-c", "command -v chromium")).trim(),
-  });
+  const browser = await launchChromium();
   t.after(() => browser.close());
   const page = await browser.newPage();
   const evaluate = async (entry: string, code: string) =>

@@ -69,10 +69,12 @@ test("a night in Redis outlasts an outage and all nodes", {
   await onAll((node) => node.service.drain());
 
   jump(at("09:05"));
-  const { history } = await start();
+  const { history, service } = await start();
   await assertNight(history);
   for (const key of await redis.client.keys("*history*"))
     assert.ok((await redis.client.pttl(key)) > 0);
+  // Without its Redis, the node would wait for its extended timeouts.
+  await service.drain();
 });
 
 async function assertNight(history: (query: Record<string, string>) => Promise<History>) {

@@ -164,4 +164,6 @@ test("a damaged step in Redis is reported and replaced", {
   const { policies: shown, gaps } = await node.history();
   assert.equal(shown[0]!.allowed, 1);
   assert.match(gaps.join(), /damaged/);
+  // Without its Redis, the node would wait for its extended timeouts.
+  await node.service.drain();
 });

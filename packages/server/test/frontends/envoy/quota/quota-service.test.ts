@@ -90,11 +90,21 @@ function connect(context: TestContext, service: Service, token = "") {
     ),
     /** Reports a user until the action is the expected one. */
     gets: (user: string, expected: string, name = "api") =>
-      eventually(() => {
-        report({ user, name });
-        assert.equal(actions.get(user), expected);
-      }),
+      allGet([{ report, actions }], user, expected, name),
   };
+}
+
+/** All Envoys go on reporting until all have the action at once: the share of a silent one would go to the others. */
+function allGet(
+  envoys: readonly { report(bucket: object): void; actions: Map<string, string> }[],
+  user: string,
+  expected: string,
+  name = "api",
+): Promise<void> {
+  return eventually(() => {
+    for (const { report } of envoys) report({ user, name });
+    for (const { actions } of envoys) assert.equal(actions.get(user), expected);
+  });
 }
 
 test("reported requests are in the traffic, the history and the denials of a key", async (context) => {
@@ -133,7 +143,7 @@ for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
     }
     context.after(() => redis?.stop());
     await envoys[0]!.gets("ann", "100, 100/s");
-    await Promise.all(envoys.map((envoy) => envoy.gets("ann", "50, 50/s")));
+    await allGet(envoys, "ann", "50, 50/s");
     await envoys[1]!.gets("bob", "100, 100/s");
   });
 }
@@ -172,10 +182,10 @@ test("peers go on sharing after the node with their log has stopped", async (con
   for (const service of nodes.values()) await service.ready();
   const [primary, ...others] = [...nodes.keys()].sort().map((address) => nodes.get(address)!);
   const envoys = others.map((service) => connect(context, service));
-  await Promise.all(envoys.map((envoy) => envoy.gets("ann", "50, 50/s")));
+  await allGet(envoys, "ann", "50, 50/s");
   await primary!.drain();
   await envoys[0]!.gets("bob", "100, 100/s");
-  await Promise.all(envoys.map((envoy) => envoy.gets("bob", "50, 50/s")));
+  await allGet(envoys, "bob", "50, 50/s");
 });
 
 for (const [option, ...expected] of [
