@@ -125,8 +125,8 @@ function unpackAll(archives, directory) {
 function writeWrapper(program, cache) {
   const unpacked = join(cache, "root");
   // Chromium is in usr/lib/chromium. Its script in usr/bin works only if the package is installed.
-  const found = ["usr/lib/chromium", "usr/bin", "usr/sbin", "bin", "sbin"].find((directory) =>
-    isExecutable(join(unpacked, directory, program)),
+  const found = [`usr/lib/${program.split("-")[0]}`, "usr/bin", "usr/sbin", "bin", "sbin"].find(
+    (directory) => isExecutable(join(unpacked, directory, program)),
   );
   if (found === undefined) return `the packages have no program ${program}`;
   const libraries = ["usr/lib", "lib"].flatMap((directory) => [

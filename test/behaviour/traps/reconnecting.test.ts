@@ -2,6 +2,7 @@
 // the process. Also a Cluster slot that stays in migration.
 
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { after, describe, type TestContext, test } from "node:test";
 import { Cluster, Redis } from "ioredis";
@@ -54,8 +55,13 @@ function open(context: TestContext, options: RedisStoreOptions) {
   return { limiter, warnings, check };
 }
 
-/** Stops this process for a second. */
-const freeze = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_000);
+/** Stops this process for a second, and until the servers have closed its connections. */
+function freezeAndLoseConnections(servers: readonly RedisServer[]): void {
+  const program = `for (const port of [${servers.map(({ port }) => port)}])
+    net.connect(port, "127.0.0.1").end("CLIENT KILL TYPE normal\\r\\n").resume();`;
+  execFileSync(process.execPath, ["--eval", program]);
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_000);
+}
 
 /** Closes the connections of all other clients, as `timeout` does. */
 const closeOthers = ({ client }: RedisServer) => client.call("CLIENT", "KILL", "TYPE", "normal");
@@ -85,8 +91,7 @@ describe("a connection that Redis has closed", { skip: withoutRedis }, () => {
       const answers = await Promise.all(all.flatMap(({ check }) => [..."abcd"].map(check)));
       assert.deepEqual(answers, new Array(16).fill(`store ${remaining}`));
       if (remaining === 97) break;
-      for (const one of [server, ...cluster.nodes]) void closeOthers(one);
-      freeze();
+      freezeAndLoseConnections([server, ...cluster.nodes]);
     }
     assert.deepEqual(
       all.flatMap(({ warnings }) => warnings),
@@ -108,6 +113,8 @@ describe("a connection that Redis has closed", { skip: withoutRedis }, () => {
 
   test("checks wait for one attempt of an application's Cluster", async (context) => {
     const cluster = await startRedisCluster();
+    // The store would take a slow tick on a busy machine for a pause of the process, and add an attempt.
+    context.mock.timers.enable({ apis: ["Date"], now: Date.now() });
     let attempts = 0;
     const clusterRetryStrategy = () => ++attempts && 200;
     const client = new Cluster([cluster.nodes[0]!.port], { clusterRetryStrategy });
@@ -119,8 +126,7 @@ describe("a connection that Redis has closed", { skip: withoutRedis }, () => {
     const lost = new Promise((resolve) => client.once("reconnecting", resolve));
     const waited = lost.then(() => unwrapStore(store).connecting!()).then(() => attempts);
     await cluster.stop();
-    // On a busy machine, a pause of this process may add an attempt.
-    assert.ok([2, 3].includes(await waited));
+    assert.equal(await waited, 2);
   });
 });
 
