@@ -1,16 +1,17 @@
 // `npm run test:upgrade -- COMMIT`: upgrades three services from that commit to this checkout, and back. The default is
-// the last release before HEAD, or else a commit before the first release.
+// the last release before HEAD, or else the commit that recorded the samples of the formats.
 
 import { spawnSync } from "node:child_process";
 import { root } from "./setup/packages.mjs";
 
-/** The first commit whose settings, rows and answers to peers all have the names of 0.1. */
-const BEFORE_RELEASES = "e38a945b";
-
 const git = (...args) => spawnSync("git", args, { cwd: root, encoding: "utf8" }).stdout?.trim();
 const [given, ...rest] = process.argv.slice(2);
+const lastRelease = git("describe", "--tags", "--abbrev=0", "--match=v*", "HEAD^");
 const commit =
-  given ?? (git("describe", "--tags", "--abbrev=0", "--match=v*", "HEAD^") || BEFORE_RELEASES);
+  given ??
+  (lastRelease ||
+    git("log", "-1", "--format=%h", "HEAD^", "--", "test/fixtures/formats") ||
+    "HEAD^");
 if (rest.length > 0 || !git("rev-parse", "--verify", "--quiet", `${commit}^{commit}`)) {
   console.error(
     `${[commit, ...rest].join(" ")} is no commit of this clone. If the clone is shallow, run ` +

@@ -36,9 +36,15 @@ function reportGrowth(setup: string, samples: readonly Sample[]): void {
 }
 
 console.log(`npm run soak -- ${duration} ${seed}`);
+// Each setup waits for the first event of the one before: a busy machine cannot start all processes at once.
+let lastStart = Promise.resolve();
 await Promise.all(
   (Object.keys(SETUPS) as (keyof typeof SETUPS)[]).map(async (setup) => {
+    const [turn, started] = [lastStart, Promise.withResolvers<void>()];
+    lastStart = started.promise;
+    await turn;
     const progress = (event: string, gauges: object) => {
+      started.resolve();
       const seconds = Math.round(performance.now() / 1_000);
       console.log(`${seconds} s, ${setup}, ${event}: ${JSON.stringify(gauges, rounded)}`);
     };
@@ -51,6 +57,7 @@ await Promise.all(
     } catch (error) {
       console.error(`FAILED: ${(error as Error).message}`);
       process.exitCode = 1;
+      started.resolve();
     }
   }),
 );
