@@ -300,9 +300,6 @@ func (d Decision) denied(wait time.Duration) Decision {
 	d.Headers = map[string]string{"Retry-After": fmt.Sprint(seconds)}
 	again := retryAdvice(wait)
 	d.Denial.Detail = "Too many requests. " + again
-	if d.OnlyHeld {
-		d.Denial.Detail = "Too many requests at once. " + again
-	}
 	if d.Source == "fail-closed" || d.Source == "overload" {
 		d.Denial = &Problem{
 			Type:   problemTypes + "temporary-reduced-capacity",

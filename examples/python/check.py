@@ -13,4 +13,4 @@ if decision.allowed:
 elif decision.HasField("retry_after_ms"):
     print(f"denied, retry in {decision.retry_after_ms} ms")
 else:
-    print("denied, waiting does not help")
+    print("denied, retrying will not help")

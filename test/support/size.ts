@@ -4,7 +4,7 @@
 /** Whether tests run at their full size. */
 export const isLong = process.env.TIDEGATE_TEST_LONG === "1";
 
-/** The reason to skip a slow test, or false. `npm test` must still have another test of the same promise. */
+/** The reason to skip a slow test, or false. scripts/test.mjs leaves out whole files. */
 export const onlyLong = !isLong && "only in npm run test:long";
 
 /** Returns `full` in the long run, else `short`: by default a tenth. */

@@ -1,4 +1,4 @@
-// The entry point "tidegate-server".
+// The entry point "tidegate-server". Its exports are experimental: see docs/compatibility.md.
 
 export type { Logger } from "tidegate-control/base";
 export { type Configuration, createConfiguration } from "./configuration.ts";

@@ -57,6 +57,7 @@ export interface ServicePorts {
 /**
  * Starts a service.
  * @throws TidegateError INVALID_OPTION if the configuration is wrong or a port is not available.
+ * @experimental
  */
 export function startService(
   configuration: Configuration,

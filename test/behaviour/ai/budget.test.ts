@@ -266,6 +266,18 @@ it("an error in a function is reported, and rejects the call without a retry", a
   assert.doesNotMatch(await response.text(), /secret/);
 });
 
+it("a call is sent as it was counted, even if the caller reuses its arguments", async (t) => {
+  const fetch = async (...args: Parameters<typeof globalThis.fetch>) =>
+    Response.json({ ...usage(5, 3), sent: await new Request(...args).json() });
+  const init = { method: "POST", body: '{ "model": "m" }' };
+  const response = limitModelFetch({ ...setUp(t, {}).budget, fetch })(
+    `http://model.test${CHAT}`,
+    init,
+  );
+  init.body = '{ "model": "other" }';
+  assert.partialDeepStrictEqual(await (await response).json(), { sent: { model: "m" } });
+});
+
 it("a Request is counted and sent unchanged; other URLs pass", async (t) => {
   const { budget, inUse, reports } = setUp(t, {
     budgets: ({ headers }) => ({ ...USER, key: headers.get("user")! }),

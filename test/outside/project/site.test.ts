@@ -123,6 +123,14 @@ const QUESTIONS = {
   "does it stop DDoS": "faq",
   GDPR: "faq",
   "monthly quota per API key": "recipes/plans",
+  "rate limit by user id": "middleware",
+  "trust proxy x-forwarded-for": "middleware",
+  "redis down fail open": "failures",
+  "reuse existing ioredis client": "redis",
+  "reset counter after login": "calls",
+  "nestjs guard": "start/http",
+  "jest mock time": "testing",
+  "commonjs require": "runtimes",
 };
 
 test("the search answers questions", async (t) => {

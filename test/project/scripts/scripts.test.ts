@@ -1,7 +1,7 @@
 // The scripts behind `npm start` and `npm test`: installation, arguments and signals.
 
 import assert from "node:assert/strict";
-import { type ChildProcess, execFileSync, spawn } from "node:child_process";
+import { type ChildProcess, execFileSync, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { cpSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -124,6 +124,22 @@ test("passes the options of npm test first, then the files, or all tests", () =>
     "--test-name-pattern=a",
     "b.test.ts",
   ]);
+});
+
+test("an unhandled rejection fails the run, unless its file is excluded", () => {
+  const file = join(temporary, "rejects.test.mjs");
+  const body = "await 0; Promise.reject(new Error('lost')); await new Promise(setImmediate);";
+  writeFileSync(file, `import test from "node:test"; test("a", async () => { ${body} });`);
+  const run = (exclude: string[]) => {
+    const plan = JSON.stringify({ patterns: [file], exclude, parallel: 1, timeoutMinutes: 5 });
+    const program = fileURLToPath(new URL("testing/run-files.mjs", scripts));
+    return spawnSync(process.execPath, [program, plan], { encoding: "utf8", env: {} });
+  };
+  const { status, stdout } = run([]);
+  assert.equal(status, 1);
+  assert.match(stdout, /Error: lost/);
+  assert.equal(run([file]).status, 0);
+  assert.match(run(["renamed.test.ts"]).stderr, /No file matches renamed/);
 });
 
 test("finds executable files on the PATH", () => {

@@ -169,7 +169,7 @@ def deny(decision: Decision, wait: float | None) -> Decision:
         return replace(decision, allowed=False, retry_after=None, headers={"X-Should-Retry": "false"}, problem=problem)
     seconds = max(1, math.ceil(wait))
     again = retry_advice(wait)
-    problem["detail"] = f"Too many requests{' at once' if decision.only_held else ''}. {again}"
+    problem["detail"] = f"Too many requests. {again}"
     if decision.source in ("fail-closed", "overload"):
         problem = {
             "type": PROBLEM_TYPES + "temporary-reduced-capacity",

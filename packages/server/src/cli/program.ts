@@ -165,7 +165,7 @@ function addConfig(program: Command, context: Context, done: (code: number) => v
 function addMigrate(program: Command, context: Context, done: (code: number) => void): void {
   program
     .command("migrate")
-    .description("Copy counts and changes from the data directory to Redis. Safe to run again.")
+    .description("Add counts and changes from the data directory to Redis. Safe to run again.")
     .option(
       "-c, --config <file>",
       "configuration file that names your Redis (default: tidegate.yaml)",

@@ -159,7 +159,7 @@ test("explain promises no time if the missing units are only held", async (conte
   const { summary, onlyHeld } = await node.explain(query);
   assert.match(
     summary,
-    /0 of 2 left. The remaining units are reserved, and may be released at any time.$/,
+    /0 of 2 left. The units it needs are reserved, and may be released at any time.$/,
   );
   assert.equal(onlyHeld, true);
 });

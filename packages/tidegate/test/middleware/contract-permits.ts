@@ -37,7 +37,7 @@ export function describePermits(serve: Serve): void {
     assert.equal(denied.headers.get("retry-after"), "1", "trap 40: not the end of a ttl");
     const problem = (await denied.json()) as Record<string, unknown>;
     assert.deepEqual(problem["violated-policies"], ["exports"]);
-    assert.match(String(problem.detail), /^Too many requests at once\. Try again in 1 second/);
+    assert.match(String(problem.detail), /^Too many requests\. Try again in 1 second/);
     gate.open(0);
     const response = await first;
     assert.equal(response.status, 200);

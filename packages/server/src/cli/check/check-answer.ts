@@ -59,7 +59,7 @@ function sayDenied(decision: Decision, cost: Cost): string {
   const parts = [
     "denied",
     SOURCES[decision.source],
-    decision.onlyHeld && "the remaining units are reserved for now",
+    decision.onlyHeld && "the units it needs are reserved for now",
     `retry in ${sayDuration(retryAfterMs)}`,
   ];
   const left = isCounted(decision) ? `: ${sayLeft(decision)}` : "";

@@ -71,7 +71,7 @@ export function* editsOf(
         other && isBlockedSince(other, written) && untilOf(written!) > nowMs ? undefined : other;
       const isFree = top ? isOwn(top, by) : written === null || isPlanOnly(written);
       if (isFree || by.revision !== undefined) edits.push(editOf("override", value));
-      else keep(`${sayOrigin(top, isCode)}. To replace it, pass the current revision`);
+      else keep(`${sayOrigin(top, isCode)}. To replace it, review it and pass its revision`);
       continue;
     }
     // A key that gets a plan, or leaves, loses the limits that this author gave it before.

@@ -139,7 +139,7 @@ function summarize(decision: Decision, reason: string): string {
   if (allowed) return `Allowed${shadow ? " only because of shadow mode" : ""}: ${reason}.`;
   if (!isCounted(decision)) return `Denied: ${reason}.`;
   if (decision.onlyHeld)
-    return `Denied: ${reason}. The remaining units are reserved, and may be released at any time.`;
+    return `Denied: ${reason}. The units it needs are reserved, and may be released at any time.`;
   const wait =
     retryAfterMs === null
       ? "Retrying will not help"

@@ -96,7 +96,7 @@ const ANSWERS: readonly (readonly [
     "check",
     decisionWith({ ...denied, onlyHeld: true, retryAfterMs: 1_000 }),
     1,
-    "denied, the remaining units are reserved for now, retry in 1 s (api: 0 of 100 remaining)",
+    "denied, the units it needs are reserved for now, retry in 1 s (api: 0 of 100 remaining)",
   ],
   [
     NAMED,

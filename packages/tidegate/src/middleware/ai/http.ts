@@ -2,6 +2,7 @@
 
 import { validateWord } from "../../options/options.ts";
 import { requireFunction } from "../core/options.ts";
+import { copyOf, requestOf } from "../outgoing/fetch-arguments.ts";
 import { withBody } from "../outgoing/watch.ts";
 import { APIS, type Api, FREE_PATH, outputOf } from "./apis.ts";
 import { Budget } from "./budget.ts";
@@ -47,12 +48,11 @@ export function limitModelFetch<Name extends string>(
 ): typeof fetch {
   const exchange = createExchange("limitModelFetch", options, ["fetch"]);
   if (options.fetch !== undefined) requireFunction("fetch", options.fetch);
-  return async (input, init) => {
+  return async (...given) => {
     const send = options.fetch ?? fetch;
-    const given = input instanceof Request ? input : undefined;
-    const { method = given?.method, signal = given?.signal, body } = init ?? {};
-    const headers = new Headers(init?.headers ?? given?.headers);
-    const request = { url: given?.url ?? String(input), method, signal, headers };
+    const [input, init] = copyOf(...given);
+    const { body, headers, ...target } = requestOf(input, init);
+    const request = { ...target, headers: new Headers(headers) };
     let sent: Parameters<typeof fetch> = [input, init];
     const readBody = () => {
       if (typeof body === "string") return body;

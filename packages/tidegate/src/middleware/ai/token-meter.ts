@@ -198,10 +198,10 @@ export class TokenMeter {
 }
 
 const NO_USAGE =
-  "did not report its token usage, so the charge is estimated from the text or the reservation. When streaming " +
+  "did not report its token usage, so Tidegate charges for the text plus a margin, or the estimate. When streaming " +
   "Chat Completions, set stream_options: { include_usage: true }; with the AI SDK, includeUsage.";
 const TOO_FEW =
-  "reported less output than it sent, so the charge is estimated from the text or the reservation. llama.cpp " +
+  "reported less output than it sent, so Tidegate charges for the text plus a margin, or the estimate. llama.cpp " +
   "reports only the first of several answers: ask for a stream, or for one answer at a time.";
 const IGNORED =
   "All of them are charged, but such calls can exceed a budget. Ollama ignores max_completion_tokens: send " +

@@ -52,11 +52,11 @@ export function denialProblem(decision: Decision): QuotaExceededProblem | Reduce
   };
 }
 
-function reasonOf({ limit, retryAfterMs, onlyHeld }: Decision): string {
+function reasonOf({ limit, retryAfterMs }: Decision): string {
   // Only a blocked key has a limit of 0.
   if (limit === 0) return "Your requests are blocked.";
   if (retryAfterMs === null) return "This request is larger than the rate limit allows.";
-  return onlyHeld ? "Too many requests at once." : "Too many requests.";
+  return "Too many requests.";
 }
 
 const UNITS = [

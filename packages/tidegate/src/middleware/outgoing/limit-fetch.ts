@@ -5,11 +5,10 @@ import { MAX_WAIT_MS, validateDuration } from "../../options/duration.ts";
 import { systemRandom } from "../../runtime/system.ts";
 import type { ByRequest } from "../core/options.ts";
 import { denialProblem, PROBLEM_HEADERS } from "../core/problem-details.ts";
+import { copyOf, requestOf } from "./fetch-arguments.ts";
 import { type LimitFetchOptions, validateFetchOptions } from "./options.ts";
 import { nameOf, nowMs, PAUSED, Pauses, sleep, UP_TO_A_DAY } from "./pauses.ts";
 import { watch, withBody } from "./watch.ts";
-
-type FetchArguments = Parameters<typeof fetch>;
 
 interface Call {
   readonly key: KeyRequest;
@@ -155,35 +154,6 @@ function createAttempt(options: LimitFetchOptions) {
         return turn.value === undefined ? attempt(call, backoffMs) : answered.promise;
       });
     return Promise.race([answered.promise, scheduled]);
-  };
-}
-
-/** `fetch` reads its arguments at once, so a caller may change them for its next call while this one waits. */
-function copyOf(input: FetchArguments[0], init?: FetchArguments[1]): FetchArguments {
-  const target = input instanceof URL ? new URL(input) : input;
-  // The fields of a Request are getters, which a copy would lose.
-  if (!init || Object.getPrototypeOf(init) !== Object.prototype) return [target, init];
-  const { headers, body } = init;
-  const copy = { ...init };
-  if (headers) copy.headers = Symbol.iterator in headers ? new Headers(headers) : { ...headers };
-  if (body instanceof URLSearchParams) copy.body = new URLSearchParams(body);
-  return [target, copy];
-}
-
-/** Merges the arguments as `fetch` does, without using up the body. */
-function requestOf(input: FetchArguments[0], init: FetchArguments[1]) {
-  const given = typeof input === "object" && "url" in input ? input : undefined;
-  const {
-    method = given?.method ?? "GET",
-    headers = given?.headers ?? {},
-    signal = given?.signal,
-  } = init ?? {};
-  return {
-    url: given?.url ?? String(input),
-    method,
-    headers,
-    body: init?.body ?? given?.body,
-    signal: signal ?? undefined,
   };
 }
 
