@@ -85,7 +85,7 @@ const JAVA = [
 
 /** The slowest files start first, so that no core idles at the end. */
 const SLOWEST =
-  "frameworks site install release redis-clients systemd runtimes dashboard first-start image";
+  "site install store-faults any-client cases frameworks systemd runtimes dashboard first-start redis-* postgres";
 
 const given = process.argv.slice(2);
 const onlyDownloads = given[0] === "--download";
@@ -127,5 +127,5 @@ const env = {
 };
 const all = [...SLOWEST.split(" "), "*"].map((name) => `test/outside/**/${name}.test.ts`);
 // Fewer than in `npm test`: each file starts whole systems.
-const parallel = Math.min(availableParallelism() + 1, 6);
+const parallel = Math.min(availableParallelism() + 2, 6);
 process.exit(await runTests({ parallel, given, all, timeoutMinutes: 30, env }));

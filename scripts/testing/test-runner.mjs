@@ -18,8 +18,8 @@ export const TESTS = [
   "test/!(outside|project)/**/*.test.ts",
   "test/project/!(package)/*.test.ts",
 ];
-/** Many tests wait for servers, so twice as many files as cores keep the cores busy. */
-export const PARALLEL = Math.min(2 * availableParallelism(), 8);
+/** Many tests wait for servers, so it takes three files to keep a core busy. */
+export const PARALLEL = Math.min(3 * availableParallelism(), 8);
 
 let running;
 

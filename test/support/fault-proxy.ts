@@ -133,6 +133,9 @@ class FaultyLine implements FaultProxy {
   }
 }
 
+/** Follows the delayed replies of a server that has closed the connection. */
+const END = Buffer.alloc(0);
+
 class Link {
   readonly #proxy: FaultyLine;
   readonly #ends: readonly Socket[];
@@ -151,10 +154,14 @@ class Link {
       end.setNoDelay(true);
       // A "close" event follows each error.
       end.on("error", () => {});
-      end.on("close", () => this.end());
     }
-    near.on("data", this.#carryTo(far, false));
-    far?.on("data", this.#carryTo(near, true));
+    const lateReplies: Buffer[] = [];
+    near.on("data", this.#carryTo(far, false, [])).on("close", () => this.end());
+    far?.on("data", this.#carryTo(near, true, lateReplies)).on("close", () => {
+      // As in TCP, the end does not overtake the last reply, which may give the reason for it.
+      if (lateReplies.length === 0) this.end();
+      else lateReplies.push(END);
+    });
   }
 
   end(): void {
@@ -165,8 +172,7 @@ class Link {
   }
 
   /** Returns a function that forwards the pieces of one direction, in order. */
-  #carryTo(target: Socket | undefined, isReply: boolean): (piece: Buffer) => void {
-    const late: Buffer[] = [];
+  #carryTo(target: Socket | undefined, isReply: boolean, late: Buffer[]): (piece: Buffer) => void {
     return (piece) => {
       const { weather, timer, heard } = this.#proxy;
       if (!isReply) heard?.(piece);
@@ -179,6 +185,7 @@ class Link {
         timer.after(weather.kind === "delay" ? weather.ms : 0, () => {
           const first = late.shift();
           if (first !== undefined && !this.#over) target.write(first);
+          if (late[0] === END) target.end(() => this.end());
         });
       } else target.write(piece);
     };

@@ -54,11 +54,11 @@ for (const coordination of ["central", "hybrid"] as const) {
       limits: [fixedWindow({ limit: 40, window: "36500d" })],
       coordination,
     };
-    const nodes = Array.from({ length: 30 }, () => open(context, { url, api: policy }).limiter);
+    const nodes = Array.from({ length: 30 }, () => open(context, { url, api: policy }));
     context.after(() => proxy.stop());
     await proxy.turn({ kind: "delay", ms: 10 });
     let allowed = 0;
-    const check = async (limiter: Limiter) => {
+    const check = async ({ limiter }: { limiter: Limiter }) => {
       if ((await limiter.check({ policy: "api", key: `shared-${coordination}` })).allowed)
         allowed += 1;
     };
@@ -67,7 +67,8 @@ for (const coordination of ["central", "hybrid"] as const) {
       assert.ok(allowed >= 40);
     });
     await Promise.all(nodes.map(check));
-    assert.equal(allowed, 40);
+    const messages = nodes.flatMap(({ warnings }) => warnings.map(({ message }) => message));
+    assert.equal(allowed, 40, `${allowed} were allowed. ${[...new Set(messages)].join("\n")}`);
   });
 }
 
