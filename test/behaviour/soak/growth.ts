@@ -10,6 +10,7 @@ export const MIB = 2 ** 20;
 /** The growth that is no leak, from the second quarter of a run to the last. */
 const NOISE = {
   "heap, MiB": 4,
+  "heap less code, MiB": 4,
   "resident memory, MiB": 48,
   "open files and sockets": 12,
   "handles and timers": 24,
@@ -29,6 +30,8 @@ export const COLLECT_ON_SIGNAL = [
   `--import=data:text/javascript,process.on("SIGUSR2", () => {
     gc();
     const collected = { ...process.memoryUsage(), handles: process.getActiveResourcesInfo().length };
+    const sizes = process.getBuiltinModule("v8").getHeapCodeStatistics();
+    collected.code = sizes.code_and_metadata_size + sizes.bytecode_and_metadata_size;
     process.stderr.write(JSON.stringify({ collected }) + String.fromCharCode(10));
   })`,
 ];
@@ -37,11 +40,12 @@ export const COLLECT_ON_SIGNAL = [
 export async function readProcess({ pid, log }: TidegateProcess): Promise<Gauges> {
   const from = log().length;
   process.kill(pid, "SIGUSR2");
-  const { heapUsed, external, rss, handles } = await eventually(
+  const { heapUsed, external, code, rss, handles } = await eventually(
     () => JSON.parse(/^\{"collected":.*/m.exec(log().slice(from))![0]).collected,
   );
   return {
     "heap, MiB": (heapUsed + external) / MIB,
+    "heap less code, MiB": (heapUsed + external - code) / MIB,
     "resident memory, MiB": rss / MIB,
     ...(process.platform === "linux" && {
       "open files and sockets": readdirSync(`/proc/${pid}/fd`).length,
