@@ -73,7 +73,7 @@ const DEFAULT_MAX_BATCH = 128;
 const MAX_REPLICAS = 16;
 
 /**
- * Creates a store on Redis 6 or later, or Valkey. Limiters with the same Redis, prefix and policies share counts.
+ * Creates a store on Redis 6.2 or later, or Valkey. Limiters with the same Redis, prefix and policies share counts.
  * @throws TidegateError INVALID_OPTION naming the option.
  * @example
  * const store = redisStore({ url: "redis://127.0.0.1:6379" });
