@@ -27,15 +27,17 @@ const LONG_TESTS = [
 const ONLY_LONG = [
   "test/project/{bench,examples}/*",
   "test/project/docs/!(contents|generated-files).test.ts",
-  "test/behaviour/{compatibility,seeds,simulations,soak}/*",
+  "test/behaviour/{combinations,compatibility,seeds,simulations,soak}/*",
   "test/behaviour/races/!(reservations).test.ts",
   "test/behaviour/integration/{usage-at-scale,drop-in,foreign-values}.test.ts",
-  "test/behaviour/{ai/endings,combinations/rejected}.test.ts",
+  "test/behaviour/ai/endings.test.ts",
   "packages/*/test/**/*.{restarts,crashes,histories,fuzz,differential,overload,night,pairs,backend}.test.ts",
   "packages/*/test/**/*.{many-*,large-*,cut-files,lost-batches,wrong-clock}.test.ts",
   "packages/server/test/{cli/ratelimit/*,node/peers/service-gossip.*,frontends/reuse-port.*}",
   "packages/simulator/test/{checks/*,envoys/*,simulate.*.test.ts}",
   "packages/tidegate/test/stores/gossip/state-transfer/*",
+  "packages/tidegate/test/{middleware/nest,stores/rows/saved-store,stores/sql/in-objects}.test.ts",
+  "packages/tidegate/test/algorithms/algorithms.{answers,clock-steps,given-back,flags}.test.ts",
 ];
 /** None of these needs Redis. The tests of SQLite start other processes, which takes too long. */
 const FAST_TESTS = [
