@@ -125,6 +125,7 @@ export const LAYERS: readonly Layer[] = [
     ],
     packages: [],
   },
+  { files: ["fetch.ts"], may: ["middleware/"], packages: [] },
   { files: ["validation.ts"], may: DOWN, packages: [] },
   { files: ["calls/"], may: [...DOWN, "limiter.ts", "runtime/"], packages: [] },
   {

@@ -3,8 +3,9 @@
 import { type CoordinationName, createLimiter, manualClock } from "tidegate";
 import { gossip, type Transport } from "tidegate/gossip";
 import { type StoreProtocol, shareStore, wrapStore } from "tidegate/internal";
+import { shareStore } from "../../../packages/tidegate/src/stores/share-store.ts";
 import type { RowDatabase } from "../../../packages/tidegate/src/stores/sql/row-database.ts";
-import { sqlStore } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
+import { InRows } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
 
 import type { ManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
 import {
@@ -97,23 +98,25 @@ export function inDatabase(open: (clock: ManualClock) => Promise<RowDatabase>) {
   return async (clock: ManualClock): Promise<Backend> => {
     const database = await open(clock);
     let [inFlight, writes] = [Promise.resolve(), 0];
-    const store = sqlStore({
-      name: database.name,
-      timeoutMs: database.timeoutMs,
-      close: () => database.close?.(),
-      transact(transaction) {
-        const { work } = transaction;
-        transaction.work = (texts, _now, skipped) => {
-          const done = work(texts, clock.now(), skipped);
-          // Pings, announcements and marks are no counts.
-          writes += done.changes.filter(({ name }) => /^[kcrw]:/.test(name)).length;
-          // PostgreSQL would delete rows by its own clock.
-          return database.name === "SQLite" ? done : { ...done, sweep: 0 };
-        };
-        inFlight = (async () => database.transact(transaction))();
-        return inFlight;
-      },
-    });
+    const store = shareStore(
+      new InRows({
+        name: database.name,
+        timeoutMs: database.timeoutMs,
+        close: () => database.close?.(),
+        transact(transaction) {
+          const { work } = transaction;
+          transaction.work = (texts, _now, skipped) => {
+            const done = work(texts, clock.now(), skipped);
+            // Pings, announcements and marks are no counts.
+            writes += done.changes.filter(({ name }) => /^[kcrw]:/.test(name)).length;
+            // PostgreSQL would delete rows by its own clock.
+            return database.name === "SQLite" ? done : { ...done, sweep: 0 };
+          };
+          inFlight = (async () => database.transact(transaction))();
+          return inFlight;
+        },
+      }),
+    );
     return { store, idle: () => untilIdle(() => inFlight), countWrites: async () => writes };
   };
 }

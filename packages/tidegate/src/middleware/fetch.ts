@@ -1,14 +1,7 @@
-// "tidegate/fetch": limits any function from Request to Response, on any runtime: a handler, or an outgoing fetch.
+// Limits any handler from Request to Response, on any runtime.
 
 import { requireFunction } from "./core/options.ts";
 import { limitHandler, type RateLimitOptions } from "./core/web-handler.ts";
-
-export type { KeyFunction } from "./core/options.ts";
-export type { WebOutcome } from "./core/web-exchange.ts";
-export { clientIp, decisionOf, type RateLimitOptions } from "./core/web-handler.ts";
-export { limitFetch } from "./outgoing/limit-fetch.ts";
-export type { LimitFetchOptions } from "./outgoing/options.ts";
-export type { ApiQuota } from "./outgoing/quota-headers.ts";
 
 /**
  * Returns a handler that limits its requests and adds the headers to its responses. Call it once, at start. A denial is

@@ -1,4 +1,4 @@
-// Creates the Redis store: checks the options and opens the connection. in-redis.ts has the store itself.
+// The entry point "tidegate/redis": checks the options and opens the connection. stores/redis has the store itself.
 
 import { optionError, positiveInteger, validateOptions } from "../../options/options.ts";
 import { invalid } from "../../options/problem.ts";
@@ -20,6 +20,18 @@ import type { RedisTls } from "./redis-tls.ts";
 import { ReplicatedCommands } from "./replicas.ts";
 import { SCRIPT } from "./script.ts";
 import { adaptUpstash, isUpstash, type UpstashLike } from "./upstash.ts";
+
+export type { RedisSend } from "./any-client.ts";
+export type {
+  IoredisLike,
+  NodeRedisClusterLike,
+  NodeRedisLike,
+  NodeRedisSentinelLike,
+  RedisClient,
+} from "./client.ts";
+export type { HashTag } from "./key.ts";
+export type { RedisTls } from "./redis-tls.ts";
+export type { UpstashLike } from "./upstash.ts";
 
 /** Options of the Redis store: a `url`, a `client` or `send`. */
 export interface RedisStoreOptions {

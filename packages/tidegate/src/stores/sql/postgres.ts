@@ -4,10 +4,11 @@ import { optionError, validateOptions } from "../../options/options.ts";
 import { invalid } from "../../options/problem.ts";
 import { IS_WORKER } from "../../platform/node-module.ts";
 import { type Store, wrapStore } from "../../ports/handles.ts";
-import { createTelemetryOf } from "../share-store.ts";
+import type { StoreProtocol } from "../../ports/store.ts";
+import { createTelemetryOf, shareStore } from "../share-store.ts";
 import { InPostgres } from "./in-postgres.ts";
 import { PostgresTable } from "./postgres-statements.ts";
-import { sqlStore } from "./sql-store.ts";
+import { InRows } from "./sql-store.ts";
 
 /** Options of the PostgreSQL store: a `url` or a `config`. */
 export interface PostgresStoreOptions {
@@ -40,7 +41,9 @@ const MESSAGES = {
 export function postgresStore(options: PostgresStoreOptions): Store {
   const database = new InPostgres(configOf(options), validateTable(options.table));
   // The application's own queries can make its database unavailable. With "allow", a flood would keep it that way.
-  const store = Object.assign(sqlStore(database), { onStoreFailure: "local" as const });
+  const store = Object.assign(shareStore<StoreProtocol>(new InRows(database)), {
+    onStoreFailure: "local" as const,
+  });
   store.telemetryOf = createTelemetryOf(MESSAGES);
   return wrapStore(store, { ...options.config, ...options });
 }

@@ -4,10 +4,11 @@ import { existsSync, statSync } from "node:fs";
 import { resolve } from "node:path";
 import { optionError, validateOptions } from "../../options/options.ts";
 import { type Store, wrapStore } from "../../ports/handles.ts";
+import type { StoreProtocol } from "../../ports/store.ts";
 import { createWallClock } from "../../runtime/system-clock.ts";
-import { createTelemetryOf } from "../share-store.ts";
+import { createTelemetryOf, shareStore } from "../share-store.ts";
 import { InSqlite } from "./in-sqlite.ts";
-import { sqlStore } from "./sql-store.ts";
+import { InRows } from "./sql-store.ts";
 
 /** Options of the SQLite store. */
 export interface SqliteStoreOptions {
@@ -46,7 +47,7 @@ export function sqliteStore(options: SqliteStoreOptions): Store {
       `Limits are not enforced as configured: ${path} is unavailable (${reason}). Meanwhile, each policy follows ` +
       "its onStoreFailure setting; the default allows all requests.",
   };
-  const store = sqlStore(new InSqlite(path, createWallClock()));
+  const store = shareStore<StoreProtocol>(new InRows(new InSqlite(path, createWallClock())));
   store.telemetryOf = createTelemetryOf(messages);
   return wrapStore(store, options);
 }

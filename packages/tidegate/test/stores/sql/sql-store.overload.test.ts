@@ -4,7 +4,8 @@ import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { createLimiter, fixedWindow } from "tidegate";
 import { wrapStore } from "tidegate/internal";
-import { sqlStore } from "../../../src/stores/sql/sql-store.ts";
+import { shareStore } from "../../../src/stores/share-store.ts";
+import { InRows } from "../../../src/stores/sql/sql-store.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { createManualTimer, settled } from "../../support/manual-timer.ts";
 
@@ -15,16 +16,19 @@ async function open(t: TestContext, isLocked = (_elapsedMs: number) => false) {
   const rows = new Map<string, string>();
   let elapsedMs = 0;
   t.mock.method(performance, "now", () => elapsedMs);
-  const store = sqlStore({
-    name: "the database",
-    timeoutMs: 250,
-    transact({ names, work }): undefined {
-      elapsedMs += 50;
-      const stored = new Map([...rows].filter(([name]) => names.includes(name)));
-      const skipped = new Set(isLocked(elapsedMs) ? ["k:api:busy"] : []);
-      for (const { name, text } of work(stored, clock.now(), skipped).changes) rows.set(name, text);
-    },
-  });
+  const store = shareStore(
+    new InRows({
+      name: "the database",
+      timeoutMs: 250,
+      transact({ names, work }): undefined {
+        elapsedMs += 50;
+        const stored = new Map([...rows].filter(([name]) => names.includes(name)));
+        const skipped = new Set(isLocked(elapsedMs) ? ["k:api:busy"] : []);
+        for (const { name, text } of work(stored, clock.now(), skipped).changes)
+          rows.set(name, text);
+      },
+    }),
+  );
   const limiter = createLimiter({
     store: wrapStore(store),
     policies: { api: { limits: [fixedWindow({ limit: 10, window: "1h" })] } },

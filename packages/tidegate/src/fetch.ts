@@ -1,0 +1,9 @@
+// The entry point "tidegate/fetch": limits any function from Request to Response: a handler, or an outgoing fetch.
+
+export type { KeyFunction } from "./middleware/core/options.ts";
+export type { WebOutcome } from "./middleware/core/web-exchange.ts";
+export { clientIp, decisionOf, type RateLimitOptions } from "./middleware/core/web-handler.ts";
+export { withRateLimit } from "./middleware/fetch.ts";
+export { limitFetch } from "./middleware/outgoing/limit-fetch.ts";
+export type { LimitFetchOptions } from "./middleware/outgoing/options.ts";
+export type { ApiQuota } from "./middleware/outgoing/quota-headers.ts";
