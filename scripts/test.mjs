@@ -16,7 +16,7 @@ const LONG_TESTS = [
   "test/project/package/*.test.ts",
   "test/project/docs/*.test.ts",
   "test/behaviour/**/*.test.ts",
-  "packages/tidegate/test/stores/{rows,sql}/*.test.ts",
+  "packages/tidegate/test/{sqlite*,stores/{rows,sql,cloudflare}/*}.test.ts",
   "packages/{server,simulator}/test/**/*.test.ts",
   ...TESTS,
 ];
@@ -35,8 +35,8 @@ const ONLY_LONG = [
   "packages/*/test/**/*.{many-*,large-*,cut-files,lost-batches,wrong-clock}.test.ts",
   "packages/server/test/{cli/ratelimit/*,node/peers/service-gossip.*,frontends/reuse-port.*}",
   "packages/simulator/test/{checks/*,envoys/*,simulate.*.test.ts}",
-  "packages/tidegate/test/stores/gossip/state-transfer/*",
-  "packages/tidegate/test/{middleware/nest,stores/rows/saved-store,stores/sql/in-objects}.test.ts",
+  "packages/tidegate/test/coordination/gossip/state-transfer/*",
+  "packages/tidegate/test/{middleware/nest,stores/rows/saved-store,stores/cloudflare/in-objects}.test.ts",
   "packages/tidegate/test/algorithms/algorithms.{answers,clock-steps,given-back,flags}.test.ts",
 ];
 /** None of these needs Redis. The tests of SQLite start other processes, which takes too long. */

@@ -2,7 +2,7 @@
 // Other clients of the Redis are not affected.
 
 import { createServer, connect as openSocket, type Server, type Socket } from "node:net";
-import { optionError, parseRedisUrl, redactRedisUrl, withPath } from "tidegate/validation";
+import { optionError, parseRedisUrl, redactRedisUrl, withPath } from "tidegate/internal/options";
 import type { FailingRedis } from "./failing-redis.ts";
 import { DemoError } from "./terminal.ts";
 

@@ -3,8 +3,8 @@
 // Loaded now: on a busy machine that can take the whole second that a store waits for its first connection.
 import "ioredis";
 import { createLimiter, type Limiter, type PolicyOptions, type Telemetry } from "tidegate";
+import { redactRedisUrl } from "tidegate/internal/options";
 import { redisStore } from "tidegate/redis";
-import { redactRedisUrl } from "tidegate/validation";
 import { DemoError, sayDuration } from "./terminal.ts";
 import { within } from "./timers.ts";
 

@@ -1,6 +1,6 @@
 // The tables of docs/configuration.md, from the declarations of the settings and from the table of algorithms.
 
-import { ALGORITHMS, type AlgorithmOption, joinWords } from "tidegate/validation";
+import { ALGORITHMS, type AlgorithmOption, joinWords } from "tidegate/internal/options";
 import { type Entries, notesOf, overrideEntries, type Schema } from "tidegate-schema";
 import { getDefault } from "valibot";
 import { entriesOf } from "../../packages/server/src/config/settings.ts";

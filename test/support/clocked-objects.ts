@@ -4,11 +4,11 @@
 import {
   answerCalls,
   type ObjectStorage,
-} from "../../packages/tidegate/src/stores/sql/counts-object.ts";
+} from "../../packages/tidegate/src/stores/cloudflare/counts-object.ts";
 import {
   SQLITE_TABLE,
   SWEEP_ROWS,
-} from "../../packages/tidegate/src/stores/sql/sqlite-statements.ts";
+} from "../../packages/tidegate/src/stores/rows/sqlite-statements.ts";
 
 export class TidegateCounts {
   readonly #storage: ObjectStorage;

@@ -2,7 +2,7 @@
 
 import { DatabaseSync } from "node:sqlite";
 import type { ObjectStorage } from "tidegate/cloudflare";
-import { SQLITE_TABLE } from "../../packages/tidegate/src/stores/sql/sqlite-statements.ts";
+import { SQLITE_TABLE } from "../../packages/tidegate/src/stores/rows/sqlite-statements.ts";
 
 /** @param sweeps whether expired rows are deleted. */
 export function createObjectStorage(sweeps = true): ObjectStorage {

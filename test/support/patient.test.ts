@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { manualClock } from "tidegate";
+import { Timeout } from "../../packages/tidegate/src/coordination/central/timeout.ts";
 import { systemTimer } from "../../packages/tidegate/src/runtime/system.ts";
-import { Timeout } from "../../packages/tidegate/src/stores/guarded/timeout.ts";
 import { extendTimeouts } from "./patient.ts";
 
 test("an extended timeout of 1 s lasts 30 s", (t) => {

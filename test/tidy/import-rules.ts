@@ -78,7 +78,7 @@ function serverProblems(path: string, imports: readonly Import[]): string[] {
     "tidegate-schema",
     "tidegate-schema/yaml",
     "tidegate-simulator",
-    "tidegate/validation",
+    "tidegate/internal/options",
   ];
   return imports.flatMap(({ specifier }) => {
     const target = resolve(path, specifier);

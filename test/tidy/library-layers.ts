@@ -10,21 +10,22 @@ export interface Layer {
 }
 
 /** The layers below the ports. */
-const CORE = [
-  "errors.ts",
-  "platform/",
-  "options/",
-  "algorithms/",
-  "policy/",
-  "decision.ts",
-  "decisions/",
-];
+const CORE = ["errors.ts", "platform/", "options/", "algorithms/", "policy/", "decisions/"];
 const DOWN = [...CORE, "ports/"];
 const BELOW_MIDDLEWARE = [...CORE, "limiter.ts", "runtime/", "calls/permit-wait.ts"];
 
 /** Only the files of a framework may import its packages. */
 function framework(name: string, packages: readonly string[]): Layer {
   return { files: [`middleware/${name}`], may: ["middleware/", ...BELOW_MIDDLEWARE], packages };
+}
+
+/** The entry point of a store joins it to its coordinations, so it stands above both. */
+function storeEntry(file: string, store: string, packages: readonly string[] = []): Layer {
+  return {
+    files: [file],
+    may: [...DOWN, "runtime/", store, "coordination/share-store.ts"],
+    packages,
+  };
 }
 
 /** Imports point down. If a layer needs anything else, the caller passes it. */
@@ -34,8 +35,7 @@ export const LAYERS: readonly Layer[] = [
   { files: ["options/"], may: ["errors.ts"], packages: [] },
   { files: ["algorithms/"], may: ["errors.ts", "options/"], packages: [] },
   { files: ["policy/"], may: ["errors.ts", "platform/", "options/", "algorithms/"], packages: [] },
-  { files: ["decision.ts"], may: ["options/", "algorithms/", "policy/"], packages: [] },
-  { files: ["decisions/"], may: ["algorithms/", "policy/", "decision.ts"], packages: [] },
+  { files: ["decisions/"], may: ["options/", "algorithms/", "policy/"], packages: [] },
   { files: ["limiter.ts"], may: CORE, packages: [] },
   { files: ["ports/"], may: [...CORE, "limiter.ts"], packages: [] },
   { files: ["runtime/"], may: ["platform/", "options/", "ports/"], packages: ["node:"] },
@@ -58,45 +58,33 @@ export const LAYERS: readonly Layer[] = [
   },
   {
     files: ["stores/redis/"],
-    may: [
-      ...DOWN,
-      "runtime/",
-      "stores/share-store.ts",
-      "stores/request-identity.ts",
-      "stores/part-answer.ts",
-    ],
+    may: [...DOWN, "runtime/", "stores/request-identity.ts", "stores/part-answer.ts"],
     packages: ["node:", "ioredis"],
   },
   {
     files: ["stores/sql/"],
-    may: [
-      ...DOWN,
-      "runtime/",
-      "stores/rows/row-batch.ts",
-      "stores/rows/limit-format.ts",
-      "stores/share-store.ts",
-      "stores/guarded/timeout.ts",
-    ],
+    may: [...DOWN, "runtime/", "stores/rows/"],
     packages: ["node:", "pg"],
   },
+  { files: ["stores/cloudflare/"], may: [...DOWN, "runtime/", "stores/rows/"], packages: [] },
   {
-    files: ["stores/share-store.ts"],
+    files: ["coordination/share-store.ts"],
     may: [
       ...DOWN,
       "runtime/",
       "stores/memory/memory-store.ts",
-      "stores/guarded/",
-      "stores/leasing/",
+      "coordination/central/",
+      "coordination/hybrid/",
     ],
     packages: [],
   },
-  { files: ["stores/guarded/"], may: DOWN, packages: [] },
-  { files: ["stores/leasing/"], may: [...DOWN, "stores/guarded/"], packages: [] },
+  { files: ["coordination/central/"], may: DOWN, packages: [] },
+  { files: ["coordination/hybrid/"], may: [...DOWN, "coordination/central/"], packages: [] },
   {
-    files: ["stores/gossip/index.ts", "stores/gossip/counts/counting-store.ts"],
+    files: ["coordination/gossip/index.ts", "coordination/gossip/counts/counting-store.ts"],
     may: [
       ...DOWN,
-      "stores/gossip/",
+      "coordination/gossip/",
       "runtime/",
       "stores/memory/memory-store.ts",
       "stores/rows/limit-format.ts",
@@ -104,29 +92,36 @@ export const LAYERS: readonly Layer[] = [
     packages: [],
   },
   {
-    files: ["stores/gossip/wire/state-page.ts", "stores/gossip/state-transfer/saved-gossip.ts"],
-    may: [...DOWN, "stores/gossip/", "stores/rows/"],
+    files: [
+      "coordination/gossip/wire/state-page.ts",
+      "coordination/gossip/state-transfer/saved-gossip.ts",
+    ],
+    may: [...DOWN, "coordination/gossip/", "stores/rows/"],
     packages: [],
   },
-  { files: ["stores/gossip/http/"], may: [...DOWN, "runtime/"], packages: ["node:"] },
+  { files: ["coordination/gossip/http/"], may: [...DOWN, "runtime/"], packages: ["node:"] },
   {
-    files: ["stores/gossip/wire/signed-transport.ts"],
-    may: [...DOWN, "stores/gossip/"],
+    files: ["coordination/gossip/wire/signed-transport.ts"],
+    may: [...DOWN, "coordination/gossip/"],
     packages: ["node:"],
   },
   {
-    files: ["stores/gossip/"],
+    files: ["coordination/gossip/"],
     may: [
       ...DOWN,
-      "stores/gossip/counts/counting-store.ts",
-      "stores/gossip/state-transfer/saved-gossip.ts",
-      "stores/gossip/wire/signed-transport.ts",
-      "stores/gossip/wire/state-page.ts",
+      "coordination/gossip/counts/counting-store.ts",
+      "coordination/gossip/state-transfer/saved-gossip.ts",
+      "coordination/gossip/wire/signed-transport.ts",
+      "coordination/gossip/wire/state-page.ts",
     ],
     packages: [],
   },
-  { files: ["fetch.ts"], may: ["middleware/"], packages: [] },
-  { files: ["validation.ts"], may: DOWN, packages: [] },
+  storeEntry("redis.ts", "stores/redis/"),
+  storeEntry("postgres.ts", "stores/sql/"),
+  storeEntry("sqlite.ts", "stores/sql/", ["node:"]),
+  storeEntry("cloudflare.ts", "stores/cloudflare/"),
+  { files: ["fetch.ts"], may: ["middleware/", "outgoing/"], packages: [] },
+  { files: ["internal/options.ts"], may: DOWN, packages: [] },
   { files: ["calls/"], may: [...DOWN, "limiter.ts", "runtime/"], packages: [] },
   {
     files: ["create-limiter.ts", "limiter-options.ts", "singleton.ts"],
@@ -144,25 +139,29 @@ export const LAYERS: readonly Layer[] = [
   framework("socket-io", ["socket.io"]),
   framework("ws", ["node:", "ws"]),
   {
-    files: ["middleware/drop-in/"],
+    files: ["drop-in/"],
     may: [...DOWN, "limiter.ts", "create-limiter.ts", "runtime/"],
     packages: [],
   },
   {
-    files: ["middleware/ai/"],
-    may: [...BELOW_MIDDLEWARE, "middleware/core/", "middleware/outgoing/"],
+    files: ["outgoing/ai/"],
+    may: [...BELOW_MIDDLEWARE, "middleware/core/", "outgoing/"],
     packages: [],
   },
   {
-    files: ["middleware/outgoing/"],
+    files: ["outgoing/"],
     may: [...BELOW_MIDDLEWARE, "middleware/core/", "calls/call-context.ts"],
     packages: [],
   },
   { files: ["middleware/"], may: BELOW_MIDDLEWARE, packages: [] },
   { files: ["opentelemetry/"], may: [...DOWN, "runtime/"], packages: [] },
-  { files: ["internal.ts"], may: [...DOWN, "calls/", "stores/", "runtime/"], packages: [] },
   {
-    files: ["internal-service.ts"],
+    files: ["internal/index.ts", "internal/redis.ts"],
+    may: [...DOWN, "calls/", "stores/", "coordination/", "runtime/"],
+    packages: [],
+  },
+  {
+    files: ["internal/service.ts"],
     may: [...DOWN, "calls/", "stores/", "runtime/", "middleware/core/denial-page.ts"],
     packages: [],
   },

@@ -3,7 +3,7 @@
 
 import { type CheckRequest, TidegateError } from "tidegate";
 import { fieldsOf, PendingCall, Timeout, type Timing } from "tidegate/internal";
-import { messageOf, requestError } from "tidegate/validation";
+import { messageOf, requestError } from "tidegate/internal/options";
 import { CONNECT_MS, type Endpoint, RejectedError } from "./endpoint.ts";
 import type { Mirror } from "./mirror.ts";
 import { type BatchAnswer, type BatchReply, MAX_BYTES, MAX_CALLS } from "./protocol.ts";

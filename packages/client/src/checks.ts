@@ -2,7 +2,7 @@
 
 import type { Decision, Limiter } from "tidegate";
 import { abortable, validateCallOptions } from "tidegate/internal";
-import { requestError } from "tidegate/validation";
+import { requestError } from "tidegate/internal/options";
 import type { Remote, RequestDenials } from "./remote.ts";
 import {
   bodiesWithIds,

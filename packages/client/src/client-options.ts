@@ -9,7 +9,7 @@ import {
   optionError,
   validateDuration,
   validateWord,
-} from "tidegate/validation";
+} from "tidegate/internal/options";
 import type { LocalFallback } from "./local-fallback.ts";
 import { IS_PROCESS } from "./runtime/platform.ts";
 

@@ -2,7 +2,7 @@
 
 import type { InternalTelemetry } from "tidegate/internal";
 import { Circuit, systemRandom, type Timing } from "tidegate/internal";
-import { messageOf } from "tidegate/validation";
+import { messageOf } from "tidegate/internal/options";
 import type { ClientSettings } from "./client-options.ts";
 import { type BatchReply, isRejection, type ServiceProblem } from "./protocol.ts";
 import { IS_PROCESS } from "./runtime/platform.ts";

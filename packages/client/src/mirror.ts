@@ -12,7 +12,7 @@ import {
   type Warning,
 } from "tidegate";
 import { EXACT_KEY_WARNING, type InternalTelemetry } from "tidegate/internal";
-import { countedKey, invalid, messageOf, show, unknownName } from "tidegate/validation";
+import { countedKey, invalid, messageOf, show, unknownName } from "tidegate/internal/options";
 import type { ClientSettings } from "./client-options.ts";
 import type { LocalFallback } from "./local-fallback.ts";
 import type { BatchAnswer, PolicyCatalog } from "./protocol.ts";

@@ -13,7 +13,7 @@ import {
   validateRequests,
   withoutId,
 } from "tidegate/internal";
-import { requestError } from "tidegate/validation";
+import { requestError } from "tidegate/internal/options";
 import { MAX_REQUESTS } from "./protocol.ts";
 
 /** One request, or a list. */

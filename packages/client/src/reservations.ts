@@ -10,7 +10,7 @@ import {
   validateCost,
   validateSettleOptions,
 } from "tidegate/internal";
-import { MAX_RECORD_MS, messageOf } from "tidegate/validation";
+import { MAX_RECORD_MS, messageOf } from "tidegate/internal/options";
 import type { Remote, RequestDenials } from "./remote.ts";
 import { durationBody, heldBody, listIn, requestsBody, withId } from "./request-bodies.ts";
 import { failOpen } from "./uncounted.ts";

@@ -2,7 +2,7 @@
 
 import type { CheckRequest, Decision, LimitDescription, PolicyDescription } from "tidegate";
 import { combineDecisions, costOf, createUnlimited } from "tidegate/internal";
-import { countedKey } from "tidegate/validation";
+import { countedKey } from "tidegate/internal/options";
 
 /** Time to retry for a denial without the service, and between two requests for a newer catalog. */
 export const RETRY_MS = 1_000;

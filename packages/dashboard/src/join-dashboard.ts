@@ -1,6 +1,6 @@
 import type { Limiter } from "tidegate";
 import { joinableOf, validateOptions } from "tidegate/internal";
-import { invalid, optionError } from "tidegate/validation";
+import { invalid, optionError } from "tidegate/internal/options";
 import { ApplicationNode } from "./application-node.ts";
 import { defaultName, isBuilding, serverlessVariable } from "./runtime/host.ts";
 

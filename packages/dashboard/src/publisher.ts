@@ -1,7 +1,7 @@
 // Keeps the policies of an application published, and follows the dashboard's settings of the history.
 
+import { messageOf } from "tidegate/internal/options";
 import type { RedisCommands } from "tidegate/internal/redis";
-import { messageOf } from "tidegate/validation";
 import {
   fingerprintOf,
   type Problems,

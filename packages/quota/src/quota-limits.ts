@@ -1,6 +1,6 @@
 // Turns a policy into the one token bucket that Envoy can enforce.
 
-import { type CompiledPolicy, hasTrait, type LimitSet } from "tidegate/validation";
+import { type CompiledPolicy, hasTrait, type LimitSet } from "tidegate/internal/options";
 
 /** A token bucket. A rate of Infinity allows all requests, and a rate of 0 none. */
 export interface QuotaLimit {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fixedWindow, tokenBucket } from "tidegate";
-import { readPolicy } from "tidegate/validation";
+import { readPolicy } from "tidegate/internal/options";
 import { quotaLimits } from "tidegate-quota";
 
 const bucket = tokenBucket({ capacity: 10, refill: "100/s" });

@@ -1,7 +1,7 @@
 // Schemas of maps and lists. They report all their problems. A key without a value, such as `overrides:` with only
 // comments below it, is an empty map or list.
 
-import { unknownKey } from "tidegate/validation";
+import { unknownKey } from "tidegate/internal/options";
 import * as v from "valibot";
 import {
   type OutputOf,

@@ -1,7 +1,12 @@
 // The schema of a list of limits. It follows from the library's table of algorithms.
 
 import type { Limit } from "tidegate";
-import { ALGORITHMS, type AlgorithmOption, MAX_LIMITS, validateLimit } from "tidegate/validation";
+import {
+  ALGORITHMS,
+  type AlgorithmOption,
+  MAX_LIMITS,
+  validateLimit,
+} from "tidegate/internal/options";
 import { described, list, optional, section, variant } from "./collections.ts";
 import { attempt, convert, type Schema } from "./parse.ts";
 import { type Check, checked, checkedText, withUnit, word } from "./values.ts";

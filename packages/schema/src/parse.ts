@@ -1,7 +1,7 @@
 // Runs a schema, and returns all its problems as data. Each problem travels inside an issue of valibot.
 
 import { TidegateError } from "tidegate";
-import { type FieldProblem, show } from "tidegate/validation";
+import { type FieldProblem, show } from "tidegate/internal/options";
 import * as v from "valibot";
 import { redactText } from "./redact.ts";
 
@@ -14,7 +14,7 @@ export type OutputOf<S extends Schema> = v.InferOutput<S>;
 /** The keys and indexes that lead to a value. */
 export type Path = readonly (string | number)[];
 
-/** A problem that a schema has found. `describeProblem` of "tidegate/validation" gives its message. */
+/** A problem that a schema has found. `describeProblem` of "tidegate/internal/options" gives its message. */
 export type SchemaProblem = FieldProblem & {
   /** Whether a file should point at the last key of the path, and not at its value. */
   readonly atKey?: boolean;

@@ -19,7 +19,7 @@ import {
   show,
   validateName,
   validateOverride,
-} from "tidegate/validation";
+} from "tidegate/internal/options";
 import { described, list, named, optional, section } from "./collections.ts";
 import { asWritten, LIMIT_EXAMPLE, limits } from "./limits.ts";
 import { attempt, type ReportProblem, refine, type Schema } from "./parse.ts";

@@ -7,7 +7,7 @@ import {
   validateDuration,
   validateNumber,
   validateWord,
-} from "tidegate/validation";
+} from "tidegate/internal/options";
 import * as v from "valibot";
 import { attempt, parsePart, type Schema, withRun } from "./parse.ts";
 

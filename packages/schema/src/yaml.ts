@@ -11,7 +11,7 @@ import {
   SCALAR_STYLE,
   YAMLException,
 } from "js-yaml";
-import { describeProblem } from "tidegate/validation";
+import { describeProblem } from "tidegate/internal/options";
 import type { FileProblem, Position } from "./file-problem.ts";
 import type { Path, SchemaProblem } from "./parse.ts";
 import { redactText } from "./redact.ts";

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { describeProblem } from "tidegate/validation";
+import { describeProblem } from "tidegate/internal/options";
 import * as v from "valibot";
 import {
   duration,

@@ -3,7 +3,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import type { OverrideOptions } from "tidegate";
-import { messageOf, show } from "tidegate/validation";
+import { messageOf, show } from "tidegate/internal/options";
 import { inSlices, nextTick, type Steps } from "tidegate-control/base";
 import { type FileProblem, formatProblem, notesOf } from "tidegate-schema";
 import { hasOwnAccess } from "./access/access-settings.ts";

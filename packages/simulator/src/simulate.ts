@@ -2,7 +2,7 @@
 // limiter that sees every request runs beside them, for comparison.
 
 import type { Random } from "tidegate/internal";
-import { invalid } from "tidegate/validation";
+import { invalid } from "tidegate/internal/options";
 import { Checkers } from "./checks/checkers.ts";
 import { EnvoyRun } from "./envoys/envoy-run.ts";
 import { Meter } from "./measure/meter.ts";

@@ -22,7 +22,7 @@ import {
   streamed,
   USER,
   usage,
-} from "../../../packages/tidegate/test/middleware/ai/support.ts";
+} from "../../../packages/tidegate/test/outgoing/ai/support.ts";
 import { eventually } from "../../support/eventually.ts";
 import { fc } from "../../support/fast-check.ts";
 import { sized } from "../../support/size.ts";

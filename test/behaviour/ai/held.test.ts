@@ -10,7 +10,7 @@ import {
   sse,
   USER,
   usage,
-} from "../../../packages/tidegate/test/middleware/ai/support.ts";
+} from "../../../packages/tidegate/test/outgoing/ai/support.ts";
 
 const limits = [fixedWindow({ unit: "microdollars", limit: 1_000_000, window: "36500d" })];
 const policies = { user: { limits } };

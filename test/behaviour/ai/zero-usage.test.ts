@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { createServer } from "node:http";
 import { test } from "node:test";
-import { setUp, usage } from "../../../packages/tidegate/test/middleware/ai/support.ts";
+import { setUp, usage } from "../../../packages/tidegate/test/outgoing/ai/support.ts";
 import { CLIENTS, listen, model } from "./clients.ts";
 
 const choices = [

@@ -3,7 +3,7 @@
 import { type CoordinationName, createLimiter, manualClock } from "tidegate";
 import { gossip, type Transport } from "tidegate/gossip";
 import { type StoreProtocol, shareStore, wrapStore } from "tidegate/internal";
-import { shareStore } from "../../../packages/tidegate/src/stores/share-store.ts";
+import { shareStore } from "../../../packages/tidegate/src/coordination/share-store.ts";
 import type { RowDatabase } from "../../../packages/tidegate/src/stores/sql/row-database.ts";
 import { InRows } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
 

@@ -10,10 +10,10 @@ import {
   shareStore,
   wrapStore,
 } from "tidegate/internal";
-import { readMessage } from "../../../packages/tidegate/src/stores/gossip/wire/read-message.ts";
-import { answerCalls } from "../../../packages/tidegate/src/stores/sql/counts-object.ts";
-import { InObjects } from "../../../packages/tidegate/src/stores/sql/in-objects.ts";
-import { REPLACE_ROW } from "../../../packages/tidegate/src/stores/sql/sqlite-statements.ts";
+import { readMessage } from "../../../packages/tidegate/src/coordination/gossip/wire/read-message.ts";
+import { answerCalls } from "../../../packages/tidegate/src/stores/cloudflare/counts-object.ts";
+import { InObjects } from "../../../packages/tidegate/src/stores/cloudflare/in-objects.ts";
+import { REPLACE_ROW } from "../../../packages/tidegate/src/stores/rows/sqlite-statements.ts";
 import { eventually } from "../../support/eventually.ts";
 import { openManualRedis, setRedisClock } from "../../support/manual-redis.ts";
 import { createObjectStorage } from "../../support/object-storage.ts";

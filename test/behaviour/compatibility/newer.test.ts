@@ -8,7 +8,7 @@ import { createLimiter } from "tidegate";
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
 import { createClient, localFallback } from "tidegate-client";
 import { VERSION_LENGTH } from "../../../packages/control/src/cluster/cluster.ts";
-import { InObjects } from "../../../packages/tidegate/src/stores/sql/in-objects.ts";
+import { InObjects } from "../../../packages/tidegate/src/stores/cloudflare/in-objects.ts";
 import { eventually } from "../../support/eventually.ts";
 import { patient } from "../../support/patient.ts";
 import { type RedisServer, withoutRedis } from "../../support/redis-server.ts";

@@ -65,7 +65,7 @@ faultSuite(
       return { reason: /readonly.*let this process write/, repair: () => setVersion(2) };
     },
     full: {
-      file: "packages/tidegate/test/stores/sql/sqlite.faults.test.ts",
+      file: "packages/tidegate/test/sqlite.faults.test.ts",
       test: "a full disk fails calls",
     },
     restart: "no server",

@@ -9,7 +9,7 @@ import { redisStore } from "tidegate/redis";
 import {
   brief,
   createGuardedLimiter,
-} from "../../../packages/tidegate/test/stores/guarded/guarded-limiter.ts";
+} from "../../../packages/tidegate/test/coordination/central/guarded-limiter.ts";
 import { settled } from "../../../packages/tidegate/test/support/manual-timer.ts";
 import { splitId } from "../../../packages/tidegate/test/support/split-id.ts";
 import { eventually } from "../../support/eventually.ts";

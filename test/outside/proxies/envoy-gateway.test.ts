@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type TestContext, test } from "node:test";
-import { parseDuration } from "tidegate/validation";
+import { parseDuration } from "tidegate/internal/options";
 import { parse } from "yaml";
 import { startRatelimit } from "../../../packages/server/test/cli/ratelimit-support.ts";
 import { requestOf } from "../../../packages/server/test/frontends/envoy/support.ts";

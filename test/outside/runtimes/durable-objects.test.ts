@@ -8,7 +8,7 @@ import { after, test } from "node:test";
 import type { Clock, Decision } from "tidegate";
 import { durableObjectStore, type ObjectBinding } from "tidegate/cloudflare";
 import { unwrapStore } from "tidegate/internal";
-import { InObjects } from "../../../packages/tidegate/src/stores/sql/in-objects.ts";
+import { InObjects } from "../../../packages/tidegate/src/stores/cloudflare/in-objects.ts";
 import { libraryWorld, untilIdle } from "../../behaviour/combinations/library-worlds.ts";
 import { findFault } from "../../behaviour/combinations/run-history.ts";
 import { equalsMemory } from "../../behaviour/integration/database-suites.ts";

@@ -136,7 +136,7 @@ test("every entry point can be imported in plain Node and works", async (t) => {
     "tidegate/ai",
     "tidegate/opentelemetry",
     "tidegate-simulator",
-    "tidegate/validation",
+    "tidegate/internal/options",
     "tidegate-server",
     "proto",
   ];

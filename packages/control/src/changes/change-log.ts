@@ -3,7 +3,7 @@
 
 import { hash } from "node:crypto";
 import type { LimitStatus } from "tidegate";
-import { canonicalKey, LargeMap } from "tidegate/validation";
+import { canonicalKey, LargeMap } from "tidegate/internal/options";
 import { toIso, toMs } from "../base/dates.ts";
 import type { Steps } from "../base/timers.ts";
 import { DIGEST_RANGE, type LogEntry, type LogPage, PAGE_BYTES } from "../cluster/cluster.ts";

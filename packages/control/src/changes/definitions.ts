@@ -2,7 +2,7 @@
 // in words.
 
 import type { Limit, OverrideOptions, PolicyOptions } from "tidegate";
-import { describeLimit, validateLimit, writtenLimits } from "tidegate/validation";
+import { describeLimit, validateLimit, writtenLimits } from "tidegate/internal/options";
 import { toIso, toMs } from "../base/dates.ts";
 
 export type PolicyDefinition = Omit<PolicyOptions, "overrides">;

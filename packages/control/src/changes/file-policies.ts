@@ -2,7 +2,7 @@
 
 import { createHash, hash } from "node:crypto";
 import type { OverrideOptions, PolicyOptions } from "tidegate";
-import { type CompiledPolicy, canonicalKey, LargeMap } from "tidegate/validation";
+import { type CompiledPolicy, canonicalKey, LargeMap } from "tidegate/internal/options";
 import type { Steps } from "../base/timers.ts";
 import type { Change } from "./change-log.ts";
 import { defineOverride, definePolicy, type PolicyDefinition } from "./definitions.ts";

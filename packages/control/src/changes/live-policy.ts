@@ -2,7 +2,7 @@
 
 import type { CoordinationName, OverrideOptions } from "tidegate";
 import type { PolicyEntries } from "tidegate/internal";
-import { type CompiledPolicy, compilePolicy, optionError } from "tidegate/validation";
+import { type CompiledPolicy, compilePolicy, optionError } from "tidegate/internal/options";
 import type { Steps } from "../base/timers.ts";
 import type { Change } from "./change-log.ts";
 import type { PolicyDefinition } from "./definitions.ts";

@@ -1,7 +1,7 @@
 // Builds one policy from the file and from the changes that fit it. Keeps the problems with the other changes.
 
 import type { OverrideOptions } from "tidegate";
-import { canonicalKey, messageOf } from "tidegate/validation";
+import { canonicalKey, messageOf } from "tidegate/internal/options";
 import type { Steps } from "../base/timers.ts";
 import { type Change, type ChangeLog, endOf } from "./change-log.ts";
 import { defineOverride, type PolicyDefinition, untilOf } from "./definitions.ts";

@@ -1,8 +1,8 @@
 // Nodes that share a Redis. It has the primary copy of the log, and the names of the nodes. Nodes store their reports
 // only while somebody watches them. All keys are in one slot.
 
+import { messageOf } from "tidegate/internal/options";
 import type { RedisCommands } from "tidegate/internal/redis";
-import { messageOf } from "tidegate/validation";
 import { type ClaimPage, PAGE_ENTRIES, RETENTION_MS } from "tidegate-quota";
 import { sleep, type Timers, within } from "../base/timers.ts";
 import {

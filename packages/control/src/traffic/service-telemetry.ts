@@ -16,7 +16,7 @@ import {
   DEGRADED_MODES,
   listCounters,
   REMAINING_BOUNDS,
-} from "tidegate/validation";
+} from "tidegate/internal/options";
 import { toMs } from "../base/dates.ts";
 import type { Logger } from "../base/logger.ts";
 import { PlainHistogram } from "../base/plain-histogram.ts";

@@ -5,7 +5,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { brotliCompressSync } from "node:zlib";
-import { countedKey } from "tidegate/validation";
+import { countedKey } from "tidegate/internal/options";
 import { openFrontends } from "../../../../test/behaviour/combinations/service-frontends.ts";
 import { ACCESS, TOKEN } from "../../../../test/behaviour/combinations/service-world.ts";
 import { eventually } from "../../../../test/support/eventually.ts";

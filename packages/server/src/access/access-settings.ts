@@ -1,7 +1,7 @@
 // The section `access`, and the tokens in environment variables. The settings keep only hashes of tokens, and no
 // problem shows a value that could be a token.
 
-import { describeProblem, didYouMean, formatPath, show } from "tidegate/validation";
+import { describeProblem, didYouMean, formatPath, show } from "tidegate/internal/options";
 import {
   convert,
   described,

@@ -3,7 +3,7 @@
 import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import type { Limiter } from "tidegate";
-import { show } from "tidegate/validation";
+import { show } from "tidegate/internal/options";
 import type { Logger } from "tidegate-control/base";
 import { ProblemError } from "../base/problem.ts";
 import { RANK } from "../net/account.ts";

@@ -1,7 +1,7 @@
 // Formats durations, shares and numbers for people.
 
 import type { Cost } from "tidegate";
-import { sayNumber } from "tidegate/validation";
+import { sayNumber } from "tidegate/internal/options";
 
 export { sayNumber };
 

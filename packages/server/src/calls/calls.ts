@@ -11,8 +11,8 @@ import type {
   Requests,
   Reservation,
 } from "tidegate";
+import { type ReserveHints, requestError } from "tidegate/internal/options";
 import { awaitPermit } from "tidegate/internal/service";
-import { type ReserveHints, requestError } from "tidegate/validation";
 import type { GenericSchema } from "valibot";
 import type { Access } from "../access/access.ts";
 import type { Caller, Permission } from "../access/caller.ts";

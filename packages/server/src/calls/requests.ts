@@ -9,7 +9,7 @@ import {
   MAX_RECORD_MS,
   MAX_UNITS,
   OUTCOMES,
-} from "tidegate/validation";
+} from "tidegate/internal/options";
 import * as v from "valibot";
 import { about, flag, optionalOf, resource } from "../base/json-schemas.ts";
 

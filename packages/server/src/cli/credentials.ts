@@ -4,7 +4,7 @@
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { createSecureContext } from "node:tls";
-import { messageOf } from "tidegate/validation";
+import { messageOf } from "tidegate/internal/options";
 import { CommandError, type Context } from "./context.ts";
 
 /** The token of a client as a header, and its certificates in PEM. */

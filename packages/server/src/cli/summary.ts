@@ -1,7 +1,7 @@
 // Describes a configuration, for the banner and for `tidegate config check`.
 
 import type { PolicyOptions } from "tidegate";
-import { formatPeerAddress, parseDuration, redactRedisUrl } from "tidegate/validation";
+import { formatPeerAddress, parseDuration, redactRedisUrl } from "tidegate/internal/options";
 import { summarizeLimits } from "tidegate-control";
 import { sayDuration, sayFirst, sayNumber, sayPercent } from "../base/words.ts";
 import type { Configuration } from "../configuration.ts";

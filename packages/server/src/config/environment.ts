@@ -1,7 +1,7 @@
 // Environment variables, which override the file. The environment is a parameter: only the command line reads
 // `process.env`.
 
-import { describeProblem, nearest } from "tidegate/validation";
+import { describeProblem, nearest } from "tidegate/internal/options";
 import { notesOf, parse } from "tidegate-schema";
 import type { Setting } from "./settings.ts";
 

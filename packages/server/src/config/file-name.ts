@@ -1,6 +1,6 @@
 // The name of a file in a setting. Messages show its full path, so it must not be a secret in the wrong place.
 
-import { show } from "tidegate/validation";
+import { show } from "tidegate/internal/options";
 import { convert, type Keywords, type Schema, text } from "tidegate-schema";
 
 /** Rejects a URL, which may have a password, and a PEM string, which may be a private key. */

@@ -2,7 +2,7 @@
 
 import { readFileSync, statSync } from "node:fs";
 import { resolve } from "node:path";
-import { show } from "tidegate/validation";
+import { show } from "tidegate/internal/options";
 import { type FileProblem, whyUnreadable } from "tidegate-schema";
 import { CONFIG_VARIABLE, type Environment } from "./environment.ts";
 import { readVersionOf } from "./watch-files.ts";

@@ -2,7 +2,7 @@
 // completes and checks its part. The load remembers the origin of each value for the messages.
 
 import { resolve } from "node:path";
-import { describeProblem } from "tidegate/validation";
+import { describeProblem } from "tidegate/internal/options";
 import {
   type Entries,
   type FileProblem,

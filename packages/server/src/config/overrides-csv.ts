@@ -3,7 +3,7 @@
 import { isUtf8 } from "node:buffer";
 import { CsvError, parse } from "csv-parse/sync";
 import type { OverrideOptions } from "tidegate";
-import { show } from "tidegate/validation";
+import { show } from "tidegate/internal/options";
 import { toIso } from "tidegate-control/base";
 
 const COLUMNS = ["key", "plan", "until"] as const;

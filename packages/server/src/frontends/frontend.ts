@@ -1,7 +1,7 @@
 // A frontend: one way in which requests reach the service. It parses a request, asks the table of calls, and writes the
 // answer. It never decides anything.
 
-import type { FieldProblem } from "tidegate/validation";
+import type { FieldProblem } from "tidegate/internal/options";
 import type { KeyForm, ProposedPolicy } from "tidegate-control";
 import type { Entries, SectionOf } from "tidegate-schema";
 import type { Access } from "../access/access.ts";

@@ -1,6 +1,6 @@
 // The list of frontends.
 
-import { invalid } from "tidegate/validation";
+import { invalid } from "tidegate/internal/options";
 import { findMisfit, type PolicyRules, type ProposedPolicy } from "tidegate-control";
 import type { SectionOf } from "tidegate-schema";
 import type { Feature } from "../config/loading.ts";

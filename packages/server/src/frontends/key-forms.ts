@@ -1,7 +1,12 @@
 // The keys that forward auth and Envoy rules join from several parts. Their forms show if an override can ever match.
 
 import { posix } from "node:path";
-import { addressKey, countedKey, DEFAULT_IPV6_PREFIX, MAX_KEY_LENGTH } from "tidegate/validation";
+import {
+  addressKey,
+  countedKey,
+  DEFAULT_IPV6_PREFIX,
+  MAX_KEY_LENGTH,
+} from "tidegate/internal/options";
 import type { KeyForm } from "tidegate-control";
 
 /** A part of a key. The name of a header is in lower case. */

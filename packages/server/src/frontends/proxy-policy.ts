@@ -1,6 +1,12 @@
 // The policies that a proxy can enforce, through forward auth or through Envoy's rate limit filter.
 
-import { didYouMean, type FieldPath, type FieldProblem, hasTrait, show } from "tidegate/validation";
+import {
+  didYouMean,
+  type FieldPath,
+  type FieldProblem,
+  hasTrait,
+  show,
+} from "tidegate/internal/options";
 import { allLimitsOf, type ProposedPolicy } from "tidegate-control";
 
 /** The settings with which a forward auth endpoint or a rule uses its policy. */

@@ -1,6 +1,6 @@
 // The demands of `reusePort`. The kernel gives each connection to any of the services, so all must answer alike.
 
-import type { FieldProblem } from "tidegate/validation";
+import type { FieldProblem } from "tidegate/internal/options";
 import { allLimitsOf, type ProposedPolicy } from "tidegate-control";
 import type { Feature } from "../config/loading.ts";
 import { needsStore } from "../node/store/store-settings.ts";

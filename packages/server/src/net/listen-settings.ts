@@ -1,7 +1,7 @@
 // The settings of the address and the ports that the service listens on.
 
 import { isIP } from "node:net";
-import { isHostName, optionError } from "tidegate/validation";
+import { isHostName, optionError } from "tidegate/internal/options";
 import { checked, flag, optional, type SectionOf, section } from "tidegate-schema";
 
 /** An IP address or a host name, without a port. */

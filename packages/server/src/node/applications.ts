@@ -2,8 +2,8 @@
 // changes for those of a removed policy. Only one with `applications: true` shows them.
 
 import { isDeepStrictEqual } from "node:util";
+import { messageOf } from "tidegate/internal/options";
 import type { RedisCommands } from "tidegate/internal/redis";
-import { messageOf } from "tidegate/validation";
 import {
   type Follower,
   NO_POLICIES,

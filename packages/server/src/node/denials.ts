@@ -1,7 +1,7 @@
 // The denials of a node: their ids, and their log if it is configured.
 
 import type { CheckRequest, Cost, Decision } from "tidegate";
-import { countedKey } from "tidegate/validation";
+import { countedKey } from "tidegate/internal/options";
 import type { ServiceTelemetry } from "tidegate-control";
 import type { Timers } from "tidegate-control/base";
 import type { TelemetrySettings } from "../telemetry/telemetry-settings.ts";

@@ -9,8 +9,8 @@ import {
   memoryStore,
 } from "tidegate";
 import type { StoreProtocol, Timer } from "tidegate/internal";
+import { reasonOf, redactRedisUrl } from "tidegate/internal/options";
 import { unwrapStore, wrapStore } from "tidegate/internal/service";
-import { reasonOf, redactRedisUrl } from "tidegate/validation";
 import {
   factsOf,
   ROTATE_EVERY_MS,

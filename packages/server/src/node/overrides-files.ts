@@ -2,7 +2,7 @@
 
 import { readFileSync, statSync } from "node:fs";
 import type { OverrideOptions, PolicyOptions } from "tidegate";
-import { canonicalKey, describeProblem, didYouMean, show } from "tidegate/validation";
+import { canonicalKey, describeProblem, didYouMean, show } from "tidegate/internal/options";
 import { overrideEntries, parsePart, type ReportProblem, whyUnreadable } from "tidegate-schema";
 import { MAX_FILE_BYTES } from "../config/find-file.ts";
 import type { Loading } from "../config/loading.ts";

@@ -1,7 +1,7 @@
 // The policies of the file, and their checks against the other settings.
 
 import type { CoordinationName, Limit, PolicyOptions } from "tidegate";
-import { didYouMean, parseDuration, show } from "tidegate/validation";
+import { didYouMean, parseDuration, show } from "tidegate/internal/options";
 import type { PolicySource } from "tidegate-control";
 import { systemTimers, toMs } from "tidegate-control/base";
 import {

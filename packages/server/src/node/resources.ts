@@ -1,7 +1,7 @@
 // The JSON of the admin API and of /readyz, for the service, the commands and the dashboard.
 
 import type { Limit } from "tidegate";
-import { COORDINATIONS } from "tidegate/validation";
+import { COORDINATIONS } from "tidegate/internal/options";
 import { CHANGE_KINDS } from "tidegate-control";
 import { limit, overrideEntries, policyEntries, section } from "tidegate-schema";
 import * as v from "valibot";

@@ -2,7 +2,7 @@
 // must not write a line for every request.
 
 import { TidegateError } from "tidegate";
-import { reasonOf } from "tidegate/validation";
+import { reasonOf } from "tidegate/internal/options";
 import type { Logger, Timers } from "tidegate-control/base";
 
 const QUIET_MS = 10_000;

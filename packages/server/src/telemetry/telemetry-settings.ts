@@ -1,6 +1,6 @@
 // The settings of the log and of tracing.
 
-import { optionError } from "tidegate/validation";
+import { optionError } from "tidegate/internal/options";
 import { checked, optional, type SectionOf, section, whole, word } from "tidegate-schema";
 import { fileName } from "../config/file-name.ts";
 

@@ -12,7 +12,7 @@ import {
   slidingWindow,
   tokenBucket,
 } from "tidegate";
-import { describeLimit } from "tidegate/validation";
+import { describeLimit } from "tidegate/internal/options";
 import { sayDuration } from "../../src/base/words.ts";
 import { writeBanner } from "../../src/cli/serve/banner.ts";
 import { sayPolicies } from "../../src/cli/summary.ts";

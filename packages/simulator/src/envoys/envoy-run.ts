@@ -1,6 +1,6 @@
 // Runs a configuration with `envoys`: simulated Envoys decide the requests, by the shares that real quota nodes assign.
 
-import { readPolicy } from "tidegate/validation";
+import { readPolicy } from "tidegate/internal/options";
 import {
   COUNTED_MS,
   memoryClaimLog,

@@ -1,6 +1,6 @@
 // A stream of traffic in a file can name a log. Its requests replace it.
 
-import { show } from "tidegate/validation";
+import { show } from "tidegate/internal/options";
 import {
   convert,
   list,

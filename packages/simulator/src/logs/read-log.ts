@@ -9,7 +9,7 @@ import {
   MAX_KEY_LENGTH,
   MAX_UNITS,
   show,
-} from "tidegate/validation";
+} from "tidegate/internal/options";
 import type { ReplayedRequest } from "../scenario/replay.ts";
 import { createLineReader, type LineFields } from "./log-lines.ts";
 import { INSTANTS, parseInstant } from "./parse-instant.ts";

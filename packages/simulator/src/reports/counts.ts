@@ -1,7 +1,7 @@
 // Formats counts and limits, for reports and for the messages of checks.
 
 import type { Limit, PolicyOptions } from "tidegate";
-import { describeLimit } from "tidegate/validation";
+import { describeLimit } from "tidegate/internal/options";
 
 /** Formats a count: "0 keys", "1 key", "12,727 keys". */
 export function sayCount(count: number, noun: string): string {

@@ -1,7 +1,7 @@
 // The rows of a report's table, for the terminal and the HTML page. docs/simulation.md explains each.
 
 import type { Source } from "tidegate";
-import { sayNumber } from "tidegate/validation";
+import { sayNumber } from "tidegate/internal/options";
 import { sum } from "../world/sums.ts";
 import type {
   CheckResult,

@@ -1,6 +1,6 @@
 // The sentences that open the HTML page of a report, and each of its charts.
 
-import { sayNumber } from "tidegate/validation";
+import { sayNumber } from "tidegate/internal/options";
 import { sum } from "../world/sums.ts";
 import { sayCount } from "./counts.ts";
 import type { ConfigurationReport, Report } from "./report.ts";

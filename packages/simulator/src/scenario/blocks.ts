@@ -1,7 +1,7 @@
 // Schemas that several parts of a scenario use. They return values as they are written, so their types are those that
 // users write. Each part then has a function that compares it with the other parts, and fills in its defaults.
 
-import { optionError, parseDuration } from "tidegate/validation";
+import { optionError, parseDuration } from "tidegate/internal/options";
 import {
   asWritten,
   checked,

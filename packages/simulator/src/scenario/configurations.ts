@@ -3,7 +3,7 @@
 import { createLimiter, type PolicyOptions } from "tidegate";
 import type { GossipOptions } from "tidegate/gossip";
 import { type CompiledLimit, validateGossip } from "tidegate/internal";
-import { type CompiledPolicy, hasTrait, type LimitSet } from "tidegate/validation";
+import { type CompiledPolicy, hasTrait, type LimitSet } from "tidegate/internal/options";
 import {
   attempt,
   below,

@@ -1,6 +1,6 @@
 // The faults of a scenario. Two faults of one kind must not overlap on a node: only one could apply.
 
-import { show, validateNumber } from "tidegate/validation";
+import { show, validateNumber } from "tidegate/internal/options";
 import {
   attempt,
   below,

@@ -1,6 +1,6 @@
 // The nodes of a scenario, and their regions.
 
-import { show } from "tidegate/validation";
+import { show } from "tidegate/internal/options";
 import {
   decimal,
   named,

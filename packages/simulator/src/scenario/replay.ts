@@ -1,7 +1,7 @@
 // Recorded requests, such as those of an access log, and their preparation for a replay.
 
 import { validateCost, validateKey } from "tidegate/internal";
-import { optionError } from "tidegate/validation";
+import { optionError } from "tidegate/internal/options";
 import {
   asWritten,
   attempt,

@@ -5,7 +5,7 @@ import {
   type FieldProblem,
   formatPath,
   validateDuration,
-} from "tidegate/validation";
+} from "tidegate/internal/options";
 import {
   asWritten,
   convert,

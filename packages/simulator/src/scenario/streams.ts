@@ -1,7 +1,7 @@
 // The streams of requests in the traffic of a scenario.
 
 import type { Cost } from "tidegate";
-import { optionError, show } from "tidegate/validation";
+import { optionError, show } from "tidegate/internal/options";
 import {
   below,
   checked,

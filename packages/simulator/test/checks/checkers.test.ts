@@ -12,7 +12,7 @@ import {
   tokenBucket,
 } from "tidegate";
 import { type CheckResult, type Scenario, VirtualTime, validateScenario } from "tidegate-simulator";
-import type { Decision, Source } from "../../../tidegate/src/decision.ts";
+import type { Decision, Source } from "../../../tidegate/src/decisions/decision.ts";
 import type { GossipStatus } from "../../../tidegate/src/ports/telemetry.ts";
 import { numbersOf } from "../../../tidegate/test/support/numbers-of.ts";
 import { Checkers } from "../../src/checks/checkers.ts";

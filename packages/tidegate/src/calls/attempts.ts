@@ -1,7 +1,7 @@
 // One attempt of schedule() to get a turn: reserves, and waits until the slot of a leaky bucket is due.
 
 import { hasTrait } from "../algorithms/algorithms.ts";
-import { createBlocked, type Decision } from "../decision.ts";
+import { createBlocked, type Decision } from "../decisions/decision.ts";
 import type {
   CheckRequest,
   LimitDescription,

@@ -1,7 +1,12 @@
 // Lets a limiter report the unreached thresholds of a denied key once in a period. A denial writes nothing, so the
 // store cannot do that. See docs/decisions/0082-thresholds.md.
 
-import { type Decision, type StoreDecision, withCrossed, withUnreached } from "../decision.ts";
+import {
+  type Decision,
+  type StoreDecision,
+  withCrossed,
+  withUnreached,
+} from "../decisions/decision.ts";
 import { ownCopy } from "../policy/counted-key.ts";
 import type { Crossing } from "../policy/crossings.ts";
 

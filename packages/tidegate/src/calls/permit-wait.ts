@@ -1,8 +1,8 @@
 // Lets a request wait briefly for a permit. A response leaves before its permit is back in the store, so a caller who
 // keeps a concurrency limit would otherwise be denied now and then. Middlewares and the service's `guard` use it.
 
-import type { Decision } from "../decision.ts";
 import { indexOf } from "../decisions/combine.ts";
+import type { Decision } from "../decisions/decision.ts";
 import type { CheckRequest, Limiter, Requests, ScheduleOptions, Work } from "../limiter.ts";
 import { IS_WORKER } from "../platform/node-module.ts";
 import { memoize } from "../policy/memoize.ts";

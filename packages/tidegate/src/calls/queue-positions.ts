@@ -1,7 +1,7 @@
 // Turns across processes: when the head of a queue asks the limiter again, and for how long the store keeps its
 // position meanwhile. See docs/decisions/0081-turns-across-processes.md.
 
-import type { Decision } from "../decision.ts";
+import type { Decision } from "../decisions/decision.ts";
 import { MAX_WAIT_MS } from "../options/duration.ts";
 import {
   type CheckRequest,

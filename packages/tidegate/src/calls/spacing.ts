@@ -1,7 +1,7 @@
 // Keeps the jobs of a leaky bucket apart after a busy moment. The store spaces their slots, but a process that was busy
 // finds several slots due at once. So a job that starts late holds back the next job of its key.
 
-import { isCounted } from "../decision.ts";
+import { isCounted } from "../decisions/decision.ts";
 import type { CheckRequest, PolicyDescription, Reservation } from "../limiter.ts";
 import { costOf } from "../policy/limit-set.ts";
 import { BACKGROUND, type Timer } from "../ports/timer.ts";

@@ -4,7 +4,7 @@
 // free.
 
 import { LinkedList } from "../algorithms/linked-list.ts";
-import type { Decision } from "../decision.ts";
+import type { Decision } from "../decisions/decision.ts";
 import type { Timer } from "../ports/timer.ts";
 
 export interface WaitQueue {

@@ -1,6 +1,6 @@
 // Combines the decisions of several parts into one.
 
-import { type Decision, isCounted, type Source } from "../decision.ts";
+import { type Decision, isCounted, type Source } from "./decision.ts";
 
 /** If all parts are allowed, the one with the lowest rank is the most restrictive. */
 type Rank = (decision: Decision, index: number) => number;

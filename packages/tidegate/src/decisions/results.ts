@@ -1,8 +1,8 @@
 // The results of a limiter's calls, besides a plain decision.
 
 import type { AlgorithmName } from "../algorithms/algorithms.ts";
-import type { Decision, LimitStatus } from "../decision.ts";
 import type { CheckRequest } from "../policy/request.ts";
+import type { Decision, LimitStatus } from "./decision.ts";
 import type { LimitUsage } from "./usage.ts";
 
 /** One limit of a policy, for headers and status pages. */

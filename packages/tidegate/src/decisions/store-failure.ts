@@ -1,8 +1,8 @@
 // The decisions of policies that allow or deny without a count while their store is unavailable.
 
 import { freshState } from "../algorithms/key-state.ts";
-import { createDecision, type Decision } from "../decision.ts";
 import { isNever, type Policy } from "../policy/policy.ts";
+import { createDecision, type Decision } from "./decision.ts";
 
 /** Creates the decision of a policy that fails open, with the numbers of an unused key. */
 export function createFailOpen(policy: Policy, key: string, cost: number, now: number): Decision {

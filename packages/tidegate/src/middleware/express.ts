@@ -1,7 +1,7 @@
 // "tidegate/express": a middleware for Express.
 
 import type { NextFunction, Request, RequestHandler, Response } from "express";
-import type { Decision } from "../decision.ts";
+import type { Decision } from "../decisions/decision.ts";
 import { denialAnswer } from "./core/denial-page.ts";
 import { follow, Guard } from "./core/guard.ts";
 import type { CommonOptions, HeaderOptions } from "./core/options.ts";

@@ -1,7 +1,7 @@
 // "tidegate/fastify": a plugin and a hook for Fastify.
 
 import type { FastifyPluginCallback, FastifyReply, FastifyRequest } from "fastify";
-import type { Decision } from "../decision.ts";
+import type { Decision } from "../decisions/decision.ts";
 import { TidegateError } from "../errors.ts";
 import { validateWord } from "../options/options.ts";
 import { denialAnswer } from "./core/denial-page.ts";

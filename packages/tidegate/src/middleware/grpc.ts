@@ -8,7 +8,7 @@ import {
   status,
 } from "@grpc/grpc-js";
 import { outcomeOfError } from "../algorithms/adaptive/outcomes.ts";
-import type { Decision } from "../decision.ts";
+import type { Decision } from "../decisions/decision.ts";
 import { optionError } from "../options/options.ts";
 import { sharedByCopies } from "../platform/shared-by-copies.ts";
 import { dateAfter } from "../runtime/system-clock.ts";

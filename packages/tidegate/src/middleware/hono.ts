@@ -2,7 +2,7 @@
 
 import type { Context, MiddlewareHandler, Next } from "hono";
 import { outcomeOfError } from "../algorithms/adaptive/outcomes.ts";
-import type { Decision } from "../decision.ts";
+import type { Decision } from "../decisions/decision.ts";
 import { sharedByCopies } from "../platform/shared-by-copies.ts";
 import { type Framework, Guard, headersOf } from "./core/guard.ts";
 import type { CommonOptions, HeaderOptions, ProxyOptions } from "./core/options.ts";

@@ -1,7 +1,7 @@
 // "tidegate/koa": a middleware for Koa.
 
 import type { ParameterizedContext as Context, Middleware, Next } from "koa";
-import type { Decision } from "../decision.ts";
+import type { Decision } from "../decisions/decision.ts";
 import { clientKey } from "./core/client.ts";
 import { denialAnswer } from "./core/denial-page.ts";
 import { type Framework, Guard, headersOf } from "./core/guard.ts";

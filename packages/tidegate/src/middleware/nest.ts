@@ -20,7 +20,7 @@ import {
   ModulesContainer,
   Reflector,
 } from "@nestjs/core";
-import type { Decision } from "../decision.ts";
+import type { Decision } from "../decisions/decision.ts";
 import { validateFlag, validateOptions } from "../options/options.ts";
 import { emitWarning } from "../runtime/warnings.ts";
 import { denialPage, PAGE_HEADERS, wantsPage } from "./core/denial-page.ts";

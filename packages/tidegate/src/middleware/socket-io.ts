@@ -2,7 +2,7 @@
 
 import type { Event, Socket } from "socket.io";
 import { outcomeOfError } from "../algorithms/adaptive/outcomes.ts";
-import type { Decision } from "../decision.ts";
+import type { Decision } from "../decisions/decision.ts";
 import { type CallGuardOptions, createCallGuard, requireJson } from "./core/call-guard.ts";
 import { forwardedKey } from "./core/client.ts";
 import { ManualExchange, type RequestOutcome } from "./core/exchange.ts";

@@ -3,7 +3,7 @@
 import type { IncomingMessage } from "node:http";
 import type { RawData, VerifyClientCallbackAsync, WebSocket } from "ws";
 import { outcomeOfError } from "../algorithms/adaptive/outcomes.ts";
-import type { Decision } from "../decision.ts";
+import type { Decision } from "../decisions/decision.ts";
 import {
   type CallGuardOptions,
   createCallGuard,

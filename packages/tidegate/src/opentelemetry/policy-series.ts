@@ -1,6 +1,6 @@
 // The series under one value of the label `policy`.
 
-import type { Decision, Source } from "../decision.ts";
+import type { Decision, Source } from "../decisions/decision.ts";
 import { listCounters } from "../ports/counters.ts";
 import { DEGRADED_MODES, REMAINING_BOUNDS } from "../ports/telemetry.ts";
 import type { SeriesOf } from "./instruments.ts";

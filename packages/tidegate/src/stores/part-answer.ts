@@ -10,7 +10,13 @@ import { markOf } from "../algorithms/dispatch.ts";
 import { waitFairShare } from "../algorithms/fair-share/arithmetic.ts";
 import type { Receipt } from "../algorithms/key-state.ts";
 import { briefState, type State, stateOfLimit } from "../algorithms/state.ts";
-import { createHinted, type Decision, EARLIEST_US, type Source, withCrossed } from "../decision.ts";
+import {
+  createHinted,
+  type Decision,
+  EARLIEST_US,
+  type Source,
+  withCrossed,
+} from "../decisions/decision.ts";
 import { crossingsOf, type KeyLevels } from "../policy/crossings.ts";
 import type { Policy } from "../policy/policy.ts";
 import type { Outcome, Part } from "../ports/store.ts";

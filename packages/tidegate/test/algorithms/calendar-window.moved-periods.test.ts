@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { calendarWindow } from "tidegate";
 import { createSeededRandom } from "../../../simulator/src/world/seeded-random.ts";
-import { Cluster } from "../stores/gossip/cluster.ts";
-import { createHybridNodes } from "../stores/leasing/hybrid-nodes.ts";
+import { Cluster } from "../coordination/gossip/cluster.ts";
+import { createHybridNodes } from "../coordination/hybrid/hybrid-nodes.ts";
 
 /** Both tests begin at midnight. The old period ends after 20 s, and a new one begins after 10 s. */
 const from = (second: number) => ({

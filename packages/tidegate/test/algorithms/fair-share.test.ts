@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createLimiter, fairShare, type Limit, TidegateError, tokenBucket } from "tidegate";
 import { InMemory, type InternalTelemetry, wrapStore } from "tidegate/internal";
-import { describeLimit } from "tidegate/validation";
+import { describeLimit } from "tidegate/internal/options";
 import { fc } from "../../../../test/support/fast-check.ts";
 import { sized } from "../../../../test/support/size.ts";
 import { createManualClock } from "../support/manual-clock.ts";

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { burst, createLimiter, type Limit, manualClock, tokenBucket } from "tidegate";
-import { ALGORITHMS, createPolicy, describeLimit, validateLimit } from "tidegate/validation";
+import { ALGORITHMS, createPolicy, describeLimit, validateLimit } from "tidegate/internal/options";
 import { fc } from "../../../../test/support/fast-check.ts";
 import { limitArbitraries } from "../support/any-limit.ts";
 

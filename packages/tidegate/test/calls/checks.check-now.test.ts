@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createLimiter, fixedWindow } from "tidegate";
-import { createHybridNodes } from "../stores/leasing/hybrid-nodes.ts";
+import { createHybridNodes } from "../coordination/hybrid/hybrid-nodes.ts";
 
 const LIMITS = [fixedWindow({ limit: 2, window: "1h" })];
 

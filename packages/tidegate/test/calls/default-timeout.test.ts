@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { withDefaultTimeout } from "tidegate/internal/service";
-import { BUCKET, createHybridNodes } from "../stores/leasing/hybrid-nodes.ts";
+import { BUCKET, createHybridNodes } from "../coordination/hybrid/hybrid-nodes.ts";
 import { settled } from "../support/manual-timer.ts";
 
 const KEY = { policy: "api", key: "k" };

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { optionError, show, validateWord } from "tidegate/validation";
+import { optionError, show, validateWord } from "tidegate/internal/options";
 
 const WORDS = ["memory", "central", "for", "error"];
 const suggestions: readonly (readonly [string, string | undefined])[] = [

@@ -1,7 +1,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createLimiter, type FieldProblem, fixedWindow, TidegateError } from "tidegate";
-import { describeProblem, invalid, parseRedisUrl, within, withPath } from "tidegate/validation";
+import {
+  describeProblem,
+  invalid,
+  parseRedisUrl,
+  within,
+  withPath,
+} from "tidegate/internal/options";
 
 const TEXTS: readonly (readonly [FieldProblem, string])[] = [
   [{ path: ["cost"], expected: "a number", got: '"x"' }, 'cost must be a number, got "x"'],

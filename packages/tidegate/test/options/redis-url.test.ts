@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { parseRedisUrl, redactRedisUrl } from "tidegate/internal/options";
 import { redisStore } from "tidegate/redis";
-import { parseRedisUrl, redactRedisUrl } from "tidegate/validation";
 
 const plain = {
   kind: "single",

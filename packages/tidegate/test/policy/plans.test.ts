@@ -11,7 +11,7 @@ import {
   tokenBucket,
 } from "tidegate";
 import { wrapStore } from "tidegate/internal";
-import { writtenLimits } from "tidegate/validation";
+import { writtenLimits } from "tidegate/internal/options";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createSharedStore } from "../support/shared-store.ts";
 import { createTestLimiter } from "../support/test-limiter.ts";

@@ -8,9 +8,9 @@ import express from "express";
 import { createLimiter, fixedWindow, TidegateError, tokenBucket } from "tidegate";
 import { limitModelFetch } from "tidegate/ai";
 import { rateLimit } from "tidegate/express";
+import { validateNumber } from "tidegate/internal/options";
 import { openTelemetry } from "tidegate/opentelemetry";
 import { redisStore } from "tidegate/redis";
-import { validateNumber } from "tidegate/validation";
 import { startService } from "tidegate-server";
 import { simulate } from "tidegate-simulator";
 
@@ -66,7 +66,7 @@ assert.throws(() => validateNumber("size", 9, { least: 1, most: 5 }), {
   field: "size",
   message: "size must be a number from 1 to 5, got 9",
 });
-console.log("tidegate/validation");
+console.log("tidegate/internal/options");
 
 assert.equal(typeof startService, "function");
 console.log("tidegate-server");

@@ -3,7 +3,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
 import type { Cost, Limit } from "tidegate";
-import { messageOf, optionError, unknownName } from "tidegate/validation";
+import { messageOf, optionError, unknownName } from "tidegate/internal/options";
 import { systemTimers } from "tidegate-control/base";
 import { parse } from "yaml";
 import { printable } from "../../base/words.ts";

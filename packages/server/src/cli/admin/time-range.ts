@@ -1,7 +1,7 @@
 // The options --from and --to.
 
 import { type Command, InvalidArgumentError } from "commander";
-import { parseDuration } from "tidegate/validation";
+import { parseDuration } from "tidegate/internal/options";
 import { systemTimers, toIso, toMs } from "tidegate-control/base";
 
 const FORMS = "03:00 in your time zone, 2h for two hours ago, or 2027-01-31T03:00:00Z";

@@ -1,7 +1,7 @@
 // Describes a decision, for `tidegate check`.
 
 import { type Cost, type Decision, isCounted, type Source } from "tidegate";
-import { MAX_UNITS } from "tidegate/validation";
+import { MAX_UNITS } from "tidegate/internal/options";
 import { sayCost, sayDuration, sayNumber, sayPercent } from "../../base/words.ts";
 
 /** The sources that a sentence names. */

@@ -2,8 +2,8 @@
 
 import { writeFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
+import { messageOf, redactRedisUrl } from "tidegate/internal/options";
 import { connectRedis } from "tidegate/internal/redis";
-import { messageOf, redactRedisUrl } from "tidegate/validation";
 import { type ChangeLog, pagesOf } from "tidegate-control";
 import { systemTimers } from "tidegate-control/base";
 import { ThroughRedis } from "tidegate-control/redis";

@@ -1,7 +1,7 @@
 // POST /json: Envoy's request and response in the JSON form of protobuf. As in envoyproxy/ratelimit, the status is 200,
 // 429, or 400 for every error.
 
-import { describeProblem } from "tidegate/validation";
+import { describeProblem } from "tidegate/internal/options";
 import {
   convert,
   flag,

@@ -1,7 +1,7 @@
 // The variables of envoyproxy/ratelimit, and the setting of each. docs/coming-from/envoy-ratelimit.md lists them.
 
 import { posix } from "node:path";
-import { MAX_TIMEOUT_MS, show } from "tidegate/validation";
+import { MAX_TIMEOUT_MS, show } from "tidegate/internal/options";
 import { merge } from "../../base/merge.ts";
 import type { Environment } from "../../config/environment.ts";
 import type { NumberHeaders } from "../../frontends/envoy/write-response.ts";

@@ -3,7 +3,7 @@
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import type { Limit } from "tidegate";
-import { messageOf, parseDuration, show, validateName } from "tidegate/validation";
+import { messageOf, parseDuration, show, validateName } from "tidegate/internal/options";
 import { type LogFields, loadLog, remarksOn } from "tidegate-simulator";
 import { printable, sayDuration, sayNumber, sayPercent } from "../../base/words.ts";
 import { quote } from "../admin/admin-report.ts";

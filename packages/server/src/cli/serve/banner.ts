@@ -1,6 +1,6 @@
 // The banner of `tidegate serve`: the addresses, the policies, and commands to paste that send a first request.
 
-import { formatPeerAddress } from "tidegate/validation";
+import { formatPeerAddress } from "tidegate/internal/options";
 import { ANONYMOUS, createCaller } from "../../access/caller.ts";
 import type { Configuration } from "../../configuration.ts";
 import type { Service } from "../../service.ts";

@@ -3,7 +3,7 @@
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { dirname, resolve } from "node:path";
-import { didYouMean, messageOf } from "tidegate/validation";
+import { didYouMean, messageOf } from "tidegate/internal/options";
 import { whyUnreadable } from "tidegate-schema";
 import {
   listScenarios,

@@ -1,6 +1,6 @@
 // A request to the admin API, and the policies that its caller may see.
 
-import { unknownName } from "tidegate/validation";
+import { unknownName } from "tidegate/internal/options";
 import type { Caller } from "../../access/caller.ts";
 import { ProblemError } from "../../base/problem.ts";
 import type { StatusView } from "../../node/insight/status.ts";

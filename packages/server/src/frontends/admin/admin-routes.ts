@@ -1,6 +1,6 @@
 // The routes under /admin/v1. A caller needs the permission `read` to see a policy, and `admin` to change it.
 
-import { countedKey, requestError, validateName } from "tidegate/validation";
+import { countedKey, requestError, validateName } from "tidegate/internal/options";
 import {
   type Change,
   type ChangeLog,

@@ -2,7 +2,7 @@
 // lifts a block by accident.
 
 import { isDeepStrictEqual } from "node:util";
-import { canonicalKey, invalid, show } from "tidegate/validation";
+import { canonicalKey, invalid, show } from "tidegate/internal/options";
 import {
   type Change,
   type ChangeLog,

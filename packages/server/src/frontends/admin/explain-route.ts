@@ -1,6 +1,6 @@
 // GET /admin/v1/explain.
 
-import { requestError } from "tidegate/validation";
+import { requestError } from "tidegate/internal/options";
 import { toMs } from "tidegate-control/base";
 import { ProblemError } from "../../base/problem.ts";
 import { readQuery } from "../../net/http/read-json.ts";

@@ -1,6 +1,6 @@
 // GET /admin/v1/history.
 
-import { requestError } from "tidegate/validation";
+import { requestError } from "tidegate/internal/options";
 import { toMs } from "tidegate-control/base";
 import * as v from "valibot";
 import { parameter } from "../../base/json-schemas.ts";

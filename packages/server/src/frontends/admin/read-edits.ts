@@ -2,7 +2,12 @@
 // policies as the file, and an export is a valid file.
 
 import type { OverrideOptions, PolicyOptions } from "tidegate";
-import { describeProblem, type FieldPath, formatPath, requestError } from "tidegate/validation";
+import {
+  describeProblem,
+  type FieldPath,
+  formatPath,
+  requestError,
+} from "tidegate/internal/options";
 import { toIso, toMs } from "tidegate-control/base";
 import {
   described,

@@ -1,7 +1,7 @@
 // Adds the policies and domains of `envoy.files`, and checks the policies that the section `envoy` names.
 
 import { isDeepStrictEqual } from "node:util";
-import { show } from "tidegate/validation";
+import { show } from "tidegate/internal/options";
 import { allLimitsOf, summarizeLimits } from "tidegate-control";
 import type { Path } from "tidegate-schema";
 import type { Loading } from "../../config/loading.ts";

@@ -1,6 +1,6 @@
 // The section `envoy`: the rules that map Envoy's descriptors and quota buckets to policies and keys.
 
-import { validateIpv6Prefix } from "tidegate/validation";
+import { validateIpv6Prefix } from "tidegate/internal/options";
 import {
   checked,
   described,

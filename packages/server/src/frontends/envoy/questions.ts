@@ -1,7 +1,7 @@
 // Turns the descriptors of a request into questions for the limiter, by the rules of their domain.
 
 import type { Limit, Limiter } from "tidegate";
-import { countedKey, createBlocked, messageOf, requestError } from "tidegate/validation";
+import { countedKey, createBlocked, messageOf, requestError } from "tidegate/internal/options";
 import { usesOwnLimit } from "../own-limits.ts";
 import type { DescriptorCall } from "./ask-limiter.ts";
 import { keyOf } from "./descriptor-key.ts";

@@ -2,7 +2,6 @@
 // token or permission gets one, and a call before the first limits of xDS. Any fault that Envoy's client could cause is
 // answered with a denial.
 
-import { withDefaultTimeout } from "tidegate/internal/service";
 import {
   DEFAULT_TIMEOUT_MS,
   MAX_LIST_REQUESTS,
@@ -10,7 +9,8 @@ import {
   messageOf,
   requestError,
   show,
-} from "tidegate/validation";
+} from "tidegate/internal/options";
+import { withDefaultTimeout } from "tidegate/internal/service";
 import type { Caller } from "../../access/caller.ts";
 import { andThen, type NowOrLater } from "../../base/now-or-later.ts";
 import { ProblemError } from "../../base/problem.ts";

@@ -1,7 +1,7 @@
 // Decodes the RateLimitRequest of proto/envoy/service/ratelimit/v3/rls.proto. Strings are Latin-1: see
 // descriptor-key.ts.
 
-import { MAX_LIST_REQUESTS, MAX_UNITS } from "tidegate/validation";
+import { MAX_LIST_REQUESTS, MAX_UNITS } from "tidegate/internal/options";
 import { bytesTag, varintTag, WireError, WireReader } from "../../net/protobuf/wire-reader.ts";
 
 export interface RateLimitRequest {

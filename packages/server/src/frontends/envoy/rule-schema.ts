@@ -1,6 +1,6 @@
 // Trees of descriptor rules: the parts that tidegate.yaml and the files of envoyproxy/ratelimit have in common.
 
-import { optionError } from "tidegate/validation";
+import { optionError } from "tidegate/internal/options";
 import {
   checked,
   convert,

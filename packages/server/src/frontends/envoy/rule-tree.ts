@@ -1,7 +1,7 @@
 // Finds the rule of a descriptor, as envoyproxy/ratelimit does. For each entry it takes the rule with the exact value,
 // or else the first pattern that matches, or else the rule without a value. It never goes back to an earlier entry.
 
-import { addressKey } from "tidegate/validation";
+import { addressKey } from "tidegate/internal/options";
 import { keyOf, toBytes } from "./descriptor-key.ts";
 import type { DescriptorRule } from "./envoy-settings.ts";
 import type { DescriptorEntry } from "./read-request.ts";

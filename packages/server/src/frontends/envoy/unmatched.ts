@@ -1,7 +1,7 @@
 // Names the descriptors that match no rule, since their requests pass without a limit. Values may be secret or
 // personal, so only keys are shown.
 
-import { nearest, show } from "tidegate/validation";
+import { nearest, show } from "tidegate/internal/options";
 import type { FrontendContext } from "../frontend.ts";
 import type { DescriptorRule } from "./envoy-settings.ts";
 import type { IndexedDomain } from "./questions.ts";

@@ -7,7 +7,7 @@ import {
   type RateLimitHeaders,
   rateLimitHeaders,
 } from "tidegate";
-import { MAX_WAIT_MS } from "tidegate/validation";
+import { MAX_WAIT_MS } from "tidegate/internal/options";
 import { writer } from "../../net/protobuf/wire-writer.ts";
 import { MAX_UINT32, UNITS } from "./units.ts";
 

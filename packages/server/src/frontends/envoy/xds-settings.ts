@@ -1,6 +1,6 @@
 // The section `envoy.xds`: the control plane that sends the limits.
 
-import { optionError } from "tidegate/validation";
+import { optionError } from "tidegate/internal/options";
 import { checked, named, type OutputOf, optional, secret, section, text } from "tidegate-schema";
 import type { Loading } from "../../config/loading.ts";
 import { pemFile } from "../../config/pem-files.ts";

@@ -3,7 +3,7 @@
 import type { IncomingHttpHeaders } from "node:http";
 import { posix } from "node:path";
 import { unescape as percentDecode } from "node:querystring";
-import { addressKey, DEFAULT_IPV6_PREFIX, forwardedAddress } from "tidegate/validation";
+import { addressKey, DEFAULT_IPV6_PREFIX, forwardedAddress } from "tidegate/internal/options";
 import { ProblemError } from "../../base/problem.ts";
 import { escapePart, joinParts, type KeyPart } from "../key-forms.ts";
 import type { ForwardAuthEndpoint } from "./forward-auth-settings.ts";

@@ -2,8 +2,8 @@
 
 import type { IncomingMessage } from "node:http";
 import { type CheckRequest, type Decision, denialProblem, rateLimitHeaders } from "tidegate";
+import { show } from "tidegate/internal/options";
 import { denialPage, PAGE_HEADERS, wantsPage } from "tidegate/internal/service";
-import { show } from "tidegate/validation";
 import { TokenNeeded } from "../../access/access.ts";
 import { andThen } from "../../base/now-or-later.ts";
 import { PROBLEM_TYPE, ProblemError } from "../../base/problem.ts";

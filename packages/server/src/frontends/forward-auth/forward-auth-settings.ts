@@ -1,6 +1,6 @@
 // The section `forwardAuth`. Each endpoint is a URL that a proxy asks before it passes a request on.
 
-import { MAX_UNITS } from "tidegate/validation";
+import { MAX_UNITS } from "tidegate/internal/options";
 import {
   convert,
   described,

@@ -1,6 +1,6 @@
 // grpc.health.v1.Health for the whole server ("") and each of its services.
 
-import { show } from "tidegate/validation";
+import { show } from "tidegate/internal/options";
 import { invalidArgument } from "../../net/http2/error-status.ts";
 import type { ServerCall } from "../../net/http2/method.ts";
 import { STATUS } from "../../net/http2/status.ts";

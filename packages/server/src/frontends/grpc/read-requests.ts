@@ -3,7 +3,7 @@
 // the contract; a property test compares this decoder with it. Each decoder throws WireError for an invalid message.
 
 import type { CheckRequest, Cost, Limit, Priority, WorkOutcome } from "tidegate";
-import { MAX_LIST_REQUESTS, type WaiterHint } from "tidegate/validation";
+import { MAX_LIST_REQUESTS, type WaiterHint } from "tidegate/internal/options";
 import {
   type CallInput,
   limits,

@@ -2,8 +2,8 @@
 // or problem. The response also has the policies, which a client needs for headers and for its fallback.
 
 import { type CheckRequest, denialProblem, type Limiter } from "tidegate";
+import { hasTrait, joinWords, requestError } from "tidegate/internal/options";
 import { costOf } from "tidegate/internal/service";
-import { hasTrait, joinWords, requestError } from "tidegate/validation";
 import * as v from "valibot";
 import type { Caller } from "../../access/caller.ts";
 import { about, flag, listOf, optionalOf, resource, text } from "../../base/json-schemas.ts";

@@ -1,7 +1,7 @@
 // The routes under /v1: for each call its codec, and its entry in the OpenAPI document.
 
 import { type CheckRequest, type Decision, type Limiter, rateLimitHeaders } from "tidegate";
-import { countedKey } from "tidegate/validation";
+import { countedKey } from "tidegate/internal/options";
 import type { GenericSchema } from "valibot";
 import type { Caller, Permission } from "../../access/caller.ts";
 import { andThen, type NowOrLater } from "../../base/now-or-later.ts";

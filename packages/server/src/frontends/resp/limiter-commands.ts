@@ -1,7 +1,7 @@
 // TIDEGATE.CHECK and its siblings. Each one reads its arguments, calls the limiter and encodes the result.
 
 import type { CheckRequest, Decision } from "tidegate";
-import { requestError } from "tidegate/validation";
+import { requestError } from "tidegate/internal/options";
 import { CALLS, type CallParts, CHECK_NOW, runCall, type ServiceCall } from "../../calls/calls.ts";
 import type { CallInput } from "../../calls/requests.ts";
 import type { RespCommand } from "./command.ts";

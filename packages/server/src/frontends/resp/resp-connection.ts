@@ -2,7 +2,7 @@
 // for the store, or the client does not read, it receives nothing more: that bounds its memory.
 
 import type { Socket } from "node:net";
-import { show } from "tidegate/validation";
+import { show } from "tidegate/internal/options";
 import type { Timers } from "tidegate-control/base";
 import type { Access } from "../../access/access.ts";
 import type { Caller } from "../../access/caller.ts";

@@ -1,6 +1,6 @@
 // The frontend of the Redis protocol (RESP).
 
-import { show } from "tidegate/validation";
+import { show } from "tidegate/internal/options";
 import { optional, section } from "tidegate-schema";
 import { port } from "../../net/listen-settings.ts";
 import { policyReference, requirePolicy } from "../../node/policy-settings.ts";

@@ -1,7 +1,7 @@
 // Checks the JSON of a request against its declaration. It stops at the first problem, and copies nothing: this is the
 // path of every check over HTTP.
 
-import { type FieldPath, invalid, show, unknownKey } from "tidegate/validation";
+import { type FieldPath, invalid, show, unknownKey } from "tidegate/internal/options";
 import * as v from "valibot";
 import { ProblemError } from "../../base/problem.ts";
 

@@ -1,7 +1,7 @@
 // Converts errors to gRPC statuses, without internal details.
 
 import type { FieldPath } from "tidegate";
-import { withPath } from "tidegate/validation";
+import { withPath } from "tidegate/internal/options";
 import { PROBLEMS, problemOf } from "../../base/problem.ts";
 import { WireError } from "../protobuf/wire-reader.ts";
 import { type CallStatus, STATUS } from "./status.ts";

@@ -1,7 +1,7 @@
 // The reasons why a new change does less than its author may expect.
 
+import { canonicalKey } from "tidegate/internal/options";
 import { looksLikePattern } from "tidegate/internal/service";
-import { canonicalKey } from "tidegate/validation";
 import type {
   Change,
   ChangeTarget,

@@ -9,7 +9,7 @@ import { existsSync, type Stats } from "node:fs";
 import { type FileHandle, link, mkdir, open, rename, rm, stat } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { TidegateError } from "tidegate";
-import { messageOf } from "tidegate/validation";
+import { messageOf } from "tidegate/internal/options";
 import { type Change, ChangeLog, DAMAGED, PAGE_BYTES, parseChange } from "tidegate-control";
 import { drawBytes } from "tidegate-control/base";
 import { namesIn } from "../../base/names-in.ts";

@@ -1,7 +1,7 @@
 // Turns the edits of an admin into changes: checks that they overwrite nobody, and that the result works.
 
 import { isDeepStrictEqual } from "node:util";
-import { show } from "tidegate/validation";
+import { show } from "tidegate/internal/options";
 import {
   type Change,
   type ChangeLog,

@@ -5,7 +5,7 @@
 import { type FileHandle, open, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { crc32 } from "node:zlib";
-import { messageOf } from "tidegate/validation";
+import { messageOf } from "tidegate/internal/options";
 import { namesIn } from "../../base/names-in.ts";
 import type { SaveTimes } from "./counts-clock.ts";
 

@@ -3,8 +3,8 @@
 
 import { rename, rm } from "node:fs/promises";
 import type { Clock } from "tidegate";
+import { messageOf } from "tidegate/internal/options";
 import { type SavedLines, SavedStore } from "tidegate/internal/service";
-import { messageOf } from "tidegate/validation";
 import {
   createPause,
   type Logger,

@@ -1,6 +1,6 @@
 // Chooses where a node keeps its history, and starts to record it.
 
-import { messageOf } from "tidegate/validation";
+import { messageOf } from "tidegate/internal/options";
 import { expiryOf, Recorder, type RecorderOptions, type StepStore } from "tidegate-control";
 import { toMs } from "tidegate-control/base";
 import type { ChangesSettings } from "../control/changes-settings.ts";

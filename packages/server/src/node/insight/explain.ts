@@ -9,8 +9,8 @@ import {
   type KeyStatus,
   type Limit,
 } from "tidegate";
+import { describeLimit, hasTrait, writtenLimits } from "tidegate/internal/options";
 import { rememberedChoice } from "tidegate/internal/service";
-import { describeLimit, hasTrait, writtenLimits } from "tidegate/validation";
 import { toIso } from "tidegate-control/base";
 import { sayCost, sayDuration, sayNumber } from "../../base/words.ts";
 import type { History } from "../history-resources.ts";

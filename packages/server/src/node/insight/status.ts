@@ -1,6 +1,6 @@
 // The status of all nodes: each reports its own, and the node that is asked adds them up.
 
-import { messageOf } from "tidegate/validation";
+import { messageOf } from "tidegate/internal/options";
 import { addTallies, emptyTally, hasOutage, NO_POLICIES, REPORT_FORMAT } from "tidegate-control";
 import { createSlicer, inSlices, mapSteps } from "tidegate-control/base";
 import { sayFirst } from "../../base/words.ts";

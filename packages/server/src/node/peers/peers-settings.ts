@@ -1,6 +1,6 @@
 // The sections `peers` and `gossip`: how nodes with gossip find, reach and trust each other.
 
-import { formatPeerAddress, optionError, parsePeerAddress } from "tidegate/validation";
+import { formatPeerAddress, optionError, parsePeerAddress } from "tidegate/internal/options";
 import {
   asWritten,
   checked,

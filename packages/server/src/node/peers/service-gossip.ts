@@ -9,8 +9,8 @@ import {
   type PeerTls,
 } from "tidegate/gossip";
 import type { GossipStatus, Peer, PeerChange } from "tidegate/internal";
+import { formatPeerAddress } from "tidegate/internal/options";
 import { unwrapGossip, wrapGossip } from "tidegate/internal/service";
-import { formatPeerAddress } from "tidegate/validation";
 import { GossipCounts } from "tidegate-control";
 import type { Logger } from "tidegate-control/base";
 import { readPemFiles } from "../../config/pem-files.ts";

@@ -9,7 +9,7 @@ import {
   parseRedisUrl,
   show,
   validateKeyPrefix,
-} from "tidegate/validation";
+} from "tidegate/internal/options";
 import {
   checked,
   checkedText,

@@ -1,6 +1,6 @@
 // The metrics of the limiter, read from its counters when they are scraped.
 
-import { type CountedFeature, DEGRADED_MODES, listCounters } from "tidegate/validation";
+import { type CountedFeature, DEGRADED_MODES, listCounters } from "tidegate/internal/options";
 import {
   CIRCUIT_LEVELS,
   isStored,

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { MAX_UNITS } from "tidegate/validation";
+import { MAX_UNITS } from "tidegate/internal/options";
 import { type Asked, startFrontends } from "../../frontend-support.ts";
 import { decisionWith } from "../../service-support.ts";
 import { runHere } from "../support.ts";

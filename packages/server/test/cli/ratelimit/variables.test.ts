@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { parseRedisUrl } from "tidegate/validation";
+import { parseRedisUrl } from "tidegate/internal/options";
 import { translateVariables, VARIABLES } from "../../../src/cli/ratelimit/variables.ts";
 import { valueAt } from "../../../src/config/settings.ts";
 import { runHere } from "../support.ts";

@@ -14,7 +14,7 @@ import { onlyLong } from "../../../../../test/support/size.ts";
 import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
 import { systemTimers, type Timers } from "../../../../control/src/base/timers.ts";
 import { WRITE_BACK_MS } from "../../../../control/src/changes/shared-log.ts";
-import { TIMEOUT_MS } from "../../../../tidegate/src/stores/gossip/http/peer-link.ts";
+import { TIMEOUT_MS } from "../../../../tidegate/src/coordination/gossip/http/peer-link.ts";
 import { gossipOf } from "../../node/peers/support.ts";
 import { PATIENT_POLICIES, POLICIES } from "../../service-support.ts";
 import { startNode } from "./support.ts";

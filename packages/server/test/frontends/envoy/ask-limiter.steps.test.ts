@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { createHybridNodes } from "../../../../tidegate/test/stores/leasing/hybrid-nodes.ts";
+import { createHybridNodes } from "../../../../tidegate/test/coordination/hybrid/hybrid-nodes.ts";
 import { settled } from "../../../../tidegate/test/support/manual-timer.ts";
 import {
   askLimiter,

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { status } from "@grpc/grpc-js";
 import { TidegateError } from "tidegate";
-import { requestError } from "tidegate/validation";
+import { requestError } from "tidegate/internal/options";
 import { ALL_PERMISSIONS, type Asked, countTimed, startFrontends } from "../../frontend-support.ts";
 import { decisionWith } from "../../service-support.ts";
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { Ajv2020, type ValidateFunction } from "ajv/dist/2020.js";
-import { MAX_LIST_REQUESTS } from "tidegate/validation";
+import { MAX_LIST_REQUESTS } from "tidegate/internal/options";
 import { MAX_BATCH } from "../../../src/calls/requests.ts";
 import { ALL_PERMISSIONS, startFrontends } from "../../frontend-support.ts";
 import { gossipWith } from "../../node/peers/support.ts";

@@ -3,7 +3,7 @@
 
 import { hasTrait } from "../../algorithms/algorithms.ts";
 import { scheduleSoon } from "../../calls/permit-wait.ts";
-import type { Decision } from "../../decision.ts";
+import type { Decision } from "../../decisions/decision.ts";
 import type {
   CheckRequest,
   Limiter,

@@ -1,7 +1,7 @@
 // Decides connections, messages and calls of sockets and gRPC. These servers have no error handler for a middleware, so
 // an error is logged and becomes a denial.
 
-import type { Decision } from "../../decision.ts";
+import type { Decision } from "../../decisions/decision.ts";
 import { MAX_WAIT_MS } from "../../options/duration.ts";
 import { logError } from "../../runtime/warnings.ts";
 import type { ManualExchange, RequestOutcome } from "./exchange.ts";

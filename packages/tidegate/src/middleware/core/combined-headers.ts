@@ -1,6 +1,6 @@
 // The header fields of a response that several policies or middlewares have decided.
 
-import type { Decision } from "../../decision.ts";
+import type { Decision } from "../../decisions/decision.ts";
 import type { PolicyDescription } from "../../limiter.ts";
 import type { RateLimitHeaders } from "./rate-limit-headers.ts";
 

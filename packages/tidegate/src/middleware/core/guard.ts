@@ -1,7 +1,7 @@
 // The part of a middleware that is the same in every framework: from a request to its decision and headers.
 
 import type { Limit } from "../../algorithms/algorithms.ts";
-import type { Decision } from "../../decision.ts";
+import type { Decision } from "../../decisions/decision.ts";
 import { TidegateError } from "../../errors.ts";
 import type { Cost, PolicyDescription } from "../../limiter.ts";
 import { invalid, show } from "../../options/problem.ts";

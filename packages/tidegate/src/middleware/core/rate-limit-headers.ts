@@ -2,7 +2,7 @@
 // version. Nothing here depends on a clock or a framework.
 
 import { isPermits } from "../../algorithms/dispatch.ts";
-import type { Decision } from "../../decision.ts";
+import type { Decision } from "../../decisions/decision.ts";
 import { TidegateError } from "../../errors.ts";
 import type { LimitDescription, PolicyDescription } from "../../limiter.ts";
 import { MAX_WAIT_MS } from "../../options/duration.ts";

@@ -1,6 +1,6 @@
 // The state that all middlewares on the path of one request share.
 
-import type { Decision } from "../../decision.ts";
+import type { Decision } from "../../decisions/decision.ts";
 import type { Limiter } from "../../limiter.ts";
 import type { Question } from "./ask-limiter.ts";
 import type { DecisionHeaders } from "./combined-headers.ts";

@@ -1,7 +1,7 @@
 // The standard Request and Response, for "tidegate/fetch", "tidegate/next" and "tidegate/hono".
 
 import { outcomeOfStatus } from "../../algorithms/adaptive/outcomes.ts";
-import type { Decision } from "../../decision.ts";
+import type { Decision } from "../../decisions/decision.ts";
 import { IS_NODE, IS_WORKER } from "../../platform/node-module.ts";
 import { systemScheduler, systemTimer } from "../../runtime/system.ts";
 import { forwardedKey } from "./client.ts";

@@ -1,7 +1,7 @@
 // Wraps a function from Request to Response, for "tidegate/fetch" and "tidegate/next".
 
 import { outcomeOfError } from "../../algorithms/adaptive/outcomes.ts";
-import type { Decision } from "../../decision.ts";
+import type { Decision } from "../../decisions/decision.ts";
 import { sharedByCopies } from "../../platform/shared-by-copies.ts";
 import { headersKey } from "./client.ts";
 import { Guard, headersOf } from "./guard.ts";

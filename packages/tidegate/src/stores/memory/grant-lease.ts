@@ -4,7 +4,7 @@ import { peek } from "../../algorithms/decide.ts";
 import { blockedFor } from "../../algorithms/extras.ts";
 import { takeFrom } from "../../algorithms/key-state.ts";
 import { DEMAND_US, grantOf, leftOf, otherHolds, windowLeft } from "../../algorithms/lease.ts";
-import { createDecision } from "../../decision.ts";
+import { createDecision } from "../../decisions/decision.ts";
 import type { LeaseCommand, Outcome } from "../../ports/store.ts";
 import { hasBucket, type MemoryKeys } from "./memory-keys.ts";
 

@@ -6,7 +6,7 @@ import { carryReceipt } from "../../algorithms/changed-limits.ts";
 import { extrasOf } from "../../algorithms/extras.ts";
 import { HELD_RETRY_US } from "../../algorithms/holds.ts";
 import { extendPermit, releasePermit } from "../../algorithms/key-state.ts";
-import { type Decision, denialTtlUs, withLimits } from "../../decision.ts";
+import { type Decision, denialTtlUs, withLimits } from "../../decisions/decision.ts";
 import { usageOf } from "../../decisions/usage.ts";
 import { MEMORY_FULL, TidegateError } from "../../errors.ts";
 import { hasOnlyPermits, nameOfPart } from "../../ports/parts.ts";

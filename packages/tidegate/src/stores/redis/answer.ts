@@ -4,7 +4,7 @@ import { longestWait } from "../../algorithms/decide.ts";
 import { consumed } from "../../algorithms/dispatch.ts";
 import { windowLeft } from "../../algorithms/lease.ts";
 import { createState, mapLimits, type State } from "../../algorithms/state.ts";
-import { createDecision, withLimits } from "../../decision.ts";
+import { createDecision, withLimits } from "../../decisions/decision.ts";
 import { usageOf } from "../../decisions/usage.ts";
 import { type Crossing, crossingsOf, type KeyLevels } from "../../policy/crossings.ts";
 import type { Command, Outcome, Part } from "../../ports/store.ts";

@@ -3,7 +3,7 @@
 
 import { longestWait } from "../../algorithms/decide.ts";
 import { createState } from "../../algorithms/state.ts";
-import { createHinted, type Decision, withCrossed, withLimits } from "../../decision.ts";
+import { createHinted, type Decision, withCrossed, withLimits } from "../../decisions/decision.ts";
 import { MAX_WIDTH, type Policy } from "../../policy/policy.ts";
 import { ownerOf, partsOf } from "../../ports/parts.ts";
 import { type LeaseCommand, type Outcome, type Part, SPLIT_AGAIN } from "../../ports/store.ts";

@@ -1,7 +1,7 @@
 // Writes the commands besides plain checks in the form that lua/main.lua documents.
 
 import { createHash } from "node:crypto";
-import type { Decision } from "../../decision.ts";
+import type { Decision } from "../../decisions/decision.ts";
 import { memoize } from "../../policy/memoize.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Thenable } from "../../ports/eventual.ts";

@@ -1,6 +1,6 @@
 // The store in Redis. lua/main.lua documents the call of its script.
 
-import type { Decision } from "../../decision.ts";
+import type { Decision } from "../../decisions/decision.ts";
 import { OVERLOADED } from "../../errors.ts";
 import { IS_WORKER } from "../../platform/node-module.ts";
 import type { Policy } from "../../policy/policy.ts";

@@ -6,8 +6,6 @@ import { DatabaseSync } from "node:sqlite";
 import { messageOf } from "../../errors.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { systemTimer } from "../../runtime/system.ts";
-import type { RowDatabase, RowTransaction } from "./row-database.ts";
-import { COUNTS_FILE, SqliteFiles } from "./sqlite-files.ts";
 import {
   READ_ROW,
   REMOVE_ROW,
@@ -15,7 +13,9 @@ import {
   SQLITE_TABLE,
   SWEEP_ROWS,
   UPDATE_ROW,
-} from "./sqlite-statements.ts";
+} from "../rows/sqlite-statements.ts";
+import type { RowDatabase, RowTransaction } from "./row-database.ts";
+import { COUNTS_FILE, SqliteFiles } from "./sqlite-files.ts";
 
 /** The write-ahead log begins anew at this size. Every 16th transaction that writes reads the size. */
 const LOG_BYTES = 4_000_000;

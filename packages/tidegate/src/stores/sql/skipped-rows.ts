@@ -1,6 +1,6 @@
 // Runs a batch although another transaction holds some of its rows, so that a busy key does not hold up the others.
 
-import type { Decision } from "../../decision.ts";
+import type { Decision } from "../../decisions/decision.ts";
 import type { Outcome } from "../../ports/store.ts";
 import {
   RowBatch,

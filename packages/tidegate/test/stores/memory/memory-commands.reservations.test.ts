@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { it } from "node:test";
 import { createLimiter, fixedWindow, type Limiter, tokenBucket } from "tidegate";
 import { InMemory, type StoreProtocol, wrapStore } from "tidegate/internal";
-import { createPolicy } from "tidegate/validation";
+import { createPolicy } from "tidegate/internal/options";
 
 const BUCKET = tokenBucket({ name: "bucket", capacity: 100, refill: "1/s" });
 const DAILY = fixedWindow({ name: "daily", limit: 1_000, window: "1d" });

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { createLimiter, fixedWindow } from "tidegate";
 import { wrapStore } from "tidegate/internal";
-import { shareStore } from "../../../src/stores/share-store.ts";
+import { shareStore } from "../../../src/coordination/share-store.ts";
 import { InRows } from "../../../src/stores/sql/sql-store.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { createManualTimer, settled } from "../../support/manual-timer.ts";

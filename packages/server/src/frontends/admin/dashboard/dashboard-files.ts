@@ -4,7 +4,7 @@
 import { createHash } from "node:crypto";
 import { readdirSync } from "node:fs";
 import { readFile } from "node:fs/promises";
-import { ALGORITHMS, MAX_LIMITS } from "tidegate/validation";
+import { ALGORITHMS, MAX_LIMITS } from "tidegate/internal/options";
 import { DENIAL_WORDS } from "../../../base/words.ts";
 
 const MAIN = new URL("./page/main.js", import.meta.url);
@@ -34,7 +34,7 @@ const FILES = new Map<string, string | URL>([
 const IMPORT_MAP = JSON.stringify({
   imports: {
     ...Object.fromEntries(Object.keys(LIBRARIES).map((name) => [name, `./dashboard/${name}.js`])),
-    "tidegate/validation": "./dashboard/constants.js",
+    "tidegate/internal/options": "./dashboard/constants.js",
     "#words": "./dashboard/constants.js",
   },
 });

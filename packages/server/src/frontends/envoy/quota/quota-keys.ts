@@ -1,7 +1,7 @@
 // Finds the limit of a key in the policies that are in force.
 
 import { hash } from "node:crypto";
-import type { CompiledPolicy } from "tidegate/validation";
+import type { CompiledPolicy } from "tidegate/internal/options";
 import { BLOCKED, type QuotaKey, quotaLimits, UNLIMITED } from "tidegate-quota";
 import type { FrontendContext } from "../../frontend.ts";
 

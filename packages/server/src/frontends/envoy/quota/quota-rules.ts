@@ -1,7 +1,7 @@
 // The rules of `envoy.quotas`, which give Envoy's buckets a policy and a key.
 
 import type { Limit, PolicyOptions } from "tidegate";
-import { createPolicy, effectText, writtenLimits } from "tidegate/validation";
+import { createPolicy, effectText, writtenLimits } from "tidegate/internal/options";
 import { sayNumber } from "../../../base/words.ts";
 import type { LimiterSettings } from "../../../node/policy-settings.ts";
 import type { EnvoySettings, QuotaRule } from "../envoy-settings.ts";

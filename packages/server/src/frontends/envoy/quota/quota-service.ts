@@ -1,6 +1,6 @@
 // envoy.service.rate_limit_quota.v3.RateLimitQuotaService: Envoy reports its usage, and receives its share of a limit.
 
-import { countedKey, messageOf, show } from "tidegate/validation";
+import { countedKey, messageOf, show } from "tidegate/internal/options";
 import { drawBytes, within } from "tidegate-control/base";
 import { type ClaimLog, QuotaNode } from "tidegate-quota";
 import { CALLS } from "../../../calls/calls.ts";

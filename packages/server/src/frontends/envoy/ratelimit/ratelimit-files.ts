@@ -2,7 +2,7 @@
 
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { messageOf, show } from "tidegate/validation";
+import { messageOf, show } from "tidegate/internal/options";
 import type { FileProblem } from "tidegate-schema";
 import { parseAllDocuments } from "yaml";
 import { type ImportedLimits, RatelimitImport } from "./ratelimit-import.ts";

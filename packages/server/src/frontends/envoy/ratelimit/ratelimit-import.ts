@@ -3,7 +3,7 @@
 
 import { hash } from "node:crypto";
 import { fixedWindow, type PolicyOptions } from "tidegate";
-import { show } from "tidegate/validation";
+import { show } from "tidegate/internal/options";
 import {
   below,
   type FileProblem,

@@ -1,6 +1,6 @@
 // The schema of a file of envoyproxy/ratelimit.
 
-import { show, validateNumber, validateWord } from "tidegate/validation";
+import { show, validateNumber, validateWord } from "tidegate/internal/options";
 import {
   attempt,
   checked,

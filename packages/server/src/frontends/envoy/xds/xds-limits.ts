@@ -1,7 +1,7 @@
 // Keeps the limits of `envoy.xds` beside those of the file. The client is loaded only if that section is set.
 
 import { isDeepStrictEqual } from "node:util";
-import { show } from "tidegate/validation";
+import { show } from "tidegate/internal/options";
 import type { Amend, CommonSettings } from "../../frontend.ts";
 import { proxyProblems } from "../../proxy-policy.ts";
 import { withImported } from "../check-envoy.ts";

@@ -1,7 +1,7 @@
 // Form fields for a list of limits. The service validates the values.
 
 import { useRef, useState } from "preact/hooks";
-import { ALGORITHMS, MAX_LIMITS } from "tidegate/validation";
+import { ALGORITHMS, MAX_LIMITS } from "tidegate/internal/options";
 import { withValue } from "./components.js";
 import { html } from "./html.js";
 

@@ -1,0 +1,93 @@
+// The entry point "tidegate/cloudflare": one limit for all isolates of a Worker, in Durable Objects.
+
+import { createTelemetryOf, shareStore } from "./coordination/share-store.ts";
+import { optionError, positiveInteger, validateOptions } from "./options/options.ts";
+import { invalid } from "./options/problem.ts";
+import { type Store, wrapStore } from "./ports/handles.ts";
+import type { StoreContext } from "./ports/store.ts";
+import { microtaskScheduler } from "./runtime/system.ts";
+import { type ObjectStorage, TidegateCounts } from "./stores/cloudflare/counts-object.ts";
+import { InObjects } from "./stores/cloudflare/in-objects.ts";
+import { WorkerTimer } from "./stores/cloudflare/worker-timer.ts";
+
+export { type ObjectStorage, TidegateCounts };
+
+/** The part of a Durable Object namespace that the store uses. */
+export interface ObjectBinding {
+  /** Returns a stub of the object with this name. */
+  getByName(name: string): {
+    /** Sends it a request. */
+    fetch(url: string, init: RequestInit): Promise<Response>;
+  };
+}
+
+/** Options of the store in Durable Objects. */
+export interface DurableObjectStoreOptions {
+  /** The binding of the class TidegateCounts, such as `env.COUNTS`. */
+  readonly binding: ObjectBinding;
+  /** `waitUntil` of "cloudflare:workers". It lets calls and leases finish after the response. */
+  readonly waitUntil: (work: Promise<unknown>) => void;
+  /**
+   * Number of objects over which the keys are spread, 1 to 10,000; default 16. An object answers about 1,000 calls a
+   * second. If you change the number, most counts start again at 0.
+   */
+  readonly objects?: number | undefined;
+}
+
+/** The object may be on another continent. A flood can make it time out, and must not be allowed for that. */
+const DEFAULTS = { timeoutMs: 500, onStoreFailure: "local" } as const;
+
+const MESSAGES = {
+  back: "The Durable Objects are available again: limits are enforced.",
+  unavailable: (object: string, reason: string | undefined) =>
+    `Limits are not enforced as configured: the Durable Object ${object} is unavailable (${reason}). Meanwhile, ` +
+    "its keys follow each policy's onStoreFailure setting; by default, each isolate counts alone. Check the logs " +
+    "of the object, and that the wrangler file lists TidegateCounts in new_sqlite_classes.",
+};
+
+/**
+ * Creates a store in Durable Objects. Limiters with the same class, number of objects and policies share counts. Its
+ * policies have the defaults `timeout: "500ms"` and `onStoreFailure: "local"`.
+ * @throws TidegateError INVALID_OPTION naming the option.
+ * @example
+ * const store = durableObjectStore({ binding: env.COUNTS, waitUntil });
+ * const limiter = createLimiter({ store, policies });
+ * @experimental
+ */
+export function durableObjectStore(options: DurableObjectStoreOptions): Store {
+  validateOptions("durableObjectStore", options, ["binding", "waitUntil", "objects"]);
+  const { binding, waitUntil, objects = 16 } = options;
+  if (typeof binding?.getByName !== "function") {
+    const remedy = "add the class TidegateCounts to durable_objects.bindings in the wrangler file";
+    throw invalid({ path: ["binding"], expected: "a Durable Object namespace", remedy });
+  }
+  if (typeof waitUntil !== "function")
+    throw optionError("waitUntil", 'the waitUntil function from "cloudflare:workers"', waitUntil);
+  positiveInteger("objects", objects, 10_000);
+  const store = shareStore(
+    new InObjects(objects, (object, body) => {
+      const text = post(binding, object, body);
+      waitUntil(text.catch(() => undefined));
+      return text;
+    }),
+  );
+  const { open: openShared } = store;
+  function open(context: StoreContext) {
+    const timer = new WorkerTimer(context.timer, context.clock, waitUntil);
+    const storeOf = openShared({ ...context, timer, scheduler: microtaskScheduler });
+    return (name: "central" | "hybrid") => timer.drive(storeOf(name), name === "hybrid");
+  }
+  const telemetryOf = createTelemetryOf(MESSAGES);
+  return wrapStore(Object.assign(store, { open, telemetryOf, ...DEFAULTS }), options);
+}
+
+async function post(binding: ObjectBinding, name: string, body: string): Promise<string> {
+  const response = await binding
+    .getByName(name)
+    .fetch("http://tidegate/", { method: "POST", body });
+  const text = await response.text();
+  if (response.ok) return text;
+  throw new Error(
+    `its status is ${response.status}; the binding must be for the class TidegateCounts`,
+  );
+}

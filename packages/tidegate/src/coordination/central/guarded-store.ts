@@ -1,0 +1,340 @@
+// The coordination "central": a timeout, a circuit breaker and a denial cache around the store that nodes share.
+
+import { type Decision, withCrossed } from "../../decisions/decision.ts";
+import { OVERLOADED, TidegateError, unavailable } from "../../errors.ts";
+import { memoize } from "../../policy/memoize.ts";
+import { isNever, MAX_TIMEOUT_MS, type Policy } from "../../policy/policy.ts";
+import type { Clock } from "../../ports/clock.ts";
+import { mayBeRecorded, nameOfPart, withoutUnit } from "../../ports/parts.ts";
+import type {
+  Command,
+  Outcome,
+  Part,
+  StoreContext,
+  StoreProtocol,
+  TakeCommand,
+} from "../../ports/store.ts";
+import { type InternalTelemetry, reportCrossed } from "../../ports/telemetry.ts";
+import { type CallQueue, HEAVY, type QueuedKind } from "./call-queue.ts";
+import type { Circuit } from "./circuit.ts";
+import { Circuits } from "./circuits.ts";
+import { DenialCache } from "./denial-cache.ts";
+import { FailureAnswers, shed, uncountedOutcome } from "./failure-answers.ts";
+import { GuardedChanges } from "./guarded-changes.ts";
+import { LateTakes } from "./late-takes.ts";
+import { LiveNodes } from "./live-nodes.ts";
+import { NoAnswerError, type TimedCall, withinTimeout } from "./timeout.ts";
+
+/** Timeout of a ping, because a client that the application provides may wait for ever. */
+const PING_MS = 1_000;
+
+export interface GuardOptions extends StoreContext {
+  /** The store that all nodes share. */
+  readonly store: StoreProtocol;
+  /** Counts this node's share of each limit while the shared store is unavailable. */
+  readonly memory: StoreProtocol;
+  /** Unique ID of this node. */
+  readonly id: string;
+}
+
+/** A check or a peek. */
+interface GuardedCheck extends Part {
+  readonly consume: boolean;
+  readonly circuit: Circuit;
+}
+
+/** A take with the circuit of its server. */
+interface RoutedTake {
+  readonly command: TakeCommand;
+  readonly circuit: Circuit;
+  /** Whether the caller of a take got a denial in place of the store's answer. */
+  wasDenied?: boolean;
+  wasSent?: boolean;
+}
+
+/**
+ * Gives each check an answer in time. The first of these that applies decides it:
+ * 1. The denial cache, if the store has just denied this key. The cache never allows a request.
+ * 2. The policy's `onStoreFailure`, if the circuit is open.
+ * 3. The store, through the queue of its server. If it fails or the timeout ends, `onStoreFailure` decides.
+ *
+ * Overload is no failure: a call that waits too long in the queue is denied. Otherwise, a flood would switch its own
+ * limit off.
+ *
+ * For example, Redis freezes under a policy with a timeout of 50 ms and `onStoreFailure: "allow"`. Checks wait 50 ms,
+ * and are allowed with the source "fail-open". Five failures in a row open the circuit; the calls of one tick count as
+ * one. Later checks are allowed at once. A timer probes Redis, and closes the circuit when it answers in time. Redis
+ * may then still execute the calls that timed out, so they are never repeated.
+ */
+export class GuardedStore implements StoreProtocol {
+  readonly #options: GuardOptions;
+  readonly #store: StoreProtocol;
+  readonly #clock: Clock;
+  readonly #denials = new DenialCache();
+  readonly #circuits: Circuits;
+  readonly #nodes: LiveNodes;
+  readonly #answers: FailureAnswers;
+  readonly #changes: GuardedChanges;
+  readonly #late: LateTakes;
+  #users = 0;
+  #shortestTimeoutMs = MAX_TIMEOUT_MS;
+  /** The ping in flight, which concurrent callers share. */
+  #ping: TimedCall<void> | undefined;
+
+  constructor(options: GuardOptions) {
+    const { store, memory, clock } = options;
+    this.#options = options;
+    this.#store = store;
+    this.#clock = clock;
+    this.#circuits = new Circuits({
+      ...options,
+      shortestTimeoutMs: () => this.#shortestTimeoutMs,
+    });
+    this.#nodes = new LiveNodes({
+      ...options,
+      clock: { now: clock.steady.bind(clock) },
+      isDown: () => this.#circuits.down !== undefined,
+    });
+    this.#answers = new FailureAnswers(memory, clock, () => this.#nodes.count);
+    this.#changes = new GuardedChanges({
+      store,
+      clock,
+      telemetry: options.telemetry,
+      circuits: this.#circuits,
+      denials: this.#denials,
+      answers: this.#answers,
+    });
+    this.#late = new LateTakes(options.timer, (command) => this.#changes.change(command));
+  }
+
+  /** Registers a policy. Starts to count the nodes if the policy depends on their number. */
+  use(policy: Policy): void {
+    this.#store.use?.(policy);
+    this.#shortestTimeoutMs = Math.min(this.#shortestTimeoutMs, policy.timeoutMs);
+    if (policy.onStoreFailure === "local" || policy.maxOvershoot > 0) this.#nodes.start();
+  }
+
+  decide(
+    policy: Policy,
+    key: string,
+    cost: number,
+    consume: boolean,
+  ): Decision | Promise<Decision> {
+    this.#nodes.wake();
+    const circuit = this.#circuits.of(policy, key);
+    const check = { policy, key, cost, consume, circuit };
+    const known = this.#decideKnown(check, circuit.state !== "closed");
+    if (known !== undefined) return known;
+    return circuit.queue.add(circuit.timeout, this.#checks, check, policy.plain ? 1 : HEAVY);
+  }
+
+  decideNow(policy: Policy, key: string, cost: number): Decision | undefined {
+    const circuit = this.#circuits.of(policy, key);
+    const check = { policy, key, cost, consume: true, circuit };
+    return this.#decideKnown(check, circuit.state !== "closed");
+  }
+
+  /** Decides without the store: by a recent denial, or by the policy's `onStoreFailure` while the store is down. */
+  #decideKnown({ policy, key, cost, consume, circuit }: GuardedCheck, down: boolean) {
+    // While the store is down, a peek must return the same as a check, so it uses the cache too.
+    if ((consume || down) && !this.#denials.isEmpty) {
+      const denial = this.#denials.find(policy, key, cost, this.#clock.now(), down);
+      if (denial !== undefined) return denial;
+    }
+    if (!down) return undefined;
+    return this.#answers.decide({ policy, key, cost }, consume, circuit.untilProbeMs);
+  }
+
+  readonly #checks: QueuedKind<GuardedCheck, Decision> = {
+    send: ({ policy, key, cost, consume }) => this.#store.decide(policy, key, cost, consume),
+    namesOf: (check) => [nameOfPart(check)],
+    known: (check) => this.#decideKnown(check, check.circuit.state !== "closed"),
+    // Without an answer of the store, cached denials hold until their time to retry.
+    fallback: (check, error) => {
+      if (error !== OVERLOADED) return this.#decideKnown(check, true)!;
+      const { policy, key, cost } = check;
+      const now = this.#clock.now();
+      return this.#denials.find(policy, key, cost, now, true) ?? shed([check], now).decision;
+    },
+    arrived: ({ policy, key, cost, consume }, decision, startedAt) => {
+      if (consume && !decision.allowed) this.#denials.add(policy, key, cost, decision, startedAt);
+    },
+    late: ({ cost, consume }, decision) => {
+      // Beyond its limits, a shadow policy allows requests but takes nothing.
+      const taken = consume && decision.allowed && !decision.shadow && cost > 0;
+      if (taken) this.reportLate(decision);
+    },
+  };
+
+  run(command: Command): Outcome | Promise<Outcome> {
+    this.#nodes.wake();
+    switch (command.kind) {
+      case "take":
+        return this.#take(command);
+      case "lease":
+        return this.#changes.lease(command);
+      case "usage":
+        return this.#changes.read(command);
+      default:
+        return this.#answers.change(command) ?? this.#changes.change(command);
+    }
+  }
+
+  /** The number of nodes that share the store, if it is certain and all nodes have it; otherwise undefined. */
+  certainNodes(now: number): number | undefined {
+    return this.#nodes.certainAt(now);
+  }
+
+  /** Whether the server of a key is known to be unavailable, so that it gets no requests. */
+  isDown(policy: Policy, key: string): boolean {
+    return this.#circuits.of(policy, key).state !== "closed";
+  }
+
+  /** Returns the queue of a key's server. */
+  queueOf(policy: Policy, key: string): CallQueue {
+    return this.#circuits.of(policy, key).queue;
+  }
+
+  /** Decides a plain take without the store: denies it if the error is OVERLOADED, else by `onStoreFailure`. */
+  takeAlone(parts: readonly Part[], error?: Error): Outcome {
+    if (error === OVERLOADED) return shed(parts, this.#clock.now());
+    const circuit = this.#circuits.ofParts(parts);
+    if (error !== undefined) circuit.report(error);
+    return this.#answers.take({ kind: "take", parts }, circuit.untilProbeMs);
+  }
+
+  /** Reports units that the store took after the timeout. */
+  reportLate(decision: Decision): void {
+    reportCrossed(this.#options.telemetry, decision);
+    this.#options.telemetry?.answeredLate?.({ ...decision, policy: withoutUnit(decision.policy) });
+  }
+
+  connecting(): Promise<void> | undefined {
+    return this.#store.connecting?.();
+  }
+
+  split(parts: readonly Part[]): readonly (readonly Part[])[] {
+    return this.#store.split(parts);
+  }
+
+  /** Resolves if the store answers within a second. Rejects at once if the whole store is known to be down. */
+  async ping(): Promise<void> {
+    const { down } = this.#circuits;
+    if (down !== undefined) throw down.openError();
+    const ping = this.#ping ?? withinTimeout(PING_MS, this.#options, () => this.#store.ping());
+    if (!this.#store.isServerless) this.#ping = ping;
+    try {
+      await ping.answer;
+    } catch (error) {
+      if (!(error instanceof NoAnswerError)) throw error;
+      throw unavailable(`the store gave ${error.message}`, error.message);
+    } finally {
+      if (this.#ping === ping) this.#ping = undefined;
+    }
+  }
+
+  attach(telemetry: InternalTelemetry | undefined): void {
+    this.#users += 1;
+    this.#store.attach(telemetry);
+    this.#options.memory.attach(telemetry);
+  }
+
+  async detach(telemetry: InternalTelemetry | undefined): Promise<void> {
+    this.#users -= 1;
+    if (this.#users === 0) {
+      this.#nodes.stop();
+      this.#circuits.stop();
+      this.#late.stop();
+      this.#denials.clear();
+      const message = "the limiter was closed before the store answered";
+      this.#ping?.end(new TidegateError("STORE_UNAVAILABLE", message));
+    }
+    this.#options.memory.detach(telemetry);
+    await this.#store.detach(telemetry);
+  }
+
+  takeNow(parts: readonly Part[]): Outcome | undefined {
+    const command = { kind: "take", parts } as const;
+    // In a Cluster, the servers of other parts may still answer.
+    const isDown = parts.every(({ policy, key }) => this.isDown(policy, key));
+    return this.#takeKnown({ command, circuit: this.#circuits.ofParts(parts) }, isDown);
+  }
+
+  #take(take: TakeCommand): Outcome | Promise<Outcome> {
+    const circuit = this.#circuits.ofParts(take.parts);
+    const routed = { command: take, circuit, wasDenied: false, wasSent: false };
+    const weight = HEAVY * take.parts.length;
+    const known = this.#takeKnown(routed, circuit.state !== "closed");
+    return known ?? circuit.queue.add(circuit.timeout, this.#takes, routed, weight);
+  }
+
+  /** Like #decideKnown(), for a take. */
+  #takeKnown({ command, circuit }: RoutedTake, down: boolean): Outcome | undefined {
+    const denial = this.#denialOf(command, down);
+    return denial ?? (down ? this.#answers.take(command, circuit.untilProbeMs) : undefined);
+  }
+
+  readonly #takes: QueuedKind<RoutedTake, Outcome> = {
+    send: (routed) => {
+      routed.wasSent = true;
+      const { command } = routed;
+      const outcome = this.#store.run(command);
+      // If the store itself sheds a take, it has granted nothing that needs a settlement.
+      if ((command.record || command.permit) && outcome instanceof Promise)
+        outcome.catch((error) => {
+          if (error !== OVERLOADED) return;
+          routed.wasSent = false;
+          this.#late.arrived(command, true);
+        });
+      return outcome;
+    },
+    namesOf: ({ command: { whole, parts } }) =>
+      whole === undefined ? parts.map(nameOfPart) : namesOfList(whole),
+    classOf: ({ command }) => (command.chargeDenied ? "charge" : "check"),
+    known: (routed) => this.#takeKnown(routed, routed.circuit.state !== "closed"),
+    fallback: (routed, error) => {
+      const outcome =
+        error === OVERLOADED
+          ? (this.#denialOf(routed.command, true) ?? shed(routed.command.parts, this.#clock.now()))
+          : this.#takeKnown(routed, true)!;
+      if (routed.wasSent && this.#users > 0 && !this.#store.isServerless)
+        this.#late.add(routed.command);
+      routed.wasDenied = !outcome.decision.allowed;
+      return outcome;
+    },
+    arrived: ({ command: take }, { decision, decisions }, startedAt) => {
+      // A waiter may only have yielded to another one.
+      if (decision.allowed || mayBeRecorded(take) || take.waiter) return;
+      for (const [index, { policy, key, cost }] of take.parts.entries()) {
+        this.#denials.add(policy, key, cost, decisions[index]!, startedAt);
+      }
+    },
+    late: ({ command: take, wasDenied = false }, { decision, decisions, receipts }) => {
+      const settlement = this.#late.arrived(take, wasDenied);
+      for (const decision of decisions) reportCrossed(this.#options.telemetry, decision ?? {});
+      if (!receipts.some((receipt) => receipt !== undefined && receipt.cost > 0)) return;
+      this.reportLate(withCrossed(decision));
+      if (settlement !== undefined) this.#changes.undo(settlement);
+    },
+  };
+
+  /**
+   * Returns a cached denial of any part. Undefined if the store may have a record, or must charge or record a waiter.
+   */
+  #denialOf(take: TakeCommand, down: boolean): Outcome | undefined {
+    if (this.#denials.isEmpty || mayBeRecorded(take)) return undefined;
+    if ((take.chargeDenied || take.parts.some(({ keepUs }) => keepUs)) && !down) return undefined;
+    const now = this.#clock.now();
+    const denials = take.parts.map(({ policy, key, cost }) =>
+      this.#denials.find(policy, key, cost, now, down),
+    );
+    // A part that can never be allowed decides the answer. If its numbers are not cached, ask the store.
+    const isKnown = take.parts.every(
+      ({ policy, cost }, at) => denials[at] || !isNever(policy, cost),
+    );
+    return isKnown && denials.some(Boolean) ? uncountedOutcome(denials, now) : undefined;
+  }
+}
+
+/** In a Cluster, a list of 256 keys becomes as many takes, and each has the names of all. */
+const namesOfList = memoize((whole: readonly Part[]) => whole.map(nameOfPart));

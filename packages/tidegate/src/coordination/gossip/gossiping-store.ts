@@ -1,0 +1,359 @@
+// The coordination "gossip": this node decides in its own memory. It sends its counts to the other nodes, and adds
+// theirs. docs/gossip-model.md has the model and its invariants.
+
+import type { Decision } from "../../decisions/decision.ts";
+import { TidegateError } from "../../errors.ts";
+import { invalid, show } from "../../options/problem.ts";
+import { isNever, type Policy } from "../../policy/policy.ts";
+import type { GossipContext } from "../../ports/gossip-context.ts";
+import type { Command, Outcome, Part, StoreProtocol, TakeCommand } from "../../ports/store.ts";
+import type { GossipStatus, InternalTelemetry, Warning } from "../../ports/telemetry.ts";
+import { KeyPolicies, type LimitLookup } from "./allowance/key-policies.ts";
+import { evictKeys, sumDebts, sweepKeys } from "./allowance/key-scans.ts";
+import { addRefill, estimateWaitUs, Shares } from "./allowance/shares.ts";
+import { CountedKeys } from "./counts/counted-keys.ts";
+import type { CountingStore } from "./counts/counting-store.ts";
+import { createClusterView, type NodeContext } from "./counts/node-context.ts";
+import { type ActiveKey, NodeState } from "./counts/register.ts";
+import type { CheckedGossip } from "./gossip-options.ts";
+import { Gossiper } from "./gossiper.ts";
+import { Joining } from "./membership/joining.ts";
+import { Peers } from "./membership/peers.ts";
+import { Compactor } from "./replication/compactor.ts";
+import { Publisher } from "./replication/publisher.ts";
+import { RemoteUsage } from "./replication/remote-usage.ts";
+import { Replica } from "./replication/replica.ts";
+import { KeyStates } from "./state-transfer/key-states.ts";
+import { SavedGossip } from "./state-transfer/saved-gossip.ts";
+import { StateTransfer } from "./state-transfer/state-transfer.ts";
+import { withSignatures } from "./wire/signed-transport.ts";
+
+export interface GossipingOptions extends Omit<GossipContext, "policies">, LimitLookup {
+  readonly gossip: CheckedGossip;
+  readonly store: CountingStore;
+  /** Identifies this start of the node, in 16 hexadecimal digits. */
+  readonly instance: string;
+  /** The bound of the store, which includes the registers. */
+  readonly maxBytes: number;
+}
+
+/** Smallest size of a key's counts in a message, in bytes. */
+const BYTES_OF_KEY = 8;
+/** An idle register is kept for at least this time if there are few. */
+const RETENTION_US = 30_000_000;
+
+/**
+ * A node that shares its limits with others by gossip. It decides each check at once, from a memory store that counts
+ * the units of the whole cluster. Its own units also go into a register: a running total for the key, which only this
+ * run of the node writes. Nodes exchange registers in each round, and charge their growth to their stores. Counts
+ * arrive late, so between rounds a node spends only its allowance, a share of the remaining units.
+ *
+ * For example, take the nodes A and B, and a key with a limit of 100 a day:
+ *
+ * 1. A allows 30 units, and B 10. After a round, both have the registers A: 30 and B: 10, and both stores count 40.
+ * 2. A allows 5 more, and sends A: 35. B charges the difference, and counts 45. A repeated message charges nothing.
+ * 3. The key falls idle. Both nodes have both registers, so they compact them. Only the 45 in each store remain, and a
+ *    low watermark for each writer: the version up to which its registers are gone.
+ * 4. B restarts without files, as a new instance with an empty store. It asks A for all writes after version 0. That is
+ *    below the watermarks, so B needs a state transfer: it copies A's store, page by page. (An empty node copies
+ *    even if nothing is compacted, because totals do not show how far a bucket has refilled.)
+ * 5. Meanwhile A allows 2 more, in a new register. Its page has "47, including A: 2". If A allows one more, and A: 3
+ *    reaches B before the page, B stores 47 + (3 − 2) = 48. So a transfer needs no pause, and counts no unit twice.
+ * 6. After the last page B has joined, and `ping()` resolves. Until then it decides from the counts that it has, with
+ *    at most an equal share, and `usage` rejects. If A is down, B joins without the counts after 2 s. If A is running,
+ *    B gives up after 30 s without progress.
+ *
+ * With files, which only the service has, B first loads its old store and versions. It then needs only the later
+ * writes, unless A has compacted some of them already.
+ */
+export class GossipingStore implements StoreProtocol {
+  readonly #policies: KeyPolicies;
+  readonly #store: CountingStore;
+  readonly #context: NodeContext;
+  readonly #keys: CountedKeys;
+  readonly #replica: Replica;
+  readonly #publisher: Publisher;
+  readonly #shares: Shares;
+  readonly #usage: RemoteUsage;
+  readonly #peers: Peers;
+  readonly #joining: Joining;
+  readonly #gossiper: Gossiper;
+  readonly #saved: SavedGossip | undefined;
+  readonly #evict: () => void;
+  #freshChangedAt = 0;
+  readonly #opening: Promise<void>;
+
+  constructor(options: GossipingOptions) {
+    const { gossip, store, telemetry, instance, timer, region, clock } = options;
+    const { transport, maxMessageBytes } = gossip;
+    this.#store = store;
+    store.commands.keys.onCharge = (policy, key, units) => this.#addCharge(policy, key, units);
+    const context = createContext(options, (key) => this.#policies.of(key));
+    this.#context = context;
+    this.#keys = context.keys;
+    const ownNode = new NodeState(instance);
+    Object.assign(ownNode, { address: transport.address, region, version: 1 });
+    const usage = new RemoteUsage(context, telemetry);
+    this.#usage = usage;
+    this.#shares = new Shares(context);
+    this.#evict = () => evictKeys(context, this.#shares, telemetry);
+    this.#policies = new KeyPolicies(options, usage, this.#shares);
+    const replica = new Replica(ownNode, this.#keys, usage.add.bind(usage));
+    replica.start = "empty";
+    this.#replica = replica;
+    this.#publisher = new Publisher(
+      context,
+      ownNode,
+      Math.floor((4 * maxMessageBytes) / BYTES_OF_KEY),
+    );
+    const peers = new Peers(
+      {
+        replica,
+        cluster: context.cluster,
+        members: () => transport.members(),
+        changed: (change) => telemetry?.peerChanged?.(change),
+        unreachableAfterUs: unreachableAfter(context.intervalUs),
+        farUnreachableAfterUs: unreachableAfter(1_000 * gossip.regionIntervalMs),
+      },
+      context.steady(),
+    );
+    this.#peers = peers;
+    const states = new KeyStates(context, replica);
+    const warn = (warning: Warning) => telemetry?.onWarning?.(warning);
+    const stateTransfer = new StateTransfer(context, { replica, peers, states, warn });
+    const compactor = new Compactor(context, replica);
+    this.#saved =
+      options.save && new SavedGossip(context, { replica, states, stateTransfer, clock, warn });
+    this.#saved?.load(options.save!(this.#saved));
+    const hasMerged = (address: string) => stateTransfer.hasMerged(address);
+    this.#joining = new Joining(context, { replica, peers, transport, hasMerged });
+    this.#gossiper = new Gossiper(context, {
+      gossip,
+      timer,
+      replica,
+      peers,
+      stateTransfer,
+      joining: this.#joining,
+      publisher: this.#publisher,
+      transport: withSignatures(gossip, telemetry),
+      eachMessage: () => usage.startMessage(),
+      eachRound: () => {
+        this.#keepShares();
+        sweepKeys(context, this.#shares);
+        this.#evict();
+        compactor.run(peers.addresses(), context.steady());
+      },
+    });
+    telemetry?.gossipWatched?.(() => this.#status());
+    this.#opening = this.#gossiper.open();
+    // ping() reports the error. Without this line it would also be an unhandled rejection.
+    this.#opening.catch(() => undefined);
+  }
+
+  decide(policy: Policy, key: string, cost: number, consume: boolean): Decision {
+    if (!consume || cost === 0) return this.#peek(policy, key, cost, consume);
+    // A cost of 1 fits every limit.
+    if (cost > 1 && isNever(policy, cost)) return this.#store.decide(policy, key, cost, true);
+    const counted = this.#findOrAddKey(policy, key);
+    counted.requested += cost;
+    if (!this.#canSpend(counted, policy, cost)) return this.#deny(counted, policy, cost);
+    const { allowance, units } = counted;
+    const decision = this.#store.decide(policy, key, cost, true);
+    if (decision.allowed && !decision.shadow) {
+      // With thresholds, or if the store converts the key to other limits, #addCharge() has counted the cost already.
+      counted.allowance = allowance - cost;
+      counted.units = units + cost;
+    }
+    return decision;
+  }
+
+  run(command: Command): Outcome {
+    this.#saved?.recordCommand(command);
+    if (command.kind === "take") return this.#take(command);
+    if (command.kind === "block") {
+      const wrong = 'has the coordination "gossip", which cannot block a key on all nodes';
+      const remedy = "block the key with an override";
+      throw invalid(
+        { path: ["policy"], wrong, got: show(command.part.policy.name), remedy },
+        "INVALID_REQUEST",
+      );
+    }
+    if (command.kind === "usage" && !this.#context.cluster.hasJoined)
+      throw new TidegateError(
+        "STORE_UNAVAILABLE",
+        "this node has not received the counts from its peers yet",
+      );
+    const outcome = this.#store.run(command);
+    if (command.kind === "reset") {
+      const { policy, key } = command.part;
+      this.#publisher.reset(this.#findOrAddKey(policy, key), policy, this.#context.steady());
+    }
+    return outcome.usage ? { ...outcome, usage: { ...outcome.usage, source: "gossip" } } : outcome;
+  }
+
+  #take(command: TakeCommand): Outcome {
+    const deniedUs = command.parts.map(({ policy, key, cost }) => {
+      if (cost === 0) return 0;
+      const counted = this.#findOrAddKey(policy, key);
+      counted.requested += cost;
+      return this.#canSpend(counted, policy, cost)
+        ? 0
+        : estimateWaitUs(counted, cost, this.#context);
+    });
+    return this.#store.run({ ...command, deniedUs });
+  }
+
+  split(parts: readonly Part[]): readonly (readonly Part[])[] {
+    return [parts];
+  }
+
+  /** Resolves once the node has joined. */
+  async ping(): Promise<void> {
+    await this.#opening;
+    await this.#joining.joined;
+  }
+
+  attach(telemetry: InternalTelemetry | undefined): void {
+    this.#store.attach(telemetry);
+  }
+
+  /** Sends the last counts to the other nodes first. */
+  async detach(telemetry: InternalTelemetry | undefined): Promise<void> {
+    await this.#opening.catch(() => undefined);
+    await this.#gossiper.close();
+    await this.#store.detach(telemetry);
+  }
+
+  /** Decides a request that takes nothing. */
+  #peek(policy: Policy, key: string, cost: number, consume: boolean): Decision {
+    const found = this.#keys.find(policy.name, key);
+    // A peek must not convert the key. Under other limits it has no allowance yet, so the counts alone decide.
+    if (found?.policy !== policy || (found.active === undefined && this.#keys.isFull))
+      return this.#store.decide(policy, key, cost, consume);
+    const counted = this.#keys.activate(policy.name, key);
+    // This also gives back units that were charged for a node that is reachable again, so it comes before the peek.
+    const isCovered = this.#canSpend(counted, policy, Math.max(cost, 1));
+    const decision = this.#store.decide(policy, key, cost, consume);
+    if (isCovered || !decision.allowed || cost === 0 || decision.shadow) return decision;
+    const spendable = ownUnits(counted);
+    const limits = decision.limits!.map((limit) => ({
+      ...limit,
+      remaining: Math.min(limit.remaining, spendable),
+    }));
+    return { ...this.#deny(counted, policy, cost), limits };
+  }
+
+  /** Denies a cost that the limits may allow, but that exceeds this node's allowance. */
+  #deny(counted: ActiveKey, policy: Policy, cost: number): Decision {
+    const waitUs = estimateWaitUs(counted, cost, this.#context);
+    const decision = this.#store.deny(policy, counted.counted, cost, waitUs);
+    const spendable = ownUnits(counted);
+    return spendable < decision.remaining ? { ...decision, remaining: spendable } : decision;
+  }
+
+  /** Returns a key, and starts to count it if it is new. */
+  #findOrAddKey(policy: Policy, name: string): ActiveKey {
+    let key = this.#keys.find(policy.name, name)?.active;
+    if (key === undefined) {
+      this.#evict();
+      key = this.#keys.activate(policy.name, name);
+      this.#store.keys.trim(policy, [], this.#store.now());
+    }
+    if (key.counted.policy !== policy) this.#policies.set(key.counted, policy);
+    return key;
+  }
+
+  /** Whether this node's allowance of a key, once updated, covers a cost. Always true for shadow policies. */
+  #canSpend(key: ActiveKey, policy: Policy, cost: number): boolean {
+    const { cluster, wall, steady } = this.#context;
+    const isValid =
+      key.round === cluster.round &&
+      (key.validUntil === Number.POSITIVE_INFINITY || wall() < key.validUntil);
+    if (isValid && key.allowance >= cost) return true;
+    const now = steady();
+    if (isValid) addRefill(key, now);
+    else {
+      this.#publisher.startWindows(key, policy);
+      key.activeSince = Math.min(key.activeSince, now);
+      this.#shares.setAllowance(key, policy, cost, now);
+    }
+    return key.allowance >= cost || policy.shadow;
+  }
+
+  /** Adds units that the store charged outside of `decide`; below 0 for a refund. */
+  #addCharge(policy: Policy, name: string, units: number): void {
+    // Evicts nothing: the store is in the middle of a command.
+    const key = this.#keys.activate(policy.name, name);
+    key.activeSince = Math.min(key.activeSince, this.#context.steady());
+    // A settlement has the limits of its reservation. Publish the present ones.
+    this.#publisher.startWindows(key, this.#policies.of(key.counted) ?? policy);
+    key.units += units;
+    this.#publisher.forgetRefunds(key);
+    // This node may spend a refund at once.
+    key.allowance -= units;
+  }
+
+  #status(): GossipStatus {
+    const { address, instance, region } = this.#replica.own;
+    const { cluster, steady } = this.#context;
+    const now = steady();
+    return {
+      address,
+      instance,
+      region,
+      joined: cluster.hasJoined,
+      joinTimedOut: this.#joining.hasTimedOut,
+      slowPeers: this.#joining.slowPeers,
+      lacksCounts: this.#replica.lacksCounts,
+      peers: this.#peers.all(now),
+      rounds: cluster.round,
+      lagMs: Math.round(this.#peers.lagUs(now) / 1_000),
+      keys: Math.max(this.#store.size, this.#keys.size),
+      recentKeys: this.#keys.size,
+      keysWaiting: this.#publisher.waiting,
+      forgivenUnits: this.#usage.forgivenUnits,
+      debts: () => sumDebts(this.#context),
+    };
+  }
+
+  /** Updates the shares of the active keys if nodes became unreachable or came back. */
+  #keepShares(): void {
+    const { freshChangedAt, near } = this.#context.cluster;
+    const changedAt = Math.max(freshChangedAt, near.freshChangedAt);
+    if (changedAt === this.#freshChangedAt) return;
+    this.#freshChangedAt = changedAt;
+    for (const key of this.#keys.active) {
+      if (key.activeSince === Number.POSITIVE_INFINITY) continue;
+      const policy = this.#policies.of(key.counted);
+      if (policy?.partition === "share") this.#shares.updateShares(key, policy);
+    }
+  }
+}
+
+function createContext(options: GossipingOptions, policyOf: NodeContext["policyOf"]): NodeContext {
+  const { gossip, store, clock, random, region } = options;
+  const intervalUs = 1_000 * gossip.intervalMs;
+  return {
+    store,
+    keys: new CountedKeys(options.maxBytes, store.keys.usage),
+    random,
+    region,
+    cluster: createClusterView(),
+    intervalUs,
+    policyOf,
+    basePolicyOf: (policy) => options.policyOf(policy),
+    wall: () => clock.now(),
+    steady: () => clock.steady(),
+    horizonUs: Math.max(4 * intervalUs, 500_000),
+    retentionUs: Math.max(10_000 * gossip.regionIntervalMs, RETENTION_US),
+  };
+}
+
+function unreachableAfter(intervalUs: number): number {
+  return Math.max(8 * intervalUs, 1_000_000);
+}
+
+/** Returns the whole units that this node may still spend. */
+function ownUnits({ allowance }: ActiveKey): number {
+  return Math.max(Math.floor(allowance), 0);
+}

@@ -1,0 +1,202 @@
+// A page has the exact states of some keys in a node's store, and the registers that each state includes. Nodes copy
+// pages from each other, and save them in files. Layout, after the end of a message:
+//
+//   the sender's wall clock, age of its `forgottenAsOf` in ms, listing, offset of the first state; states; 0 (byte);
+//     offset of the next page, or 0 after the last one
+//   state: 1 (byte), policy, key, unpublished units (signed), number of registers; for each the index of its node in
+//     the digest, its id, units (signed) and resets; 0 if the key is unused, 1 for a count, 2 if it has extras
+//   count: the text of its limits, their numbers
+//   extras: number of absent counts; for each its id and a count; merged units, their start and end, end of all
+
+import { DEFINITIONS } from "../../../algorithms/algorithms.ts";
+import type { CompiledLimit } from "../../../algorithms/dispatch.ts";
+import { NO_EXTRAS } from "../../../algorithms/extras.ts";
+import { MAX_LIMITS } from "../../../algorithms/limits.ts";
+import { widthOf } from "../../../algorithms/state.ts";
+import { MAX_FILL_US } from "../../../algorithms/token-bucket/arithmetic.ts";
+import { MAX_COUNTED } from "../../../policy/counted-key.ts";
+import { readLimits, writeLimits } from "../../../stores/rows/limit-format.ts";
+import type { KeyCount } from "../counts/counting-store.ts";
+import { type ByteReader, type ByteWriter, clampUnits, MalformedMessage } from "./bytes.ts";
+
+/** A name, a slash and a unit. */
+export const MAX_POLICY = 64 + 1 + 64;
+const MAX_LIMITS_TEXT = 400 * MAX_LIMITS;
+const MAX_CACHED_LIMITS = 1_000;
+/** A page of this many states takes about 5 ms to write or to apply. */
+const MAX_STATES = 2_000;
+
+export interface PageHead {
+  /** The sender's wall clock, in microseconds. */
+  readonly wallUs: number;
+  readonly forgottenAgeMs: number;
+  readonly listing: number;
+  readonly from: number;
+}
+
+export interface StatePage extends PageHead {
+  readonly states: readonly KeyState[];
+  /** The offset of the next page; 0 after the last one. */
+  readonly next: number;
+}
+
+export interface KeyState {
+  readonly policy: string;
+  readonly key: string;
+  /** Undefined if the key is unused. */
+  readonly count: KeyCount | undefined;
+  /** Units that the count includes beside those of registers. */
+  readonly unpublished: number;
+  readonly registers: readonly IncludedRegister[];
+}
+
+export interface IncludedRegister {
+  /** The index of its node in the digest of the message. */
+  readonly node: number;
+  readonly id: number;
+  readonly units: number;
+  readonly resets: number;
+}
+
+/** Writes states until the writer has `fullAt` bytes, but at least one. */
+export function writePage(
+  writer: ByteWriter,
+  head: PageHead,
+  states: Iterator<KeyState>,
+  fullAt: number,
+): void {
+  for (const number of [head.wallUs, head.forgottenAgeMs, head.listing, head.from])
+    writeWhole(writer, number);
+  let count = 0;
+  let next = states.next();
+  for (
+    ;
+    !next.done && (count === 0 || (count < MAX_STATES && writer.length < fullAt));
+    next = states.next()
+  ) {
+    writeState(writer, next.value);
+    count += 1;
+  }
+  writer.byte(0);
+  writer.number(next.done ? 0 : head.from + count);
+}
+
+function writeState(
+  writer: ByteWriter,
+  { policy, key, count, unpublished, registers }: KeyState,
+): void {
+  writer.byte(1);
+  writer.repeatedString(policy);
+  writer.string(key);
+  writer.signed(clampUnits(unpublished));
+  writer.number(registers.length);
+  for (const { node, id, units, resets } of registers) {
+    writer.number(node);
+    writer.number(id);
+    writer.signed(clampUnits(units));
+    writer.number(resets);
+  }
+  const extras = count?.extras?.absentUntil ? count.extras : undefined;
+  writer.byte(count === undefined ? 0 : extras === undefined ? 1 : 2);
+  if (count !== undefined) writeCount(writer, count);
+  if (extras === undefined) return;
+  const { absent, merged, absentUntil } = extras;
+  writer.number(absent.length);
+  for (const { id, limit, numbers } of absent) {
+    writer.repeatedString(id);
+    writeCount(writer, { limits: [limit], numbers, at: 0 });
+  }
+  for (const number of [merged.units, merged.from, merged.until, absentUntil])
+    writeWhole(writer, number);
+}
+
+function writeCount(writer: ByteWriter, { limits, numbers, at }: KeyCount): void {
+  writer.repeatedString(writeLimits(limits));
+  for (let index = at, end = at + widthOf(limits); index < end; index += 1)
+    writeWhole(writer, numbers[index]!);
+}
+
+/** Returns the count of an unused key. */
+export function emptyCount(limits: readonly CompiledLimit[]): KeyCount {
+  return { limits, numbers: new Float64Array(widthOf(limits)), at: 0 };
+}
+
+function writeWhole(writer: ByteWriter, number: number): void {
+  writer.number(Math.min(Math.max(Math.round(number), 0), Number.MAX_SAFE_INTEGER));
+}
+
+/** @throws MalformedMessage if the page is invalid. */
+export function readPage(reader: ByteReader, skipsStates: boolean): StatePage {
+  const wallUs = reader.number();
+  const forgottenAgeMs = reader.number();
+  const listing = reader.number();
+  const from = reader.number();
+  const states: KeyState[] = [];
+  if (skipsStates) return { wallUs, forgottenAgeMs, listing, from, states, next: 0 };
+  while (reader.byte() === 1) states.push(readState(reader));
+  return { wallUs, forgottenAgeMs, listing, from, states, next: reader.number() };
+}
+
+function readState(reader: ByteReader): KeyState {
+  const policy = reader.repeatedString(MAX_POLICY);
+  const key = reader.string(MAX_COUNTED);
+  const unpublished = reader.signed();
+  const registers: IncludedRegister[] = [];
+  for (let left = reader.number(); left > 0; left -= 1) {
+    const node = reader.number();
+    const id = reader.number();
+    registers.push({ node, id, units: reader.signed(), resets: reader.number() });
+  }
+  const form = reader.byte();
+  const count = form === 0 ? undefined : readCount(reader);
+  if (form < 2) return { policy, key, unpublished, registers, count };
+  const absent = Array.from({ length: reader.count(2 * MAX_LIMITS, 4) }, () => {
+    const id = reader.repeatedString(MAX_LIMITS_TEXT);
+    const { limits, numbers } = readCount(reader);
+    return { id, limit: limits[0]!, numbers, entries: undefined };
+  });
+  const merged = { units: reader.number(), from: reader.number(), until: reader.number() };
+  const extras = { ...NO_EXTRAS, absent, merged, absentUntil: reader.number() };
+  return { policy, key, unpublished, registers, count: { ...count!, extras } };
+}
+
+/** Keys with the same list of limits share a table without a list for each. */
+const limitsByText = new Map<string, readonly CompiledLimit[]>();
+
+function readCount(reader: ByteReader): KeyCount {
+  const text = reader.repeatedString(MAX_LIMITS_TEXT);
+  if (limitsByText.size > MAX_CACHED_LIMITS) limitsByText.clear();
+  const limits = limitsByText.get(text) ?? limitsByText.set(text, parseLimits(text)).get(text)!;
+  const count = emptyCount(limits);
+  const { numbers } = count;
+  let at = 0;
+  for (const limit of limits) {
+    for (const end = at + limit.width; at < end; at += 1) numbers[at] = reader.number();
+    // The arithmetic of a bucket is exact only up to this ceiling.
+    if ("unitsMax" in limit && numbers[at - 1]! >= (limit.unitsMax + 1) * limit.units)
+      throw new MalformedMessage("a bucket is out of range");
+  }
+  return count;
+}
+
+function parseLimits(text: string): CompiledLimit[] {
+  let limits: CompiledLimit[] = [];
+  try {
+    limits = readLimits(text);
+    if (limits.length <= MAX_LIMITS && limits.every(isValid) && writeLimits(limits) === text)
+      return limits;
+  } catch {
+    // As for any other invalid text.
+  }
+  throw new MalformedMessage("invalid limits");
+}
+
+function isValid(limit: CompiledLimit): boolean {
+  const isWhole = (number: number, least: number) =>
+    Number.isSafeInteger(number) && number >= least;
+  if (!DEFINITIONS[limit.algorithm].leasable || !isWhole(limit.limit, 0)) return false;
+  if (!("unitsMax" in limit))
+    return isWhole(limit.windowUs, 1) && (!("gridUs" in limit) || limit.gridUs === limit.windowUs);
+  const isExact = limit.limit * limit.units <= 2 ** 52 && limit.windowUs <= MAX_FILL_US;
+  return isExact && isWhole(limit.units, 1) && isWhole(limit.periodUs, 1);
+}

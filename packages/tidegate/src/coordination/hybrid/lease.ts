@@ -1,0 +1,357 @@
+// The state of one key on one node: units to spend, demand, waiting checks, and the store's last answer.
+
+import { type Decision, withCrossed } from "../../decisions/decision.ts";
+import { createFailOpen } from "../../decisions/store-failure.ts";
+import { type Crossing, stillReached, unitsAt } from "../../policy/crossings.ts";
+import type { Policy } from "../../policy/policy.ts";
+import type { LeaseRequest, Outcome } from "../../ports/store.ts";
+import type { PendingCall } from "../central/timeout.ts";
+import { Demand } from "./demand.ts";
+import { type HeldGrant, HeldUnits } from "./held-units.ts";
+import { LastAnswer } from "./last-answer.ts";
+
+/** Lifetime of a lease; twice the policy's `syncInterval` if that is longer. */
+const LEASE_US = 1_000_000;
+
+/** Seconds of demand that one lease request covers. */
+const HORIZON_S = 0.2;
+
+/** A lease is renewed when this share of its units is left, or this many seconds of demand, whichever is more. */
+const LOW_SHARE = 0.2;
+const LOW_S = 0.02;
+
+/** A lease is also renewed after this share of its lifetime, so that no check has to wait for the next one. */
+const RENEW_SHARE = 0.8;
+
+/**
+ * Units go back after a lifetime without demand, less this time. It allows for a sweep and for the backoff of
+ * another node, which so gets them within a lifetime.
+ */
+const HAND_OVER_US = 500_000;
+
+/** Units requested since the last measurement that make a key busy. Busy keys renew their lease ahead of need. */
+const BUSY_UNITS = 3;
+
+/**
+ * Largest random extension of a backoff, as a share. Without it, a node whose requests always follow those of others
+ * would get less.
+ */
+const JITTER = 0.25;
+
+/** Lease requests that a check waits for at most. After that the store decides it directly. */
+export const MAX_REQUESTS = 2;
+
+/** A check that waits for a lease. */
+export interface WaitingCheck {
+  readonly policy: Policy;
+  readonly key: string;
+  readonly cost: number;
+  /** Lease requests sent while it waited. */
+  requests: number;
+}
+
+/** A part of a list that waits for a lease. It spends no units: the list is decided again after the grant. */
+export interface WaitingPart {
+  readonly request: Pick<WaitingCheck, "cost" | "requests">;
+  readonly isOver: boolean;
+  reject(error: unknown): void;
+  retry(): void;
+}
+
+export type LeaseWaiter = PendingCall<WaitingCheck, Decision> | WaitingPart;
+
+/** A lease request to the store. */
+export interface SentLeaseRequest {
+  readonly ask: LeaseRequest;
+  /** Units that the oldest waiting check lacks; 1 if none waits. 0 if no units are wanted. */
+  readonly least: number;
+  /** Units that all waiting checks lack together. May exceed the limit. */
+  readonly missing: number;
+  /** On this node's clock, in microseconds. */
+  readonly requestedAt: number;
+  /** Microseconds after `requestedAt` until the grant expires. */
+  readonly lastsUs: number;
+}
+
+/** Shared by all leases without waiting checks. Do not write to it. */
+const NO_CHECKS: LeaseWaiter[] = [];
+const NO_CROSSINGS: readonly Crossing[] = [];
+
+export class Lease {
+  /** If callers have different timeouts, the copy with the longest: they all wait for the same requests. */
+  policy: Policy;
+  readonly key: string;
+  readonly held = new HeldUnits();
+  readonly demand: Demand;
+  /** Whether a request to the store is pending or in flight. */
+  isRequested = false;
+  /** Whether this lease is out of use: the key was reset or idle, or its limits changed. */
+  isDropped = false;
+  /** Whether the next request is for waiting checks only, and leaves all other units to other nodes. */
+  isYielding = false;
+  /** Whether demand was high when the last answer arrived. */
+  #isBusy = false;
+  /** When the next inspection is due. Only for LeaseTable. */
+  inspectAt = Number.NEGATIVE_INFINITY;
+  /** The number of resets in flight, which all leases of a key share. */
+  readonly resets: { count: number };
+  #waiting = NO_CHECKS;
+  #answer: LastAnswer | undefined;
+  /** Units held after the last grant or allowed request. If fewer are held now, some have expired or were returned. */
+  #unspent = 0;
+  /** The smallest cost that was denied since the last allowed request; 0 if none was. */
+  #denied = 0;
+  /** Thresholds that the store's count has reached by this lease, and that are not reported yet. */
+  #crossed: readonly Crossing[] = NO_CROSSINGS;
+
+  /** @param before the lease that this one replaces. */
+  constructor(policy: Policy, key: string, now: number, before?: Lease) {
+    this.policy = policy;
+    this.key = key;
+    this.resets = before?.resets ?? { count: 0 };
+    this.demand = new Demand(now, leaseUs(policy) - HAND_OVER_US);
+  }
+
+  /** Whether to renew the lease ahead of need. */
+  get isBusy(): boolean {
+    return this.#isBusy || this.demand.requested >= BUSY_UNITS;
+  }
+
+  /** Whether there was no demand for the lifetime of a lease. */
+  isIdle(now: number): boolean {
+    const age = now - this.demand.requestedAt;
+    return age < 0 || age >= leaseUs(this.policy);
+  }
+
+  /** When demand will have paused for so long that other nodes should get the units. */
+  get quietAt(): number {
+    return this.demand.requestedAt + this.demand.pauseUs;
+  }
+
+  /** When its units must go back, unless there are further requests; Infinity without units. */
+  get dueAt(): number {
+    const { expiresAt } = this.held;
+    return Number.isFinite(expiresAt) ? Math.min(this.quietAt, expiresAt) : expiresAt;
+  }
+
+  /** Whether checks wait for a grant. */
+  get isAwaited(): boolean {
+    return this.#waiting.length > 0;
+  }
+
+  /** Queues a check for the next grant. */
+  wait(check: LeaseWaiter): void {
+    if (this.#waiting.length === 0) this.#waiting = [check];
+    else this.#waiting.push(check);
+  }
+
+  /** Removes answered checks. The oldest times out first, so it is enough to test that one. */
+  dropAnswered(): void {
+    if (this.#waiting[0]?.isOver) this.#waiting = this.#waiting.filter(({ isOver }) => !isOver);
+  }
+
+  /** Whether an idle lease must be kept: in its backoff, and for one more lifetime if it can deny a retry. */
+  mustStay(now: number): boolean {
+    if (this.isDropped) return false;
+    if (this.isBackingOff(now)) return true;
+    const isRecent = now - this.demand.requestedAt < 2 * leaseUs(this.policy);
+    return isRecent && this.#denial(1, now) !== undefined;
+  }
+
+  /** Whether the lease is in its backoff time, in which the store is not asked. */
+  isBackingOff(now: number): boolean {
+    return this.#answer?.isBackingOff(now) === true;
+  }
+
+  /** Ends the backoff, because units may have come back early, for example by a refund. */
+  endBackoff(): void {
+    this.#answer?.endBackoff();
+  }
+
+  /** Creates the decision for a cost that was just spent. */
+  allowed(now: number): Decision {
+    this.#unspent = this.held.unitsAt(now);
+    this.#denied = 0;
+    const decision = this.#answer!.allow(this.#unspent, now);
+    return this.#crossed.length === 0 ? decision : withCrossed(decision, this.takeCrossed(now));
+  }
+
+  /** Removes and returns the crossings that the key has reached even without the units that this node holds. */
+  takeCrossed(now: number): Crossing[] {
+    const held = this.held.unitsAt(now);
+    const isDue = ({ used, threshold, limit }: Crossing) =>
+      used - held >= unitsAt(threshold, limit);
+    const due = this.#crossed.filter(isDue);
+    this.#crossed = this.#crossed.filter((crossing) => !isDue(crossing));
+    return due.map((crossing) => ({ ...crossing, used: crossing.used - held }));
+  }
+
+  /** Creates a denial for a cost that exceeds the held units. Undefined if only the store can decide. */
+  deny(cost: number, now: number): Decision | undefined {
+    const denial = this.#denial(cost, now);
+    if (denial !== undefined) this.#denied = Math.min(this.#denied || cost, cost);
+    return denial;
+  }
+
+  #denial(cost: number, now: number): Decision | undefined {
+    const held = this.held.unitsAt(now);
+    // The last answer counts returned units as taken, so its wait would be too long. If they cover the cost, the
+    // store is asked even in a backoff.
+    if (held < this.#unspent && (cost <= this.#unspent || !this.isBackingOff(now)))
+      return undefined;
+    return this.#answer?.denial(cost, held, Math.max(this.#unspent - held, 0), now);
+  }
+
+  /** Creates the decision for a cost of 0, from the last answer of the store. */
+  peek(now: number): Decision {
+    const decision =
+      this.#answer?.allow(this.held.unitsAt(now), now) ??
+      createFailOpen(this.policy, this.key, 0, now);
+    return { ...decision, source: "lease" };
+  }
+
+  /** Creates the next request to the store: units to return, and units wanted (0 without demand). */
+  createRequest(node: string, now: number): SentLeaseRequest {
+    this.held.expire(now);
+    if (!this.isBackingOff(now)) this.held.makeRoom();
+    const lastsUs = leaseUs(this.policy);
+    const yields = this.isYielding || this.isDropped;
+    this.isYielding = false;
+    const want = this.#want(yields, now);
+    const held = this.held.unitsAt(now);
+    const waiting = this.#waitingUnits();
+    const first = this.#waiting[0];
+    const missing = first === undefined ? 1 : first.request.cost - held;
+    for (const { request } of this.#waiting) request.requests += 1;
+    const ask = {
+      node,
+      want,
+      smallest: this.#smallest(held),
+      spare: yields ? 0 : this.policy.leaseFraction,
+      // At most the demand of a whole lifetime. Of a large limit, more would lie here unused. If it could not be
+      // returned, it would be lost until the limit refills.
+      most: Math.ceil((want * lastsUs) / (HORIZON_S * 1e6)),
+      keepUs: 4 * lastsUs,
+      held,
+      waiting,
+      backs: this.held.takeReturns(now),
+    };
+    return {
+      ask,
+      least: Math.min(Math.max(missing, 1), want),
+      missing: waiting - held,
+      requestedAt: now,
+      lastsUs,
+    };
+  }
+
+  /**
+   * Returns the units that the smallest cost lacks while the key is being denied; else 0. Nodes that each took a part
+   * of a cost would deny it for ever, although together they have it.
+   */
+  #smallest(held: number): number {
+    let cost = this.#denied;
+    for (const { request } of this.#waiting) cost = Math.min(cost, request.cost);
+    return Math.max(cost - held, 0);
+  }
+
+  #waitingUnits(): number {
+    return this.#waiting.reduce((sum, { request }) => sum + request.cost, 0);
+  }
+
+  #want(yields: boolean, now: number): number {
+    const soon = this.demand.rateAt(now) * HORIZON_S;
+    const waiting = this.#waitingUnits();
+    // Keys with hardly any demand are not renewed ahead.
+    const isAhead = !yields && !this.isBackingOff(now) && soon >= 1;
+    if (waiting === 0 && !isAhead) return 0;
+    const ahead = isAhead ? Math.ceil(soon) : 0;
+    return Math.min(Math.max(waiting - this.held.unitsAt(now), ahead, 1), this.policy.maxCost);
+  }
+
+  /**
+   * Adds a grant and answers the waiting checks.
+   * @param chance random number from 0 to 1, so that nodes back off for different times.
+   */
+  receive(request: SentLeaseRequest, outcome: Outcome, now: number, chance: number): void {
+    const { ask } = request;
+    const { units, blockedUs } = outcome.lease!;
+    const isShort = units < ask.want || units < request.missing;
+    const backoff = isShort ? 1 + JITTER * chance : 0;
+    const denied = units === 0 ? ask.smallest! : 0;
+    const answer = new LastAnswer(this.policy, outcome, { backoff, denied }, now);
+    // A request that wants no units cannot be denied any, so its answer must not end a backoff.
+    if (ask.want > 0) this.#answer = answer;
+    if (blockedUs > 0) this.held.setAside();
+    const soon = this.demand.rateAt(now) * HORIZON_S;
+    this.#isBusy = soon >= 2;
+    this.held.low = Math.max((soon / HORIZON_S) * LOW_S, units * LOW_SHARE);
+    if (units > 0) this.held.add(grantOf(request, outcome, answer.resetUs));
+    if (ask.want > 0) this.#unspent = this.held.unitsAt(now);
+    // Returned units may have undone earlier crossings.
+    const { levels, decision } = outcome;
+    if (levels)
+      this.#crossed = stillReached(
+        [...this.#crossed, ...(decision.crossed ?? [])],
+        this.policy,
+        levels[0]!,
+      );
+    this.#serve(isShort, now);
+  }
+
+  #serve(isShort: boolean, now: number): void {
+    const checks = this.#waiting;
+    if (checks.length === 0) return;
+    this.#waiting = NO_CHECKS;
+    for (const check of checks) {
+      if (check.isOver) continue;
+      const { cost } = check.request;
+      if ("retry" in check) check.retry();
+      else if (this.held.spend(cost, now)) check.resolve(this.allowed(now));
+      else {
+        const denial = isShort ? this.deny(cost, now) : undefined;
+        if (denial !== undefined) check.resolve(denial);
+        // The check arrived while the request was in flight, or the grant expired before it arrived.
+        else this.wait(check);
+      }
+    }
+  }
+
+  /** Removes and returns the checks that MAX_REQUESTS did not serve: windows are shorter than a round trip. */
+  takeUnserved(): readonly LeaseWaiter[] {
+    const unserved = this.#waiting.filter(({ request }) => request.requests >= MAX_REQUESTS);
+    if (unserved.length > 0)
+      this.#waiting = this.#waiting.filter(({ request }) => request.requests < MAX_REQUESTS);
+    return unserved;
+  }
+
+  /** Handles a failed request. Removes and returns all waiting checks. */
+  fail(): readonly LeaseWaiter[] {
+    const checks = this.#waiting;
+    this.#waiting = NO_CHECKS;
+    return checks;
+  }
+}
+
+/** @param resetUs microseconds until the key is as if never used. */
+function grantOf(
+  { requestedAt, lastsUs }: SentLeaseRequest,
+  outcome: Outcome,
+  resetUs: number,
+): HeldGrant {
+  const { units, windowLeftUs } = outcome.lease!;
+  return {
+    units,
+    from: requestedAt,
+    lastsUs: Math.min(lastsUs, windowLeftUs),
+    // If the lease ends with a window, so would the next one: do not renew it early.
+    renewUs: windowLeftUs > lastsUs ? lastsUs * RENEW_SHARE : Number.POSITIVE_INFINITY,
+    returnsUs: Math.min(resetUs, 3 * lastsUs),
+    takenAt: outcome.at,
+    receipt: outcome.receipts[0]!,
+  };
+}
+
+function leaseUs({ syncIntervalMs }: Policy): number {
+  return Math.max(LEASE_US, 2_000 * syncIntervalMs);
+}

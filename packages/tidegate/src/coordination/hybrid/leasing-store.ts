@@ -1,0 +1,226 @@
+// The coordination "hybrid": this node decides in its memory, with units that the shared store has leased to it.
+
+import type { Decision } from "../../decisions/decision.ts";
+import { isNever, type Policy } from "../../policy/policy.ts";
+import type { Clock, SteadyClock } from "../../ports/clock.ts";
+import { isPlainTake, partsOf } from "../../ports/parts.ts";
+import type { Command, Outcome, Part, StoreProtocol, TakeCommand } from "../../ports/store.ts";
+import type { InternalTelemetry } from "../../ports/telemetry.ts";
+import type { GuardedStore } from "../central/guarded-store.ts";
+import type { Lease } from "./lease.ts";
+import { LeaseKeeper, type LeaseKeeperOptions } from "./lease-keeper.ts";
+import { areLeasable, LeaseLists } from "./lease-lists.ts";
+import { LeaseWaits } from "./lease-waits.ts";
+import { QuietKeys } from "./quiet-keys.ts";
+
+export interface LeasingStoreOptions extends LeaseKeeperOptions {
+  readonly clock: SteadyClock;
+}
+
+/**
+ * Takes units from the shared store in advance, and spends them from memory. The store debits a lease when it grants
+ * it, so all nodes together cannot exceed the limit, unless `maxOvershoot` allows that. The price is the opposite
+ * error: a node may deny a request while another node holds units that it does not need.
+ *
+ * For example, the store decides the first two checks of a key on node A, which leaves 100 units. The third follows
+ * at once, so it waits for a lease. Suppose that the store grants 25 (algorithms/lease.ts has the rule), which leaves
+ * 75 for all nodes. A decides the next checks by subtraction, and requests more before its units run out. If the
+ * traffic ends after 10 of them, A returns the other 15. If A crashes, they stay taken until the limit restores them.
+ *
+ * Calls that a lease cannot decide go to the GuardedStore below. docs/coordination.md describes the protocol.
+ */
+export class LeasingStore implements StoreProtocol {
+  readonly #store: GuardedStore;
+  readonly #clock: Clock;
+  readonly #keeper: LeaseKeeper;
+  readonly #waits: LeaseWaits;
+  readonly #quiet: QuietKeys;
+  readonly #lists: LeaseLists;
+
+  constructor(options: LeasingStoreOptions) {
+    const { store, clock } = options;
+    this.#store = store;
+    // Leases use steady time: after a step back of the wall clock, a lease could be spent in the next window.
+    this.#clock = { now: clock.steady.bind(clock) };
+    this.#keeper = new LeaseKeeper({ ...options, clock: this.#clock });
+    this.#waits = new LeaseWaits(this.#keeper, { ...options, clock: this.#clock });
+    this.#quiet = new QuietKeys(store);
+    this.#lists = new LeaseLists({
+      store,
+      keeper: this.#keeper,
+      waits: this.#waits,
+      clock: this.#clock,
+      quiet: this.#quiet,
+      decide: (lease, cost, now, demand) =>
+        cost === 0 ? lease.peek(now) : this.#spend(lease, cost, now, demand),
+      askStore: (parts) => this.#take({ kind: "take", parts }),
+    });
+  }
+
+  use(policy: Policy): void {
+    this.#store.use(policy);
+  }
+
+  decide(
+    policy: Policy,
+    key: string,
+    cost: number,
+    consume: boolean,
+  ): Decision | Promise<Decision> {
+    if (!consume || cost === 0) return this.#peek(policy, key, cost, consume);
+    const answer = this.decideNow(policy, key, cost) ?? this.#ask(policy, key, cost);
+    return policy.maxOvershoot > 0 && "then" in answer
+      ? answer.then((decision) => this.#noteBlock(policy, key, decision))
+      : answer;
+  }
+
+  /** Decides from the lease of a key. */
+  decideNow(policy: Policy, key: string, cost: number): Decision | undefined {
+    // An override may have limits that only the store can decide.
+    if (!policy.leasable || cost === 0) return undefined;
+    const now = this.#clock.now();
+    const alone = policy.maxOvershoot > 0 && this.#quiet.take({ policy, key, cost }, now);
+    return alone || this.#spend(this.#keeper.leaseOf(policy, key, now), cost, now, cost);
+  }
+
+  /** @param demand units to add to the key's demand, if it decides. 0 after a wait, which has counted them. */
+  #spend(lease: Lease, cost: number, now: number, demand: number): Decision | undefined {
+    const { held } = lease;
+    if (!held.spend(cost, now)) return this.#decideBeyond(lease, cost, now, demand);
+    lease.demand.add(demand, now);
+    // Only new demand renews a lease: a grant that a waiting list uses up may be all that the key needs.
+    if (held.isLow(now) && lease.isBusy && demand > 0) this.#keeper.renew(lease, now);
+    return lease.allowed(now);
+  }
+
+  takeNow(parts: readonly Part[]): Outcome | undefined {
+    return areLeasable(parts) ? this.#lists.takeNow(parts) : undefined;
+  }
+
+  #take(command: TakeCommand): Outcome | Promise<Outcome> {
+    const now = this.#clock.now();
+    // Sent first, because the store may need the units of these leases to allow the request.
+    for (const { policy, key } of command.parts) this.#giveBack(policy, key, now);
+    for (const part of command.parts) this.#quiet.report(part, now);
+    return this.#store.run(command);
+  }
+
+  async run(command: Command): Promise<Outcome> {
+    if (command.kind === "reset" || command.kind === "block") return this.#endLease(command);
+    if (command.kind === "usage") return this.#store.run(command);
+    if (command.kind === "take") {
+      const isLeased = isPlainTake(command) && areLeasable(command.parts);
+      return isLeased ? this.#lists.take(command.parts) : this.#take(command);
+    }
+    // A refund must find the units that it gives back.
+    if (command.kind === "give") this.#quiet.report(command.part, this.#clock.now());
+    try {
+      return await this.#store.run(command);
+    } finally {
+      // The units that came back may allow a request that was denied before.
+      for (const { policy, key } of partsOf(command))
+        this.#keeper.find(policy.name, key)?.endBackoff();
+    }
+  }
+
+  /** Gives up the lease of a key. A reset clears its units; after a block, they go back to the store. */
+  async #endLease(command: Extract<Command, { kind: "reset" | "block" }>): Promise<Outcome> {
+    const { policy, key } = command.part;
+    if (command.kind === "block")
+      this.#quiet.suspend(command.part, this.#clock.now(), command.forUs);
+    const end = this.#keeper.beginReset(policy.name, key);
+    let isCleared = false;
+    try {
+      const outcome = await this.#store.run(command);
+      isCleared = command.kind === "reset";
+      if (isCleared) this.#quiet.forgive(command.part);
+      return outcome;
+    } finally {
+      end(isCleared);
+    }
+  }
+
+  split(parts: readonly Part[], isPlain = false): readonly (readonly Part[])[] {
+    return isPlain && areLeasable(parts) ? [parts] : this.#store.split(parts);
+  }
+
+  ping(): void | Promise<void> {
+    return this.#store.ping();
+  }
+
+  attach(telemetry: InternalTelemetry | undefined): void {
+    this.#store.attach(telemetry);
+  }
+
+  /** Returns all leases to the store first. */
+  async detach(telemetry: InternalTelemetry | undefined): Promise<void> {
+    await this.#keeper.close();
+    await this.#store.detach(telemetry);
+  }
+
+  /**
+   * Decides a request that takes nothing. Asks the store, and adds the units leased to this node, which the store has
+   * counted as taken.
+   */
+  async #peek(policy: Policy, key: string, cost: number, consume: boolean): Promise<Decision> {
+    const lease = this.#keeper.find(policy.name, key);
+    // A lease under other rules may have been debited from other counts. One under larger limits may exceed these.
+    const isOwn =
+      lease?.policy.rules === policy.rules &&
+      lease.policy.limits.every(({ limit }, index) => limit <= policy.limits[index]!.limit);
+    const held = isOwn ? lease.held.unitsAt(this.#clock.now()) : 0;
+    const missing = isNever(policy, cost) ? cost : Math.max(cost - held, 0);
+    const decision = await this.#store.decide(policy, key, missing, consume);
+    if (held === 0 || decision.source !== "store" || decision.limit === 0) return decision;
+    const whole = addHeld(decision, held);
+    if (whole.limits === undefined) return whole;
+    return { ...whole, limits: whole.limits.map((limit) => addHeld(limit, held)) };
+  }
+
+  #giveBack(policy: Policy, key: string, now: number): void {
+    const lease = this.#keeper.find(policy.name, key);
+    if (lease !== undefined) this.#keeper.giveBack(lease, now);
+  }
+
+  /** Decides a cost that exceeds the held units. Undefined if only the store can. */
+  #decideBeyond(lease: Lease, cost: number, now: number, demand: number): Decision | undefined {
+    if (isNever(lease.policy, cost)) return undefined;
+    const decision = lease.deny(cost, now);
+    if (decision === undefined) return undefined;
+    lease.demand.add(demand, now);
+    this.#keeper.renew(lease, now);
+    return this.#noteBlock(lease.policy, lease.key, decision);
+  }
+
+  /** Once this node has seen the block of a key, the key gets no share of `maxOvershoot` here. */
+  #noteBlock(policy: Policy, key: string, decision: Decision): Decision {
+    if (decision.limit === 0)
+      this.#quiet.suspend(
+        { policy, key, cost: 0 },
+        this.#clock.now(),
+        1_000 * decision.resetAfterMs,
+      );
+    return decision;
+  }
+
+  /** Requests units for a check, or lets the store decide it if a lease cannot. */
+  #ask(policy: Policy, key: string, cost: number): Decision | Promise<Decision> {
+    const now = this.#clock.now();
+    if (!policy.leasable) this.#giveBack(policy, key, now);
+    if (!policy.leasable || isNever(policy, cost))
+      return this.#store.decide(policy, key, cost, true);
+    const lease = this.#keeper.leaseOf(policy, key, now);
+    lease.demand.add(cost, now);
+    return this.#keeper.isRare(lease, now)
+      ? this.#store.decide(policy, key, cost, true)
+      : this.#waits.wait(lease, { policy, key, cost });
+  }
+}
+
+/** Adds the units that this node holds to those that remain in the store. */
+function addHeld<Numbers extends Pick<Decision, "limit" | "remaining">>(
+  numbers: Numbers,
+  held: number,
+): Numbers {
+  return { ...numbers, remaining: Math.min(numbers.limit, numbers.remaining + held) };
+}

@@ -1,0 +1,385 @@
+// Decision, the result of a check. A denial is a value, not an error.
+
+import { consumed, remainingOf, resetAfterUs, sizeOf, waitFor } from "../algorithms/dispatch.ts";
+import { HELD_RETRY_US, takesBack } from "../algorithms/holds.ts";
+import { delayLeakyBucket } from "../algorithms/leaky-bucket/arithmetic.ts";
+import { mapLimits, type State, stateOfLimit } from "../algorithms/state.ts";
+import {
+  consumedTokenBucket,
+  resetAfterTokenBucket,
+} from "../algorithms/token-bucket/arithmetic.ts";
+import { MAX_UNITS } from "../options/options.ts";
+import { type Crossing, unreachedOf } from "../policy/crossings.ts";
+import { BLOCKED, type Policy } from "../policy/policy.ts";
+
+/**
+ * Where a decision comes from.
+ * - "local": this node's memory.
+ * - "store": the shared store.
+ * - "cache": an earlier denial by the store that still holds.
+ * - "lease": this node's memory, with units leased from the store.
+ *
+ * If the store did not answer:
+ * - "fail-open": the policy allows the request.
+ * - "fail-closed": the policy denies.
+ * - "fallback": this node's memory, by its share of the limits.
+ *
+ * If more calls arrive than the store can answer in time:
+ * - "overload": denied without a count.
+ */
+export type Source =
+  | "local"
+  | "store"
+  | "cache"
+  | "lease"
+  | "fail-open"
+  | "fail-closed"
+  | "fallback"
+  | "overload";
+
+/**
+ * Whether a decision comes from a count or an override. If not, its numbers describe nothing.
+ * @example
+ * if (isCounted(decision)) console.log(`${decision.remaining} left`);
+ */
+export function isCounted({ source }: Pick<Decision, "source">): boolean {
+  return source !== "fail-open" && source !== "fail-closed" && source !== "overload";
+}
+
+/** The result of a check. All numbers describe one limit, the most restrictive one, at the same instant. */
+export interface Decision {
+  /** Whether the request may proceed. Always test it: a denial does not throw. */
+  readonly allowed: boolean;
+  /** Name of the policy that decided. For an unknown one, that is the limiter's `defaultPolicy`. */
+  readonly policy: string;
+  /** The key as it is counted. If it has more than 200 characters: `sha256:` and its hash. */
+  readonly key: string;
+  /** Name of that limit: the one with the longest wait or, if none denied, the fewest remaining units. */
+  readonly limitName: string;
+  /** Its capacity, count or permits, in units. For an adaptive limit: the requests that it now allows in flight. */
+  readonly limit: number;
+  /** Units still available after this decision. */
+  readonly remaining: number;
+  /**
+   * Milliseconds, rounded up, until the same request is allowed if no other request takes units. 0 if it was allowed;
+   * null if no wait helps, because the cost exceeds the limit or the key is blocked for good. With `onlyHeld`, it is
+   * a hint.
+   */
+  readonly retryAfterMs: number | null;
+  /**
+   * Only in a denial: the request lacks permits, or units that reservations or leases hold. They may come back at any
+   * time, so `retryAfterMs` is a short hint, about a second.
+   */
+  readonly onlyHeld?: true;
+  /** Milliseconds, rounded up, until the limit is unused again. */
+  readonly resetAfterMs: number;
+  /**
+   * Milliseconds, rounded up, that an allowed request must wait before it proceeds. Only leaky buckets set it above 0.
+   */
+  readonly delayMs: number;
+  /** Whether the request was allowed although it exceeds a soft limit. */
+  readonly soft: boolean;
+  /** Whether a limit is now used to the policy's `nearLimit` or more. */
+  readonly nearLimit: boolean;
+  /** Whether the limits denied the request and only shadow mode allowed it. As a denial, it took nothing. */
+  readonly shadow: boolean;
+  /** Origin of the decision. "fail-open", "fail-closed" and "fallback" mean that the store did not answer. */
+  readonly source: Source;
+  /**
+   * The `thresholds` that this call has reached, in any of its keys. A denial has those that its limit keeps the key
+   * from reaching. Absent if there are none, also in `parts`.
+   */
+  readonly crossed?: readonly Crossing[];
+  /** Only from `peek`: the numbers of every limit of the policy. */
+  readonly limits?: readonly LimitStatus[];
+  /**
+   * Only for a list: the own decision of each request, in their order. After a denial, those of the other requests may
+   * be undefined.
+   */
+  readonly parts?: readonly (Decision | undefined)[];
+}
+
+/** A decision on its way from a store to the call, which removes the added field. */
+export interface StoreDecision extends Decision {
+  /** In each denial and peek: see unreachedOf(). */
+  readonly unreached?: readonly Crossing[];
+}
+
+/** The numbers of one limit of a policy, all at the instant of the decision. */
+export interface LimitStatus {
+  readonly name: string;
+  /** Absent if the limit has none. */
+  readonly unit?: string;
+  /** Its capacity, count or permits, in units. */
+  readonly limit: number;
+  /** Units still available. */
+  readonly remaining: number;
+  /** Milliseconds, rounded up, until the limit is unused again. */
+  readonly resetAfterMs: number;
+}
+
+/** How the limits of a key decided a request. */
+export interface KeyWaits {
+  readonly cost: number;
+  /** Microseconds until the hard limits have room and the block has ended: 0 if allowed, Infinity for never. */
+  readonly wait: number;
+  /** Microseconds until the key's block ends. Default: 0. */
+  readonly blockedUs?: number | undefined;
+  /** Whether the state includes the cost. Default: false, as for a peek. */
+  readonly taken?: boolean;
+  /** By limit, the wait before anything was taken. Optional if all limits are plain. */
+  readonly waits?: ArrayLike<number> | undefined;
+  readonly source: Source;
+}
+
+/** Creates the decision from the key's state after `decide`, `peek` or `takeFrom`. */
+export function createDecision(
+  policy: Policy,
+  key: string,
+  state: State,
+  verdict: KeyWaits,
+): Decision {
+  if (!policy.leasable || policy.limits.length > 1 || policy.shadow || verdict.blockedUs)
+    return createWhole(policy, key, state, verdict);
+  // The fast path for a single limit, which is the most common policy. A check takes 6 % less time.
+  const { wait, source } = verdict;
+  const limit = policy.limits[0]!;
+  // Most limits are token buckets. Testing for them here avoids the switch over all algorithms.
+  const isBucket = limit.algorithm === "token-bucket";
+  const used = isBucket ? consumedTokenBucket(limit, state) : consumed(limit, state);
+  const resetUs = isBucket ? resetAfterTokenBucket(limit, state) : resetAfterUs(limit, state);
+  const remaining = Math.max(limit.limit - used, 0);
+  return {
+    allowed: wait === 0,
+    policy: policy.name,
+    key,
+    limitName: policy.limitNames[0]!,
+    limit: limit.limit,
+    remaining,
+    retryAfterMs:
+      wait === 0 ? 0 : wait === Number.POSITIVE_INFINITY ? null : Math.ceil(wait / 1_000),
+    resetAfterMs: Math.ceil(resetUs / 1_000),
+    delayMs: 0,
+    soft: false,
+    nearLimit: remaining <= policy.nearRemaining[0]!,
+    shadow: false,
+    source,
+  };
+}
+
+/**
+ * Like createDecision(), and adds the unreached thresholds to a denial. If the request would fit once `held` units have
+ * come back, its wait is a short hint.
+ */
+export function createHinted(
+  policy: Policy,
+  key: string,
+  state: State,
+  verdict: KeyWaits,
+  held: number,
+): StoreDecision {
+  const decision = createWithHeld(policy, key, state, verdict, held);
+  if (verdict.wait === 0 || policy.thresholds === undefined) return decision;
+  // After a refund or a settlement, a blocked key has a wait, although no limit has denied the cost.
+  const denies = ({ limitName }: Crossing) =>
+    verdict.waits?.[policy.limitNames.indexOf(limitName)] !== 0;
+  const unreached = unreachedOf({ policy, key, cost: verdict.cost }, state, held);
+  return withUnreached(decision, unreached.filter(denies));
+}
+
+function createWithHeld(
+  policy: Policy,
+  key: string,
+  state: State,
+  verdict: KeyWaits,
+  held: number,
+): Decision {
+  if (held === 0 || verdict.wait <= HELD_RETRY_US)
+    return createDecision(policy, key, state, verdict);
+  let wait = Math.max(HELD_RETRY_US, verdict.blockedUs ?? 0);
+  let isShortened = false;
+  const waits = mapLimits(policy.limits, state, (limit, limitState) => {
+    const exact = verdict.waits?.[limitState.index] ?? waitFor(limit, limitState, verdict.cost);
+    if (limit.soft || exact <= HELD_RETRY_US) return exact;
+    const spent = Math.max(consumed(limit, limitState) - held, 0);
+    const fits = takesBack(limit) && Number.isFinite(exact) && spent + verdict.cost <= limit.limit;
+    if (fits) isShortened = true;
+    else wait = Math.max(wait, exact);
+    return fits ? HELD_RETRY_US : exact;
+  });
+  const shortened = isShortened ? { ...verdict, wait, waits } : verdict;
+  const decision = createDecision(policy, key, state, shortened);
+  return shortened.wait > HELD_RETRY_US || decision.allowed
+    ? decision
+    : { ...decision, onlyHeld: true };
+}
+
+function createWhole(policy: Policy, key: string, state: State, verdict: KeyWaits): Decision {
+  const { limits, nearRemaining } = policy;
+  const { cost, wait, taken, waits, blockedUs = 0, source } = verdict;
+  let bound = 0;
+  let remaining = Number.POSITIVE_INFINITY;
+  let nearLimit = blockedUs > 0;
+  for (let index = 0; index < limits.length; index += 1) {
+    const limit = limits[index]!;
+    const limitState = stateOfLimit(limits, state, index);
+    const left = remainingOf(limit, limitState, cost);
+    if (left <= nearRemaining[index]! * (sizeOf(limit, limitState, cost) / limit.limit))
+      nearLimit = true;
+    if (left < remaining) {
+      remaining = left;
+      bound = index;
+    }
+  }
+  if (wait > 0 && (limits.length > 1 || blockedUs > 0)) {
+    bound = boundIndex(policy, state, verdict);
+    if (bound === -1 && blockedUs > 0) {
+      const retryMs = Math.ceil(wait / 1_000);
+      const leftMs = Math.ceil(blockedUs / 1_000);
+      return { ...createBlocked(policy.name, key, retryMs, leftMs, policy.shadow), source };
+    }
+    bound = Math.max(bound, 0);
+    remaining = remainingOf(limits[bound]!, stateOfLimit(limits, state, bound), cost);
+  }
+  const limit = limits[bound]!;
+  const boundState = stateOfLimit(limits, state, bound);
+  const allowed = wait === 0 || policy.shadow;
+  return {
+    allowed,
+    policy: policy.name,
+    key,
+    limitName: policy.limitNames[bound]!,
+    limit: sizeOf(limit, boundState, cost),
+    remaining,
+    retryAfterMs: allowed ? 0 : wait === Number.POSITIVE_INFINITY ? null : Math.ceil(wait / 1_000),
+    resetAfterMs: Math.ceil(resetAfterUs(limit, boundState) / 1_000),
+    delayMs:
+      wait > 0 || policy.leasable || policy.shadow ? 0 : delayOf(policy, taken ? cost : 0, state),
+    soft: waits !== undefined && wait === 0 && isBeyondSoft(policy, waits),
+    nearLimit,
+    shadow: wait > 0 && policy.shadow,
+    source,
+  };
+}
+
+/**
+ * Adds the numbers of every limit to the decision of a peek.
+ */
+export function withLimits(decision: Decision, policy: Policy, key: State, cost = 0): Decision {
+  const limits = mapLimits(policy.limits, key, (limit, state): LimitStatus => {
+    const remaining = remainingOf(limit, state, cost);
+    const resetAfterMs = Math.ceil(resetAfterUs(limit, state) / 1_000);
+    return {
+      name: policy.limitNames[state.index]!,
+      limit: sizeOf(limit, state, cost),
+      remaining,
+      resetAfterMs,
+    };
+  });
+  return { ...decision, limits };
+}
+
+/** Returns a decision with these crossings in place of its own. */
+export function withCrossed(decision: Decision, crossed?: readonly Crossing[]): Decision {
+  if (crossed?.length) return { ...decision, crossed };
+  if (decision.crossed === undefined) return decision;
+  const { crossed: _, ...rest } = decision;
+  return rest;
+}
+
+/** Returns a decision with these unreached thresholds in place of its own. */
+export function withUnreached(
+  decision: StoreDecision,
+  unreached?: readonly Crossing[],
+): StoreDecision {
+  if (unreached?.length) return { ...decision, unreached };
+  if (decision.unreached === undefined) return decision;
+  const { unreached: _, ...rest } = decision;
+  return rest;
+}
+
+/** Creates the decision for an `unlimited` key. Nothing is counted. */
+export function createUnlimited(policy: string, key: string): Decision {
+  return {
+    allowed: true,
+    policy,
+    key,
+    limitName: "unlimited",
+    limit: MAX_UNITS,
+    remaining: MAX_UNITS,
+    retryAfterMs: 0,
+    resetAfterMs: 0,
+    delayMs: 0,
+    soft: false,
+    nearLimit: false,
+    shadow: false,
+    source: "local",
+  };
+}
+
+/**
+ * Creates the decision for a `blocked` key. Nothing is counted.
+ * @param retryMs milliseconds until the request could be allowed; Infinity for never.
+ * @param leftMs milliseconds until the block ends; Infinity for never.
+ */
+export function createBlocked(
+  policy: string,
+  key: string,
+  retryMs: number,
+  leftMs: number,
+  shadow: boolean,
+): Decision {
+  return {
+    allowed: shadow,
+    policy,
+    key,
+    limitName: BLOCKED,
+    limit: 0,
+    remaining: 0,
+    retryAfterMs: shadow ? 0 : retryMs === Number.POSITIVE_INFINITY ? null : retryMs,
+    resetAfterMs: leftMs === Number.POSITIVE_INFINITY ? 0 : leftMs,
+    delayMs: 0,
+    soft: false,
+    nearLimit: true,
+    shadow,
+    source: "local",
+  };
+}
+
+/**
+ * By denial of a fair share: the microseconds until the key alone could be allowed. Its `retryAfterMs` may be longer,
+ * for a backoff or for other keys of its list.
+ */
+export const EARLIEST_US = new WeakMap<Decision, number>();
+
+/** The longest time that a denial is remembered under an id, in microseconds. Lua twin: take.lua. */
+const MAX_DENIAL_US = 10_000_000;
+
+/**
+ * Returns how long a denial is remembered under the id of its request, in microseconds: until its time to retry. The
+ * maximum is short, because only retries after a timeout need it: a denial took nothing, so it can be decided anew.
+ * @param retryAfterMs of the denial; null if no wait helps.
+ */
+export function denialTtlUs(retryAfterMs: number | null): number {
+  return retryAfterMs === null ? MAX_DENIAL_US : Math.min(1_000 * retryAfterMs, MAX_DENIAL_US);
+}
+
+/** Returns the index of the hard limit with the longest wait; the first one if several are equal; -1 if none has it. */
+function boundIndex({ limits }: Policy, key: State, { cost, wait, waits }: KeyWaits): number {
+  const limitWaits = waits ?? mapLimits(limits, key, (limit, state) => waitFor(limit, state, cost));
+  return limits.findIndex(({ soft }, index) => !soft && limitWaits[index] === wait);
+}
+
+function isBeyondSoft(policy: Policy, waits: ArrayLike<number>): boolean {
+  return policy.limits.some((limit, index) => limit.soft && waits[index]! > 0);
+}
+
+/** Returns the longest wait for a turn, in milliseconds, of a request with `taken` units in the state. */
+function delayOf({ limits }: Policy, taken: number, key: State): number {
+  let longest = 0;
+  limits.forEach((limit, index) => {
+    if (limit.algorithm !== "leaky-bucket") return;
+    longest = Math.max(longest, delayLeakyBucket(limit, stateOfLimit(limits, key, index), taken));
+  });
+  return Math.ceil(longest / 1_000);
+}

@@ -1,0 +1,153 @@
+// The limiter behind a drop-in store. The other library passes its numbers with each call, so they are its `limits`.
+
+import type { Limit } from "../algorithms/algorithms.ts";
+import { windowFromFirstRequest } from "../algorithms/fixed-window/definition.ts";
+import { slidingLog } from "../algorithms/sliding-log/definition.ts";
+import { slidingWindow } from "../algorithms/sliding-window/definition.ts";
+import { createLimiter } from "../create-limiter.ts";
+import type { Decision } from "../decisions/decision.ts";
+import { TidegateError } from "../errors.ts";
+import type { CheckRequest, Limiter } from "../limiter.ts";
+import { MAX_DURATION_MS } from "../options/duration.ts";
+import { MAX_UNITS, optionError, validateOptions, validateWord } from "../options/options.ts";
+import type { PolicyOptions } from "../policy/policy-options.ts";
+import type { Store } from "../ports/handles.ts";
+
+/** Options of all drop-in stores. */
+export interface DropInOptions {
+  /** Keeps the counts: `redisStore({ url })` of "tidegate/redis". Several drop-in stores can share one. */
+  readonly store: Store;
+  /** As in createLimiter(): a name of its own, so that a dev server opens only one connection. Default: none. */
+  readonly singleton?: string | undefined;
+  /** Separates the counts of limiters that have the same numbers. It must be equal on all nodes. Default "". */
+  readonly prefix?: string;
+  /** Timeout of a call to the store, "1ms" to "1s". Default "1s". */
+  readonly timeout?: string | number;
+  /**
+   * If the store does not answer: "error" passes STORE_UNAVAILABLE to the library, "allow" ignores it, and "local"
+   * counts in the memory of this process. Default "error"; for better-auth, "local".
+   */
+  readonly onStoreFailure?: "error" | "allow" | "local";
+}
+
+/** The numbers of one call. */
+export interface HitRule {
+  readonly windowMs: number;
+  /** Most hits in a window. By default, all hits are counted, and none is denied. */
+  readonly limit?: number;
+  /** Whether the window slides. By default, the first hit of a key starts it. */
+  readonly slides?: boolean;
+  /** Number of hits to add or remove. Default 1. */
+  readonly cost?: number;
+  /** How long a denial blocks the key. Default 0. */
+  readonly blockMs?: number;
+}
+
+/** The numbers may come from a function of the request, so their cache is bounded. */
+const MAX_RULES = 1_000;
+/** Above this limit, a log of all hits would take too much memory. */
+const MAX_LOGGED = 10_000;
+
+export class Counter {
+  readonly #name: string;
+  readonly #options: DropInOptions;
+  readonly #policy: PolicyOptions;
+  #limiter!: Limiter;
+  #isOpen = false;
+  readonly #limits = new Map<string, readonly Limit[]>();
+  readonly #blockingPolicies = new Set<string>();
+
+  /** @param name of the other library; it becomes the name of the policy. */
+  constructor(name: string, options: DropInOptions, defaultOnFailure: "error" | "local" = "error") {
+    validateOptions(`the store for ${name}`, options, [
+      "store",
+      "singleton",
+      "prefix",
+      "timeout",
+      "onStoreFailure",
+    ]);
+    const { store, prefix = "", timeout = "1s", onStoreFailure = defaultOnFailure } = options;
+    if (store === undefined) throw optionError("store", "a store made by redisStore()", store);
+    if (typeof prefix !== "string") throw optionError("prefix", "a string", prefix);
+    validateWord("onStoreFailure", onStoreFailure, ["error", "allow", "local"]);
+    this.#name = name;
+    this.#options = { store, prefix, onStoreFailure, singleton: options.singleton };
+    this.#policy = {
+      limits: [limitOf({ windowMs: 60_000 })],
+      timeout,
+      onStoreFailure: onStoreFailure === "local" ? "local" : "allow",
+    };
+    this.open();
+  }
+
+  /** Opens the counter again after close(), because tests start one application several times. */
+  open(): void {
+    if (this.#isOpen) return;
+    this.#limiter = createLimiter({
+      singleton: this.#options.singleton,
+      store: this.#options.store,
+      policies: { [this.#name]: this.#policy },
+    });
+    this.#blockingPolicies.clear();
+    this.#isOpen = true;
+  }
+
+  /** Adds a hit, reads the count, or removes a hit. `key` has the parts that identify the count. */
+  async call(
+    method: "check" | "peek" | "refund",
+    key: readonly unknown[],
+    rule: HitRule,
+  ): Promise<Decision & { readonly hits: number }> {
+    const decision = await this.#limiter[method](this.#requestOf(key, rule));
+    if (decision.source === "fail-open" && this.#options.onStoreFailure === "error") {
+      throw new TidegateError("STORE_UNAVAILABLE", "the store of the rate limiter does not answer");
+    }
+    // A hit that the store has missed counts as the first.
+    return {
+      ...decision,
+      hits: Math.max(decision.limit - decision.remaining, method === "check" ? 1 : 0),
+    };
+  }
+
+  reset(key: readonly unknown[]): Promise<void> {
+    return this.#limiter.reset({ policy: this.#name, key: this.#keyOf(key) });
+  }
+
+  close(): Promise<void> {
+    this.#isOpen = false;
+    return this.#limiter.close();
+  }
+
+  #keyOf(parts: readonly unknown[]): string {
+    return JSON.stringify([this.#options.prefix, ...parts.map(String)]);
+  }
+
+  #requestOf(key: readonly unknown[], rule: HitRule): CheckRequest {
+    const { windowMs, limit, slides, cost = 1, blockMs = 0 } = rule;
+    if (this.#limits.size + this.#blockingPolicies.size >= MAX_RULES) {
+      // The counts stay in the store.
+      for (const name of this.#blockingPolicies) this.#limiter.deletePolicy(name);
+      this.#blockingPolicies.clear();
+      this.#limits.clear();
+    }
+    const numbers = `${limit}/${windowMs}/${slides}`;
+    if (!this.#limits.has(numbers)) this.#limits.set(numbers, [limitOf(rule)]);
+    const policy = blockMs > 0 ? `${this.#name}-${durationOf(blockMs)}` : this.#name;
+    if (blockMs > 0 && !this.#blockingPolicies.has(policy)) {
+      this.#limiter.setPolicy(policy, { ...this.#policy, blockFor: durationOf(blockMs) });
+      this.#blockingPolicies.add(policy);
+    }
+    return { policy, key: this.#keyOf(key), cost, limits: this.#limits.get(numbers)! };
+  }
+}
+
+function limitOf({ limit = MAX_UNITS, windowMs, slides }: HitRule): Limit {
+  const options = { limit: Math.min(Math.floor(limit), MAX_UNITS), window: durationOf(windowMs) };
+  if (!slides || limit >= MAX_UNITS) return windowFromFirstRequest(options);
+  return limit <= MAX_LOGGED ? slidingLog(options) : slidingWindow(options);
+}
+
+/** The other libraries accept any number, such as Number.MAX_SAFE_INTEGER for "for ever". */
+function durationOf(milliseconds: number): number {
+  return Math.min(Math.max(Math.ceil(milliseconds), 1), MAX_DURATION_MS);
+}

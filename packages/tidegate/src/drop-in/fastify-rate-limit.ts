@@ -1,0 +1,93 @@
+// A store for @fastify/rate-limit. That plugin compares the count with `max` and `ban`, so denied hits are counted too.
+
+import { optionError } from "../options/options.ts";
+import { Counter, type DropInOptions } from "./counter.ts";
+
+type CountFunction = (
+  key: string,
+  callback: (error: Error | null, count?: { current: number; ttl: number }) => void,
+  timeWindow: number,
+) => void;
+
+interface Counts {
+  readonly incr: CountFunction;
+  readonly read: CountFunction;
+  readonly decr: CountFunction;
+  child(settings: object): Counts;
+}
+
+/** The class that @fastify/rate-limit takes as its `store`. */
+export interface FastifyRateLimitStore {
+  new (settings: object): Counts;
+  /**
+   * Closes the connection, unless another limiter uses it.
+   * @example
+   * const store = fastifyRateLimitStore({ store: redisStore({ url }) });
+   * app.addHook("onClose", () => store.close());
+   */
+  close(): Promise<void>;
+}
+
+/** The plugin's options, merged with those of a route. */
+interface PluginSettings {
+  readonly max?: unknown;
+  readonly timeWindow?: unknown;
+  readonly groupId?: string;
+  readonly routeInfo?: { readonly method?: string | readonly string[]; readonly url?: string };
+  readonly continueExceeding?: boolean;
+  readonly exponentialBackoff?: boolean;
+}
+
+/**
+ * Creates the option `store` of @fastify/rate-limit. GET and HEAD of a route share a count, and so do the routes of a
+ * `groupId`. `continueExceeding` and `exponentialBackoff` are rejected at start.
+ * @throws TidegateError INVALID_OPTION
+ * @example
+ * const store = fastifyRateLimitStore({ store: redisStore({ url }) });
+ * await app.register(fastifyRateLimit, { max: 100, timeWindow: 60_000, store });
+ */
+export function fastifyRateLimitStore(options: DropInOptions): FastifyRateLimitStore {
+  const counter = new Counter("fastify-rate-limit", options);
+  return class TidegateStore implements Counts {
+    static close = () => counter.close();
+    readonly #scope: string;
+    readonly incr = this.#callOf("check");
+    readonly read = this.#callOf("peek");
+    readonly decr = this.#callOf("refund");
+
+    constructor(settings: PluginSettings) {
+      for (const field of ["continueExceeding", "exponentialBackoff"] as const) {
+        const remedy = 'to prolong a denial, use blockFor with "tidegate/fastify"';
+        if (settings[field]) throw optionError(field, "left out with this store", true, remedy);
+      }
+      counter.open();
+      this.#scope = scopeOf(settings);
+    }
+
+    child(settings: PluginSettings): Counts {
+      return new TidegateStore(settings);
+    }
+
+    #callOf(method: "check" | "peek" | "refund"): CountFunction {
+      return (key, callback, windowMs) => {
+        counter
+          .call(method, [this.#scope, key], { windowMs })
+          .then(
+            ({ hits, resetAfterMs }) => callback(null, { current: hits, ttl: resetAfterMs }),
+            callback,
+          );
+      };
+    }
+  };
+}
+
+/** Names the counts of a route, a group or the whole plugin, alike on all nodes. */
+function scopeOf({ routeInfo, groupId, max, timeWindow }: PluginSettings): string {
+  const [limit, window] = [max, timeWindow].map((value) =>
+    typeof value === "number" ? value : "",
+  );
+  if (groupId) return `group ${window} ${groupId}`;
+  if (routeInfo?.url === undefined) return `${routeInfo ? "custom" : "global"} ${limit}/${window}`;
+  const methods = [routeInfo.method].flat();
+  return `${methods.includes("GET") || methods.includes("HEAD") ? "GET" : methods} ${routeInfo.url}`;
+}

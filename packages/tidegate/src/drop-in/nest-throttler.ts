@@ -1,0 +1,72 @@
+// A storage for @nestjs/throttler. Like its own storage, it counts the allowed hits of a sliding window.
+
+import { isCounted } from "../decisions/decision.ts";
+import { MAX_UNITS } from "../options/options.ts";
+import { Counter, type DropInOptions, type HitRule } from "./counter.ts";
+
+/** Times are in milliseconds. */
+type Hit = [key: string, ttl: number, limit: number, blockDuration: number, throttlerName: string];
+
+/** The `ThrottlerStorage` of @nestjs/throttler. */
+export interface NestThrottlerStorage {
+  /** The times of the result are in seconds. Only `isBlocked` denies. */
+  increment(...hit: Hit): Promise<{
+    totalHits: number;
+    timeToExpire: number;
+    isBlocked: boolean;
+    timeToBlockExpire: number;
+  }>;
+  /** Nest calls these. The connection closes with the last application, and opens again for the next one. */
+  onModuleInit(): void;
+  onApplicationShutdown(): Promise<void>;
+}
+
+/**
+ * Creates the option `storage` of @nestjs/throttler. A denial blocks its key for `blockDuration`, on all nodes.
+ * @throws TidegateError INVALID_OPTION
+ * @example
+ * const storage = nestThrottlerStorage({ store: redisStore({ url }) });
+ * const imports = [ThrottlerModule.forRoot({ throttlers: [{ ttl: 60_000, limit: 100 }], storage })];
+ */
+export function nestThrottlerStorage(options: DropInOptions): NestThrottlerStorage {
+  const counter = new Counter("nest-throttler", options);
+  let applications = 0;
+
+  async function count(key: readonly string[], rule: Required<Omit<HitRule, "cost">>) {
+    const { limit, windowMs, blockMs } = rule;
+    // A limit of 0 denies everything.
+    if (limit < 1) return { allowed: false, hits: 0, waitMs: blockMs > 0 ? blockMs : windowMs };
+    const decision = await counter.call("check", key, rule);
+    const { allowed, hits, retryAfterMs } = decision;
+    const waitMs = retryAfterMs ?? windowMs;
+    const startsShortBlock = !allowed && blockMs > 0 && blockMs < windowMs && waitMs >= blockMs;
+    if (!startsShortBlock || !isCounted(decision)) return { allowed, hits, waitMs };
+    // The throttler starts a new count after a block. The hits would outlast this one.
+    await counter.call("refund", key, { ...rule, cost: Math.min(Math.floor(limit), MAX_UNITS) });
+    return { allowed, hits, waitMs: blockMs };
+  }
+
+  return {
+    async increment(...[key, windowMs, limit, blockMs, throttlerName]) {
+      const [{ allowed, hits, waitMs }, { resetAfterMs }] = await Promise.all([
+        count([throttlerName, key], { windowMs, limit, blockMs, slides: true }),
+        // The throttler's reset counts down from a first hit. After that hit, the cache of denials mostly answers.
+        counter.call("check", [throttlerName, key, "reset"], { windowMs, limit: 1 }),
+      ]);
+      return {
+        totalHits: allowed ? hits : limit + 1,
+        timeToExpire: Math.ceil(resetAfterMs / 1_000),
+        isBlocked: !allowed,
+        timeToBlockExpire: Math.ceil(waitMs / 1_000),
+      };
+    },
+    onModuleInit() {
+      applications += 1;
+      counter.open();
+    },
+    async onApplicationShutdown() {
+      applications = Math.max(applications - 1, 0);
+      if (applications === 0) await counter.close();
+    },
+  };
+}

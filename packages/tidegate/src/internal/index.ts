@@ -1,0 +1,74 @@
+// The entry point "tidegate/internal": the parts of the library that Tidegate's other packages use. It is no public
+// API, and may change in any release.
+
+export type { Adaptation } from "../algorithms/adaptive/arithmetic.ts";
+export type { CompiledLimit } from "../algorithms/dispatch.ts";
+export { validateSettleOptions } from "../calls/adapting.ts";
+export { abortable } from "../calls/call-context.ts";
+export { type Joinable, joinableOf } from "../calls/joinable.ts";
+export type { PolicyEditor, PolicyEntries } from "../calls/policy-entries.ts";
+export { createQueuePositions } from "../calls/queue-positions.ts";
+export { readingAll } from "../calls/read-all.ts";
+export { Resender } from "../calls/resender.ts";
+export type { Reservations } from "../calls/reservations.ts";
+export { Turns } from "../calls/schedule.ts";
+export { CallQueue, type QueuedKind } from "../coordination/central/call-queue.ts";
+export { Circuit } from "../coordination/central/circuit.ts";
+export { FailureAnswers } from "../coordination/central/failure-answers.ts";
+export { PatientReads } from "../coordination/central/patient-reads.ts";
+export { PendingCall, Timeout, type Timing } from "../coordination/central/timeout.ts";
+export { validateGossip } from "../coordination/gossip/gossip-options.ts";
+export { shareStore } from "../coordination/share-store.ts";
+export { combineDecisions, withDegraded } from "../decisions/combine.ts";
+export { createUnlimited, EARLIEST_US } from "../decisions/decision.ts";
+export { isUnavailable, OVERLOADED } from "../errors.ts";
+export { positiveInteger, validateOptions } from "../options/options.ts";
+export { IS_NODE } from "../platform/node-module.ts";
+export { sharedByCopies } from "../platform/shared-by-copies.ts";
+export { readBlockMs } from "../policy/block-duration.ts";
+export { EXACT_KEY_WARNING, looksLikePattern } from "../policy/exact-key.ts";
+export { costOf, unitsOf } from "../policy/limit-set.ts";
+export type { Policy } from "../policy/policy.ts";
+export {
+  fieldsOf,
+  listOf,
+  rejectOtherFields,
+  requestsOf,
+  validateCallOptions,
+  validateCost,
+  validateId,
+  validateKey,
+  validatePriority,
+  validateRequest,
+  validateRequests,
+  withoutId,
+} from "../policy/request.ts";
+export { partOfLimit } from "../policy/share.ts";
+export type { GossipProtocol } from "../ports/gossip-context.ts";
+export { unwrapGossip, unwrapStore, wrapGossip, wrapStore } from "../ports/handles.ts";
+export { nameOfPart } from "../ports/parts.ts";
+export type { Random } from "../ports/random.ts";
+export type { Scheduler } from "../ports/scheduler.ts";
+export type { Command, Outcome, Part, StoreLink, StoreProtocol } from "../ports/store.ts";
+export type {
+  GossipMessage,
+  GossipStatus,
+  LeaseEvent,
+  Peer,
+  PeerChange,
+} from "../ports/telemetry.ts";
+export { type InternalTelemetry, reportCrossed, validateTelemetry } from "../ports/telemetry.ts";
+export type { Timer } from "../ports/timer.ts";
+export { guardTelemetry } from "../runtime/hooks.ts";
+export {
+  createSystemId,
+  microtaskScheduler,
+  systemRandom,
+  systemScheduler,
+  systemTimer,
+} from "../runtime/system.ts";
+export { createSystemClock } from "../runtime/system-clock.ts";
+export { SERVICE_MESSAGES, withWarnings } from "../runtime/warnings.ts";
+export type { MemoryStore } from "../stores/memory/memory-store.ts";
+export { InMemory, type InMemoryOptions } from "../stores/memory/memory-store.ts";
+export { describeRedisFault } from "../stores/redis/faults.ts";

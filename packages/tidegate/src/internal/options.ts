@@ -1,0 +1,89 @@
+// The entry point "tidegate/internal/options": the checks of the library, for programs that read options from elsewhere, such
+// as a file. Errors name the path of the option, its value and the remedy.
+
+export { OUTCOMES } from "../algorithms/adaptive/outcomes.ts";
+export type { AlgorithmTraits } from "../algorithms/algorithm.ts";
+export { hasTrait } from "../algorithms/algorithms.ts";
+export { compileLimits, MAX_LIMITS, validateLimit } from "../algorithms/limits.ts";
+export {
+  ALGORITHMS,
+  type AlgorithmDescription,
+  type AlgorithmOption,
+  describeLimit,
+  sayNumber,
+} from "../algorithms/words.ts";
+export { createBlocked } from "../decisions/decision.ts";
+export { type FieldPath, type FieldProblem, formatPath, messageOf, reasonOf } from "../errors.ts";
+export { canonicalKey } from "../options/address-ranges.ts";
+export {
+  addressKey,
+  DEFAULT_IPV6_PREFIX,
+  forwardedAddress,
+  validateIpv6Prefix,
+} from "../options/client-ip.ts";
+export {
+  type DurationBounds,
+  MAX_WAIT_MS,
+  parseDuration,
+  validateDuration,
+} from "../options/duration.ts";
+export {
+  didYouMean,
+  joinWords,
+  MAX_UNITS,
+  NAME_PATTERN,
+  type NumberBounds,
+  nearest,
+  optionError,
+  unknownKey,
+  unknownName,
+  validateName,
+  validateNumber,
+  validateWord,
+} from "../options/options.ts";
+export {
+  formatPeerAddress,
+  isHostName,
+  type PeerAddress,
+  parsePeerAddress,
+} from "../options/peer-address.ts";
+export {
+  describeProblem,
+  type FieldName,
+  invalid,
+  show,
+  within,
+  withPath,
+} from "../options/problem.ts";
+export { redactRedisUrl } from "../options/redact-redis-url.ts";
+export {
+  DEFAULT_KEY_PREFIX,
+  parseRedisUrl,
+  type RedisUrl,
+  validateKeyPrefix,
+} from "../options/redis-url.ts";
+export { asTrustAnchors } from "../options/trust-anchors.ts";
+export type { CompiledPolicy } from "../policy/compile-policy.ts";
+export { compilePolicy, readPolicy } from "../policy/coordination-rules.ts";
+export { countedKey } from "../policy/counted-key.ts";
+export { LargeMap } from "../policy/large-map.ts";
+export type { LimitSet } from "../policy/limit-set.ts";
+export { effectText, validateOverride, writtenLimits } from "../policy/overrides.ts";
+export {
+  createPolicy,
+  DEFAULT_TIMEOUT_MS,
+  MAX_RECORD_MS,
+  MAX_TIMEOUT_MS,
+} from "../policy/policy.ts";
+export { COORDINATIONS, FAILURE_ANSWERS, PARTITIONS } from "../policy/policy-options.ts";
+export {
+  MAX_ID_LENGTH,
+  MAX_KEY_LENGTH,
+  MAX_LIST_REQUESTS,
+  type ReserveHints,
+  requestError,
+  type WaiterHint,
+} from "../policy/request.ts";
+export { readShare } from "../policy/thresholds.ts";
+export { type CountedFeature, type CounterName, listCounters } from "../ports/counters.ts";
+export { DEGRADED_MODES, REMAINING_BOUNDS } from "../ports/telemetry.ts";

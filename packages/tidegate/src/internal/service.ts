@@ -1,0 +1,16 @@
+// The entry point "tidegate/internal/service": the parts of the library that each service needs. Unlike
+// "tidegate/internal", it loads no code of shared stores, so that a service in memory starts sooner. No public API.
+
+export { contextOf } from "../calls/call-context.ts";
+export { withDefaultTimeout } from "../calls/default-timeout.ts";
+export { chargeAfterwards, peekBeforeCharge } from "../calls/pay-later.ts";
+export { awaitPermit } from "../calls/permit-wait.ts";
+export { rememberedChoice } from "../calls/usage.ts";
+export { denialPage, PAGE_HEADERS, wantsPage } from "../middleware/core/denial-page.ts";
+export { looksLikePattern } from "../policy/exact-key.ts";
+export { costOf } from "../policy/limit-set.ts";
+export type { SavedLines } from "../ports/gossip-context.ts";
+export { unwrapGossip, unwrapStore, wrapGossip, wrapStore } from "../ports/handles.ts";
+export { withSteady } from "../runtime/steady-clock.ts";
+export { createSystemClock } from "../runtime/system-clock.ts";
+export { SavedStore } from "../stores/rows/saved-store.ts";

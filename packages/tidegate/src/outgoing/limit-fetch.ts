@@ -1,0 +1,181 @@
+// A fetch for somebody else's API: it waits for its turn, follows the API's headers, and retries a denial.
+
+import type { CheckRequest, KeyRequest, Reservation } from "../limiter.ts";
+import type { ByRequest } from "../middleware/core/options.ts";
+import { denialProblem, PROBLEM_HEADERS } from "../middleware/core/problem-details.ts";
+import { MAX_WAIT_MS, validateDuration } from "../options/duration.ts";
+import { systemRandom } from "../runtime/system.ts";
+import { copyOf, requestOf } from "./fetch-arguments.ts";
+import { type LimitFetchOptions, validateFetchOptions } from "./options.ts";
+import { nameOf, nowMs, PAUSED, Pauses, sleep, UP_TO_A_DAY } from "./pauses.ts";
+import { watch, withBody } from "./watch.ts";
+
+interface Call {
+  readonly key: KeyRequest;
+  readonly cost: CheckRequest["cost"];
+  readonly signal: AbortSignal | undefined;
+  readonly send: () => Promise<Response>;
+  /** Returns the rest of `maxWait`. */
+  readonly leftMs: () => number;
+}
+
+interface Attempt {
+  readonly response: Response;
+  /** Set if the API denied the call, and a retry can succeed. */
+  readonly retryAfterMs?: number | undefined;
+}
+
+/** Doubles with each retry. */
+const FIRST_BACKOFF_MS = 1_000;
+const MAX_GIVEN_UP = 10_000;
+
+/**
+ * Creates a `fetch` for somebody else's API. Each call waits for its turn under a policy, and holds its permit until
+ * the body has arrived or is cancelled. If the API denies a call, or its headers show that the calls in flight use up
+ * the quota, the key is blocked until the reset, in all processes. It reads `Retry-After` (RFC 9110), the fields of
+ * draft-ietf-httpapi-ratelimit-headers, and the common forms of `X-RateLimit-Remaining` and `-Reset`.
+ *
+ * A call that gets no turn within `maxWait` is not sent. It resolves with status 429, or 503 if the limiter is
+ * unavailable. A call rejects if `fetch` does, or with a TidegateError if it is invalid or the limiter is closed.
+ * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
+ * @example
+ * const limited = limitFetch({ limiter, policy: "api", key: "our-account" });
+ * const response = await limited("https://api.example.com/contacts");
+ */
+export function limitFetch<Name extends string>(options: LimitFetchOptions<Name>): typeof fetch {
+  validateFetchOptions(options);
+  const { maxWait = Number.POSITIVE_INFINITY, retries = 2 } = options;
+  const maxWaitMs =
+    maxWait === 0 || maxWait === Number.POSITIVE_INFINITY
+      ? maxWait
+      : validateDuration("maxWait", maxWait, UP_TO_A_DAY);
+  const attempt = createAttempt(options);
+  const givenUp = new GivenUp();
+
+  return async (...given) => {
+    const [input, init] = copyOf(...given);
+    const untilMs = nowMs() + maxWaitMs;
+    const { url, method, headers, body, signal } = requestOf(input, init);
+    const text = typeof body === "string" ? body : null;
+    const choose = <Value>(option: ByRequest<Value, [Request]>) =>
+      typeof option === "function"
+        ? (option as (request: Request) => Value | Promise<Value>)(
+            new Request(url, { method, headers, body: text }),
+          )
+        : option;
+    const { fetch: send = fetch } = options;
+    const call: Call = {
+      key: {
+        policy: await choose<string | undefined>(options.policy),
+        key: await choose(options.key),
+      },
+      cost: await choose<Call["cost"]>(options.cost),
+      signal,
+      send: () => send(input, init),
+      leftMs: () => Math.max(untilMs - nowMs(), 0),
+    };
+    const fingerprint = `${method} ${url} ${text?.length} ${nameOf(call.key)}`;
+    const maxRetries = isStream(body) || givenUp.take(fingerprint) ? 0 : retries;
+    for (let retry = 0; ; retry++) {
+      const backoffMs = FIRST_BACKOFF_MS * 2 ** retry;
+      const { response, retryAfterMs } = await attempt(call, backoffMs);
+      if (retryAfterMs === undefined) return response;
+      // The key is blocked for `retryAfterMs`, so the rest of that time passes in the wait queue.
+      const sleepMs = backoffMs * (0.5 + systemRandom.next());
+      if (retry === maxRetries || Math.max(retryAfterMs, sleepMs) > call.leftMs()) {
+        givenUp.add(fingerprint);
+        return response;
+      }
+      await response.body?.cancel().catch(() => undefined);
+      await sleep(options.limiter, sleepMs, signal);
+    }
+  };
+}
+
+/** Counts the requests that were denied to the end. An SDK's retry of one is sent once, so retries do not multiply. */
+class GivenUp {
+  readonly #counts = new Map<string, number>();
+
+  add(fingerprint: string): void {
+    const counts = this.#counts;
+    counts.set(fingerprint, (counts.get(fingerprint) ?? 0) + 1);
+    if (counts.size > MAX_GIVEN_UP) counts.delete(counts.keys().next().value!);
+  }
+
+  take(fingerprint: string): boolean {
+    const count = this.#counts.get(fingerprint) ?? 0;
+    if (count > 1) this.#counts.set(fingerprint, count - 1);
+    else this.#counts.delete(fingerprint);
+    return count > 0;
+  }
+}
+
+/** Returns a function that waits for a turn and sends a call once. It resolves with the headers; the turn goes on. */
+function createAttempt(options: LimitFetchOptions) {
+  const { limiter, readTimeout = "1m" } = options;
+  const timeoutMs = validateDuration("readTimeout", readTimeout, UP_TO_A_DAY);
+  const pauses = new Pauses(options);
+
+  return async function attempt(call: Call, backoffMs: number): Promise<Attempt> {
+    const { key, cost, signal } = call;
+    const pauseMs = pauses.localMs(key);
+    if (pauseMs > call.leftMs()) return notSent({ status: 429, detail: PAUSED }, pauseMs);
+    await sleep(limiter, pauseMs, signal);
+    const answered = Promise.withResolvers<Attempt>();
+    const work = async (reservation: Reservation) => {
+      // A pause of this process began while the call waited. It needs a new turn after that.
+      if (pauses.localMs(key) > 0) return void (await limiter.settle(reservation, 0));
+      // No block holds such a key back, so its retry would come before the time that the API asks for.
+      const isExempt =
+        reservation.limitName === "unlimited" || limiter.describe(key.policy!, key.key).shadow;
+      const sent = pauses.begin(key);
+      try {
+        const response = await call.send();
+        const askedMs = await sent.follow(response, backoffMs);
+        const retryAfterMs = isExempt ? undefined : askedMs;
+        const arrived = Promise.withResolvers<void>();
+        const end = async () => arrived.resolve();
+        const body =
+          response.body &&
+          watch(response.body, { signal, timeoutMs, size: (chunk) => chunk.length, end });
+        answered.resolve({ response: body ? withBody(response, body) : response, retryAfterMs });
+        if (body) await arrived.promise;
+        // An adaptive limit reads its status.
+        return response;
+      } finally {
+        sent.end();
+      }
+    };
+    const maxWait = Number.isFinite(call.leftMs()) ? call.leftMs() : undefined;
+    const scheduled = limiter
+      .schedule({ ...key, cost }, work, { maxWait, ...(signal && { signal }) })
+      .then((turn) => {
+        if (!turn.allowed) return notSent(denialProblem(turn), turn.retryAfterMs);
+        return turn.value === undefined ? attempt(call, backoffMs) : answered.promise;
+      });
+    return Promise.race([answered.promise, scheduled]);
+  };
+}
+
+/** A stream can be sent only once. The body of a Request is always one. */
+function isStream(body: unknown): boolean {
+  return body instanceof ReadableStream || Symbol.asyncIterator in Object(body);
+}
+
+function notSent(
+  problem: { status: number; detail: string },
+  retryAfterMs: number | null,
+): Attempt {
+  // The caller has set the longest wait. Without x-should-retry, many SDKs would wait again.
+  const headers = new Headers({ ...PROBLEM_HEADERS, "X-Should-Retry": "false" });
+  if (retryAfterMs !== null)
+    headers.set("Retry-After", `${Math.ceil(Math.min(retryAfterMs, MAX_WAIT_MS) / 1_000)}`);
+  // SDKs show one of these fields as the message of their error.
+  const message = `Tidegate did not send the request. ${problem.detail}`;
+  return {
+    response: Response.json(
+      { ...problem, message, error: { message } },
+      { status: problem.status, headers },
+    ),
+  };
+}

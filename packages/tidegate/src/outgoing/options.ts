@@ -1,0 +1,62 @@
+// The options of limitFetch.
+
+import type { Cost, Limiter } from "../limiter.ts";
+import { type ByRequest, requireFunction } from "../middleware/core/options.ts";
+import { optionError, validateNumber, validateOptions, validatePort } from "../options/options.ts";
+import type { Warning } from "../runtime/warnings.ts";
+import type { ApiQuota } from "./quota-headers.ts";
+
+/** Options of `limitFetch`. A function receives a copy of the request, which has the body only if that is a string. */
+export interface LimitFetchOptions<Name extends string = string> {
+  /** An embedded limiter, or a client of the service that may call `block`. */
+  readonly limiter: Limiter<Name>;
+  /** Default: the limiter's `defaultPolicy`. */
+  readonly policy?: ByRequest<NoInfer<Name>, [request: Request]>;
+  /** The quota that a call uses, such as your account at the API. Calls with the same key pause together. */
+  readonly key: ByRequest<string, [request: Request]>;
+  /** Units of the policy that each attempt takes. Default 1. */
+  readonly cost?: ByRequest<Cost, [request: Request]>;
+  /** How long a call may wait for its turns, e.g. "30s" or milliseconds. Default: as long as a wait can help. */
+  readonly maxWait?: string | number;
+  /** The longest pause that a response can cause, up to "1d". Default "1h". */
+  readonly maxPause?: string | number;
+  /** How often a call that the API denied is sent again, from 0 to 10. Default 2. */
+  readonly retries?: number;
+  /** Reads the quota of an API with headers of its own. If it returns undefined, the common headers apply. */
+  readonly readQuota?: (headers: Headers) => ApiQuota | undefined;
+  /** A body of more than 1 MiB is cancelled, and its permit released, if nobody reads for this long. Default "1m". */
+  readonly readTimeout?: string | number;
+  /** Sends the requests. Default: the global `fetch`. */
+  readonly fetch?: typeof fetch;
+  /** Receives the errors of `block` and `readQuota`, which fail no call. Default: the console. */
+  readonly onError?: (error: unknown) => void;
+  /** Called once for each policy whose API exceeds `maxPause`. Default: a process warning. */
+  readonly onWarning?: (warning: Warning) => void;
+}
+
+const VALUES = [
+  "limiter",
+  "policy",
+  "key",
+  "cost",
+  "maxWait",
+  "maxPause",
+  "retries",
+  "readTimeout",
+];
+const FUNCTIONS = ["readQuota", "fetch", "onError", "onWarning"] as const;
+
+/** Durations are validated when they are read. */
+export function validateFetchOptions(options: LimitFetchOptions): void {
+  validateOptions("limitFetch", options, [...VALUES, ...FUNCTIONS]);
+  const { limiter, policy, key, retries = 0 } = options;
+  validatePort("limiter", limiter ?? null, "schedule");
+  if (typeof key !== "function" && (typeof key !== "string" || key === ""))
+    throw optionError("key", 'a string such as "our-account", or a function of the request', key);
+  // Only with a key does the defaultPolicy apply. It must not hide a misspelled name.
+  if (typeof policy !== "function")
+    limiter.describe(policy!, policy === undefined ? "any" : undefined);
+  validateNumber("retries", retries, { least: 0, most: 10, whole: true });
+  for (const name of FUNCTIONS)
+    if (options[name] !== undefined) requireFunction(name, options[name]);
+}

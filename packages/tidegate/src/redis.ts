@@ -1,0 +1,198 @@
+// The entry point "tidegate/redis": checks the options and opens the connection. stores/redis has the store itself.
+
+import { shareStore } from "./coordination/share-store.ts";
+import { optionError, positiveInteger, validateOptions } from "./options/options.ts";
+import { invalid } from "./options/problem.ts";
+import { DEFAULT_KEY_PREFIX, validateKeyPrefix } from "./options/redis-url.ts";
+import { IS_WORKER } from "./platform/node-module.ts";
+import { type Store, wrapStore } from "./ports/handles.ts";
+import type { Random } from "./ports/random.ts";
+import type { Scheduler } from "./ports/scheduler.ts";
+import type { StoreLink } from "./ports/store.ts";
+import { microtaskScheduler, systemScheduler, systemTimer } from "./runtime/system.ts";
+import { createSystemClock, watchPauses } from "./runtime/system-clock.ts";
+import { adaptSend, type RedisSend } from "./stores/redis/any-client.ts";
+import { adaptClient, type RedisClient, type RedisCommands } from "./stores/redis/client.ts";
+import { InRedis } from "./stores/redis/in-redis.ts";
+import { createKeyNames, type HashTag, withLastResult } from "./stores/redis/key.ts";
+import { OwnConnection } from "./stores/redis/own-connection.ts";
+import type { RedisTls } from "./stores/redis/redis-tls.ts";
+import { ReplicatedCommands } from "./stores/redis/replicas.ts";
+import { SCRIPT } from "./stores/redis/script.ts";
+import { adaptUpstash, isUpstash, type UpstashLike } from "./stores/redis/upstash.ts";
+
+export type { RedisSend } from "./stores/redis/any-client.ts";
+export type {
+  IoredisLike,
+  NodeRedisClusterLike,
+  NodeRedisLike,
+  NodeRedisSentinelLike,
+  RedisClient,
+} from "./stores/redis/client.ts";
+export type { HashTag } from "./stores/redis/key.ts";
+export type { RedisTls } from "./stores/redis/redis-tls.ts";
+export type { UpstashLike } from "./stores/redis/upstash.ts";
+
+/** Options of the Redis store: a `url`, a `client` or `send`. */
+export interface RedisStoreOptions {
+  /**
+   * URL of Redis or Valkey. ioredis connects to it: redis://, rediss:// (TLS), unix:///path,
+   * redis+cluster://host,host or redis+sentinel://host,host/master-name.
+   */
+  readonly url?: string | undefined;
+  /** Certificates for a `rediss://` url: an authority of your own, or a certificate of this client. */
+  readonly tls?: RedisTls | undefined;
+  /** The application's own client, of ioredis, redis or @upstash/redis. The store never closes it. */
+  readonly client?: RedisClient | UpstashLike;
+  /**
+   * Sends a command through any other client, such as Bun's: `(command, args) => redis.send(command, args)`. The
+   * client must not repeat a command whose reply was lost.
+   */
+  readonly send?: RedisSend;
+  /** Prefix of all Redis keys; default "tidegate". */
+  readonly prefix?: string | undefined;
+  /**
+   * Returns the Cluster hash tag of a key. Keys with the same tag share a slot, and a list of them is decided in one
+   * atomic step. By default each policy key has its own tag. All nodes must use the same function. If you change it,
+   * all counts start again at 0. For a key of more than 200 characters, it receives the hash that is counted instead.
+   */
+  readonly hashTag?: HashTag;
+  /**
+   * Maximum number of checks in one script call, 1 to 1,000; default 128. Redis runs one script at a time, so a large
+   * batch delays its other clients.
+   * @experimental
+   */
+  readonly maxBatch?: number;
+  /**
+   * Number of replicas that must confirm each write, 1 to 16; by default none. If too few confirm in time, the policy's
+   * `onStoreFailure` answers, so a failover to a confirmed replica forgets no count. Each check then takes a round trip
+   * between Redis and its replica longer. With a `client`, it must be a single connection, which nothing else uses.
+   */
+  readonly replicas?: number | undefined;
+  /**
+   * For the tests of Tidegate. Any release may change it.
+   * @internal
+   */
+  readonly internal?: {
+    /** Source of the jitter on reconnects of a `url`. */
+    readonly random?: Random;
+    /** Sends the calls of one tick of the event loop as a batch, at its end. Default: the real event loop. */
+    readonly scheduler?: Scheduler;
+  };
+}
+
+const DEFAULT_MAX_BATCH = 128;
+const MAX_REPLICAS = 16;
+
+/**
+ * Creates a store on Redis 6.2 or later, or Valkey. Limiters with the same Redis, prefix and policies share counts.
+ * @throws TidegateError INVALID_OPTION naming the option.
+ * @example
+ * const store = redisStore({ url: "redis://127.0.0.1:6379" });
+ * const limiter = createLimiter({ store, policies });
+ */
+export function redisStore(options: RedisStoreOptions): Store {
+  validateOptions("redisStore", options, [
+    "url",
+    "tls",
+    "client",
+    "send",
+    "prefix",
+    "hashTag",
+    "maxBatch",
+    "replicas",
+    "internal",
+  ]);
+  const { url, tls, send, hashTag, prefix = DEFAULT_KEY_PREFIX } = options;
+  const given = (["url", "client", "send"] as const).filter((name) => options[name] !== undefined);
+  if (given.length !== 1) {
+    const sentence = "redisStore must be given one of url, client and send";
+    throw invalid({ path: ["url"], sentence, got: given.join(" and ") || "none" });
+  }
+  if (send !== undefined && typeof send !== "function") {
+    throw invalid({
+      path: ["send"],
+      expected: "a function that takes a command and its arguments",
+    });
+  }
+  validateKeyPrefix("prefix", prefix);
+  if (hashTag !== undefined && typeof hashTag !== "function") {
+    throw optionError(
+      "hashTag",
+      "a function that takes a policy and a key, and returns a string",
+      hashTag,
+    );
+  }
+  if (url === undefined && tls !== undefined) {
+    const expected = "left out with a client: it only applies when you pass a url";
+    throw invalid({ path: ["tls"], expected });
+  }
+  const { replicas, maxBatch = DEFAULT_MAX_BATCH } = options;
+  positiveInteger("maxBatch", maxBatch, 1_000);
+  if (replicas !== undefined) positiveInteger("replicas", replicas, MAX_REPLICAS);
+  const checked = { ...options, prefix, maxBatch };
+  let store = connect(checked);
+  // Its own connection closes with the last limiter. A later limiter, as in the next test, gets a new one.
+  const shared = shareStore(store, () => {
+    if (store.closed) store = connect(checked);
+    return store;
+  });
+  const link: StoreLink = {
+    prefix,
+    hasHashTag: hashTag !== undefined,
+    connect: () => commandsOf(options),
+    listen(telemetry) {
+      store.attach(telemetry);
+      return () => store.detach(telemetry);
+    },
+  };
+  return wrapStore(store.isServerless ? shared : Object.assign(shared, { link }), options);
+}
+
+function connect(options: RedisStoreOptions & { prefix: string; maxBatch: number }): InRedis {
+  const { internal, hashTag, prefix, replicas, maxBatch } = options;
+  const commands = commandsOf(options);
+  const replicated = replicas === undefined ? undefined : waitForReplicas(commands, replicas);
+  const afterTick = internal?.scheduler ?? (IS_WORKER ? microtaskScheduler : systemScheduler);
+  const nameOf = createKeyNames(prefix, hashTag);
+  return new InRedis(replicated ?? commands, SCRIPT, {
+    prefix,
+    nameOf: commands.cluster ? withLastResult(nameOf) : nameOf,
+    maxBatch,
+    splitsTicks: replicas === undefined && (commands.ordered || commands.nodeOf !== undefined),
+    scheduler: replicated?.schedulerAfter(afterTick) ?? afterTick,
+    timer: systemTimer,
+    clock: createSystemClock(),
+    proxy: commands.isServerless
+      ? undefined
+      : { prefix, sharesTags: hashTag !== undefined, timer: systemTimer },
+    watchesData: !commands.isServerless,
+    watchPauses,
+  });
+}
+
+function commandsOf({ url, tls, internal, client, send }: RedisStoreOptions): RedisCommands {
+  if (send !== undefined) return adaptSend(send);
+  if (isUpstash(client)) return adaptUpstash(client);
+  if (IS_WORKER) {
+    throw invalid({
+      path: [client === undefined ? "url" : "client"],
+      wrong: "needs a socket, which a Cloudflare Worker cannot keep between requests",
+      remedy: "pass an @upstash/redis client, or call a Tidegate service with tidegate-client",
+    });
+  }
+  return client === undefined
+    ? new OwnConnection(url!, tls, internal?.random).unref()
+    : adaptClient(client);
+}
+
+/** @throws TidegateError INVALID_OPTION if the client may send a WAIT on another connection than the call before it. */
+function waitForReplicas(commands: RedisCommands, replicas: number): ReplicatedCommands {
+  if (commands.ordered) return new ReplicatedCommands(commands, replicas);
+  throw invalid({
+    path: ["replicas"],
+    wrong: "needs a client with one connection",
+    remark: "send, Upstash, pools, Clusters and node-redis Sentinel clients may use several",
+    remedy: "pass a url instead",
+  });
+}

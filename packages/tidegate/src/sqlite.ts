@@ -1,0 +1,53 @@
+// The entry point "tidegate/sqlite": one limit for all processes of a machine, in a file.
+
+import { existsSync, statSync } from "node:fs";
+import { resolve } from "node:path";
+import { createTelemetryOf, shareStore } from "./coordination/share-store.ts";
+import { optionError, validateOptions } from "./options/options.ts";
+import { type Store, wrapStore } from "./ports/handles.ts";
+import type { StoreProtocol } from "./ports/store.ts";
+import { createWallClock } from "./runtime/system-clock.ts";
+import { InSqlite } from "./stores/sql/in-sqlite.ts";
+import { InRows } from "./stores/sql/sql-store.ts";
+
+/** Options of the SQLite store. */
+export interface SqliteStoreOptions {
+  /**
+   * A directory on a local disk. It is created on first use. The store keeps its own database there,
+   * tidegate-counts.db, and opens no database of your application.
+   */
+  readonly directory: string;
+}
+
+/**
+ * Creates a store in a file of SQLite. Limiters with the same directory and policies share counts, also across
+ * processes and restarts. The default `timeout` of its policies is 250 ms. The file closes with the last limiter.
+ * @throws TidegateError INVALID_OPTION if `directory` is the path of a file.
+ * @example
+ * const store = sqliteStore({ directory: "limits" });
+ * const limiter = createLimiter({ store, policies });
+ */
+export function sqliteStore(options: SqliteStoreOptions): Store {
+  validateOptions("sqliteStore", options, ["directory"]);
+  const { directory } = options;
+  const expected = 'the path of a directory, such as "limits"';
+  if (typeof directory !== "string" || directory === "" || directory === ":memory:")
+    throw optionError("directory", expected, directory);
+  const path = resolve(directory);
+  if (existsSync(path) && !statSync(path).isDirectory())
+    throw optionError(
+      "directory",
+      expected,
+      directory,
+      "a file; the store creates a database of its own",
+    );
+  const messages = {
+    back: `${path} is available again: limits are enforced.`,
+    unavailable: (_node: string, reason: string | undefined) =>
+      `Limits are not enforced as configured: ${path} is unavailable (${reason}). Meanwhile, each policy follows ` +
+      "its onStoreFailure setting; the default allows all requests.",
+  };
+  const store = shareStore<StoreProtocol>(new InRows(new InSqlite(path, createWallClock())));
+  store.telemetryOf = createTelemetryOf(messages);
+  return wrapStore(store, options);
+}

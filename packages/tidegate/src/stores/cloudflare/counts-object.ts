@@ -1,0 +1,76 @@
+// The Durable Object. It keeps nothing in memory, so it may be evicted between any two requests.
+
+import { createWallClock } from "../../runtime/system-clock.ts";
+import { RowBatch, type RowCall } from "../rows/row-batch.ts";
+import {
+  READ_ROW,
+  REMOVE_ROW,
+  REPLACE_ROW,
+  SQLITE_TABLE,
+  SWEEP_ROWS,
+  UPDATE_ROW,
+} from "../rows/sqlite-statements.ts";
+import { readWire, writeWire } from "./object-wire.ts";
+
+/** The part of a Durable Object's storage that Tidegate uses. */
+export interface ObjectStorage {
+  /** Only a class in `new_sqlite_classes` has it. */
+  readonly sql: {
+    /** Runs a statement. */
+    exec(
+      query: string,
+      ...values: (string | number)[]
+    ): {
+      /** The number of rows that it has changed. */
+      readonly rowsWritten: number;
+      /** Returns its rows. */
+      toArray(): Record<string, unknown>[];
+    };
+  };
+  /** Runs `work` in a transaction. */
+  transactionSync<Result>(work: () => Result): Result;
+}
+
+/**
+ * The Durable Object that keeps the counts of durableObjectStore(). Export it from your Worker.
+ * @example
+ * // In the main module of the Worker:
+ * export { TidegateCounts } from "tidegate/cloudflare";
+ * @experimental
+ */
+export class TidegateCounts {
+  readonly #storage: ObjectStorage;
+  readonly #clock = createWallClock();
+
+  /** Cloudflare calls it. */
+  constructor(state: { /** Its database. */ readonly storage: ObjectStorage }) {
+    this.#storage = state.storage;
+    this.#storage.sql.exec(SQLITE_TABLE);
+  }
+
+  /** Answers the calls of a store. Never pass it a request of a visitor: it may change any count. */
+  async fetch(request: Request): Promise<Response> {
+    const body = await request.text();
+    return new Response(answerCalls(this.#storage, body, this.#clock.now()));
+  }
+}
+
+/** Runs the calls in a request's body, and returns the body of the response. */
+export function answerCalls(storage: ObjectStorage, body: string, now: number): string {
+  const batch = new RowBatch();
+  for (const call of readWire(body) as RowCall[]) batch.add(call);
+  const { sql } = storage;
+  return storage.transactionSync(() => {
+    const stored = new Map<string, string>();
+    for (const name of batch.names)
+      for (const { state } of sql.exec(READ_ROW, name).toArray()) stored.set(name, state as string);
+    const { results, changes } = batch.run(stored, now);
+    for (const { name, text, expires } of changes) {
+      if (text === "") sql.exec(REMOVE_ROW, name);
+      else if (!stored.has(name) || sql.exec(UPDATE_ROW, text, name, expires).rowsWritten === 0)
+        sql.exec(REPLACE_ROW, name, text, expires);
+    }
+    if (changes.length > 0) sql.exec(SWEEP_ROWS, now / 1_000_000, 2 * changes.length);
+    return writeWire(results);
+  });
+}

@@ -1,0 +1,105 @@
+// The store in a Worker. It sends calls to the Durable Object of their key. Only calls that are made without a pause
+// share a fetch, so no request waits for that of another. A fetch is never repeated.
+
+import type { Decision } from "../../decisions/decision.ts";
+import { messageOf, OVERLOADED, unavailable } from "../../errors.ts";
+import type { Policy } from "../../policy/policy.ts";
+import { partsOf } from "../../ports/parts.ts";
+import type { Command, Outcome, Part, StoreProtocol } from "../../ports/store.ts";
+import { createSystemId, microtaskScheduler } from "../../runtime/system.ts";
+import type { RowCall, RowResult } from "../rows/row-batch.ts";
+import { readWire, writeWire } from "./object-wire.ts";
+
+/** Sends a body to the object with this name, and returns the body of its response. */
+type SendToObject = (object: string, body: string) => Promise<string>;
+
+const OBJECT_PREFIX = "tidegate-";
+
+/**
+ * A hash spreads the keys over a fixed number of Durable Objects. Each object (counts-object.ts) runs one request at a
+ * time on its own rows, so its decisions are atomic without a lock.
+ *
+ * For example, a list checks a user in object 3 and an organisation in object 11. `split` makes two groups of it, and
+ * each is a fetch. If the organisation is denied after the user's unit was taken, calls/take-groups.ts gives it back.
+ */
+export class InObjects implements StoreProtocol {
+  readonly isServerless = true;
+  readonly #objects: number;
+  readonly #send: SendToObject;
+  /** By object: the calls that have not been sent yet, and their results. */
+  readonly #batches = new Map<string, { calls: RowCall[]; results: Promise<RowResult[]> }>();
+  #limiters = 0;
+  /** Created with the first lease: a Worker has no random numbers while it loads. */
+  #id: string | undefined;
+
+  constructor(objects: number, send: SendToObject) {
+    this.#objects = objects;
+    this.#send = send;
+  }
+
+  decide(policy: Policy, key: string, cost: number, consume: boolean): Promise<Decision> {
+    const part = { policy, key, cost };
+    return this.#add(this.nodeOf(policy, key), { kind: "decide", part, consume });
+  }
+
+  run(command: Command): Promise<Outcome> {
+    const { policy, key } = partsOf(command)[0]!;
+    const object = this.nodeOf(policy, key);
+    if (command.kind !== "lease") return this.#add(object, command);
+    this.#id ??= createSystemId();
+    const ask = { ...command.ask, node: `${this.#id}-${command.ask.node}` };
+    return this.#add(object, { ...command, ask });
+  }
+
+  nextLeaseHolder(): string {
+    this.#limiters += 1;
+    return `${this.#limiters}`;
+  }
+
+  split(parts: readonly Part[]): readonly (readonly Part[])[] {
+    return [...Map.groupBy(parts, ({ policy, key }) => this.nodeOf(policy, key)).values()];
+  }
+
+  ping(): Promise<void> {
+    return this.#add(`${OBJECT_PREFIX}0`, { kind: "ping" });
+  }
+
+  attach(): void {}
+
+  detach(): void {}
+
+  /** A key has one object under all policies, except that a fair share has one for all keys. The hash is FNV-1a. */
+  nodeOf(policy: Policy, key: string): string {
+    const name = policy.fairShare ? policy.name : key;
+    let hash = 0x811c9dc5;
+    for (let index = 0; index < name.length; index += 1)
+      hash = Math.imul(hash ^ name.charCodeAt(index), 0x01000193);
+    return OBJECT_PREFIX + (((hash ^ (hash >>> 16)) >>> 0) % this.#objects);
+  }
+
+  async #add<Value>(object: string, call: RowCall): Promise<Value> {
+    let batch = this.#batches.get(object);
+    if (batch === undefined) {
+      const calls: RowCall[] = [];
+      batch = { calls, results: this.#sendSoon(object, calls) };
+      this.#batches.set(object, batch);
+    }
+    const index = batch.calls.push(call) - 1;
+    const result = (await batch.results)[index]!;
+    if ("error" in result) throw result.error;
+    return result.value as Value;
+  }
+
+  async #sendSoon(object: string, calls: readonly RowCall[]): Promise<RowResult[]> {
+    await new Promise<void>((resolve) => microtaskScheduler.afterTick(resolve));
+    this.#batches.delete(object);
+    try {
+      return readWire(await this.#send(object, writeWire(calls))) as RowResult[];
+    } catch (cause) {
+      // Cloudflare sets this field if too many requests wait for the object.
+      if ((cause as { overloaded?: boolean } | undefined)?.overloaded) throw OVERLOADED;
+      const reason = messageOf(cause);
+      throw unavailable(`the Durable Object gave no answer: ${reason}`, reason, cause);
+    }
+  }
+}

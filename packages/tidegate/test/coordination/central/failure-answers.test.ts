@@ -1,0 +1,273 @@
+// Decisions of the failure policies allow, deny and local, for each kind of call.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import {
+  concurrency,
+  type Decision,
+  fixedWindow,
+  type PolicyOptions,
+  slidingLog,
+  tokenBucket,
+} from "tidegate";
+import { InMemory } from "tidegate/internal";
+import { fc } from "../../../../../test/support/fast-check.ts";
+import { FailureAnswers } from "../../../src/coordination/central/failure-answers.ts";
+import { createPolicy } from "../../../src/policy/policy.ts";
+import type { OnStoreFailure } from "../../../src/policy/policy-options.ts";
+import { hardLimit } from "../../support/any-limit.ts";
+import { createManualClock } from "../../support/manual-clock.ts";
+import { numbersOf } from "../../support/numbers-of.ts";
+
+const limits = [fixedWindow({ limit: 10, window: "1h" })];
+const policyOf = (
+  onStoreFailure: OnStoreFailure,
+  options: Partial<PolicyOptions> = {},
+  name = "api",
+) => createPolicy(name, { limits, ...options, onStoreFailure });
+
+function createAnswers(nodes = 2) {
+  const clock = createManualClock();
+  const live = { nodes };
+  return {
+    clock,
+    live,
+    answers: new FailureAnswers(new InMemory({ clock }), clock, () => live.nodes),
+  };
+}
+
+/** Returns the important fields of a decision. */
+const brief = ({ allowed, remaining, retryAfterMs, source, shadow }: Decision) => {
+  return [allowed, remaining, retryAfterMs, source, shadow];
+};
+
+test("fail-open allows with the numbers of an unused key, but never a cost above the limit", () => {
+  const { answers } = createAnswers();
+  const allow = policyOf("allow");
+  for (const consume of [true, false]) {
+    for (const cost of [0, 1, 10]) {
+      const decision = answers.decide({ policy: allow, key: "k", cost }, consume, 300);
+      assert.deepEqual(decision, {
+        allowed: true,
+        policy: "api",
+        key: "k",
+        limitName: "api",
+        limit: 10,
+        remaining: 10,
+        retryAfterMs: 0,
+        resetAfterMs: 0,
+        delayMs: 0,
+        soft: false,
+        nearLimit: false,
+        shadow: false,
+        source: "fail-open",
+      });
+    }
+    const never = answers.decide({ policy: allow, key: "k", cost: 11 }, consume, 300);
+    assert.deepEqual(brief(never), [false, 10, null, "fail-open", false]);
+  }
+});
+
+test("deny denies until the next probe, or 1,000 ms if that is unknown; a cost of 0 passes", () => {
+  const { answers } = createAnswers();
+  const deny = policyOf("deny");
+  const ask = (cost: number, retryMs: number) =>
+    brief(answers.decide({ policy: deny, key: "k", cost }, true, retryMs));
+  assert.deepEqual(ask(1, 300), [false, 0, 300, "fail-closed", false]);
+  assert.deepEqual(ask(1, 0), [false, 0, 1_000, "fail-closed", false]);
+  assert.deepEqual(ask(11, 300), [false, 0, null, "fail-closed", false]);
+  assert.deepEqual(ask(0, 300), [true, 0, 0, "fail-closed", false]);
+});
+
+test("local decides by this node's share: a check takes units, a peek does not", () => {
+  const { answers } = createAnswers(2);
+  const local = policyOf("local");
+  const ask = (cost: number, consume = true) => {
+    return brief(answers.decide({ policy: local, key: "k", cost }, consume, 300));
+  };
+  assert.deepEqual(ask(4, false), [true, 5, 0, "fallback", false]);
+  assert.deepEqual(ask(4), [true, 1, 0, "fallback", false]);
+  assert.deepEqual(ask(2), [false, 1, 3_600_000, "fallback", false]);
+  assert.deepEqual(ask(0), [true, 1, 0, "fallback", false]);
+});
+
+test("a cost above the share is denied until the next probe of the store", () => {
+  const { answers } = createAnswers(2);
+  const local = policyOf("local");
+  const ask = (cost: number, retryMs: number) =>
+    brief(answers.decide({ policy: local, key: "k", cost }, true, retryMs));
+  assert.deepEqual(ask(6, 300), [false, 5, 300, "fallback", false]);
+  assert.deepEqual(ask(6, 0), [false, 5, 1_000, "fallback", false]);
+});
+
+test("a cost above the whole limit is never allowed, whatever onStoreFailure says", () => {
+  const { answers } = createAnswers(2);
+  for (const onStoreFailure of ["allow", "deny", "local"] as const) {
+    const decision = answers.decide(
+      { policy: policyOf(onStoreFailure), key: "k", cost: 11 },
+      true,
+      300,
+    );
+    assert.deepEqual([decision.allowed, decision.retryAfterMs], [false, null], onStoreFailure);
+  }
+});
+
+test("a shadow policy allows and reports its decision; a soft limit denies nothing", () => {
+  const { answers } = createAnswers(2);
+  const shadow = (onStoreFailure: OnStoreFailure, cost: number) => {
+    return brief(
+      answers.decide(
+        { policy: policyOf(onStoreFailure, { shadow: true }), key: "k", cost },
+        true,
+        300,
+      ),
+    );
+  };
+  assert.deepEqual(shadow("allow", 1), [true, 10, 0, "fail-open", false]);
+  assert.deepEqual(shadow("allow", 11), [true, 10, 0, "fail-open", true]);
+  assert.deepEqual(shadow("deny", 1), [true, 0, 0, "fail-closed", true]);
+  assert.deepEqual(shadow("local", 6), [true, 5, 0, "fallback", true]);
+  const soft = [fixedWindow({ limit: 10, window: "1h", soft: true })];
+  const softly = (onStoreFailure: OnStoreFailure) => {
+    const policy = policyOf(onStoreFailure, { limits: soft });
+    return brief(answers.decide({ policy, key: "soft", cost: 11 }, true, 300)).slice(0, 1)[0];
+  };
+  assert.deepEqual([softly("allow"), softly("local"), softly("deny")], [true, true, false]);
+});
+
+test("the decision names the limit that can never allow the cost", () => {
+  const { answers } = createAnswers();
+  const several = [
+    slidingLog({ limit: 100, window: "1h", name: "log" }),
+    tokenBucket({ capacity: 20, refill: "1/s", name: "bucket" }),
+    fixedWindow({ limit: 5, window: "1s", name: "soft", soft: true }),
+  ];
+  for (const onStoreFailure of ["allow", "deny"] as const) {
+    const policy = policyOf(onStoreFailure, { limits: several });
+    const never = answers.decide({ policy, key: "k", cost: 21 }, true, 300);
+    assert.deepEqual([never.limitName, never.limit, never.retryAfterMs], ["bucket", 20, null]);
+  }
+});
+
+test("fail-open allows up to the limits and denies nothing, for any limits", () => {
+  const { answers } = createAnswers();
+  fc.assert(
+    fc.property(fc.array(hardLimit, { minLength: 1, maxLength: 4 }), fc.boolean(), (many, more) => {
+      const least = Math.min(...many.map(numbersOf).map(({ limit }) => limit));
+      for (const onStoreFailure of ["allow", "deny"] as const) {
+        const policy = policyOf(onStoreFailure, { limits: many });
+        const decision = answers.decide(
+          { policy, key: "k", cost: least + (more ? 1 : 0) },
+          true,
+          300,
+        );
+        assert.equal(decision.allowed, onStoreFailure === "allow" && !more);
+        if (more) assert.equal(decision.retryAfterMs, null);
+      }
+    }),
+  );
+});
+
+const part = (onStoreFailure: OnStoreFailure, cost: number, key = "k") => {
+  return { policy: policyOf(onStoreFailure, {}, onStoreFailure), key, cost };
+};
+
+test("in a combined request, uncounted policies take no units, and the others take them in memory", () => {
+  const { answers } = createAnswers(2);
+  const parts = [part("allow", 1), part("local", 4), part("allow", 1, "l")];
+  const outcome = answers.take({ kind: "take", parts }, 300);
+  assert.deepEqual(brief(outcome.decision), [true, 1, 0, "fallback", false]);
+  assert.deepEqual(
+    [outcome.done, outcome.receipts.map((receipt) => receipt !== undefined)],
+    [true, [false, true, false]],
+  );
+  const allowed = answers.take({ kind: "take", parts: [parts[0]!, parts[2]!] }, 300);
+  assert.deepEqual([allowed.done, allowed.decision.source], [true, "fail-open"]);
+});
+
+test("in a combined request, one denial takes nothing", () => {
+  const { answers } = createAnswers(2);
+  const local = part("local", 4);
+  const denied = answers.take({ kind: "take", parts: [local, part("deny", 1)] }, 300);
+  assert.deepEqual(brief(denied.decision), [false, 0, 300, "fail-closed", false]);
+  assert.deepEqual([denied.done, denied.receipts], [false, [undefined, undefined]]);
+  const beyond = answers.take({ kind: "take", parts: [local, part("local", 6, "l")] }, 300);
+  assert.deepEqual([beyond.decision.allowed, beyond.done], [false, false]);
+  const { remaining } = answers.decide({ policy: local.policy, key: "k", cost: 0 }, false, 0);
+  assert.equal(remaining, 5);
+});
+
+test("if several policies deny, the longest wait is returned, and never before all others", () => {
+  const { answers } = createAnswers(2);
+  const parts = [part("deny", 1), part("allow", 11), part("deny", 1, "l")];
+  for (const order of [parts, parts.toReversed()]) {
+    const { decision } = answers.take({ kind: "take", parts: order }, 300);
+    assert.deepEqual(brief(decision), [false, 10, null, "fail-open", false]);
+  }
+});
+
+test("units taken in memory are refunded, settled, released and extended there, and no others", () => {
+  const { answers } = createAnswers(2);
+  const local = part("local", 4);
+  const take = { kind: "take", parts: [local] } as const;
+  const taken = answers.take({ ...take, receiptUs: 1e9 }, 300);
+  const give = { kind: "give", part: local, takenAt: taken.at } as const;
+  const given = answers.change({ ...give, receipt: taken.receipts[0]! });
+  assert.deepEqual([given?.done, given?.decision.source], [true, "fallback"]);
+  assert.equal(answers.change(give), undefined, "a refund is of what the store took");
+  assert.equal(answers.change({ ...give, receipt: { ...taken.receipts[0]! } }), undefined);
+  answers.take({ ...take, record: { id: "r", ttlUs: 1e9 }, receiptUs: 1e9 }, 300);
+  const settled = answers.change({ kind: "settle", parts: [{ ...local, used: 1 }], id: "r" });
+  assert.deepEqual([settled?.done, settled?.decision.remaining], [true, 4]);
+  assert.equal(answers.change({ kind: "settle", parts: [local], id: "unknown" }), undefined);
+  const job = policyOf("local", { limits: [concurrency({ limit: 2, ttl: "1m" })] }, "job");
+  const held = { policy: job, key: "k", cost: 1 };
+  answers.take({ kind: "take", parts: [held], permit: "p" }, 300);
+  assert.equal(answers.change({ kind: "extend", parts: [held], id: "p" })?.done, true);
+  assert.equal(answers.change({ kind: "settle", parts: [held], id: "q" }), undefined);
+  assert.equal(answers.change({ kind: "settle", parts: [held], id: "p" })?.done, true);
+  assert.equal(answers.change({ kind: "settle", parts: [held], id: "p" }), undefined);
+});
+
+test("policies that do not count in memory leave later calls to the store", () => {
+  const { answers } = createAnswers();
+  for (const onStoreFailure of ["allow", "deny"] as const) {
+    const one = part(onStoreFailure, 1);
+    answers.take({ kind: "take", parts: [one], record: { id: "r", ttlUs: 1e9 } }, 300);
+    assert.equal(answers.change({ kind: "settle", parts: [one], id: "r" }), undefined);
+    assert.equal(answers.change({ kind: "settle", parts: [one], id: "p" }), undefined);
+    assert.equal(answers.change({ kind: "give", part: one, takenAt: 1 }), undefined);
+  }
+});
+
+test("an id is answered once in memory, and rejected with other costs", () => {
+  const { answers } = createAnswers(2);
+  const take = (cost: number) => {
+    const record = { id: "r", ttlUs: 1e9 };
+    return answers.take({ kind: "take", parts: [part("local", cost)], record }, 300);
+  };
+  assert.equal(take(4).decision.remaining, 1);
+  assert.equal(take(4).decision.remaining, 1);
+  assert.throws(() => take(3), { code: "INVALID_REQUEST", field: "id" });
+});
+
+test("the share follows the number of nodes during an outage, and taken units stay taken", () => {
+  const { answers, live } = createAnswers(1);
+  const local = policyOf("local");
+  const ask = (cost: number) => answers.decide({ policy: local, key: "k", cost }, true, 300);
+  assert.equal(ask(4).remaining, 6);
+  live.nodes = 2;
+  assert.deepEqual([ask(0).limit, ask(0).remaining, ask(2).allowed], [5, 1, false]);
+  live.nodes = 5;
+  assert.deepEqual([ask(0).remaining, ask(1).allowed], [0, false]);
+  live.nodes = 1;
+  assert.equal(ask(6).allowed, true);
+});
+
+test("reset clears a key in memory", () => {
+  const { answers } = createAnswers(2);
+  const local = policyOf("local");
+  answers.decide({ policy: local, key: "k", cost: 5 }, true, 300);
+  answers.reset({ kind: "reset", part: { policy: local, key: "k", cost: 0 } });
+  assert.equal(answers.decide({ policy: local, key: "k", cost: 5 }, true, 300).allowed, true);
+});

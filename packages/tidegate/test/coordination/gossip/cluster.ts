@@ -1,0 +1,239 @@
+// Nodes that gossip in virtual time, over a network that loses, repeats, delays and cuts off.
+
+import type { GossipMessage, GossipStatus, InternalTelemetry, PeerChange } from "tidegate/internal";
+import { unwrapGossip, wrapGossip } from "tidegate/internal";
+import { createLoop, VirtualTime } from "../../../../simulator/src/world/virtual-time.ts";
+import { type Gossip, type GossipOptions, gossip } from "../../../src/coordination/gossip/index.ts";
+import { createLimiter, type Limiter } from "../../../src/index.ts";
+import type { PolicyOptions } from "../../../src/policy/policy-options.ts";
+import type { SavedLines } from "../../../src/ports/gossip-context.ts";
+import type { Random } from "../../../src/ports/random.ts";
+
+/** State of the network. */
+export interface Weather {
+  latencyUs: number;
+  loss: number;
+  repeats: number;
+  /** Groups of addresses. Addresses of different groups cannot reach each other. */
+  sides: readonly (readonly string[])[];
+  /** Returns whether a message from one node to another is lost. */
+  blocks: (from: string, to: string) => boolean;
+}
+
+/** One node. */
+export interface ClusterNode {
+  readonly address: string;
+  limiter: Limiter;
+  status: () => GossipStatus;
+  changes: PeerChange[];
+  messages: GossipMessage[];
+  isDown: boolean;
+  /** A sleeping node does nothing: its timers wait, and messages to it are lost. */
+  isAsleep: boolean;
+  warnings: string[];
+  /** Brings the file of the node up to date, as a service does twice a second, and returns its lines. */
+  save(): string[];
+  /** The source of these lines, to save them step by step. */
+  lines: SavedLines;
+}
+
+/** Options of a cluster. */
+export interface ClusterOptions {
+  readonly policies: Readonly<Record<string, PolicyOptions>>;
+  readonly nodes: number;
+  readonly random: Random;
+  readonly telemetry?: Pick<InternalTelemetry, "onThreshold">;
+  readonly interval?: string;
+  readonly regionInterval?: string;
+  readonly region?: (node: number) => string;
+  readonly secret?: (node: number) => string;
+  readonly skewUs?: (node: number) => number;
+  readonly maxMessageBytes?: number;
+  readonly maxBytes?: number;
+  readonly startUs?: number;
+  /** Whether the clocks measure durations independently of the wall clock; default true. */
+  readonly hasSteadyClock?: boolean;
+}
+
+const START_US = 1_767_225_600_000_000;
+
+/** Returns a node that has yet to get its limiter. */
+function createNode(address: string): ClusterNode {
+  const node = { address, changes: [], messages: [], warnings: [], isDown: false, isAsleep: false };
+  return node as unknown as ClusterNode;
+}
+
+function withFile(node: ClusterNode, lines: readonly string[], options: GossipOptions): Gossip {
+  let file: string[] | undefined;
+  const save = (source: SavedLines) => {
+    node.lines = source;
+    node.save = () => {
+      if (file === undefined || source.needsSnapshot) file = [...source.snapshot()];
+      file.push(...source.changes());
+      return [...file];
+    };
+    return [...lines];
+  };
+  const unsaved = gossip(options);
+  return wrapGossip({ open: (context) => unwrapGossip(unsaved).open({ ...context, save }) });
+}
+
+/** Nodes, the network between them, and the time that passes. */
+export class Cluster {
+  readonly time: VirtualTime;
+  readonly nodes: ClusterNode[] = [];
+  readonly weather: Weather = {
+    latencyUs: 500,
+    loss: 0,
+    repeats: 0,
+    sides: [],
+    blocks: () => false,
+  };
+  /** Addresses that all nodes get as members. */
+  members: string[];
+  /** Whether the transports report that a member does not list their node. */
+  isRejected = false;
+  /** Whether the transports report that a peer accepts connections. */
+  isListening = (_address: string): boolean => false;
+  /** Returns the members of one node. */
+  membersOf = (_address: string): readonly string[] => this.members;
+  bytes = 0;
+  /** The error with which a new node's transport fails to open; undefined if it can be opened. */
+  openError: Error | undefined;
+  /** Called for each sent message. */
+  sent: ((from: string, to: string, message: Uint8Array) => void) | undefined;
+  readonly #options: ClusterOptions;
+  readonly #waiting = new WeakMap<ClusterNode, (() => void)[]>();
+  readonly #receivers = new Map<string, (message: Uint8Array) => void>();
+
+  constructor(options: ClusterOptions) {
+    this.#options = options;
+    this.time = new VirtualTime(options.startUs ?? START_US);
+    this.members = Array.from({ length: options.nodes }, (_, index) => `node-${index}`);
+    for (let index = 0; index < options.nodes; index += 1) this.start(index);
+  }
+
+  /** Starts a node, with the lines of a file or an empty memory. */
+  start(index: number, lines: readonly string[] = []): ClusterNode {
+    const { policies, random, interval = "100ms", region, secret, skewUs } = this.#options;
+    const { regionInterval } = this.#options;
+    const { time } = this;
+    const address = `node-${index}`;
+    const node = createNode(address);
+    let life = true;
+    const loop = createLoop(time, (work) => {
+      const workIfThere = () => {
+        if (life && !node.isDown) work();
+      };
+      if (node.isAsleep) waiting.push(workIfThere);
+      else workIfThere();
+    });
+    const waiting: (() => void)[] = [];
+    this.#waiting.set(node, waiting);
+    node.limiter = createLimiter({
+      policies,
+      coordination: "gossip",
+      ...(region === undefined ? {} : { region: region(index) }),
+      maxBytes: this.#options.maxBytes,
+      gossip: withFile(node, lines, {
+        transport: {
+          address,
+          open: (receive) => {
+            if (this.openError !== undefined) throw this.openError;
+            this.#receivers.set(address, (message) => {
+              if (!node.isDown && !node.isAsleep) receive(message);
+            });
+          },
+          send: (to, message) => this.#send(address, to, message),
+          isRejected: () => this.isRejected,
+          isListening: (peer) => this.isListening(peer),
+          knowsMembers: () => this.membersOf(address).length > 0,
+          members: () => this.membersOf(address),
+          close: () => {
+            life = false;
+            node.isDown = true;
+          },
+        },
+        interval,
+        ...(regionInterval === undefined ? {} : { regionInterval }),
+        ...(secret === undefined ? {} : { secret: secret(index) }),
+        ...(this.#options.maxMessageBytes === undefined
+          ? {}
+          : { maxMessageBytes: this.#options.maxMessageBytes }),
+      }),
+      clock: {
+        now: () => time.nowUs + (skewUs?.(index) ?? 0),
+        ...(this.#options.hasSteadyClock === false
+          ? {}
+          : { steady: () => time.nowUs - START_US + 7_000_000 * index }),
+      },
+      internal: { timer: loop, scheduler: loop, random },
+      telemetry: {
+        ...this.#options.telemetry,
+        gossipWatched: (status) => {
+          node.status = status;
+        },
+        peerChanged: (change) => void node.changes.push(change),
+        onWarning: ({ code }) => void node.warnings.push(code),
+        gossiped: (message) => void node.messages.push(message),
+      } as InternalTelemetry,
+    });
+    this.nodes[index] = node;
+    return node;
+  }
+
+  /** The same policies for one limiter without others. */
+  localPolicies(): Record<string, PolicyOptions> {
+    const entries = Object.entries(this.#options.policies).map(([name, options]) => {
+      const { partition: _partition, regions: _regions, coordination: _one, ...rest } = options;
+      return [name, rest] as const;
+    });
+    return Object.fromEntries(entries);
+  }
+
+  /** Lets some milliseconds pass. */
+  async pass(milliseconds: number): Promise<void> {
+    await this.time.runUntil(this.time.nowUs + 1_000 * milliseconds);
+  }
+
+  /** Sends `times` requests to a node at once. Returns the allowed units. */
+  async ask(node: number, policy: string, key: string, times = 1, cost = 1): Promise<number> {
+    let passed = 0;
+    for (let time = 0; time < times; time += 1) {
+      const { allowed } = await this.nodes[node]!.limiter.check({ policy, key, cost });
+      if (allowed) passed += cost;
+    }
+    return passed;
+  }
+
+  /** Wakes a sleeping node. */
+  wake(node: ClusterNode): void {
+    node.isAsleep = false;
+    for (const work of this.#waiting.get(node)!.splice(0)) work();
+  }
+
+  /** Ends a node without a message to the others. */
+  kill(index: number): void {
+    this.nodes[index]!.isDown = true;
+  }
+
+  /** Delivers bytes to a node, from an unknown sender. */
+  deliver(to: string, message: Uint8Array): void {
+    this.#receivers.get(to)?.(message);
+  }
+
+  #send(from: string, to: string, message: Uint8Array): void {
+    const { random } = this.#options;
+    const { latencyUs, loss, repeats, sides, blocks } = this.weather;
+    this.bytes += message.length;
+    this.sent?.(from, to, message);
+    const sideOf = (address: string) => sides.findIndex((side) => side.includes(address));
+    if (blocks(from, to) || (sides.length > 0 && sideOf(from) !== sideOf(to))) return;
+    const copies = 1 + (random.next() < repeats ? 1 : 0);
+    for (let copy = 0; copy < copies; copy += 1) {
+      if (random.next() < loss) continue;
+      const delayUs = Math.round(latencyUs * (0.5 + random.next()));
+      this.time.at(this.time.nowUs + delayUs, () => this.#receivers.get(to)?.(message));
+    }
+  }
+}

@@ -1,0 +1,59 @@
+// Units that a memory store counts beside its own checks. The caller passes the last known slot of each key.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { createSeededRandom } from "../../../../../simulator/src/world/seeded-random.ts";
+import { countingStore } from "../../../../src/coordination/gossip/counts/counting-store.ts";
+import { createAvailability } from "../../../../src/coordination/gossip/counts/remote-units.ts";
+import { tokenBucket } from "../../../../src/index.ts";
+import { createPolicy } from "../../../../src/policy/policy.ts";
+import { createManualClock } from "../../../support/manual-clock.ts";
+import { roomFor } from "../../../support/room-for.ts";
+
+test("a key is found in its last slot and after it has moved", () => {
+  const clock = createManualClock();
+  const store = countingStore({ clock, maxBytes: roomFor(2), random: createSeededRandom(1) });
+  const policy = createPolicy("api", { limits: [tokenBucket({ capacity: 100, refill: "100/s" })] });
+  const one = { name: "one", slot: 0 };
+  const units = { present: new Float64Array([40]), before: new Float64Array(1) };
+  const remaining = (key: { name: string; slot: number }) => {
+    const availability = createAvailability();
+    store.measureAvailability(policy, key, 0, availability);
+    return availability.remaining;
+  };
+  assert.deepEqual([remaining(one), one.slot], [100, 0], "it has no slot");
+  store.addRemoteUnits(policy, one, units);
+  assert.equal(remaining(one), 60);
+  const slot = one.slot;
+  assert.ok(slot > 0);
+  // Its slot goes to another key.
+  store.run({ kind: "reset", part: { policy, key: "one", cost: 0 } });
+  store.addRemoteUnits(policy, { name: "two", slot: 0 }, units);
+  assert.deepEqual([remaining({ name: "two", slot: 0 }), remaining(one)], [60, 100]);
+  store.addRemoteUnits(policy, one, units);
+  assert.notEqual(one.slot, slot);
+  assert.equal(remaining(one), 60);
+  assert.equal(remaining({ name: "one", slot }), 60, "also with the slot of another key");
+});
+
+test("a key that changes to other limits keeps its count", () => {
+  const clock = createManualClock();
+  const store = countingStore({ clock, random: createSeededRandom(1) });
+  const [fast, slow] = ["100/s", "1/s"].map((refill) => {
+    return createPolicy("api", { limits: [tokenBucket({ capacity: 100, refill })] });
+  });
+  const units = { present: new Float64Array([40]), before: new Float64Array(1) };
+  const one = { name: "one", slot: 0 };
+  const remaining = (policy = slow!) => {
+    const availability = createAvailability();
+    store.measureAvailability(policy, one, 0, availability);
+    return availability.remaining;
+  };
+  store.addRemoteUnits(fast!, one, units);
+  store.addRemoteUnits(slow!, { name: "two", slot: 0 }, units);
+  assert.equal(remaining(), 60);
+  clock.advanceMs(1_000);
+  assert.equal(remaining(), 61);
+  store.addRemoteUnits(fast!, one, units);
+  assert.equal(remaining(fast), 21);
+});

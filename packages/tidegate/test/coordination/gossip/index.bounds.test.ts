@@ -1,0 +1,151 @@
+// Bounds of gossip: the number of keys, the behaviour if there is no room for another, and the range of the options.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { GossipStatus } from "tidegate/internal";
+import { createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
+import { CountedKeys } from "../../../src/coordination/gossip/counts/counted-keys.ts";
+import { countingStore } from "../../../src/coordination/gossip/counts/counting-store.ts";
+import {
+  type GossipOptions,
+  validateGossip,
+} from "../../../src/coordination/gossip/gossip-options.ts";
+import { GossipingStore } from "../../../src/coordination/gossip/gossiping-store.ts";
+import { fixedWindow } from "../../../src/index.ts";
+import { createPolicy } from "../../../src/policy/policy.ts";
+import { withSteady } from "../../../src/runtime/steady-clock.ts";
+import { createManualClock } from "../../support/manual-clock.ts";
+import { createManualTimer } from "../../support/manual-timer.ts";
+import { nodeStateOf } from "./messages.ts";
+
+const transport = (members: readonly string[] = []) => ({
+  address: "a:1",
+  open() {},
+  send() {},
+  members: () => members,
+  close() {},
+});
+
+/** Creates a node with room for three active keys, in a cluster of five. */
+function createNode() {
+  const clock = createManualClock();
+  const timer = createManualTimer(clock);
+  const random = createSeededRandom(1);
+  let status!: () => GossipStatus;
+  const policy = createPolicy("api", { limits: [fixedWindow({ limit: 50, window: "1m" })] });
+  const counted: string[] = [];
+  const store = new GossipingStore({
+    gossip: validateGossip({ transport: transport(["b:1", "c:1", "d:1", "e:1"]) }),
+    store: countingStore({ clock, random }),
+    clock: withSteady(clock),
+    timer,
+    random,
+    instance: "00000000000000aa",
+    region: "",
+    maxBytes: 2_700,
+    telemetry: {
+      count: (name) => void counted.push(name),
+      gossipWatched: (given) => {
+        status = given;
+      },
+    },
+    policyOf: () => policy,
+    generation: () => 1,
+    hasOverrides: () => false,
+  });
+  return { store, policy, counted, timer, status: () => status() };
+}
+
+test("a key beyond the maximum evicts the least used one, and has its whole limit in every call", async () => {
+  const { store, policy, timer, status, counted } = createNode();
+  await timer.advanceMs(3_000);
+  assert.equal(status().joined, true);
+  const allowed = (key: string, cost = 1) => {
+    const decision = store.decide(policy, key, cost, true);
+    return "allowed" in decision && decision.allowed;
+  };
+  for (const [key, cost] of Object.entries({ a: 50, b: 1, c: 2 }))
+    assert.equal(allowed(key, cost), true);
+  const passed = Array.from({ length: 60 }, () => allowed("d")).filter(Boolean);
+  assert.equal(passed.length, 50);
+  assert.deepEqual([status().keys, status().recentKeys, counted], [4, 3, ["memory_evictions"]]);
+  const take = async (key: string, cost: number) =>
+    (await store.run({ kind: "take", parts: [{ policy, key, cost }] })).decision.allowed;
+  assert.deepEqual([await take("e", 50), await take("e", 1)], [true, false]);
+  assert.deepEqual([allowed("b", 49), allowed("b")], [true, false], "its count has stayed");
+  assert.equal(counted.length, 3);
+  // If windows have ended and no node mentions their keys, the keys are forgotten and free their room.
+  await timer.advanceMs(200_000);
+  assert.equal(
+    status().keys,
+    status().recentKeys,
+    "only registers for the absent members are left",
+  );
+  await timer.advanceMs(200_000);
+  assert.equal(status().keys, 0);
+  assert.equal(allowed("d", 40), true);
+  await store.detach(undefined);
+});
+
+test("keys are found by policy and name, and take memory until they have no register and are idle", () => {
+  const usage = { bytes: 0 };
+  const keys = new CountedKeys(10_000, usage);
+  const one = keys.findOrAdd("api", "k");
+  assert.equal(keys.findOrAdd("api", "k"), one);
+  assert.equal(keys.find("login", "k"), undefined);
+  const node = nodeStateOf("00000000000000bb");
+  node.recordWrite(keys.addRegister(node, 2, one, 2), 2);
+  for (const policy of [one.policyName, "login"]) keys.activate(policy, "k");
+  assert.deepEqual([keys.size, keys.fill], [2, usage.bytes / 10_000]);
+  keys.filterActive(() => false);
+  assert.deepEqual([keys.size, keys.find("api", "k")], [1, one]);
+  keys.compact(node, 2);
+  assert.deepEqual([keys.size, usage.bytes], [0, 0]);
+});
+
+test("invalid options are rejected by name", () => {
+  const rejected = (options: object, message: RegExp) => {
+    assert.throws(
+      () => validateGossip({ transport: transport(), ...options } as GossipOptions),
+      (error: Error & { code?: string }) => {
+        assert.match(error.message, message);
+        return error.code === "INVALID_OPTION";
+      },
+    );
+  };
+  validateGossip({ transport: transport(), interval: 10, fanout: 16, maxMessageBytes: 4_000_000 });
+  rejected({ transport: {} }, /^gossip\.transport must/);
+  rejected({ transport: { ...transport(), address: 5 } }, /^gossip\.transport\.address must/);
+  rejected(
+    { transport: { ...transport(), address: "a".repeat(513) } },
+    /^gossip\.transport\.address/,
+  );
+  rejected({ transport: { ...transport(), open: undefined } }, /^gossip\.transport must/);
+  rejected({ transport: { ...transport(), close: 1 } }, /^gossip\.transport must/);
+  rejected({ interval: "9ms" }, /^gossip\.interval must/);
+  rejected({ interval: "2m" }, /^gossip\.interval must/);
+  rejected({ interval: "5s", regionInterval: "1s" }, /^gossip\.regionInterval must/);
+  rejected({ fanout: 17 }, /^gossip\.fanout must/);
+  rejected({ fanout: 0 }, /^gossip\.fanout must/);
+  rejected({ maxMessageBytes: 1_023 }, /^gossip\.maxMessageBytes must/);
+  rejected({ maxMessageBytes: 4_000_001 }, /^gossip\.maxMessageBytes must/);
+  rejected({ interval_ms: 5 }, /interval_ms/);
+  rejected({ region: "eu" }, /region/);
+  rejected(
+    { secret: "short" },
+    /^gossip\.secret must be a string of at least 16 characters, got "5/,
+  );
+  assert.throws(
+    () => validateGossip({ transport: transport(), secret: "hunter2" }),
+    ({ message }: Error) => !message.includes("hunter2"),
+    "the error does not contain the secret",
+  );
+});
+
+test("a block is rejected, because it would hold on one node only", async () => {
+  const { store, policy } = createNode();
+  const block = () =>
+    store.run({ kind: "block", part: { policy, key: "a", cost: 0 }, forUs: 1_000 });
+  assert.throws(block, { code: "INVALID_REQUEST", message: /"gossip".*with an override/ });
+  await store.detach(undefined);
+});

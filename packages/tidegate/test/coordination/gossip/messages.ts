@@ -1,0 +1,106 @@
+// Writes messages like a node, and merges them.
+
+import {
+  CountedKey,
+  NodeState,
+  type Register,
+} from "../../../src/coordination/gossip/counts/register.ts";
+import type { Replica } from "../../../src/coordination/gossip/replication/replica.ts";
+import { ByteWriter } from "../../../src/coordination/gossip/wire/bytes.ts";
+import { type Header, MessageWriter } from "../../../src/coordination/gossip/wire/message.ts";
+import { readMessage } from "../../../src/coordination/gossip/wire/read-message.ts";
+
+/** Returns a header with default values for the other fields. */
+export function headerOf(fields: Partial<Header> = {}): Header {
+  return {
+    kind: "syn",
+    instance: "00000000000000ab",
+    address: "node-1:9000",
+    region: "eu",
+    to: "node-2:9000",
+    askedAddress: "",
+    hasJoined: true,
+    declinesPush: false,
+    timestamp: 12_345,
+    echo: 0,
+    hasAllCounts: true,
+    wanted: undefined,
+    ...fields,
+  };
+}
+
+/**
+ * Merges a message into a replica.
+ * @param writtenAt when it was written, or earlier, by the replica's clock.
+ */
+export function readInto(
+  replica: Replica,
+  message: Uint8Array,
+  now = 0,
+  writtenAt: number = now,
+): void {
+  replica.receive(readMessage(message), now, writtenAt);
+}
+
+/** Fields of a register that a test sets. */
+export type RegisterFields = Partial<Pick<Register, "units" | "demand" | "resets" | "windows">> & {
+  readonly levels?: Uint8Array;
+};
+
+/** Sets fields of a register. */
+export function setFields(register: Register, fields: RegisterFields): void {
+  const { levels, ...rest } = fields;
+  Object.assign(register, rest);
+  levels?.forEach((level, limit) => void register.setLevel(limit, level));
+}
+
+/** Writes a register like a node with news about a key. */
+export function writeRegister(
+  node: NodeState,
+  key: CountedKey | { readonly policy: string; readonly name: string },
+  fields: RegisterFields = {},
+  now = 0,
+): Register {
+  const counted = key instanceof CountedKey ? key : new CountedKey(key.policy, key.name);
+  const { levels = new Uint8Array(1), ...rest } = fields;
+  const register = node.addRegister(node.version + 1, counted, levels.length);
+  setFields(register, { ...rest, levels });
+  register.updatedAt = now;
+  node.recordWrite(register, register.id);
+  return register;
+}
+
+/** Writes a register again, after a change. */
+export function updateRegister(
+  register: Register,
+  fields: Partial<Pick<Register, "units" | "demand" | "resets" | "windows">>,
+  now = 0,
+): void {
+  const { node } = register;
+  Object.assign(register, fields, { updatedAt: now });
+  node.recordWrite(register, node.version + 1);
+}
+
+/** Creates a node of an address. */
+export function nodeStateOf(instance: string, address = `at-${instance}`, region = ""): NodeState {
+  const node = new NodeState(instance);
+  node.address = address;
+  node.region = region;
+  node.version = 1;
+  node.asOf = 0;
+  return node;
+}
+
+/** Writes a message of deltas alone: the registers of each node after a version. */
+export function messageOf(
+  deltas: readonly (readonly [NodeState, number])[],
+  now = 0,
+  header = headerOf({ kind: "push" }),
+  maxBytes = 1_000_000,
+): Uint8Array {
+  const writer = new MessageWriter(new ByteWriter(), header, now, maxBytes);
+  writer.digest([]);
+  for (const [node, from] of deltas) writer.delta(node, from, () => true);
+  writer.end(false);
+  return writer.bytes.slice();
+}

@@ -1,0 +1,220 @@
+// The messages of a node about its keys: changed ones only, the busiest first, each in its window.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { decodeDemand } from "../../../../src/coordination/gossip/counts/demand.ts";
+import { Publisher } from "../../../../src/coordination/gossip/replication/publisher.ts";
+import { MAX_SENT_UNITS } from "../../../../src/coordination/gossip/wire/bytes.ts";
+import { fixedWindow, slidingWindow, tokenBucket } from "../../../../src/index.ts";
+import { createPolicy } from "../../../../src/policy/policy.ts";
+import { nodeStateOf } from "../messages.ts";
+import { createRig } from "../rig.ts";
+
+const ALL = Number.POSITIVE_INFINITY;
+const bucket = tokenBucket({ capacity: 100, refill: "100/s" });
+const minute = fixedWindow({ limit: 100, window: "1m" });
+
+function createPublisher(limits = [bucket] as Parameters<typeof createRig>[0], maxKeys = 1_000) {
+  const rig = createRig(limits);
+  const own = nodeStateOf("00000000000000aa");
+  const publisher = new Publisher(rig.context, own, maxKeys);
+  const allow = (units: number, key = rig.key) => {
+    key.activeSince = Math.min(key.activeSince, rig.steady());
+    publisher.startWindows(key, key.counted.policy!);
+    key.requested += Math.max(units, 0);
+    key.units += units;
+    if (units > 0) rig.store.decide(key.counted.policy!, key.counted.name, units, true);
+  };
+  const round = (milliseconds = 100) => {
+    rig.clock.advanceMs(milliseconds);
+    publisher.publish(rig.steady());
+  };
+  const keyOf = (name: string) => {
+    const { keys } = rig.context;
+    keys.findOrAdd("api", name).policy = rig.policy;
+    return keys.activate("api", name);
+  };
+  return { ...rig, own, publisher, allow, round, keyOf };
+}
+
+test("a key is sent only if its sum has changed", () => {
+  const { own, key, allow, round } = createPublisher();
+  round();
+  assert.equal(own.version, 1);
+  allow(5);
+  round();
+  assert.deepEqual([own.version, key.own!.units, key.own!.levelOf(0)], [2, 5, 0]);
+  allow(-2);
+  round();
+  assert.deepEqual([own.version, key.own!.units], [3, 3]);
+});
+
+test("demand is the mean of half a second, decays, and is sent when it grows by half or ends", () => {
+  const { own, key, allow, round } = createPublisher();
+  for (let time = 0; time < 30; time += 1) {
+    allow(10);
+    round();
+  }
+  const demand = decodeDemand(key.own!.demand);
+  assert.ok(Math.abs(demand - 100) < 15, `${demand} a second`);
+  assert.ok(Number.isFinite(key.activeSince));
+  const { version } = own;
+  for (let time = 0; time < 5; time += 1) round();
+  assert.ok(own.version - version <= 4);
+  assert.ok(decodeDemand(key.own!.demand, 1) < 60, "demand decays without an update");
+  for (let time = 0; time < 8; time += 1) round();
+  assert.deepEqual(
+    [key.demand, decodeDemand(key.own!.demand, 2.6), key.activeSince],
+    [0, 0, Number.POSITIVE_INFINITY],
+  );
+  const last = own.version;
+  for (let time = 0; time < 50; time += 1) round();
+  assert.equal(own.version, last, "an idle key is not published");
+});
+
+test("a demand above the largest that can be sent counts as that, so that busy nodes share equally", () => {
+  const { own, key, allow, round } = createPublisher([fixedWindow({ limit: 1e14, window: "1d" })]);
+  for (let time = 0; time < 9; time += 1) {
+    allow(1e12);
+    round();
+  }
+  assert.equal(key.demand, decodeDemand(key.own!.demand));
+  assert.deepEqual([key.own!.units, own.version], [9e12, 10]);
+});
+
+test("if more keys changed than fit in a round, the hottest go first, and all are sent eventually", () => {
+  const { own, publisher, allow, round, keyOf } = createPublisher([bucket], 10);
+  const cold = keyOf("cold");
+  const keys = Array.from({ length: 30 }, (_, index) => keyOf(`hot:${index}`));
+  allow(1, cold);
+  for (const [index, key] of keys.entries()) allow(index < 10 ? 64 : 2, key);
+  round();
+  assert.equal(publisher.waiting, 21);
+  assert.ok(keys.slice(0, 10).every((key) => key.own !== undefined));
+  assert.equal(cold.own, undefined);
+  let rounds = 0;
+  for (; cold.own === undefined && rounds < 200; rounds += 1) {
+    for (const key of keys) allow(16, key);
+    round();
+  }
+  assert.ok(rounds > 0 && rounds < 60, `${rounds} rounds`);
+  publisher.publish(own.asOf + 1, Number.POSITIVE_INFINITY);
+  assert.equal(publisher.waiting, 0);
+  for (const key of keys) assert.equal(key.own!.units, key.units);
+});
+
+test("windows roll: units belong to the current window or to the one before", () => {
+  const { key, allow, round, steady, clock } = createPublisher([minute]);
+  allow(7);
+  round();
+  assert.deepEqual(key.own!.windows, [{ startedAt: steady() - 100_000, present: ALL, before: 0 }]);
+  clock.advanceMs(59_900);
+  allow(4);
+  round();
+  assert.deepEqual(key.own!.windows, [{ startedAt: steady() - 100_000, present: 4, before: 7 }]);
+  clock.advanceMs(120_000);
+  allow(1);
+  round();
+  assert.deepEqual(
+    key.own!.windows.map(({ present, before }) => [present, before]),
+    [[1, 0]],
+    "two windows later nothing is of the one before",
+  );
+});
+
+test("after a clock step back, units stay in the current window", () => {
+  const { key, allow, round, clock } = createPublisher([minute]);
+  allow(7);
+  round();
+  clock.setUs(clock.now() - 600_000_000);
+  allow(1);
+  assert.equal(key.windows[0]!.start, clock.now() - (clock.now() % 60_000_000));
+  assert.equal(key.units - key.windows[0]!.base, 8);
+});
+
+test("a reset starts a new sum, is sent at once, and counts once", () => {
+  const { own, key, publisher, policy, allow, round, steady } = createPublisher([minute]);
+  allow(7);
+  round();
+  publisher.reset(key, policy, steady());
+  assert.deepEqual([own.version, key.own!.units, key.own!.resets], [3, 0, 1]);
+  assert.equal(key.own!.windows[0]!.present, ALL);
+  allow(2);
+  round();
+  assert.deepEqual([key.own!.units, key.own!.resets], [2, 1]);
+});
+
+test("after a change of the number of limits, unsent units are sent, and the reset is not repeated", () => {
+  const { own, key, publisher, policy, allow, round, steady } = createPublisher([minute]);
+  publisher.reset(key, policy, steady());
+  allow(7);
+  round();
+  const before = key.own!;
+  key.counted.policy = createPolicy("api", { limits: [minute, bucket] });
+  allow(2);
+  round();
+  assert.notEqual(key.own, before);
+  assert.deepEqual([key.own!.units, key.own!.resets, key.own!.limits], [2, 0, 2]);
+  assert.deepEqual([own.size, before.demand, key.own!.windows[0]!.present], [2, 0, ALL]);
+  publisher.reset(key, createPolicy("api", { limits: [minute] }), steady());
+  assert.deepEqual(
+    [key.own!.units, key.own!.resets],
+    [0, 1],
+    "a reset at the same time is published",
+  );
+});
+
+test("a register is continued until it is closed or has expired, and the next one has the later units", () => {
+  const { own, key, context, allow, round } = createPublisher([
+    slidingWindow({ limit: 9, window: "1m" }),
+  ]);
+  const publish = (units: number, afterMs = 100) => {
+    allow(units);
+    round(afterMs);
+    return [key.own!.id, key.own!.units];
+  };
+  assert.deepEqual(publish(3), [2, 3]);
+  assert.deepEqual(publish(1, 100_000), [2, 4]);
+  context.keys.compact(own, own.version);
+  assert.deepEqual(publish(2), [4, 2]);
+  assert.deepEqual(publish(1, 300_000), [5, 1]);
+});
+
+test("a key that becomes active again continues the windows of its register", () => {
+  const { key, context, allow, round, keyOf } = createPublisher([minute]);
+  allow(7);
+  round(60_000);
+  allow(4);
+  round();
+  context.keys.filterActive(() => false);
+  const again = keyOf("k");
+  allow(1, again);
+  round();
+  assert.equal(again.own, key.own);
+  assert.deepEqual(
+    again.own!.windows.map(({ present, before }) => [present, before]),
+    [[5, 7]],
+  );
+});
+
+test("a sum that exceeds the maximum starts again", () => {
+  const { key, allow, round } = createPublisher();
+  allow(5);
+  key.units = MAX_SENT_UNITS / 2 - 3;
+  round();
+  const before = key.own!;
+  allow(10);
+  round();
+  assert.notEqual(key.own, before);
+  assert.equal(key.own!.units, 10);
+});
+
+test("a key that no longer uses gossip is not sent", () => {
+  const { own, key, allow, round } = createPublisher();
+  allow(5);
+  key.counted.policy = undefined;
+  round();
+  assert.equal(own.version, 1);
+  for (let time = 0; time < 20; time += 1) round();
+  assert.equal(key.activeSince, Number.POSITIVE_INFINITY);
+});

@@ -1,0 +1,198 @@
+// A node counts the allowed requests of others once, in the window in which they happened, down to a debt.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { Register } from "../../../../src/coordination/gossip/counts/register.ts";
+import { RemoteUsage } from "../../../../src/coordination/gossip/replication/remote-usage.ts";
+import type { PreviousCount } from "../../../../src/coordination/gossip/replication/replica.ts";
+import { fixedWindow, slidingWindow, tokenBucket } from "../../../../src/index.ts";
+import { createPolicy } from "../../../../src/policy/policy.ts";
+import { nodeStateOf, setFields } from "../messages.ts";
+import { createRig } from "../rig.ts";
+
+const minute = fixedWindow({ limit: 100, window: "1m" });
+const sliding = slidingWindow({ limit: 100, window: "1m" });
+const bucket = tokenBucket({ capacity: 100, refill: "100/m" });
+
+const from = (units: number, fields: Partial<PreviousCount> = {}): PreviousCount => {
+  return { units, resets: 0, isInitial: false, ...fields };
+};
+
+function createUsage(...args: Parameters<typeof createRig>) {
+  const rig = createRig(...args);
+  const usage = new RemoteUsage(rig.context);
+  const add: RemoteUsage["add"] = (register, previous) => {
+    usage.startMessage();
+    return usage.add(register, previous);
+  };
+  return { ...rig, usage, add };
+}
+
+/**
+ * Returns the window of another node: its start this long ago, and its allowed units in this window and the one
+ * before.
+ */
+const windowOf = (steady: number, agoMs: number, present: number, before = 0) => {
+  return [{ startedAt: steady - 1_000 * agoMs, present, before }];
+};
+
+test("the increase since the last message is counted, and a decrease is refunded", () => {
+  const { add, other, remaining } = createUsage([bucket]);
+  const register = other(1, { units: 30 });
+  add(register, from(0));
+  add(register, from(20));
+  assert.equal(remaining(), 60);
+  register.units = 5;
+  add(register, from(30));
+  assert.equal(remaining(), 85);
+  add(register, from(5));
+  assert.equal(remaining(), 85, "no change");
+});
+
+for (const [name, limit] of [
+  ["fixed", minute],
+  ["sliding", sliding],
+] as const) {
+  test(`${name}: units count in their own window, by the age of the message`, () => {
+    const cases: [name: string, agoMs: number, present: number, before: number, left: number][] = [
+      ["the same window", 30_000, 10, 0, 90],
+      ["the same, by a clock that is 20 s ahead", 10_000, 10, 0, 90],
+      [
+        "a window that has just begun, and the end of the one before",
+        30_000,
+        6,
+        4,
+        name === "fixed" ? 94 : 92,
+      ],
+      ["the window before", 90_000, 10, 0, name === "fixed" ? 100 : 95],
+      ["a window that ended long ago", 150_000, 10, 0, 100],
+      ["a window that has not begun here", -20_000, 10, 0, 90],
+    ];
+    for (const [window, agoMs, present, before, left] of cases) {
+      const { add, other, remaining, clock, steady } = createUsage([limit]);
+      clock.advanceMs(30_000);
+      const register = other(1, { units: 10, windows: windowOf(steady(), agoMs, present, before) });
+      add(register, from(0));
+      assert.equal(remaining(), left, window);
+    }
+  });
+}
+
+test("debt is capped at the limit, and the excess is dropped and counted", () => {
+  const { add, usage, other, clock, remaining } = createUsage([bucket]);
+  add(other(1, { units: 150 }), from(0));
+  assert.deepEqual([usage.forgivenUnits, remaining()], [0, 0]);
+  add(other(1, { units: 1_000_000 }), from(0));
+  assert.equal(usage.forgivenUnits, 999_950);
+  clock.advanceMs(61_000);
+  assert.equal(remaining(), 1, "the debt is a minute long");
+});
+
+test("a window carries no debt into the next: all excess is dropped", () => {
+  const { add, usage, other, clock, remaining } = createUsage([minute]);
+  add(other(1, { units: 130 }), from(0));
+  assert.deepEqual([usage.forgivenUnits, remaining()], [30, 0]);
+  clock.advanceMs(60_000);
+  assert.equal(remaining(), 100);
+});
+
+test("a sliding window counts all units of this window and the one before", () => {
+  const { add, usage, other, clock, remaining, steady } = createUsage([sliding]);
+  add(other(1, { units: 1_000, windows: windowOf(steady(), 0, 600, 400) }), from(0));
+  assert.equal(usage.forgivenUnits, 0);
+  clock.advanceMs(114_000);
+  assert.equal(remaining(), 40, "a tenth of 600 still counts");
+});
+
+test("before a state transfer, the total of a new register counts in a bucket only as far as it is in use", () => {
+  const { add, other, remaining, steady } = createUsage([bucket]);
+  const register = other(1, { units: 1_000_000, levels: new Uint8Array([60]) });
+  register.node.asOf = Number.NEGATIVE_INFINITY;
+  register.updatedAt = steady() - 6_000_000;
+  add(register, from(0, { isInitial: true }));
+  assert.equal(remaining(), 50, "60 then, and 10 are back");
+});
+
+test("late units count in a bucket as far as they cannot have returned, and in full if it is used up", () => {
+  const cases = [
+    { level: 5, unreachableMs: 3_600_000, left: 95 },
+    { level: 5, unreachableMs: 6_000, left: 20 },
+    { level: 5, unreachableMs: 36_000, left: 80 },
+    { level: 100, unreachableMs: 3_600_000, left: 20 },
+  ];
+  for (const { level, unreachableMs, left } of cases) {
+    const { add, other, remaining, steady } = createUsage([bucket]);
+    const register = other(1, { units: 80, levels: new Uint8Array([level]) });
+    Object.assign(register.node, { isUnreachable: true, asOf: steady() - 1_000 * unreachableMs });
+    add(register, from(0));
+    assert.equal(remaining(), left);
+  }
+});
+
+test("an expired window stays expired", () => {
+  const { add, other, remaining, steady } = createUsage([minute]);
+  const windows = windowOf(steady(), 90_000, 70);
+  add(other(1, { units: 70, levels: new Uint8Array([70]), windows }), from(0, { isInitial: true }));
+  assert.equal(remaining(), 100);
+});
+
+test("a reset clears the key, and later allowed requests count", () => {
+  const { add, other, remaining } = createUsage([bucket]);
+  const register = other(1, { units: 70 });
+  add(register, from(0));
+  Object.assign(register, { units: 4, resets: 1 });
+  add(register, from(70));
+  assert.equal(remaining(), 96);
+  add(register, from(4, { resets: 1 }));
+  assert.equal(remaining(), 96);
+});
+
+test("units that were assumed for a silent node are not counted again, whichever peer sends them", () => {
+  const { add, other, remaining, key } = createUsage([bucket]);
+  const register: Register = other(1, { units: 30 });
+  register.node.isStale = true;
+  key.presumed = 25;
+  add(register, from(0));
+  assert.deepEqual([remaining(), key.presumed], [95, 0]);
+});
+
+test("if limits are split by weights, a region counts only its own allowed requests", () => {
+  const { add, other, remaining } = createUsage([bucket], {
+    coordination: "gossip",
+    regions: { "": 1 },
+  });
+  const register = other(1, { units: 30 });
+  register.node.region = "us";
+  add(register, from(0));
+  assert.equal(remaining(), 100);
+});
+
+test("expected units of a key stay within its limits, however many are received", () => {
+  const { add, other, key } = createUsage([bucket]);
+  add(other(1, { units: 2 ** 50 }), from(0));
+  assert.equal(key.expectedRemaining, -200);
+  add(other(1, { units: -(2 ** 50) }), from(0));
+  assert.equal(key.expectedRemaining, 0);
+});
+
+test("keys of several policies have expectations within their own limits", () => {
+  const rig = createRig([bucket]);
+  const { policy, other } = rig;
+  const small = createPolicy("small", { limits: [tokenBucket({ capacity: 10, refill: "10/m" })] });
+  const { keys } = rig.context;
+  const tiny = keys.activate("small", "k");
+  tiny.counted.policy = small;
+  const usage = new RemoteUsage(rig.context);
+  usage.startMessage();
+  const registers = [
+    other(1, { units: 2 ** 50 }),
+    nodeStateOf("00000000000000ff").addRegister(1, tiny.counted, 1),
+  ];
+  registers[1]!.node.isUnreachable = false;
+  setFields(registers[1]!, { units: 2 ** 50 });
+  for (const register of registers) usage.add(register, from(0));
+  assert.deepEqual(
+    [policy.limits[0]!.limit, rig.key.expectedRemaining, tiny.expectedRemaining],
+    [100, -200, -20],
+  );
+});

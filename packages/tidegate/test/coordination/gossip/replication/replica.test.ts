@@ -1,0 +1,319 @@
+// The replicated state: versions, logs, removed registers. Order, repetition, loss and delay of messages change
+// nothing, and nothing is counted twice.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { CountedKeys } from "../../../../src/coordination/gossip/counts/counted-keys.ts";
+import type { NodeState } from "../../../../src/coordination/gossip/counts/register.ts";
+import {
+  type PreviousCount,
+  Replica,
+} from "../../../../src/coordination/gossip/replication/replica.ts";
+import { ByteWriter } from "../../../../src/coordination/gossip/wire/bytes.ts";
+import { MessageWriter } from "../../../../src/coordination/gossip/wire/message.ts";
+import { readMessage } from "../../../../src/coordination/gossip/wire/read-message.ts";
+import {
+  headerOf,
+  messageOf,
+  nodeStateOf,
+  readInto,
+  updateRegister,
+  writeRegister,
+} from "../messages.ts";
+
+const A = "000000000000000a";
+const B = "000000000000000b";
+
+interface Update {
+  readonly key: string;
+  readonly units: number;
+  readonly previous: PreviousCount;
+}
+
+/** Creates a replica, and a list of its updates. */
+function createReplica(maxBytes?: number) {
+  const updates: Update[] = [];
+  const keys = new CountedKeys(maxBytes);
+  const replica = new Replica(nodeStateOf(B), keys, ({ key, units }, previous) => {
+    updates.push({ key: key.name, units, previous: { ...previous } });
+  });
+  const receive = (message: Uint8Array, now = 0, writtenAt = now) => {
+    readInto(replica, message, now, writtenAt);
+  };
+  return { replica, keys, updates, receive, copy: () => replica.find(A)! };
+}
+
+const writtenAfter = (node: NodeState, from: number) => {
+  const ids: number[] = [];
+  const to = node.visitAfter(from, ({ id }) => ids.push(id) > 0);
+  return { ids, to };
+};
+
+test("a log returns the names and registers that changed after a version, in order", () => {
+  const node = nodeStateOf(A);
+  const registers = ["a", "b", "c"].map((name) => writeRegister(node, { policy: "api", name }));
+  assert.deepEqual(writtenAfter(node, 0), { ids: [2, 3, 4], to: 4 });
+  updateRegister(registers[0]!, { units: 2 });
+  assert.deepEqual(writtenAfter(node, 0), { ids: [2, 3, 4, 2], to: 5 });
+  assert.deepEqual(writtenAfter(node, 3), { ids: [4, 2], to: 5 });
+  assert.deepEqual(writtenAfter(node, 5), { ids: [], to: 5 });
+  assert.equal(
+    node.visitAfter(0, ({ id }) => id !== 4),
+    3,
+    "up to the last visited register",
+  );
+  node.removeBetween(3, 4, () => true);
+  assert.deepEqual(writtenAfter(node, 0), { ids: [2, 3, 2], to: 5 });
+});
+
+test("a register that changes while its state is sent in parts is sent with its name", () => {
+  const node = nodeStateOf(A);
+  const { updates, receive, copy } = createReplica();
+  const registers = ["a", "b"].map((name) => writeRegister(node, { policy: "api", name }));
+  updateRegister(registers[0]!, { units: 7 });
+  // Each message has room for one register.
+  let messages = 0;
+  for (; (copy()?.version ?? 0) < node.version; messages += 1) {
+    assert.ok(messages < 20);
+    receive(messageOf([[node, copy()?.version ?? 0]], 0, undefined, 45));
+  }
+  assert.ok(messages >= 3, `${messages}`);
+  assert.deepEqual(
+    new Map(updates.map(({ key, units }) => [key, units])),
+    new Map([
+      ["a", 7],
+      ["b", registers[1]!.units],
+    ]),
+  );
+});
+
+test("a log is at most twice as long as the number of its registers", () => {
+  const node = nodeStateOf(A);
+  const registers = ["a", "b"].map((name) => writeRegister(node, { policy: "api", name }));
+  for (let time = 0; time < 10_000; time += 1)
+    updateRegister(registers[time % 2]!, { units: time });
+  let steps = 0;
+  node.visitAfter(0, () => {
+    steps += 1;
+    return true;
+  });
+  assert.equal(steps, 4);
+  assert.deepEqual(writtenAfter(node, node.version - 1).ids, [3]);
+});
+
+test("a register is received once, with its previous value", () => {
+  const node = nodeStateOf(A);
+  const { updates, receive, copy } = createReplica();
+  const message = messageOf([[node, 0]]);
+  receive(message);
+  const register = writeRegister(node, { policy: "api", name: "k" }, { units: 5 });
+  const first = messageOf([[node, 1]]);
+  receive(first);
+  receive(first);
+  updateRegister(register, { units: 7 });
+  const second = messageOf([[node, 2]]);
+  updateRegister(register, { units: 11 });
+  receive(messageOf([[node, 1]]));
+  receive(second);
+  receive(first);
+  assert.deepEqual(
+    updates.map(({ units, previous }) => [previous.units, units, previous.isInitial]),
+    [
+      [0, 5, false],
+      [5, 11, false],
+    ],
+  );
+  assert.equal(copy().version, 4);
+});
+
+test("changes after a gap are ignored until the gap is filled", () => {
+  const node = nodeStateOf(A);
+  const { updates, receive, copy } = createReplica();
+  writeRegister(node, { policy: "api", name: "a" });
+  writeRegister(node, { policy: "api", name: "b" });
+  receive(messageOf([[node, 2]]));
+  assert.deepEqual([updates.length, copy()], [0, undefined]);
+  receive(messageOf([[node, 0]]));
+  assert.deepEqual([updates.length, copy().version], [2, 3]);
+});
+
+test("a relay with older values of a register changes nothing, also before its last entry has arrived", () => {
+  const node = nodeStateOf(A);
+  const { updates, receive, copy } = createReplica();
+  const register = writeRegister(node, { policy: "api", name: "k" }, { units: 5 });
+  writeRegister(node, { policy: "api", name: "a long name, which fills the message" });
+  updateRegister(register, { units: 6 });
+  const older = messageOf([[node, 2]]);
+  updateRegister(register, { units: 8 });
+  receive(messageOf([[node, 0]], 0, undefined, 45));
+  assert.equal(copy().version, 2);
+  receive(older);
+  receive(messageOf([[node, 4]]));
+  assert.deepEqual(
+    updates.filter(({ key }) => key === "k").map(({ units }) => units),
+    [8],
+  );
+});
+
+/** Writes a message that has only the digest of a node. */
+function digestOf(node: NodeState): Uint8Array {
+  const writer = new MessageWriter(new ByteWriter(), headerOf(), 0, 1_000);
+  writer.digest([node]);
+  writer.end(false);
+  return writer.bytes.slice();
+}
+
+test("a low watermark removes registers only when all writes before it was raised are here", () => {
+  const node = nodeStateOf(A);
+  const { receive, keys, updates } = createReplica();
+  const [hot] = ["hot", "idle"].map((name) =>
+    writeRegister(node, { policy: "api", name }, { units: 1 }),
+  );
+  receive(messageOf([[node, 0]]));
+  updateRegister(hot!, { units: 2 });
+  node.lowWatermark = 3;
+  receive(digestOf(node));
+  assert.equal(keys.size, 2);
+  receive(messageOf([[node, 3]]));
+  receive(digestOf(node));
+  assert.deepEqual([keys.size, keys.find("api", "idle"), updates.at(-1)!.units], [1, undefined, 2]);
+});
+
+test("a node lacks counts if writes after its version were compacted", () => {
+  for (const [loggedAfter, lacksCounts] of [
+    [2, false],
+    [3, true],
+  ] as const) {
+    const node = nodeStateOf(A);
+    const { replica, receive, copy } = createReplica();
+    writeRegister(node, { policy: "api", name: "a" });
+    receive(messageOf([[node, 0]]));
+    Object.assign(node, { version: 5, loggedAfter });
+    receive(messageOf([[node, 2]]));
+    assert.deepEqual([replica.lacksCounts, copy().loggedAfter], [lacksCounts, loggedAfter]);
+  }
+});
+
+test("if there is no room for a register, it and the later ones wait for the next message", () => {
+  const node = nodeStateOf(A);
+  const { updates, receive, copy, keys } = createReplica(700);
+  for (const name of ["a", "b", "c"]) writeRegister(node, { policy: "api", name });
+  receive(messageOf([[node, 0]]));
+  assert.deepEqual([updates.length, copy().version], [2, 3]);
+  keys.compact(copy(), 3);
+  receive(messageOf([[node, 3]]));
+  assert.deepEqual(
+    updates.map(({ key }) => key),
+    ["a", "b", "c"],
+  );
+});
+
+test("a node closes its registers if a peer has a higher version or low watermark of it", () => {
+  for (const fields of [{ version: 50 }, { version: 2, lowWatermark: 2 }]) {
+    const { replica, receive, keys } = createReplica();
+    const { own } = replica;
+    own.recordWrite(keys.addOwn(own, keys.findOrAdd("api", "k"), 1), 2);
+    receive(digestOf(Object.assign(nodeStateOf(B), { version: 2 })));
+    assert.equal(own.size, 1);
+    receive(digestOf(Object.assign(nodeStateOf(B), fields)));
+    assert.deepEqual(
+      [own.size, own.version, own.lowWatermark],
+      [0, fields.version + 1, fields.version + 1],
+    );
+  }
+});
+
+test("the age of the state is never less than its writer can prove", () => {
+  const node = nodeStateOf(A);
+  node.asOf = -2_000_000;
+  const { receive, copy } = createReplica();
+  receive(messageOf([[node, 0]]), 10_000_000, 9_000_000);
+  assert.equal(copy().asOf, 7_000_000);
+  const digestOf = (version: number, ageUs: number) => {
+    const writer = new MessageWriter(new ByteWriter(), headerOf(), ageUs, 1_000);
+    writer.digest([Object.assign(nodeStateOf(A), { version })]);
+    writer.end(false);
+    return writer.bytes.slice();
+  };
+  receive(digestOf(1, 1_000_000), 10_000_000, 9_500_000);
+  assert.equal(copy().asOf, 8_500_000);
+  receive(digestOf(2, 0), 10_000_000, 9_500_000);
+  assert.equal(copy().asOf, 8_500_000, "a newer copy does not prove the age of this one");
+  receive(digestOf(1, 0), 10_000_000, Number.NEGATIVE_INFINITY);
+  assert.equal(copy().asOf, 8_500_000, "nor does a message that is no answer");
+});
+
+test("the number of instances is bounded: stopped ones make room", () => {
+  const { replica, receive } = createReplica();
+  const lives = Array.from({ length: 3_000 }, (_, life) => {
+    return nodeStateOf(life.toString(16).padStart(16, "1"));
+  });
+  for (const node of lives) {
+    writeRegister(node, { policy: "api", name: "hot" }, { units: 1 });
+    receive(messageOf([[node, 0]]));
+    const copy = replica.find(node.instance)!;
+    copy.asOf = 0;
+    copy.isObsolete = true;
+  }
+  const copy = [...replica.nodes()];
+  assert.equal(copy.length, 2_048);
+  assert.ok(copy.includes(replica.own));
+  assert.ok(replica.find(lives.at(-1)!.instance) !== undefined, "the newest instance is kept");
+});
+
+test("small messages receive turns between the nodes, so that all are sent eventually", () => {
+  const { replica } = createReplica();
+  const keys = new CountedKeys();
+  const other = new Replica(nodeStateOf("00000000000000ff"), keys, () => {});
+  for (let index = 0; index < 30; index += 1) {
+    const node = nodeStateOf(`${index}`.padStart(16, "c"), "a".repeat(200));
+    writeRegister(node, { policy: "api", name: `k${index}` });
+    readInto(replica, messageOf([[node, 0]]));
+  }
+  let messages = 0;
+  for (let isComplete = false; !isComplete; messages += 1) {
+    assert.ok(messages < 20, `${messages} messages`);
+    const writer = new MessageWriter(new ByteWriter(), headerOf(), 0, 1_024);
+    writer.digest([]);
+    const versions = new Map(
+      [...other.nodes()].map(({ instance, version }) => [instance, version]),
+    );
+    isComplete = replica.writeDeltas(writer, versions, () => true);
+    assert.ok(writer.bytes.length < 2_048);
+    const read = readMessage(writer.bytes.slice());
+    assert.equal(read.isTruncated, !isComplete);
+    readInto(other, writer.bytes.slice());
+  }
+  assert.equal([...other.nodes()].length, 32);
+  assert.equal(keys.size, 30);
+});
+
+test("a node has left after it announced it, unless it continues to send changes", () => {
+  const node = nodeStateOf(A);
+  const { receive, copy } = createReplica();
+  receive(messageOf([[node, 0]]));
+  node.hasLeft = true;
+  receive(messageOf([[node, 0]]));
+  assert.equal(copy().hasLeft, true, "also from a forged message");
+  node.hasLeft = false;
+  receive(messageOf([[node, 0]]));
+  assert.equal(copy().hasLeft, true, "an older message does not change that");
+  writeRegister(node, { policy: "api", name: "k" });
+  receive(messageOf([[node, 1]]));
+  assert.equal(copy().hasLeft, false);
+  node.hasLeft = true;
+  node.version += 1;
+  receive(messageOf([[node, 2]]));
+  assert.equal(copy().hasLeft, true);
+});
+
+test("a message is incomplete if there is no room for its registers", () => {
+  const writer = nodeStateOf(A);
+  for (let key = 0; key < 10; key += 1) writeRegister(writer, { policy: "api", name: `k${key}` });
+  const message = readMessage(messageOf([[writer, 0]]));
+  const results = [1_000, 100_000].map((maxBytes) => {
+    const replica = new Replica(nodeStateOf(B), new CountedKeys(maxBytes), () => {});
+    return replica.receive(message, 0, 0).isComplete;
+  });
+  assert.deepEqual(results, [false, true]);
+});

@@ -1,0 +1,245 @@
+// A restart neither hands out a quota nor eats one, and many keys stay within the memory.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { createSeededRandom } from "../../../../../simulator/src/world/seeded-random.ts";
+import { readMessage } from "../../../../src/coordination/gossip/wire/read-message.ts";
+import { fixedWindow, tokenBucket } from "../../../../src/index.ts";
+import type { Cluster } from "../cluster.ts";
+import {
+  createCluster,
+  MINUTE_MS,
+  month,
+  remaining,
+  restartAll,
+  stop,
+  take,
+} from "../quota-cluster.ts";
+
+test("a rolling restart long after a node was replaced hands out nothing", async () => {
+  const cluster = await createCluster();
+  await take(cluster, 0, 1);
+  await take(cluster, 1, 900);
+  cluster.kill(1);
+  cluster.start(1);
+  await cluster.pass(15 * MINUTE_MS);
+  let listed = 0;
+  cluster.sent = (_from, _to, message) => {
+    listed = Math.max(readMessage(message).digest.length, listed);
+  };
+  await cluster.pass(5_000);
+  assert.equal(listed, 3, "the replaced node is forgotten");
+  await restartAll(cluster);
+  assert.deepEqual(await remaining(cluster), [99, 99, 99]);
+});
+
+for (const [name, limits] of Object.entries({
+  window: month(1_000_000),
+  bucket: [tokenBucket({ capacity: 1_000_000, refill: "2/h" })],
+})) {
+  test(`trap 46: ${name}: rolling restarts eat nothing, whatever the wall clocks of the nodes`, async () => {
+    const skewUs = (node: number) => node * 7_200_000_000;
+    const cluster = await createCluster({ policies: { api: { limits } }, skewUs });
+    for (const node of [0, 1, 2, 0]) await take(cluster, node, 1);
+    for (const waitMs of [0, 2 * MINUTE_MS]) {
+      await cluster.pass(waitMs);
+      await restartAll(cluster);
+      assert.deepEqual(await remaining(cluster), [999_996, 999_996, 999_996]);
+    }
+  });
+}
+
+test("a state transfer matches windows by their age", async () => {
+  const policies = { api: { limits: [fixedWindow({ limit: 100, window: "10m" })] } };
+  const cluster = await createCluster({ policies, skewUs: (node) => node * 3_600_000_000 });
+  await take(cluster, 0, 30);
+  await cluster.pass(2 * MINUTE_MS);
+  await restartAll(cluster);
+  assert.deepEqual(await remaining(cluster), [70, 70, 70]);
+  await cluster.pass(8 * MINUTE_MS);
+  assert.deepEqual(await remaining(cluster), [100, 100, 100]);
+});
+
+const INTERLUDES = {
+  "a block": { limits: month(1_000), overrides: [{ key: "k", blocked: true as const }] },
+  "other limits": { limits: [tokenBucket({ name: "burst", capacity: 50, refill: "50/s" })] },
+};
+
+for (const [name, interlude] of Object.entries(INTERLUDES)) {
+  test(`a quota outlasts a rolling restart during ${name}`, async () => {
+    const cluster = await createCluster();
+    await take(cluster, 0, 600);
+    await cluster.pass(2 * MINUTE_MS);
+    const change = (node: number) => cluster.nodes[node]!.limiter.setPolicy("api", interlude);
+    for (const node of [0, 1, 2]) change(node);
+    await cluster.pass(20_000);
+    await cluster.ask(0, "api", "k");
+    await cluster.pass(2 * MINUTE_MS);
+    await restartAll(cluster, change);
+    for (const { limiter } of cluster.nodes) limiter.setPolicy("api", { limits: month(1_000) });
+    assert.deepEqual(await remaining(cluster), [400, 400, 400]);
+  });
+}
+
+test("a new node gets the counts of a policy that only one of its peers has", async () => {
+  for (let seed = 0; seed < 3; seed += 1) {
+    const cluster = await createCluster({
+      policies: { old: { limits: month(5) } },
+      random: createSeededRandom(seed),
+    });
+    cluster.nodes[0]!.limiter.setPolicy("api", { limits: month(1_000) });
+    await take(cluster, 0, 10);
+    await cluster.pass(2 * MINUTE_MS);
+    await stop(cluster, 1);
+    const { limiter } = cluster.start(1);
+    limiter.setPolicy("api", { limits: month(1_000) });
+    await cluster.pass(10_000);
+    assert.equal((await limiter.peek({ policy: "api", key: "k", cost: 0 })).remaining, 990);
+  }
+});
+
+test("if all nodes are killed at once, their files bring each unit back once", async () => {
+  const cluster = await createCluster();
+  await take(cluster, 0, 100);
+  await cluster.pass(2 * MINUTE_MS);
+  await take(cluster, 1, 20);
+  cluster.weather.blocks = () => true;
+  await take(cluster, 2, 3);
+  const files = cluster.nodes.map(({ save }) => save());
+  for (const node of [0, 1, 2]) cluster.kill(node);
+  await cluster.pass(24 * 60 * MINUTE_MS);
+  cluster.weather.blocks = () => false;
+  cluster.start(0, files[0]);
+  assert.deepEqual(await remaining(cluster), [880], "without a peer");
+  for (const node of [1, 2]) cluster.start(node, files[node]);
+  await cluster.pass(10_000);
+  assert.deepEqual(await remaining(cluster), [877, 877, 877]);
+});
+
+test("a file that is cut at any line, or lacks one, gives no unit twice", async () => {
+  const cluster = await createCluster({ nodes: 2 });
+  for (let time = 0; time < 4; time += 1) {
+    await take(cluster, time % 2, 10);
+    await cluster.pass(time * 30_000);
+    cluster.nodes[1]!.save();
+  }
+  const file = await stop(cluster, 1);
+  for (const line of file.keys()) {
+    for (const lines of [file.slice(0, line), file.toSpliced(line, 1)]) {
+      cluster.start(1, lines);
+      await cluster.pass(10_000);
+      assert.deepEqual(await remaining(cluster), [960, 960], `line ${line}`);
+      await stop(cluster, 1);
+    }
+  }
+});
+
+for (const [name, end, unreachableMs] of [
+  ["stopped", stop, 30 * MINUTE_MS],
+  ["was killed", async (cluster: Cluster, node: number) => cluster.kill(node), MINUTE_MS],
+] as const) {
+  test(`the old file of a node that ${name} undoes no reset or refund, and adds nothing`, async () => {
+    const cluster = await createCluster();
+    for (const key of ["reset", "again", "refunded", "k"])
+      for (const node of [1, 2]) await take(cluster, node, 50, key);
+    await end(cluster, 2);
+    const file = cluster.nodes[2]!.save();
+    await cluster.pass(10_000);
+    await take(cluster, 1, 5, "again");
+    const { limiter } = cluster.nodes[0]!;
+    for (const key of ["reset", "again"]) await limiter.reset({ policy: "api", key });
+    await limiter.refund({ policy: "api", key: "refunded", cost: 40 });
+    await cluster.pass(5_000);
+    await take(cluster, 1, 7, "again");
+    await cluster.pass(unreachableMs);
+    cluster.start(2, file);
+    await cluster.pass(10_000);
+    for (const [key, left] of Object.entries({ reset: 1_000, again: 993, refunded: 940, k: 900 }))
+      assert.deepEqual(await remaining(cluster, key), [left, left, left], key);
+  });
+}
+
+test("a node that was cut off and no member for a while adds its units to those of the others", async () => {
+  const cluster = await createCluster();
+  cluster.weather.sides = [["node-0", "node-1"], ["node-2"]];
+  cluster.membersOf = (address) => (address === "node-2" ? cluster.members : ["node-0", "node-1"]);
+  await take(cluster, 0, 100);
+  await take(cluster, 2, 30);
+  await cluster.pass(20 * MINUTE_MS);
+  cluster.weather.sides = [];
+  await cluster.pass(20_000);
+  assert.deepEqual(await remaining(cluster), [870, 870, 870]);
+  assert.deepEqual(
+    cluster.nodes.flatMap(({ warnings }) => warnings),
+    [],
+  );
+});
+
+test("a member that was unreachable until the memory of the others was full gets the exact counts", async () => {
+  const cluster = await createCluster({ maxBytes: 100_000 });
+  cluster.weather.sides = [["node-0", "node-1"], ["node-2"]];
+  await take(cluster, 2, 5, "k0");
+  for (let key = 0; key < 200; key += 1) {
+    for (const node of [0, 1]) await cluster.ask(node, "api", `k${key}`);
+    await cluster.pass(2_000);
+  }
+  assert.ok(cluster.nodes[0]!.status().recentKeys < 150);
+  cluster.weather.sides = [];
+  await cluster.pass(30_000);
+  assert.deepEqual(await remaining(cluster, "k0"), [993, 993, 993]);
+  for (let key = 1; key < 200; key += 1)
+    assert.deepEqual(await remaining(cluster, `k${key}`), [998, 998, 998]);
+});
+
+test("if both sides of a partition had to compact, each key gets its higher count, with a warning", async () => {
+  const cluster = await createCluster({ nodes: 2, maxBytes: 100_000 });
+  cluster.weather.blocks = () => true;
+  for (let key = 0; key < 200; key += 1) {
+    for (const node of [0, 1]) await cluster.ask(node, "api", `k${key}`, 1 + ((key + node) % 2));
+    await cluster.pass(2_000);
+  }
+  cluster.weather.blocks = () => false;
+  await cluster.pass(30_000);
+  for (const key of ["k0", "k1"]) assert.deepEqual(await remaining(cluster, key), [998, 998]);
+  assert.ok(cluster.nodes.some(({ warnings }) => warnings.includes("TIDEGATE_COUNTS_MERGED")));
+});
+
+test("a flood of keys stays within the memory, and no limited key is forgotten", async () => {
+  const cluster = await createCluster({
+    maxBytes: 300_000,
+    interval: "100ms",
+    policies: { api: { limits: month(3) } },
+  });
+  await take(cluster, 0, 3);
+  for (let key = 0; key < 6_000; key += 1) {
+    await cluster.ask(key % 3, "api", `flood-${key}`);
+    if (key % 10 === 0) await cluster.pass(100);
+  }
+  for (const { status } of cluster.nodes) assert.ok(status().keys < 3_000, `${status().keys} keys`);
+  await restartAll(cluster);
+  assert.deepEqual(await remaining(cluster), [0, 0, 0]);
+});
+
+test("during a flood of keys on all nodes, a used key keeps its whole limit and its exact count", async () => {
+  // A full store evicts the fullest buckets first, but cannot tell windows apart.
+  const policies = { api: { limits: [tokenBucket({ capacity: 1_000, refill: "1/d" })] } };
+  const cluster = await createCluster({ policies, maxBytes: 300_000, interval: "100ms" });
+  await take(cluster, 0, 900);
+  await cluster.pass(2 * MINUTE_MS);
+  let allowed = 0;
+  for (let round = 0; round < 50; round += 1) {
+    for (let key = 0; key < 150; key += 1) {
+      await cluster.ask(key % 3, "api", `flood-${round}-${key}`);
+      if (key === 100 && round >= 10) allowed += await cluster.ask(round % 3, "api", "k");
+    }
+    await cluster.pass(100);
+    for (const { status } of cluster.nodes) {
+      assert.ok(status().recentKeys < 600, `${status().recentKeys} keys`);
+      assert.equal(status().lacksCounts, false);
+    }
+  }
+  assert.ok(cluster.nodes.every(({ status }) => status().keysWaiting > 0));
+  await cluster.pass(10_000);
+  assert.equal(allowed, 40);
+  assert.deepEqual(await remaining(cluster), [60, 60, 60]);
+});

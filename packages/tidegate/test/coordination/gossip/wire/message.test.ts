@@ -1,0 +1,268 @@
+// The layout of messages: every field can be read back, registers that do not fit wait for the next message, and
+// invalid messages are rejected.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { fc } from "../../../../../../test/support/fast-check.ts";
+import { CountedKey } from "../../../../src/coordination/gossip/counts/register.ts";
+import {
+  ByteWriter,
+  MAX_SENT_UNITS,
+  MalformedMessage,
+} from "../../../../src/coordination/gossip/wire/bytes.ts";
+import { MAX_VERSION, MessageWriter } from "../../../../src/coordination/gossip/wire/message.ts";
+import { readMessage, versionOf } from "../../../../src/coordination/gossip/wire/read-message.ts";
+import { headerOf, messageOf, nodeStateOf, updateRegister, writeRegister } from "../messages.ts";
+
+const one = "0000000000000001";
+const two = "ffffffffffffffff";
+
+test("a header and a digest survive encoding", () => {
+  const header = headerOf({
+    kind: "ack",
+    askedAddress: "10.0.0.7:9000",
+    timestamp: 2 ** 45,
+    echo: 77,
+    wanted: { from: 0, listing: 3 },
+  });
+  const writer = new MessageWriter(new ByteWriter(), header, 5_000_000, 1_024);
+  const node = nodeStateOf(two);
+  node.version = MAX_VERSION;
+  node.asOf = 3_498_499;
+  node.knownAsOf = 3_000_000;
+  node.lowWatermark = 9;
+  const never = nodeStateOf(one);
+  never.asOf = Number.NEGATIVE_INFINITY;
+  writer.digest([node, never]);
+  writer.end(true);
+  const read = readMessage(writer.bytes);
+  assert.deepEqual(read.header, header);
+  assert.equal(read.isTruncated, true);
+  assert.deepEqual(read.digest, [
+    {
+      instance: two,
+      version: MAX_VERSION,
+      lowWatermark: 9,
+      ageUs: 1_502_000,
+      knownAgeUs: 2_000_000,
+    },
+    { instance: one, version: 1, lowWatermark: 0, ageUs: 4e15, knownAgeUs: 4e15 },
+  ]);
+});
+
+test("registers survive encoding, with names only for receivers that need them", () => {
+  const node = nodeStateOf(one, "a:1", "us");
+  const now = 10_000_000;
+  const windows = [
+    { startedAt: now - 3_000_000, present: 7, before: 1_000_000_000 },
+    { startedAt: now - 61_000_000, present: 0, before: 0 },
+    { startedAt: now, present: Number.POSITIVE_INFINITY, before: 0 },
+  ];
+  const levels = new Uint8Array([0, 100, 255]);
+  const plain = writeRegister(
+    node,
+    { policy: "api", name: "k" },
+    { units: -3, demand: 9 },
+    9_000_000,
+  );
+  writeRegister(
+    node,
+    { policy: "other", name: "\ud800é" },
+    { units: 12, resets: 2, levels, windows },
+    now,
+  );
+  writeRegister(node, { policy: "api", name: "k2" }, { units: 1 });
+  const [delta] = readMessage(messageOf([[node, 0]], now)).deltas;
+  const { registers: _, ...ends } = delta!;
+  const start = {
+    instance: one,
+    hasLeft: false,
+    address: "a:1",
+    region: "us",
+    from: 0,
+    loggedAfter: 0,
+  };
+  assert.deepEqual(ends, { ...start, to: 4, consistentFrom: 4, isComplete: true, ageUs: now });
+  assert.deepEqual(delta!.registers[0], {
+    version: 2,
+    id: 2,
+    names: { policy: "api", key: "k", version: 2, life: 0 },
+    ageUs: 1_000_000,
+    units: -3,
+    demand: 9,
+    levels: [0],
+    resets: 0,
+    windows: [],
+  });
+  const { names, version, resets, windows: read, levels: readLevels } = delta!.registers[1]!;
+  assert.deepEqual(names, { policy: "other", key: "\ud800é", version: 3, life: 0 });
+  assert.deepEqual([version, resets, [...readLevels]], [3, 2, [0, 100, 255]]);
+  assert.deepEqual(read, [
+    { ageUs: 3_000_000, present: 7, before: 1_000_000_000 },
+    { ageUs: 61_000_000, present: 0, before: 0 },
+    { ageUs: 0, present: Number.POSITIVE_INFINITY, before: 0 },
+  ]);
+  assert.equal(
+    delta!.registers[2]!.names?.policy,
+    "api",
+    "a policy is named once and then by number",
+  );
+  updateRegister(plain, { units: 5 });
+  const [later] = readMessage(messageOf([[node, 4]], now)).deltas;
+  assert.deepEqual(
+    later!.registers.map(({ id, units, names }) => [id, units, names]),
+    [[plain.id, 5, undefined]],
+  );
+});
+
+test("an old write has its age, and the first entry of a register has its last values", () => {
+  const node = nodeStateOf(one);
+  updateRegister(writeRegister(node, { policy: "api", name: "k" }), { units: 20 });
+  const [late] = readMessage(messageOf([[node, 2]], 60_000_000)).deltas;
+  assert.equal(late!.registers[0]!.ageUs, 60_000_000);
+  const [first] = readMessage(messageOf([[node, 0]])).deltas[0]!.registers;
+  assert.deepEqual([first!.version, first!.names!.version, first!.units], [2, 3, 20]);
+});
+
+test("a message with several nodes is read as one, with independent deltas", () => {
+  const nodes = [one, two, "1234567890abcdef"].map((instance) => nodeStateOf(instance));
+  nodes[1]!.hasLeft = true;
+  for (const node of nodes)
+    writeRegister(node, { policy: "api", name: node.instance }, { units: 1 });
+  const { deltas } = readMessage(messageOf(nodes.map((node) => [node, 0] as const)));
+  assert.deepEqual(
+    deltas.map(({ instance, hasLeft, registers }) => [instance, hasLeft, registers[0]!.names!.key]),
+    nodes.map(({ instance, hasLeft }) => [instance, hasLeft, instance]),
+  );
+  assert.equal(deltas[1]!.registers[0]!.names!.policy, "api", "the first delta has its name");
+});
+
+test("registers that do not fit are sent in the next message", () => {
+  const node = nodeStateOf(one);
+  for (let key = 0; key < 500; key += 1) {
+    writeRegister(node, { policy: "api", name: `key-${key}` }, { units: key });
+  }
+  const seen: number[] = [];
+  let messages = 0;
+  for (let from = 0; from < node.version; messages += 1) {
+    const writer = new MessageWriter(new ByteWriter(), headerOf(), 0, 1_024);
+    writer.digest(Array.from({ length: 100 }, () => node));
+    const before = writer.bytes.length;
+    const isComplete = writer.delta(node, from, () => true) === node.version;
+    writer.end(false);
+    assert.ok(writer.bytes.length - before < 1_024 + 100, "the digest takes nothing from the rest");
+    const [delta] = readMessage(writer.bytes).deltas;
+    assert.equal(delta!.isComplete, isComplete);
+    assert.ok(delta!.to > from, "each message goes on");
+    seen.push(...delta!.registers.map(({ units }) => units));
+    from = delta!.to;
+  }
+  assert.ok(messages > 5);
+  assert.deepEqual(
+    seen,
+    Array.from({ length: 500 }, (_, key) => key),
+  );
+});
+
+test("units above the maximum are sent as the maximum", () => {
+  const node = nodeStateOf(one);
+  const windows = [{ startedAt: 0, present: 2 ** 60, before: -5 }];
+  writeRegister(node, { policy: "api", name: "k" }, { units: -(2 ** 60), windows });
+  const [register] = readMessage(messageOf([[node, 0]])).deltas[0]!.registers;
+  assert.equal(register!.units, -MAX_SENT_UNITS);
+  assert.deepEqual(register!.windows, [{ ageUs: 0, present: MAX_SENT_UNITS, before: 0 }]);
+});
+
+test("invalid versions, addresses, regions and names are rejected", () => {
+  const rejected = (make: () => Uint8Array) => {
+    assert.throws(() => readMessage(make()), MalformedMessage);
+  };
+  const named = (policy: string, name: string) => () => {
+    const node = nodeStateOf(one);
+    writeRegister(node, { policy, name });
+    return messageOf([[node, 0]]);
+  };
+  readMessage(named("p".repeat(64), "k".repeat(200))());
+  readMessage(named(`${"p".repeat(64)}/${"u".repeat(64)}`, "k")());
+  rejected(named(`${"p".repeat(65)}/${"u".repeat(64)}`, "k"));
+  rejected(named("api", "k".repeat(201)));
+  rejected(() => messageOf([[nodeStateOf(one, "a".repeat(513)), 0]]));
+  rejected(() => messageOf([[nodeStateOf(one, "a", "r".repeat(65)), 0]]));
+  rejected(() => messageOf([], 0, headerOf({ to: "a".repeat(513) })));
+  rejected(() => {
+    const node = nodeStateOf(one);
+    node.version = 2 * MAX_VERSION + 1;
+    return messageOf([[node, 0]]);
+  });
+  rejected(() => {
+    const node = nodeStateOf(one);
+    node.version = 2 * MAX_VERSION;
+    writeRegister(node, { policy: "api", name: "k" });
+    return messageOf([[node, 1]]);
+  });
+});
+
+test("other versions, unknown kinds and data after the end are rejected", () => {
+  const message = messageOf([]);
+  assert.equal(versionOf(message), 3);
+  assert.equal(versionOf(new Uint8Array(4)), undefined);
+  assert.equal(versionOf(new TextEncoder().encode("TH....")), undefined);
+  const changed = (at: number, to: number) => {
+    const bytes = message.slice();
+    bytes[at] = to;
+    return () => readMessage(bytes);
+  };
+  assert.throws(changed(2, 1), /unsupported version/);
+  assert.throws(changed(3, 3), /unknown kind/);
+  assert.throws(changed(message.length - 1, 3), /no end/);
+  const emptyPage = [0, 0, 0, 0, 0, 0];
+  assert.throws(
+    () => readMessage(new Uint8Array([...message, ...emptyPage, 0])),
+    /data after the end marker/,
+  );
+});
+
+test("a truncated message is rejected at every length", () => {
+  const node = nodeStateOf(one);
+  const windows = [{ startedAt: 0, present: 1, before: 2 }];
+  writeRegister(node, { policy: "api", name: "key" }, { units: 300, windows });
+  const message = messageOf([[node, 0]]);
+  for (let length = 0; length < message.length; length += 1) {
+    assert.throws(() => readMessage(message.subarray(0, length)), MalformedMessage, `${length}`);
+  }
+});
+
+test("random registers survive encoding", () => {
+  const register = fc.record({
+    policy: fc.constantFrom("api", "login", "x"),
+    name: fc.string({ unit: "binary", minLength: 1, maxLength: 40 }),
+    units: fc.integer({ min: -MAX_SENT_UNITS, max: MAX_SENT_UNITS }),
+    demand: fc.integer({ min: 0, max: 255 }),
+    resets: fc.nat(5),
+    levels: fc.uint8Array({ minLength: 1, maxLength: 8 }),
+    windows: fc.array(
+      fc.record({ startedAt: fc.nat(10 ** 9), present: fc.nat(), before: fc.nat() }),
+      { maxLength: 8 },
+    ),
+  });
+  fc.assert(
+    fc.property(fc.array(register, { maxLength: 20 }), fc.nat(20), (registers, from) => {
+      const node = nodeStateOf(one);
+      for (const { policy, name, ...rest } of registers) {
+        writeRegister(node, new CountedKey(policy, name), rest);
+      }
+      const { deltas } = readMessage(messageOf([[node, Math.min(from, node.version)]], 10 ** 9));
+      const read = deltas[0]!.registers.map(({ names, units, demand, resets, levels, windows }) => {
+        return [names!.policy, names!.key, units, demand, resets, [...levels], windows];
+      });
+      const written = registers.slice(Math.max(from - 1, 0)).map((sent) => {
+        const { policy, name, units, demand, resets, levels, windows } = sent;
+        const readWindows = windows.map(({ startedAt, present, before }) => {
+          return { ageUs: Math.ceil((10 ** 9 - startedAt) / 1_000) * 1_000, present, before };
+        });
+        return [policy, name, units, demand, resets, [...levels], readWindows];
+      });
+      assert.deepEqual(read, written);
+    }),
+  );
+});

@@ -1,0 +1,89 @@
+import type { TestContext } from "node:test";
+import { concurrency, createLimiter, manualClock, type PolicyOptions, tokenBucket } from "tidegate";
+import { type BudgetOptions, limitModelFetch } from "tidegate/ai";
+import { createManualTimer } from "../../middleware/manual-timer.ts";
+
+const bucket = (unit: string, capacity = 500_000) =>
+  tokenBucket({ name: unit, unit, capacity, refill: "1/1h" });
+const streams = concurrency({ name: "streams", limit: 5, ttl: "30s" });
+const limits = [
+  ...["input", "uncachedInput", "output", "microdollars"].map((unit) => bucket(unit)),
+  streams,
+];
+export const policies: Record<string, PolicyOptions> = {
+  user: {
+    limits,
+    plans: { free: [bucket("output", 50)] },
+    overrides: [{ key: "small", limits: [bucket("output", 40)] }],
+  },
+  org: {
+    limits: [bucket("tokens")],
+    overrides: [
+      { key: "small", limits: [bucket("tokens", 40)] },
+      { key: "paying", limits: [bucket("microdollars")] },
+    ],
+  },
+  trial: { limits: [bucket("microdollars", 1)], shadow: true },
+};
+export const USER = { policy: "user", key: "ada" };
+const prices = { m: { input: 1, output: 10, cacheRead: 0.1, cacheWrite: 2, cacheWriteLong: 4 } };
+export const CHAT = "/v1/chat/completions";
+export const MESSAGES = "/v1/messages";
+
+export const sse = (...events: object[]) =>
+  events.map((event) => `data: ${JSON.stringify(event)}\r\n\r\n`).join("");
+export const streamed = (body: string | ReadableStream) =>
+  new Response(body, { headers: { "content-type": "text/event-stream" } });
+export const usage = (prompt_tokens: number, completion_tokens: number) => ({
+  choices: [],
+  usage: { prompt_tokens, completion_tokens },
+});
+export const said = (content: string) => ({ choices: [{ delta: { content } }] });
+
+export function setUp(t: TestContext, options: Partial<BudgetOptions> = {}) {
+  const clock = manualClock();
+  const timer = createManualTimer(clock);
+  const { limiter = createLimiter({ policies, clock, internal: { timer } }) } = options;
+  t.after(() => limiter.close());
+  const reports: string[] = [];
+  const onWarning = ({ code }: { code: string }) => void reports.push(code);
+  const onError = (error: unknown) => void reports.push(String(error));
+  const budget: BudgetOptions = {
+    limiter,
+    budgets: USER,
+    prices,
+    countTokens: () => 7,
+    onWarning,
+    onError,
+    ...options,
+  };
+  const call = (
+    answer: () => Response,
+    body: object = {},
+    path = CHAT,
+    signal: AbortSignal | null = null,
+  ) =>
+    limitModelFetch({ ...budget, fetch: async () => answer() })(`http://model.test${path}`, {
+      method: "POST",
+      body: JSON.stringify({ model: "m", ...body }),
+      signal,
+    });
+  const inUse = async (key = "ada") => {
+    const peeked = await limiter.peek({ ...USER, key, cost: 0 });
+    return Object.fromEntries(
+      peeked.limits.map(({ name, limit, remaining }) => [name, limit - remaining]),
+    );
+  };
+  return { limiter, timer, budget, reports, call, inUse };
+}
+
+/** A stream that the test writes. */
+export function open() {
+  const { readable, writable } = new TransformStream<Uint8Array>();
+  const writer = writable.getWriter();
+  return {
+    answer: () => streamed(readable),
+    writer,
+    write: (text: string) => writer.write(Buffer.from(text)),
+  };
+}

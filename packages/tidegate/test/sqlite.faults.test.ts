@@ -1,0 +1,183 @@
+// The store in SQLite with a busy file, a stopped or killed writer, a full disk, and expired rows.
+
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { statSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { DatabaseSync } from "node:sqlite";
+import { type TestContext, test } from "node:test";
+import { createLimiter, fixedWindow, manualClock, type Store, slidingLog } from "tidegate";
+import { sqliteStore } from "tidegate/sqlite";
+import { eventually } from "../../../test/support/eventually.ts";
+import { extendTimeouts, patient } from "../../../test/support/patient.ts";
+import { temporaryFolder } from "../../../test/support/temporary-folder.ts";
+import { createPolicy } from "../src/policy/policy.ts";
+import { InSqlite } from "../src/stores/sql/in-sqlite.ts";
+import { InRows } from "../src/stores/sql/sql-store.ts";
+
+const limits = [fixedWindow({ limit: 100, window: "36500d" })];
+const request = { policy: "api", key: "k" } as const;
+extendTimeouts();
+
+function createFile(): string {
+  const folder = temporaryFolder("sqlite");
+  return join(folder, "tidegate-counts.db");
+}
+
+function open(context: TestContext, store: Store) {
+  const limiter = createLimiter({
+    store,
+    policies: patient({ api: { limits } }),
+    telemetry: { onWarning() {} },
+  });
+  context.after(() => limiter.close());
+  return limiter;
+}
+
+function query(file: string, sql: string) {
+  const database = new DatabaseSync(file);
+  const rows = database.prepare(sql).all();
+  database.close();
+  return rows;
+}
+
+/** Starts a process that deletes all rows, and never commits. */
+async function startWriter(context: TestContext, file: string) {
+  const program = `
+    const database = new (require("node:sqlite").DatabaseSync)(process.argv[1]);
+    database.exec("BEGIN IMMEDIATE; DELETE FROM tidegate_counts");
+    console.log("locked");
+    process.stdin.on("data", () => database);`;
+  const writer = spawn(process.execPath, ["--eval", program, file]);
+  context.after(() => writer.kill("SIGKILL"));
+  await once(writer.stdout, "data");
+  return writer;
+}
+
+test("a store can be created while another process writes", async (context) => {
+  const file = createFile();
+  await open(context, sqliteStore({ directory: dirname(file) })).check(request);
+  const writer = await startWriter(context, file);
+  const limiter = open(context, sqliteStore({ directory: dirname(file) }));
+  writer.kill("SIGKILL");
+  assert.partialDeepStrictEqual(await limiter.check(request), { source: "store", remaining: 98 });
+});
+
+test("a busy file blocks neither the event loop nor a peek, and a killed writer leaves nothing", async (context) => {
+  const file = createFile();
+  const [limiter, looker] = [1, 2].map(() =>
+    open(context, sqliteStore({ directory: dirname(file) })),
+  );
+  await limiter!.check(request);
+  await looker!.peek(request);
+  const writer = await startWriter(context, file);
+  const waiting = limiter!.check(request);
+  assert.equal((await looker!.peek(request)).source, "store");
+  assert.equal(await Promise.race([waiting, "waits"]), "waits");
+  writer.kill("SIGKILL");
+  const { source, remaining } = await waiting;
+  assert.deepEqual([source, remaining], ["store", 98]);
+});
+
+test("while a writer is stopped, the policy answers at the timeout", async (context) => {
+  const file = createFile();
+  const reasons: unknown[] = [];
+  const limiter = createLimiter({
+    store: sqliteStore({ directory: dirname(file) }),
+    policies: { api: { limits } },
+    telemetry: { onCircuitChange: ({ reason }) => reasons.push(reason) },
+  });
+  context.after(() => limiter.close());
+  await limiter.ping();
+  const writer = await startWriter(context, file);
+  writer.kill("SIGSTOP");
+  while (reasons.length === 0) assert.equal((await limiter.check(request)).source, "fail-open");
+  assert.match(`${reasons[0]}`, /timeout of 250 ms/);
+  writer.kill("SIGKILL");
+  await eventually(async () => assert.equal((await limiter.check(request)).source, "store"));
+});
+
+test("a full disk fails calls with its reason, and counts only those that were answered", async (context) => {
+  const file = createFile();
+  // No file of the process can grow beyond the limit, as on a full disk.
+  const program = `
+    import { createLimiter } from "tidegate";
+    import { sqliteStore } from "tidegate/sqlite";
+    const policies = { api: { limits: ${JSON.stringify(limits)}, timeout: "1s", onStoreFailure: "deny" } };
+    const store = sqliteStore({ directory: process.argv[1] });
+    let warnings = "";
+    const limiter = createLimiter({ store, policies, telemetry: { onWarning: ({ message }) => warnings += message } });
+    let allowed = 0;
+    while ((await limiter.check({ policy: "api", key: "k" })).allowed) allowed += 1;
+    await limiter.close();
+    console.log(JSON.stringify([allowed, warnings]));`;
+  const node = [process.execPath, "--conditions=@tidegate/source", "--input-type=module"];
+  const script = 'trap "" XFSZ; ulimit -f 200; exec "$@"';
+  const child = spawn("bash", ["-c", script, "bash", ...node, "--eval", program, dirname(file)]);
+  const [allowed, reason] = JSON.parse((await child.stdout.toArray()).join(""));
+  assert.ok(allowed > 0 && allowed < 100, `${allowed} allowed`);
+  assert.match(reason, /disk I\/O error|database or disk is full/);
+  const { remaining } = await open(context, sqliteStore({ directory: dirname(file) })).check(
+    request,
+  );
+  assert.equal(remaining, 99 - allowed);
+});
+
+test("a write-ahead log that other connections have kept from restarting returns to its size", async (context) => {
+  const file = createFile();
+  const store = new InRows(new InSqlite(dirname(file), manualClock()));
+  context.after(() => store.detach());
+  const policy = createPolicy("api", { limits: [fixedWindow({ limit: 1e6, window: "1h" })] });
+  const logBytes = () => statSync(`${file}-wal`).size;
+  await store.ping();
+  const reader = new DatabaseSync(file);
+  context.after(() => reader.close());
+  reader.exec("BEGIN; SELECT * FROM tidegate_counts");
+  let left = 1e6;
+  const take = async () =>
+    assert.equal((await store.decide(policy, "k", 1, true)).remaining, --left);
+  while (logBytes() < 5e6) await take();
+  reader.exec("COMMIT");
+  for (let count = 0; count < 20; count += 1) await take();
+  assert.ok(logBytes() <= 4e6, `${logBytes()} bytes`);
+});
+
+test("expired rows are deleted in small steps, faster than new ones arrive", async (context) => {
+  const file = createFile();
+  const clock = manualClock(Date.UTC(2026, 0, 1));
+  const store = new InRows(new InSqlite(dirname(file), clock));
+  context.after(() => store.detach());
+  store.patienceMs = () => Number.POSITIVE_INFINITY;
+  const brief = createPolicy("brief", { limits: [slidingLog({ limit: 5, window: "1s" })] });
+  const lasting = createPolicy("api", { limits });
+  const flood = (from: number, length: number) =>
+    Promise.all(Array.from({ length }, (_, at) => store.decide(brief, `${from + at}`, 1, true)));
+  const count = () =>
+    query(file, "SELECT count(*) AS n FROM tidegate_counts WHERE name LIKE 'k:%'")[0]!.n;
+  await flood(0, 2_000);
+  await store.decide(lasting, "k", 1, true);
+  clock.advanceMs(120_000);
+  await store.decide(lasting, "k", 1, true);
+  assert.ok(Number(count()) > 1_500 && Number(count()) < 2_000, `${count()} rows`);
+  await flood(2_000, 1_024);
+  assert.equal(count(), 1_025);
+  assert.equal((await store.decide(lasting, "k", 1, true)).remaining, 97);
+});
+
+test("a long log stays whole, and limiters count each other", async (context) => {
+  const clock = manualClock(Date.UTC(2026, 0, 1));
+  const store = new InRows(new InSqlite(temporaryFolder("sqlite"), clock));
+  context.after(() => store.detach());
+  const log = createPolicy("log", { limits: [slidingLog({ limit: 1_100, window: "1h" })] });
+  for (let left = 1_099; left >= 0; left -= 1) {
+    clock.advanceMs(1);
+    assert.equal((await store.decide(log, "k", 1, true)).remaining, left);
+  }
+  assert.deepEqual(
+    await Promise.all([store.announce("a", 5_000), store.announce("b", 9_000)]),
+    [1, 2],
+  );
+  clock.advanceMs(6_000);
+  assert.deepEqual([await store.announce("c", 5_000), await store.announce("b", 0)], [2, 1]);
+});

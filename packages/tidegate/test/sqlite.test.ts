@@ -1,0 +1,44 @@
+// The store in SQLite keeps the contract of all stores, decides as memory does, and is exact across processes.
+
+import { join } from "node:path";
+import { DatabaseSync } from "node:sqlite";
+import { test } from "node:test";
+import { unwrapStore } from "tidegate/internal";
+import { sqliteStore } from "tidegate/sqlite";
+import {
+  equalsMemory,
+  onDatabase,
+  raceWithKills,
+} from "../../../test/behaviour/integration/database-suites.ts";
+import { storeContract } from "../../../test/behaviour/integration/store-contract.ts";
+import { extendTimeouts } from "../../../test/support/patient.ts";
+import { onlyLong, sized } from "../../../test/support/size.ts";
+import { temporaryFolder } from "../../../test/support/temporary-folder.ts";
+import { InSqlite } from "../src/stores/sql/in-sqlite.ts";
+
+const folder = temporaryFolder("sqlite");
+extendTimeouts();
+
+storeContract(
+  "SQLite",
+  async () => ({
+    createStore: () => unwrapStore(sqliteStore({ directory: folder })),
+    close: async () => {},
+  }),
+  { skip: false },
+);
+
+equalsMemory(
+  sized(30, 3),
+  onDatabase(async () => new InSqlite(":memory:", { now: () => 0 })),
+);
+
+test("8 processes count exactly, although some are killed", { skip: onlyLong }, async () => {
+  const url = join(folder, "race");
+  async function clear() {
+    const database = new DatabaseSync(join(url, "tidegate-counts.db"), { timeout: 30_000 });
+    database.exec("DELETE FROM tidegate_counts");
+    database.close();
+  }
+  await raceWithKills({ url, clear }, 4_000);
+});
