@@ -3,7 +3,7 @@
 // does not matter. A failed build leaves no dist/ behind, and one that is up to date is left alone.
 
 import { spawnSync } from "node:child_process";
-import { cpSync, existsSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { hashInputs, isBuilt, recordBuild } from "./packing/fingerprint.mjs";
 import { writePackedDocs } from "./packing/packed-docs.mjs";
@@ -27,10 +27,6 @@ for (const name of given.length === 0 ? all : given) {
   compile(directory);
   const cjs = join(dist, "cjs");
   if (existsSync(cjs)) writeFileSync(join(cjs, "package.json"), '{ "type": "commonjs" }\n');
-  // The files of the dashboard, which browsers load as they are.
-  for (const file of readdirSync(join(directory, "src"), { recursive: true })) {
-    if (/\.(js|css)$/.test(file)) cpSync(join(directory, "src", file), join(dist, file));
-  }
   writePackedDocs(`packages/${name}`, process.env);
   recordBuild(`packages/${name}`, inputs);
 }

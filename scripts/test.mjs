@@ -41,7 +41,7 @@ const ONLY_LONG = [
 ];
 /** None of these needs Redis. The tests of SQLite start other processes, which takes too long. */
 const FAST_TESTS = [
-  "packages/{tidegate,quota,schema,simulator}/test/**/!(sqlite*).test.ts",
+  "packages/{tidegate,envoy-quota,schema,simulator}/test/**/!(sqlite*).test.ts",
   "packages/server/test/configuration.*.test.ts",
   "packages/server/test/{config,frontends/grpc,frontends/http,telemetry}/*.test.ts",
   "test/tidy/*.test.ts",

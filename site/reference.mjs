@@ -26,7 +26,7 @@ const OPAQUE = {
     "LimitLists",
   ],
   "tidegate-client": [],
-  "tidegate-dashboard": [],
+  "tidegate-dashboard-agent": [],
   "tidegate-simulator": [],
 };
 

@@ -73,7 +73,7 @@ function serverProblems(path: string, imports: readonly Import[]): string[] {
     "tidegate-control",
     "tidegate-control/base",
     "tidegate-control/redis",
-    "tidegate-quota",
+    "tidegate-envoy-quota",
     "tidegate/redis",
     "tidegate-schema",
     "tidegate-schema/yaml",

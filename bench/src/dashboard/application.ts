@@ -8,7 +8,7 @@ import { Redis } from "ioredis";
 import { createLimiter } from "tidegate";
 import { rateLimit } from "tidegate/express";
 import { redisStore } from "tidegate/redis";
-import { joinDashboard } from "tidegate-dashboard";
+import { joinDashboard } from "tidegate-dashboard-agent";
 import { answerMeasurements } from "../process/answer.ts";
 
 const [url = "", policies = "", connection] = process.argv.slice(2);

@@ -6,7 +6,7 @@ import { createLimiter, fixedWindow } from "tidegate";
 import { connectRedis } from "tidegate/internal/redis";
 import { redisStore } from "tidegate/redis";
 import { publish } from "tidegate-control";
-import { joinDashboard } from "tidegate-dashboard";
+import { joinDashboard } from "tidegate-dashboard-agent";
 import { startNode } from "../../../packages/server/test/frontends/admin/support.ts";
 import { eventually } from "../../support/eventually.ts";
 import type { StoredFormat } from "./format.ts";

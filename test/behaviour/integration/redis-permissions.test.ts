@@ -14,7 +14,7 @@ import {
   tokenBucket,
 } from "tidegate";
 import { redisStore } from "tidegate/redis";
-import { joinDashboard } from "tidegate-dashboard";
+import { joinDashboard } from "tidegate-dashboard-agent";
 import { startNode } from "../../../packages/server/test/frontends/admin/support.ts";
 import { eventually } from "../../support/eventually.ts";
 import { startRedis, startRedisCluster, withoutRedis } from "../../support/redis-server.ts";

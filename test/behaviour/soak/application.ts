@@ -7,7 +7,7 @@ import { createLimiter, type PolicyOptions, type Warning } from "tidegate";
 import { rateLimit } from "tidegate/express";
 import { postgresStore } from "tidegate/postgres";
 import { redisStore } from "tidegate/redis";
-import { joinDashboard } from "tidegate-dashboard";
+import { joinDashboard } from "tidegate-dashboard-agent";
 
 const file = process.argv.at(-1)!;
 const read = (): { store: string; policies: Record<string, PolicyOptions> } =>

@@ -28,10 +28,14 @@ test(
       const redis = await startRedis();
       t.after(redis.stop);
       terminal.ports["6379"] = redis.port;
-      const tarballs = await packPackages(terminal.directory, ["tidegate", "dashboard", "server"]);
+      const tarballs = await packPackages(terminal.directory, [
+        "tidegate",
+        "dashboard-agent",
+        "server",
+      ]);
       const packages = `--ignore-scripts ${[...tarballs.values()].join(" ")} next@16.5.3 react@19.2.0 react-dom@19.2.0`;
       await terminal.run(
-        block("npm install").replace("tidegate tidegate-dashboard tidegate-server", packages),
+        block("npm install").replace("tidegate tidegate-dashboard-agent tidegate-server", packages),
       );
       await terminal.write("limiter.mjs", block("joinDashboard"));
       await terminal.write("server.mjs", block("express()"));

@@ -8,7 +8,7 @@ import { type TestContext, test } from "node:test";
 import { promisify } from "node:util";
 import { createLimiter, tokenBucket } from "tidegate";
 import { redisStore } from "tidegate/redis";
-import { joinDashboard } from "tidegate-dashboard";
+import { joinDashboard } from "tidegate-dashboard-agent";
 import { eventually } from "../../support/eventually.ts";
 import { freePort } from "../../support/free-port.ts";
 import { startRedis } from "../../support/redis-server.ts";

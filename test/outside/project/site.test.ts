@@ -208,9 +208,7 @@ test("the landing page has the logo of the dashboard, the version, and the way t
     .waitFor();
   await page.locator("header img[src$='icon.svg']").evaluate((image) => image.decode());
   const [drawing] = / d="[^"]+"/.exec(read(`${HTML}/icon.svg`))!;
-  assert.ok(
-    read("packages/server/src/frontends/admin/dashboard/dashboard-files.ts").includes(drawing),
-  );
+  assert.ok(read("packages/server/src/frontends/admin/dashboard-files.ts").includes(drawing));
   await page.getByText(codeBlocks("docs/install.md")[0]!.code.trim()).waitFor();
   await page.getByRole("link", { name: "Run the service" }).click();
   await page.waitForURL("**/start/service.html");
@@ -259,7 +257,7 @@ test("the overview of the reference leads to each public entry point", async (t)
   const listed = await page.locator(".rp-doc table a[href$='/index.html'] code").allInnerTexts();
   assert.deepEqual(
     listed.sort(),
-    [...names, "tidegate-client", "tidegate-dashboard", "tidegate-simulator"].sort(),
+    [...names, "tidegate-client", "tidegate-dashboard-agent", "tidegate-simulator"].sort(),
   );
 });
 

@@ -1,7 +1,7 @@
 // The nodes of one service exchange four things besides their counts: the log of changes, reports for the dashboard,
 // the history, and claims on quotas. They do so through their Redis, or else as peers. No check ever waits for this.
 
-import type { ClaimLog } from "tidegate-quota";
+import type { ClaimLog } from "tidegate-envoy-quota";
 
 /** Digests are sums modulo this number. */
 export const DIGEST_RANGE = 2 ** 48;

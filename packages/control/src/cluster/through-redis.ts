@@ -3,7 +3,7 @@
 
 import { messageOf } from "tidegate/internal/options";
 import type { RedisCommands } from "tidegate/internal/redis";
-import { type ClaimPage, PAGE_ENTRIES, RETENTION_MS } from "tidegate-quota";
+import { type ClaimPage, PAGE_ENTRIES, RETENTION_MS } from "tidegate-envoy-quota";
 import { sleep, type Timers, within } from "../base/timers.ts";
 import {
   type Cluster,

@@ -8,7 +8,7 @@ import { sayFirst } from "../base/words.ts";
 import { fileName } from "../config/file-name.ts";
 import { DEFAULT_FILE, type LoadOptions } from "../config/find-file.ts";
 import type { ListenSettings } from "../net/listen-settings.ts";
-import type { ChangesSettings } from "./control/changes-settings.ts";
+import type { ChangesSettings } from "./changes/changes-settings.ts";
 
 const entries = {
   directory: optional(fileName("the name of a directory", { asWritten: false }), {

@@ -5,7 +5,7 @@ import { countedKey } from "tidegate/internal/options";
 import type { ServiceTelemetry } from "tidegate-control";
 import type { Timers } from "tidegate-control/base";
 import type { TelemetrySettings } from "../telemetry/telemetry-settings.ts";
-import type { Control } from "./control/control.ts";
+import type { Control } from "./changes/control.ts";
 import { type DeniedRequest, writeDenialId } from "./denial-ids.ts";
 import { DenialLog } from "./denial-log.ts";
 

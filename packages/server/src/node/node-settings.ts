@@ -1,5 +1,5 @@
 import type { TelemetrySettings } from "../telemetry/telemetry-settings.ts";
-import type { ChangesSettings } from "./control/changes-settings.ts";
+import type { ChangesSettings } from "./changes/changes-settings.ts";
 import type { PeersSettings } from "./peers/peers-settings.ts";
 import type { LimiterSettings } from "./policy-settings.ts";
 

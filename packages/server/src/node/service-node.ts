@@ -13,9 +13,9 @@ import {
   writeReport,
 } from "tidegate-control";
 import { type Timers, withoutOverlap } from "tidegate-control/base";
-import type { ClaimLog } from "tidegate-quota";
+import type { ClaimLog } from "tidegate-envoy-quota";
 import { readVersion } from "../base/version.ts";
-import { type Control, openControl } from "./control/control.ts";
+import { type Control, openControl } from "./changes/control.ts";
 import { SavedCounts } from "./counts/saved-counts.ts";
 import { type DataSettings, ownFolderOf, withChangesFile } from "./data-settings.ts";
 import { openDenials } from "./denials.ts";
@@ -187,7 +187,9 @@ function createNode(options: NodeParts): ServiceNode {
 function ownClaims(timers: Timers): ClaimLog {
   let log: Promise<ClaimLog> | undefined;
   return async (text, after) => {
-    log ??= import("tidegate-quota").then((quota) => quota.memoryClaimLog(() => timers.now()));
+    log ??= import("tidegate-envoy-quota").then((quota) =>
+      quota.memoryClaimLog(() => timers.now()),
+    );
     return (await log)(text, after);
   };
 }

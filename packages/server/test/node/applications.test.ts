@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { describe, type TestContext, test } from "node:test";
 import { adaptive, createLimiter, type LimiterOptions, tokenBucket } from "tidegate";
 import { redisStore } from "tidegate/redis";
-import { joinDashboard } from "tidegate-dashboard";
+import { joinDashboard } from "tidegate-dashboard-agent";
 import { eventually } from "../../../../test/support/eventually.ts";
 import { startRedis, withoutRedis } from "../../../../test/support/redis-server.ts";
 import { type Configuration, createConfiguration } from "../../src/configuration.ts";

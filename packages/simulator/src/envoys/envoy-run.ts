@@ -7,7 +7,7 @@ import {
   type QuotaLimit,
   quotaLimits,
   REPORT_MS,
-} from "tidegate-quota";
+} from "tidegate-envoy-quota";
 import { Meter } from "../measure/meter.ts";
 import type { Subject } from "../measure/subject.ts";
 import type { CheckResult, ConfigurationReport } from "../reports/report.ts";

@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { isLong } from "../../../../test/support/size.ts";
-import { memoryClaimLog } from "../../../quota/src/claim-log.ts";
-import { QuotaNode } from "../../../quota/src/quota-node.ts";
+import { memoryClaimLog } from "../../../envoy-quota/src/claim-log.ts";
+import { QuotaNode } from "../../../envoy-quota/src/quota-node.ts";
 import { type EnvoyConnection, SimulatedEnvoy } from "../../src/envoys/simulated-envoy.ts";
 import { createSeededRandom } from "../../src/world/seeded-random.ts";
 import { createLoop, VirtualTime } from "../../src/world/virtual-time.ts";

@@ -8,7 +8,7 @@ import { type ChangeLog, pagesOf } from "tidegate-control";
 import { systemTimers } from "tidegate-control/base";
 import { ThroughRedis } from "tidegate-control/redis";
 import { loadConfiguration } from "../../configuration.ts";
-import { ChangeFile } from "../../node/control/change-file.ts";
+import { ChangeFile } from "../../node/changes/change-file.ts";
 import { CountsFolder } from "../../node/counts/counts-folder.ts";
 import {
   directoryWithoutRedis,

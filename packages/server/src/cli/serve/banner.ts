@@ -90,7 +90,7 @@ function writeDashboardBanner({
 ${table}
   An application appears when it joins, with the same Redis and prefix:
 
-    await joinDashboard(limiter); // from the package tidegate-dashboard
+    await joinDashboard(limiter); // from the package tidegate-dashboard-agent
 
   Ctrl-C stops the dashboard. Changes you made in it still apply.
 

@@ -22,8 +22,8 @@ import {
   nothingToRemove,
   showChange,
   undoOf,
-} from "../../node/control/edits.ts";
-import type { RecentBatch } from "../../node/control/recent-batches.ts";
+} from "../../node/changes/edits.ts";
+import type { RecentBatch } from "../../node/changes/recent-batches.ts";
 import { history } from "../../node/history-resources.ts";
 import { explain } from "../../node/insight/explain.ts";
 import { overridesAt, pageOfChanges, pageOfOverrides } from "../../node/insight/pages.ts";

@@ -49,7 +49,7 @@ export async function startAdminServer(
   };
   const stopLoading = context.timers.every(LOAD_API_MS, () => loadApi().catch(context.unexpected));
   const dashboard = page(context, async (request) => {
-    return (await import("./dashboard/dashboard-files.ts")).readDashboardFile(pathOf(request));
+    return (await import("./dashboard-files.ts")).readDashboardFile(pathOf(request));
   });
   const routes: HttpRoutes = {
     ...createProbes(context),

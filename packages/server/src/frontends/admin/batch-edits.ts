@@ -15,8 +15,8 @@ import {
 } from "tidegate-control";
 import type { Steps } from "tidegate-control/base";
 import { override } from "tidegate-schema";
-import { type Authorship, type Edit, subjectOf } from "../../node/control/edits.ts";
-import type { RecentBatch } from "../../node/control/recent-batches.ts";
+import { type Authorship, type Edit, subjectOf } from "../../node/changes/edits.ts";
+import type { RecentBatch } from "../../node/changes/recent-batches.ts";
 import type { BatchResult } from "../../node/resources.ts";
 import { readBody } from "./read-edits.ts";
 

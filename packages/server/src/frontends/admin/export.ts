@@ -11,7 +11,7 @@ import {
 } from "tidegate-control";
 import type { Steps } from "tidegate-control/base";
 import { CSV_HEADER, fitsCsv, writeCsvRows } from "../../config/overrides-csv.ts";
-import type { Control } from "../../node/control/control.ts";
+import type { Control } from "../../node/changes/control.ts";
 import { overridesAt } from "../../node/insight/pages.ts";
 
 /** If more keys of a policy have only a plan, they go into a file of their own. */

@@ -3,7 +3,7 @@
 import type { LivePolicies } from "tidegate-control";
 import { NotStoredError } from "tidegate-control/base";
 import { ProblemError } from "../../base/problem.ts";
-import type { Edit } from "../../node/control/edits.ts";
+import type { Edit } from "../../node/changes/edits.ts";
 
 const FILE = "the configuration file of each node, which reloads it within seconds";
 

@@ -14,7 +14,7 @@ import type {
   StepPage,
 } from "tidegate-control";
 import { drawBytes, type Timers } from "tidegate-control/base";
-import type { ClaimLog, ClaimPage } from "tidegate-quota";
+import type { ClaimLog, ClaimPage } from "tidegate-envoy-quota";
 
 export interface ThroughPeersOptions {
   readonly transport: Pick<HttpTransport, "address" | "request" | "serve">;

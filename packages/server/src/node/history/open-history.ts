@@ -3,7 +3,7 @@
 import { messageOf } from "tidegate/internal/options";
 import { expiryOf, Recorder, type RecorderOptions, type StepStore } from "tidegate-control";
 import { toMs } from "tidegate-control/base";
-import type { ChangesSettings } from "../control/changes-settings.ts";
+import type { ChangesSettings } from "../changes/changes-settings.ts";
 import type { HistorySettings } from "./history-settings.ts";
 import { removeExpired, stepsInFiles, stepsInMemory } from "./own-steps.ts";
 

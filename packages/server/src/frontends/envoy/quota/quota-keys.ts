@@ -2,7 +2,7 @@
 
 import { hash } from "node:crypto";
 import type { CompiledPolicy } from "tidegate/internal/options";
-import { BLOCKED, type QuotaKey, quotaLimits, UNLIMITED } from "tidegate-quota";
+import { BLOCKED, type QuotaKey, quotaLimits, UNLIMITED } from "tidegate-envoy-quota";
 import type { FrontendContext } from "../../frontend.ts";
 
 /** Returns a function that creates the key for the node `nodeName`. */

@@ -1,7 +1,7 @@
 // Reads and writes the messages of proto/envoy/service/quota/v3/rlqs.proto.
 
 import type { Steps } from "tidegate-control/base";
-import type { Assignment } from "tidegate-quota";
+import type { Assignment } from "tidegate-envoy-quota";
 import { bytesTag, varintTag, WireReader } from "../../../net/protobuf/wire-reader.ts";
 import { writer } from "../../../net/protobuf/wire-writer.ts";
 import { MAX_UINT32 } from "../units.ts";

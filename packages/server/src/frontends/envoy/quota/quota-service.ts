@@ -2,7 +2,7 @@
 
 import { countedKey, messageOf, show } from "tidegate/internal/options";
 import { drawBytes, within } from "tidegate-control/base";
-import { type ClaimLog, QuotaNode } from "tidegate-quota";
+import { type ClaimLog, QuotaNode } from "tidegate-envoy-quota";
 import { CALLS } from "../../../calls/calls.ts";
 import { statusOf } from "../../../net/http2/error-status.ts";
 import type { ServerCall, StreamHandler } from "../../../net/http2/method.ts";

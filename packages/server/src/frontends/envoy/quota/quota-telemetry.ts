@@ -2,7 +2,7 @@
 
 import { messageOf } from "tidegate/internal/options";
 import { OTHER_POLICIES } from "tidegate-control";
-import type { QuotaNode } from "tidegate-quota";
+import type { QuotaNode } from "tidegate-envoy-quota";
 import { by, type Metric } from "../../../telemetry/exposition.ts";
 import type { FrontendContext } from "../../frontend.ts";
 

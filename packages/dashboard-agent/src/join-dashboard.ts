@@ -1,0 +1,60 @@
+import type { Limiter } from "tidegate";
+import { joinableOf, validateOptions } from "tidegate/internal";
+import { invalid, optionError } from "tidegate/internal/options";
+import { ApplicationNode } from "./application-node.ts";
+import { defaultName, isBuilding, serverlessVariable } from "./runtime/host.ts";
+
+/** Options of `joinDashboard`. */
+export interface JoinOptions {
+  /** The application's name on the dashboard, the same in all its processes. Default: that of the working directory. */
+  readonly name?: string | undefined;
+}
+
+const USE_THE_SERVICE =
+  "for a dashboard, run the Tidegate service and call it with tidegate-client";
+
+/**
+ * Shows a limiter on `tidegate dashboard`, and lets it obey the blocks, plans and limits that are set there. It uses
+ * the limiter's Redis in the background, so no check waits for it, and the dashboard's process may be down.
+ *
+ * Await it before you serve requests: it resolves once those changes are in force. If Redis is down, it warns, resolves
+ * within seconds, and catches up later. Further calls for a limiter only wait for the first. `limiter.close()` leaves.
+ * @throws TidegateError INVALID_OPTION if the limiter has no redisStore(), or the runtime is serverless.
+ * @example
+ * await joinDashboard(limiter, { name: "shop" });
+ * @experimental
+ */
+export async function joinDashboard(limiter: Limiter, options: JoinOptions = {}): Promise<void> {
+  validateOptions("joinDashboard", options, ["name"]);
+  const joinable = joinableOf(limiter);
+  if (joinable === undefined)
+    throw invalid({
+      path: ["limiter"],
+      expected:
+        "created by createLimiter() from the same Tidegate version as tidegate-dashboard-agent",
+      remedy:
+        "`npm ls tidegate` lists the versions; with tidegate-client, use the service's own dashboard",
+    });
+  const { link, context } = joinable;
+  context.requireOpen();
+  if (link === undefined)
+    throw invalid({
+      path: ["store"],
+      expected: "a redisStore() that keeps a connection, for joinDashboard()",
+      got: "another store, or a serverless one",
+      remedy: USE_THE_SERVICE,
+    });
+  const variable = serverlessVariable();
+  if (variable !== undefined)
+    throw invalid({
+      path: ["limiter"],
+      sentence: `joinDashboard() needs timers between requests, but ${variable} indicates a serverless runtime`,
+      remedy: USE_THE_SERVICE,
+    });
+  const { name = defaultName() } = options;
+  if (typeof name !== "string" || !/^[\w.-]{1,64}$/.test(name))
+    throw optionError("name", 'up to 64 letters, digits, ".", "_" and "-"', name);
+  if (isBuilding()) return;
+  joinable.node ??= new ApplicationNode(limiter, { ...joinable, link }, name);
+  return joinable.node.ready;
+}

@@ -1,3 +1,0 @@
-// The entry point "tidegate-dashboard".
-
-export { type JoinOptions, joinDashboard } from "./join-dashboard.ts";

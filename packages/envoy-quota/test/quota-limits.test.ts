@@ -1,0 +1,37 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { fixedWindow, tokenBucket } from "tidegate";
+import { readPolicy } from "tidegate/internal/options";
+import { quotaLimits } from "tidegate-envoy-quota";
+
+const bucket = tokenBucket({ capacity: 10, refill: "100/s" });
+
+test("several limits become one bucket with the smallest size and the lowest rate; soft ones are left out", () => {
+  const limits = [
+    bucket,
+    fixedWindow({ limit: 600, window: "1m" }),
+    fixedWindow({ limit: 1, window: "1h", soft: true }),
+  ];
+  assert.deepEqual(quotaLimits(readPolicy("api", { limits }, ""))("a", 0), {
+    capacity: 10,
+    perSecond: 10,
+  });
+});
+
+test("a block ends with its override", () => {
+  const until = 1_800_000_000_000;
+  const limitOf = quotaLimits(
+    readPolicy(
+      "api",
+      {
+        limits: [bucket],
+        overrides: [{ key: "a", blocked: true, until }],
+      },
+      "",
+    ),
+  );
+  assert.deepEqual(
+    [until - 1, until].map((ms) => limitOf("a", 1_000 * ms).perSecond),
+    [0, 100],
+  );
+});

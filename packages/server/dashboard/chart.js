@@ -1,0 +1,283 @@
+// Traffic and events over time, drawn by uPlot in the colours of the style sheet. Dragging zooms.
+
+import { useLayoutEffect, useRef } from "preact/hooks";
+import uPlot from "uplot";
+import { duration, localTime, short } from "./format.js";
+import { html } from "./html.js";
+import { between, currentRange, withRange } from "./range.js";
+
+/** @import { History } from "../src/node/history-resources.ts" */
+
+/**
+ * @typedef {object} Line
+ * @property {string} label
+ * @property {string} tone name of a colour
+ * @property {number[] | number} values one for each step, or a limit
+ * @property {boolean} [isPart] of other lines, so it may lie on top of one
+ */
+
+/** @typedef {{ title: string, history: History, lines: Line[], isSmall?: boolean }} Props */
+
+const OUTCOMES = /** @type {const} */ ([
+  ["allowed", "Allowed", "accent"],
+  ["denied", "Denied", "bad"],
+  ["degraded", "Degraded", "warn"],
+  ["shadowDenied", "Shadow would deny", "muted"],
+]);
+
+/**
+ * Returns the lines of the requests, added up. Rare outcomes have a line only if they occur.
+ * @param {readonly { points: readonly Partial<Record<(typeof OUTCOMES)[number][0], number>>[] }[]} all
+ * @returns {Line[]}
+ */
+export function outcomeLines(all) {
+  return OUTCOMES.map(([name, label, tone], index) => {
+    const values = (all[0]?.points ?? []).map((_, step) =>
+      all.reduce((sum, { points }) => sum + (points[step]?.[name] ?? 0), 0),
+    );
+    return { label, tone, values, isPart: index >= 2 };
+  }).filter(({ values, isPart }) => (isPart ? values.some(Boolean) : values.length > 0));
+}
+
+/** In seconds. */
+const TICKS = [1, 2, 5, 10, 30, 60, 120, 180, 360, 720, 1_440, 2_880, 10_080, 43_200].map(
+  (m) => 60 * m,
+);
+
+/** @param {string} name */
+const colour = (name) => getComputedStyle(document.body).getPropertyValue(`--${name}`);
+/** @param {string} iso */
+const secondsOf = (iso) => Date.parse(iso) / 1_000;
+
+const DARK = matchMedia("(prefers-color-scheme: dark)");
+
+/** @param {Omit<Props, "history"> & { history: History | undefined }} props */
+export function Chart(props) {
+  if (props.history === undefined || props.lines.length === 0) {
+    const text = whyEmpty(props.history);
+    return html`<p class="empty ${props.isSmall ? "small-chart" : ""}">${text}</p>`;
+  }
+  const key = [props.history.isUnfinished, ...props.lines.map(({ label }) => label)].join();
+  return html`<${Plot} key=${key} ...${props} />`;
+}
+
+/** @param {History | undefined} history */
+function whyEmpty(history) {
+  if (!history?.isOn || history.gaps.length > 0) return "Unknown.";
+  return currentRange() || history.policies.length > 0
+    ? "Nothing to draw in this range."
+    : "New requests take about 20 seconds to appear here.";
+}
+
+/**
+ * "Now" begins a step before the first request or fault of its hour, so that young traffic fills the chart. All charts
+ * of a page begin together.
+ * @param {History} history
+ */
+function firstStep({ from, stepMs, policies, events, gaps }) {
+  if (currentRange() || gaps.length > 0) return 0;
+  const requests = policies
+    .map(({ points }) => points.findIndex(({ allowed, denied }) => allowed + denied > 0))
+    .filter((index) => index >= 0);
+  const faults = events
+    .filter(({ kind }) => isFault(kind))
+    .map(({ at }) => Math.floor((Date.parse(at) - Date.parse(from)) / stepMs));
+  return requests.length > 0 ? Math.max(0, Math.min(...requests, ...faults) - 1) : 0;
+}
+
+/** @param {Props} props */
+function Plot({ title, history, lines, isSmall = false }) {
+  const element = useRef(/** @type {HTMLElement | null} */ (null));
+  const plot = useRef(/** @type {uPlot | undefined} */ (undefined));
+  const events = useRef(history.events);
+  const from = secondsOf(history.from);
+  const step = history.stepMs / 1_000;
+  const steps = Math.round((secondsOf(history.to) - from) / step);
+  // One more point ends the last step.
+  const times = Array.from({ length: steps + 1 }, (_, index) => from + index * step);
+  const first = firstStep(history);
+  events.current = history.events.filter(
+    ({ at }) => first === 0 || secondsOf(at) >= from + first * step,
+  );
+  // If a part of the history is missing, an empty step is unknown, not zero.
+  const isUnknown = (/** @type {number} */ index) =>
+    history.gaps.length > 0 &&
+    !lines.some(({ values }) => typeof values !== "number" && values[index]);
+  const columns = lines.map(({ values }) => {
+    if (typeof values === "number") return times.slice(first).map(() => values);
+    const counts = times
+      .slice(1)
+      .map((_, index) => (isUnknown(index) ? null : (values[index] ?? 0)));
+    const last = counts.pop() ?? null;
+    const before = counts.at(-1) ?? null;
+    // A line must not drop at an unfinished step. It then ends before that step, whose count is only a dot.
+    const drops = history.isUnfinished && Number(last) < Number(before);
+    return [...counts, drops ? before : last, last].slice(first);
+  });
+  /** @type {uPlot.AlignedData} */
+  const data = [times.slice(first), ...columns];
+  useLayoutEffect(() => plot.current?.setData(data));
+  useLayoutEffect(() => {
+    const parent = /** @type {HTMLElement} */ (element.current);
+    const size = () => ({ width: parent.clientWidth, height: isSmall ? 96 : 200 });
+    const hooks = {
+      drawAxes: [(/** @type {uPlot} */ own) => drawEvents(own, events.current)],
+      setSelect: [zoom],
+    };
+    const created = new uPlot(
+      { ...size(), ...plotOptions(lines, isSmall, history.isUnfinished), hooks },
+      data,
+      parent,
+    );
+    plot.current = created;
+    // A resize inside the observer's callback would trigger the observer again.
+    const observer = new ResizeObserver(() =>
+      requestAnimationFrame(() => plot.current?.setSize(size())),
+    );
+    observer.observe(parent);
+    const redraw = () => created.redraw();
+    DARK.addEventListener("change", redraw);
+    return () => {
+      DARK.removeEventListener("change", redraw);
+      observer.disconnect();
+      created.destroy();
+      plot.current = undefined;
+    };
+  }, []);
+  const peaks = lines.map(
+    ({ label }, index) => `${label} ${short(Math.max(...(columns[index] ?? []).map(Number)))}`,
+  );
+  return html`<div class="chart" ref=${element} role="img" aria-label="${title}, at most: ${peaks.join(", ")}" />`;
+}
+
+/** @param {uPlot} plot */
+function zoom(plot) {
+  const { left, width } = plot.select;
+  const msAt = (/** @type {number} */ x) => Math.round(1_000 * plot.posToVal(x, "x"));
+  if (width > 0) location.hash = withRange(between(msAt(left), msAt(left + width)));
+}
+
+/** @param {string} kind */
+export const isFault = (kind) => kind === "outage" || kind === "loss";
+
+/** Many changes or restarts must not hide an outage. @param {{ kind: string }} a @param {{ kind: string }} b */
+export const outagesFirst = (a, b) => Number(isFault(b.kind)) - Number(isFault(a.kind));
+
+/** An outage is a band, any other event a line. @param {uPlot} plot @param {History["events"]} events */
+function drawEvents(plot, events) {
+  const { ctx, bbox } = plot;
+  const end = bbox.left + bbox.width;
+  const xOf = (/** @type {string} */ at) =>
+    Math.max(bbox.left, Math.min(end, plot.valToPos(secondsOf(at), "x", true)));
+  /** @type {number[][]} */
+  const labels = [];
+  ctx.save();
+  Object.assign(ctx, {
+    font: `${11 * devicePixelRatio}px system-ui`,
+    textAlign: "left",
+    textBaseline: "bottom",
+  });
+  for (const { at, until, kind } of events.toSorted(outagesFirst)) {
+    const x = xOf(at);
+    const width = kind === "outage" ? (until ? xOf(until) : end) - x : 0;
+    const tone = colour(isFault(kind) ? "warn" : "muted");
+    ctx.fillStyle = `${tone}${width > 2 ? 20 : 80}`;
+    ctx.fillRect(x, bbox.top, Math.max(width, devicePixelRatio), bbox.height);
+    const textWidth = ctx.measureText(`${kind} `).width;
+    const left = Math.min(x, ctx.canvas.width - textWidth);
+    if (labels.some(([from = 0, to = 0]) => left < to && left + textWidth > from)) continue;
+    ctx.fillStyle = tone;
+    ctx.fillText(kind, left, bbox.top - 1);
+    labels.push([left, left + textWidth]);
+  }
+  ctx.restore();
+}
+
+/**
+ * @param {Line[]} lines @param {boolean} isSmall @param {boolean} isUnfinished
+ * @returns {Omit<uPlot.Options, "width" | "height">}
+ */
+function plotOptions(lines, isSmall, isUnfinished) {
+  /** At midnight, the day. @param {number} seconds */
+  const clock = (seconds) => {
+    const time = new Date(seconds * 1_000).toLocaleTimeString("en-GB").slice(0, 5);
+    return time === "00:00"
+      ? new Date(seconds * 1_000).toLocaleDateString("en-GB", { day: "numeric", month: "short" })
+      : time;
+  };
+  /** A limit applies to one step, so a total beside it would mislead. */
+  const hasLimit = lines.some(({ values }) => typeof values === "number");
+  /** @param {uPlot} plot @param {number} series */
+  const summary = ({ data }, series) => {
+    const values = Array.from(data[series] ?? [], Number);
+    if (hasLimit) return series === 0 ? "at the peak" : short(Math.max(...values));
+    if (series === 0) return `all ${duration(1_000 * (Number(values.at(-1)) - Number(values[0])))}`;
+    // The last step has two points, and its count is in the second.
+    return short(values.toSpliced(-2, 1).reduce((sum, value) => sum + value, 0));
+  };
+  /** Without a cursor, the legend sums up the chart. @type {(format: typeof clock) => uPlot.Series.Value} */
+  const legend = (format) => (plot, _value, series, index) => {
+    if (typeof index !== "number") return summary(plot, series);
+    const isLast = index >= plot.data[0].length - 2;
+    const value = plot.data[series]?.at(isLast ? (series === 0 ? -2 : -1) : index);
+    if (typeof value !== "number") return "unknown";
+    return format(value) + (series === 0 && isLast && isUnfinished ? ", so far" : "");
+  };
+  const axis = {
+    font: "12px system-ui",
+    stroke: () => colour("muted"),
+    grid: { stroke: () => colour("border"), width: 1 },
+    ticks: { show: false },
+  };
+  return {
+    padding: [16, 20, 0, 0],
+    legend: {
+      show: !isSmall,
+      markers: { width: 0, fill: (_, series) => `var(--${lines[series - 1]?.tone})` },
+    },
+    cursor: { y: false, drag: { setScale: false, dist: 3 } },
+    scales: {
+      y: { range: (_plot, _min, max) => [0, max * 1.1 || 1] },
+    },
+    axes: [
+      {
+        ...axis,
+        size: 24,
+        space: 70,
+        incrs: TICKS,
+        values: (_, ticks) => ticks.map(clock),
+      },
+      { ...axis, size: 48, space: 24, values: (_, ticks) => ticks.map(short) },
+    ],
+    series: [
+      {
+        label: "Time",
+        value: legend((seconds) => localTime(new Date(seconds * 1_000).toISOString())),
+      },
+      ...lines.map((line) => ({ ...seriesOf(line, isUnfinished), value: legend(short) })),
+    ],
+  };
+}
+
+/** Lines have no area, because the colours of areas would mix. @param {Line} line @param {boolean} isUnfinished */
+function seriesOf({ label, tone, values, isPart }, isUnfinished) {
+  const isLimit = typeof values === "number";
+  const hasDot = isUnfinished && !isLimit;
+  const stepped = uPlot.paths.stepped?.({ align: 1 });
+  return /** @satisfies {uPlot.Series} */ ({
+    label,
+    width: 2,
+    dash: isLimit ? [8, 6] : isPart ? [3, 3] : [],
+    stroke: () => colour(tone),
+    points: {
+      show: hasDot,
+      size: 7,
+      fill: () => colour("surface"),
+      filter: ({ data }) => (hasDot ? [data[0].length - 1] : null),
+    },
+    paths: (plot, series, first, last) => {
+      const drops = plot.data[series]?.at(-1) !== plot.data[series]?.at(-2);
+      return stepped?.(plot, series, first, last - Number(drops)) ?? null;
+    },
+  });
+}

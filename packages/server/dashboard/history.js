@@ -1,0 +1,77 @@
+// The traffic and the events of a page's time range.
+
+import { useResource } from "./api.js";
+import { isFault, outagesFirst } from "./chart.js";
+import { Card, PolicyLink, ProblemNotice, Rows } from "./components.js";
+import { duration, localTime, withLocalTimes } from "./format.js";
+import { html } from "./html.js";
+import { around, currentRange, lastMinutes, RangePicker, withRange } from "./range.js";
+import { useService } from "./service.js";
+
+/** @import { History, HistoryEvent } from "../src/node/history-resources.ts" */
+/** @typedef {ReturnType<typeof useHistory>} Past */
+
+/**
+ * Without a range, `traffic` is that of the last minute, and `history` that of the last hour.
+ * @param {{ policy?: string, key?: string }} filter
+ */
+export function useHistory(filter = {}) {
+  const { status, version } = useService();
+  const range = currentRange();
+  const query = new URLSearchParams({ ...filter, ...(range ?? lastMinutes(60)) });
+  /** @type {ReturnType<typeof useResource<History>>} */
+  const { data: history, problem } = useResource(`history?${query}`, version, 10_000);
+  const span = history ? `from ${localTime(history.from)} to ${localTime(history.to)}` : "…";
+  const step = duration(history?.stepMs ?? 60_000).replace("60 s", "minute");
+  return {
+    history,
+    problem,
+    isLive: range === undefined,
+    isHashed: range !== undefined && history?.keys === "hashed",
+    traffic: range ? (history?.policies ?? []) : status.traffic,
+    isPartial: range ? !history?.isOn || history.gaps.length > 0 : status.unknownNodes.length > 0,
+    note: range ? `Traffic ${span}` : "Traffic of the last minute",
+    perStep: `per ${step}${history?.gaps.length ? ", partly unknown" : ""}`,
+  };
+}
+
+const KEY_SETTINGS = {
+  plain: undefined,
+  hashed:
+    "History keeps hashes instead of keys (history.keys: hashed). Search for a key to see its history.",
+  off: "History keeps no keys (history.keys: off).",
+};
+
+/** The choice of the range, and the reasons why its history is incomplete. @param {{ past: Past }} props */
+export function Range({ past: { history, problem, isLive } }) {
+  const notes = (history?.gaps ?? []).map(withLocalTimes);
+  if (history?.isOn === false) {
+    notes.push("History is switched off (history.enabled: false). “Now” shows the last minute.");
+  } else if (history && !isLive) {
+    if (Date.parse(currentRange()?.from ?? "") < Date.parse(history.keptFrom) - history.stepMs)
+      notes.push(`Nothing is kept from before ${localTime(history.keptFrom)}.`);
+    notes.push(KEY_SETTINGS[history.keys] ?? "");
+  }
+  return html`<${RangePicker} /><${ProblemNotice} problem=${problem?.status ? problem : undefined} />
+    ${notes.map((note) => note && html`<p class="notice accent">${note}</p>`)}`;
+}
+
+/** @param {{ past: Past }} props */
+export function Events({ past: { history, isLive } }) {
+  // The warning on top has the cause of an outage that lasts.
+  const isOnTop = useService().status.degraded.some((line) => line.startsWith("Cause: "));
+  /** @param {HistoryEvent} event */
+  const row = ({ at, until, kind, policy, text }) => html`<li>
+    <div class="actions">
+      <span class="badge ${isFault(kind) ? "warn" : ""}">${kind}</span>
+      <a href=${withRange(around(at, until))}>${localTime(at)}</a>
+      ${until && html`<span class="muted">for ${duration(Date.parse(until) - Date.parse(at))}</span>`}
+      ${policy && html`<${PolicyLink} name=${policy} />`}
+    </div>
+    <p>${isOnTop && kind === "outage" && !until ? "Redis is still down." : withLocalTimes(text)}</p>
+  </li>`;
+  const events = (history?.events ?? []).toReversed().sort(outagesFirst);
+  return html`<${Card} title="Events" aside=${isLive ? "last hour" : "outages first"}>
+    <${Rows} items=${events} row=${row} size=${3} empty=${history ? "No events in this range." : "Unknown."} />
+  <//>`;
+}

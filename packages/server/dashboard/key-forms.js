@@ -1,0 +1,176 @@
+// The forms that change a key: override, block and reset.
+
+import { useState } from "preact/hooks";
+import { useResource } from "./api.js";
+import { Facts, Key, withValue } from "./components.js";
+import { localTime, otherMatches, withLocalTimes } from "./format.js";
+import { html } from "./html.js";
+import { LimitFields, readLimits } from "./limit-fields.js";
+import { useService } from "./service.js";
+
+/** @import { Limit } from "tidegate" */
+/** @import { OverrideEntry } from "../src/node/resources.ts" */
+/** @import { Form } from "./service.js" */
+/** @typedef {{ policy: string, key: string, revision: number }} Target */
+
+/**
+ * @typedef {object} Draft
+ * @property {string} policy
+ * @property {number} revision
+ * @property {string} [key] without it, the form has a field for the key
+ * @property {readonly Limit[]} limits
+ * @property {OverrideEntry | undefined} [existing] the override to edit
+ * @property {number} [exceeded] index of the limit that denies
+ * @property {boolean} [isBlock]
+ */
+
+const EFFECTS = {
+  limits: "Other limits",
+  plan: "A plan",
+  unlimited: "Unlimited",
+  blocked: "Blocked",
+};
+const DURATIONS = ["15 minutes", "1 hour", "1 day", "7 days", "30 days", "never"];
+
+/** @param {Draft} draft @returns {Form} */
+export function overrideForm(draft) {
+  const { policy, revision, key, existing, isBlock = false } = draft;
+  return {
+    title: isBlock ? "Block a key" : "Override the limits",
+    action: isBlock ? "Block" : "Save override",
+    isDangerous: isBlock,
+    content: html`<${OverrideFields} draft=${draft} />`,
+    method: "PUT",
+    path: `policies/${policy}/overrides`,
+    revision,
+    read(fields) {
+      const effect = isBlock ? "blocked" : String(fields.get("effect"));
+      const end = String(fields.get("end")).trim();
+      return {
+        key: key ?? String(fields.get("key")).trim(),
+        ...(effect === "limits" && { limits: readLimits(fields) }),
+        ...(fields.get("plan") && { plan: fields.get("plan") }),
+        ...(fields.get("only") && { only: true }),
+        ...((effect === "unlimited" || effect === "blocked") && { [effect]: true }),
+        ...(end !== "never" &&
+          (existing && end === endOf(existing) ? { until: existing.until } : { for: end })),
+      };
+    },
+  };
+}
+
+/** @param {{ draft: Draft }} props */
+function OverrideFields({ draft }) {
+  const { existing, isBlock } = draft;
+  const [key, setKey] = useState(draft.key ?? "");
+  const [effect, setEffect] = useState(isBlock ? "blocked" : effectOf(existing));
+  const { definition } = useService().policies.find(({ name }) => name === draft.policy) ?? {};
+  const plans = Object.keys(definition?.plans ?? {});
+  const [end, setEnd] = useState(existing ? endOf(existing) : "1 hour");
+  const others = otherMatches(key.trim());
+  const keyField = html`<label>Key, pattern or IP range
+    <input name="key" required placeholder="e.g. user:42, trial-* or 10.0.0.0/8" onInput=${withValue(setKey)} />
+  </label>`;
+  const warning = html`<label class="notice warn choice">
+    <input type="checkbox" required />This is more than one key. Apply the override to ${others}.
+  </label>`;
+  const offered = Object.entries(EFFECTS).filter(([value]) => value !== "plan" || plans.length > 0);
+  const effects = offered.map(
+    ([value, label]) => html`<label class="choice">
+      <input type="radio" name="effect" value=${value} checked=${effect === value} onChange=${withValue(setEffect)} />
+      ${label}
+    </label>`,
+  );
+  return html`${describe(draft)}
+    ${draft.key === undefined && keyField}
+    ${others && warning}
+    ${!existing && html`<${Replaced} policy=${draft.policy} value=${key} />`}
+    ${!isBlock && html`<div class="choices" role="radiogroup" aria-label="Effect">${effects}</div>`}
+    ${effect === "limits" && html`<${LimitFields} initial=${draft.limits} exceeded=${draft.exceeded} isOverride />`}
+    ${
+      (effect === "limits" || effect === "plan") &&
+      html`<${OtherLimits} key=${effect} plans=${plans} existing=${existing} hasLimits=${effect === "limits"} />`
+    }
+    <label>Ends after
+      <input name="end" required list="ends" value=${end} onInput=${withValue(setEnd)} />
+      <small>Any duration, such as 2h or 1d12h, or never</small>
+    </label>
+    <datalist id="ends">${DURATIONS.map((value) => html`<option value=${value} />`)}</datalist>`;
+}
+
+/** @param {OverrideEntry} override */
+const endOf = ({ until }) => (until ? localTime(until) : "never");
+
+/** @param {OverrideEntry | undefined} override */
+function effectOf(override) {
+  if (override?.blocked) return "blocked";
+  if (override?.unlimited) return "unlimited";
+  return override?.plan && !override.limits ? "plan" : "limits";
+}
+
+/**
+ * The plan of an override, and whether the limits that it does not replace stay in force.
+ * @param {{ plans: string[], existing: OverrideEntry | undefined, hasLimits: boolean }} props
+ */
+function OtherLimits({ plans, existing, hasLimits }) {
+  const [isOnly, setOnly] = useState(hasLimits && existing?.only === true);
+  const only = html`<label class="choice">
+    <input type="checkbox" name="only" checked=${isOnly} onChange=${() => setOnly(!isOnly)} />
+    Only these limits. Otherwise each replaces the limit of its name, and the others stay in force.
+  </label>`;
+  const plan = html`<label>Plan
+    <select name="plan">
+      ${hasLimits && html`<option value="">as each request chooses</option>`}
+      ${plans.map((name) => html`<option selected=${name === existing?.plan}>${name}</option>`)}
+    </select>
+  </label>`;
+  return html`${hasLimits && only}${!isOnly && plans.length > 0 && plan}`;
+}
+
+/** A key has one override, so a block for an hour ends a raise. @param {{ policy: string, value: string }} props */
+function Replaced({ policy, value }) {
+  const path = `policies/${policy}/overrides?${new URLSearchParams({ key: value })}`;
+  /** @type {ReturnType<typeof useResource<import("../src/node/resources.ts").OverridePage>>} */
+  const { data } = useResource(path, useService().version, 10_000);
+  const replaced = data?.overrides.find(({ key, origin }) => origin && key === value);
+  // A plan stays.
+  if (replaced === undefined || (replaced.plan && !replaced.limits)) return undefined;
+  return html`<p class="notice warn">
+    This replaces the override “${withLocalTimes(replaced.summary)}”. Only an undo brings it back.
+  </p>`;
+}
+
+/** @param {Target} target @param {OverrideEntry} override @returns {Form} */
+export function removeOverrideForm(target, override) {
+  const isPlan = override.plan !== undefined && override.limits === undefined;
+  const others = otherMatches(target.key);
+  return {
+    title: isPlan ? "Remove the plan" : "Remove the override",
+    action: "Remove",
+    content: html`${describe(target)}${others && html`<p class="notice warn">This affects ${others}.</p>`}`,
+    method: "DELETE",
+    path: `policies/${target.policy}/overrides`,
+    revision: target.revision,
+    read: () => ({ key: target.key, plan: isPlan }),
+  };
+}
+
+/** @param {Target} target @returns {Form} */
+export function resetForm(target) {
+  return {
+    title: "Reset a key",
+    action: "Reset",
+    isDangerous: true,
+    content: html`${describe(target)}
+      <p class="notice warn">The key gets all its units back. A reset cannot be undone.</p>`,
+    method: "POST",
+    path: `policies/${target.policy}/reset`,
+    revision: target.revision,
+    read: () => ({ key: target.key }),
+  };
+}
+
+/** @param {{ policy: string, key?: string }} target */
+function describe({ policy, key }) {
+  return html`<${Facts} of=${{ Policy: policy, Key: key && html`<${Key} value=${key} />` }} />`;
+}

@@ -1,0 +1,30 @@
+// The forms that change a policy. Each keeps the other options of the policy.
+
+import { html } from "./html.js";
+import { LimitFields, readLimits } from "./limit-fields.js";
+
+/** @param {import("../src/node/resources.ts").PolicyEntry} policy @param {number} revision */
+export function policyForms({ name, definition, code }, revision) {
+  const request = { method: "PUT", path: `policies/${name}`, revision };
+  return /** @satisfies {Record<string, import("./service.js").Form>} */ ({
+    edit: {
+      ...request,
+      title: `Edit the limits of ${name}`,
+      action: "Save limits",
+      content: html`<p>The limits apply at once to all keys without an override. Counts are kept.</p>
+        ${code && html`<p class="notice warn">They replace the code, also after deployments, until you revert.</p>`}
+        <${LimitFields} initial=${definition.limits} />`,
+      read: (fields) => ({ definition: { ...definition, limits: readLimits(fields) } }),
+    },
+    revert: {
+      ...request,
+      method: "DELETE",
+      title: `Revert ${name} to the ${code ? "code" : "file"}`,
+      action: "Revert",
+      isDangerous: true,
+      content: code
+        ? html`<p>The definition in the code applies again.</p>`
+        : html`<p>The definition in the file applies again. If the file has none, the policy is removed.</p>`,
+    },
+  });
+}
