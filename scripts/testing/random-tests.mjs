@@ -10,11 +10,19 @@ export function findRandomTests(patterns) {
   );
 }
 
+function fileOf(specifier, importer) {
+  return specifier.startsWith(".")
+    ? join(dirname(importer), specifier)
+    : `${specifier.replace("tidegate-test-support", "test/support")}.ts`;
+}
+
 function isRandom(file, seen) {
   if (seen.has(file) || /\bsrc\b|fast-check\.ts$/.test(file)) return false;
   seen.add(file);
   const text = readFileSync(file, "utf8");
-  if (/\/seed\.ts"|\bfc\.(assert|check|sample)\(/.test(text)) return true;
-  const imports = text.matchAll(/^(?:import (?!type).*|\}) from "(\.[^"]+\.ts)";$/gm);
-  return imports.some(([, path]) => isRandom(join(dirname(file), path), seen));
+  if (/\/seed(\.ts)?"|\bfc\.(assert|check|sample)\(/.test(text)) return true;
+  const imports = text.matchAll(
+    /^(?:import (?!type).*|\}) from "(\.[^"]+\.ts|tidegate-test-support\/.+)";$/gm,
+  );
+  return imports.some(([, path]) => isRandom(fileOf(path, file), seen));
 }

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { test } from "node:test";
-import { WORKSPACES } from "../support/packed.ts";
+import { WORKSPACES } from "tidegate-test-support/packed";
 import { columnProblems, commandProblems, linkProblems } from "./document-rules.ts";
 import {
   callProblems,
@@ -134,7 +134,7 @@ holds(
   "random tests take fast-check with its fixed seed",
   files.filter((path) => isTypeScript(path) && path !== "test/support/fast-check.ts"),
   (_path, text) =>
-    /^import .* from "fast-check"/m.test(text) ? ["import test/support/fast-check.ts"] : [],
+    /^import .* from "fast-check"/m.test(text) ? ["import tidegate-test-support/fast-check"] : [],
 );
 
 const referable = { exists, read, scripts: Object.keys(manifestOf(".").scripts ?? {}) };

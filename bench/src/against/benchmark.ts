@@ -1,7 +1,7 @@
 // Compares this checkout with another one in the same run, to show that a change makes nothing slower. The other
 // checkout takes part twice, so that the table also shows the difference between two processes of the same code.
 
-import { startRedis } from "../../../test/support/redis-server.ts";
+import { startRedis } from "tidegate-test-support/redis-server";
 import { measureServers, SERVERS_METHOD } from "../batching/measure.ts";
 import { EXPRESS, GRPC_FRONTEND, type ServerKind } from "../batching/servers.ts";
 import type { Benchmark, Effort } from "../benchmark.ts";

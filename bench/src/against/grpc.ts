@@ -1,7 +1,7 @@
 // Compares the services of two checkouts: their start, and unary gRPC with and without a token.
 
 import { hash } from "node:crypto";
-import type { TidegateProcess } from "../../../test/support/tidegate-process.ts";
+import type { TidegateProcess } from "tidegate-test-support/tidegate-process";
 import type { Effort } from "../benchmark.ts";
 import { type Contender, startContender } from "../process/contender.ts";
 import { startServiceOf } from "./start-service.ts";

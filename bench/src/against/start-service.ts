@@ -1,7 +1,7 @@
 // Starts the service of any checkout. Nothing needs to be installed there.
 
 import { fileURLToPath } from "node:url";
-import { startTidegate, type TidegateProcess } from "../../../test/support/tidegate-process.ts";
+import { startTidegate, type TidegateProcess } from "tidegate-test-support/tidegate-process";
 import { HERE } from "./checkout.ts";
 
 const COMMAND = fileURLToPath(new URL("./service.ts", import.meta.url));

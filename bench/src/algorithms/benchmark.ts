@@ -1,7 +1,7 @@
 // Measures the processor time of each algorithm, and of the calls beyond a plain check, in memory and in one Redis. The
 // tables have only ratios: the speed of a plain check is in those of "memory" and "central".
 
-import { startRedis } from "../../../test/support/redis-server.ts";
+import { startRedis } from "tidegate-test-support/redis-server";
 import type { Benchmark, Effort } from "../benchmark.ts";
 import { measureInTurn } from "../process/contender.ts";
 import type { Section } from "../report/section.ts";

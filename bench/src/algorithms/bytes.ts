@@ -6,7 +6,7 @@ import { Redis } from "ioredis";
 import { RateLimiterMemory } from "rate-limiter-flexible";
 import { createLimiter, type LimiterOptions } from "tidegate";
 import { redisStore } from "tidegate/redis";
-import { patient } from "../../../test/support/patient.ts";
+import { patient } from "tidegate-test-support/patient";
 import { answerMeasurements } from "../process/answer.ts";
 import { bytesOf } from "./in-redis.ts";
 import { ALGORITHMS, FLEXIBLE, HELD } from "./subjects.ts";

@@ -4,7 +4,7 @@
 import { Redis } from "ioredis";
 import { createLimiter } from "tidegate";
 import { redisStore } from "tidegate/redis";
-import { patient } from "../../../test/support/patient.ts";
+import { patient } from "tidegate-test-support/patient";
 import { cpuUsOf } from "../hybrid/redis-use.ts";
 import { answerMeasurements } from "../process/answer.ts";
 import { closedLoop } from "../process/load.ts";

@@ -1,6 +1,6 @@
 // Measures the bytes of a key in memory and in Redis.
 
-import { startRedis } from "../../../test/support/redis-server.ts";
+import { startRedis } from "tidegate-test-support/redis-server";
 import type { Benchmark } from "../benchmark.ts";
 import { startContender } from "../process/contender.ts";
 import { barOf, count, show } from "../report/figures.ts";

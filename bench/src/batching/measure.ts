@@ -1,7 +1,7 @@
 // Loads servers on one Redis in turn, and counts their script calls. Each request has a connection of its own, so it
 // reaches its server in a callback of its own.
 
-import { type RedisServer, startRedis } from "../../../test/support/redis-server.ts";
+import { type RedisServer, startRedis } from "tidegate-test-support/redis-server";
 import type { Effort } from "../benchmark.ts";
 import { beginAccount } from "../hybrid/redis-use.ts";
 import { cpuMsOf } from "../process/cpu-time.ts";

@@ -2,7 +2,7 @@
 
 import { once } from "node:events";
 import { connect } from "node:net";
-import type { RedisServer } from "../../../test/support/redis-server.ts";
+import type { RedisServer } from "tidegate-test-support/redis-server";
 import { patientOptionsOf } from "../against/checkout.ts";
 import { startServiceOf } from "../against/start-service.ts";
 import { encodeHeaders, Http2Connection } from "../grpc/http2-connection.ts";

@@ -1,6 +1,6 @@
 // Checks a second in Redis, beside rate-limiter-flexible: from a quiet process to a busy one, and on a Cluster.
 
-import { startRedis, startRedisCluster } from "../../../test/support/redis-server.ts";
+import { startRedis, startRedisCluster } from "tidegate-test-support/redis-server";
 import type { Answer, Benchmark } from "../benchmark.ts";
 import { measureInTurn, STARTS } from "../process/contender.ts";
 import { barsOf, count, ratioBar, show } from "../report/figures.ts";

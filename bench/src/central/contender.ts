@@ -5,7 +5,7 @@ import { Cluster, Redis } from "ioredis";
 import { RateLimiterRedis, RateLimiterUnion } from "rate-limiter-flexible";
 import { calendarWindow, createLimiter, type Limit, slidingWindow, tokenBucket } from "tidegate";
 import { redisStore } from "tidegate/redis";
-import { patient } from "../../../test/support/patient.ts";
+import { patient } from "tidegate-test-support/patient";
 import { cpuUsOf } from "../hybrid/redis-use.ts";
 import { answerMeasurements } from "../process/answer.ts";
 import { closedLoop, openLoop, type Send } from "../process/load.ts";

@@ -3,8 +3,8 @@
 import { get } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
 import { tokenBucket } from "tidegate";
-import { type RedisServer, startRedis } from "../../../test/support/redis-server.ts";
-import { startTidegate } from "../../../test/support/tidegate-process.ts";
+import { type RedisServer, startRedis } from "tidegate-test-support/redis-server";
+import { startTidegate } from "tidegate-test-support/tidegate-process";
 import type { Benchmark, Effort } from "../benchmark.ts";
 import { startContender } from "../process/contender.ts";
 import { closedLoop } from "../process/load.ts";

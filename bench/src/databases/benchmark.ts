@@ -3,7 +3,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { startPostgres } from "../../../test/support/postgres-server.ts";
+import { startPostgres } from "tidegate-test-support/postgres-server";
 import type { Benchmark, Effort } from "../benchmark.ts";
 import { measureInTurn } from "../process/contender.ts";
 import type { Section } from "../report/section.ts";

@@ -8,7 +8,7 @@ import { RateLimiterPostgres, RateLimiterSQLite } from "rate-limiter-flexible";
 import { createLimiter, type Limit, slidingLog, tokenBucket } from "tidegate";
 import { postgresStore } from "tidegate/postgres";
 import { sqliteStore } from "tidegate/sqlite";
-import { extendTimeouts, patient } from "../../../test/support/patient.ts";
+import { extendTimeouts, patient } from "tidegate-test-support/patient";
 import { answerMeasurements } from "../process/answer.ts";
 import { closedLoop, type Send } from "../process/load.ts";
 

@@ -11,13 +11,13 @@ import {
   tokenBucket,
 } from "tidegate";
 import { postgresStore } from "tidegate/postgres";
-import { startFaultProxy } from "../../../test/support/fault-proxy.ts";
+import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import {
   createPool,
   type PostgresServer,
   startPgBouncer,
   startPostgres,
-} from "../../../test/support/postgres-server.ts";
+} from "tidegate-test-support/postgres-server";
 import type { Benchmark } from "../benchmark.ts";
 import type { Measurement } from "../report/section.ts";
 

@@ -1,6 +1,6 @@
 // Exactness at full size: 110,000 requests for each limit through two service processes over gRPC on one Redis.
 
-import { type ExactnessResult, showExactness } from "../../../test/support/exactness.ts";
+import { type ExactnessResult, showExactness } from "tidegate-test-support/exactness";
 import type { Benchmark } from "../benchmark.ts";
 import { barOf, count, show, shown } from "../report/figures.ts";
 import { type Bound, figure, type Measurement } from "../report/section.ts";

@@ -1,6 +1,6 @@
 // Fair shares with four processes on one Redis: the shares under a flood, a lone key, and the time of Redis.
 
-import { type RedisServer, startRedis } from "../../../test/support/redis-server.ts";
+import { type RedisServer, startRedis } from "tidegate-test-support/redis-server";
 import type { Benchmark } from "../benchmark.ts";
 import { type Contender, startContender } from "../process/contender.ts";
 import type { Chart } from "../report/chart.ts";

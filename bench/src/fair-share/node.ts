@@ -3,7 +3,7 @@
 import { setTimeout } from "node:timers/promises";
 import { createLimiter } from "tidegate";
 import { redisStore } from "tidegate/redis";
-import { patient } from "../../../test/support/patient.ts";
+import { patient } from "tidegate-test-support/patient";
 import { answerMeasurements } from "../process/answer.ts";
 import { NODES, POLICIES, type Tenant } from "./tenants.ts";
 

@@ -2,8 +2,8 @@
 
 import { createLimiter, fairShare, tokenBucket } from "tidegate";
 import { redisStore } from "tidegate/redis";
-import { patient } from "../../../test/support/patient.ts";
-import type { RedisServer } from "../../../test/support/redis-server.ts";
+import { patient } from "tidegate-test-support/patient";
+import type { RedisServer } from "tidegate-test-support/redis-server";
 import type { Effort } from "../benchmark.ts";
 import { cpuUsOf } from "../hybrid/redis-use.ts";
 import { count } from "../report/figures.ts";

@@ -2,7 +2,7 @@
 // service or on all of them, in calls that are encoded in advance and evenly spread over the second.
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { createSeededRandom } from "../../../test/support/seeded-random.ts";
+import { createSeededRandom } from "tidegate-test-support/seeded-random";
 import { encodeHeaders, Http2Connection } from "../grpc/http2-connection.ts";
 import { encodeBatch, framed } from "../grpc/messages.ts";
 import type { CostsOrder, CostsReport } from "./costs-orders.ts";

@@ -4,9 +4,9 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { eventually } from "../../../test/support/eventually.ts";
-import { freePort } from "../../../test/support/free-port.ts";
-import { TIDEGATE_COMMAND } from "../../../test/support/tidegate-process.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { freePort } from "tidegate-test-support/free-port";
+import { TIDEGATE_COMMAND } from "tidegate-test-support/tidegate-process";
 import { cpuMsOf } from "../process/cpu-time.ts";
 import type { Place } from "./places.ts";
 

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { createLimiter, isCounted, type PolicyOptions, tokenBucket } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { simulate } from "tidegate-simulator";
-import { startRedis } from "../../../test/support/redis-server.ts";
+import { startRedis } from "tidegate-test-support/redis-server";
 import type { Benchmark } from "../benchmark.ts";
 import { Histogram } from "../process/histogram.ts";
 import type { Measurement, Section } from "../report/section.ts";

@@ -2,7 +2,7 @@
 // drifts by more than their difference. So they run in turn, over several rounds.
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { type RedisServer, startRedis } from "../../../test/support/redis-server.ts";
+import { type RedisServer, startRedis } from "tidegate-test-support/redis-server";
 import { HERE } from "../against/checkout.ts";
 import type { Benchmark } from "../benchmark.ts";
 import { Histogram } from "../process/histogram.ts";

@@ -2,7 +2,7 @@
 // ideal limiter, and with the limit itself.
 
 import type { Decision } from "tidegate";
-import { startRedis } from "../../../test/support/redis-server.ts";
+import { startRedis } from "tidegate-test-support/redis-server";
 import { HERE } from "../against/checkout.ts";
 import { Histogram } from "../process/histogram.ts";
 import { allowedByIdeal } from "../traffic/ideal.ts";

@@ -3,8 +3,8 @@
 import { RateLimiterRedis } from "rate-limiter-flexible";
 import { createLimiter } from "tidegate";
 import { redisStore } from "tidegate/redis";
-import { eventually } from "../../../test/support/eventually.ts";
-import { extendTimeouts, patient } from "../../../test/support/patient.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { extendTimeouts, patient } from "tidegate-test-support/patient";
 import type { Answer, Benchmark } from "../benchmark.ts";
 import { FLEXIBLE } from "../central/names.ts";
 import { barOf, show } from "../report/figures.ts";

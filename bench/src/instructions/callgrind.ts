@@ -4,7 +4,7 @@ import { execFileSync, spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { type RedisServer, startRedis } from "../../../test/support/redis-server.ts";
+import { type RedisServer, startRedis } from "tidegate-test-support/redis-server";
 
 export interface CountedRedis extends RedisServer {
   /** Returns the instructions since the last call. */

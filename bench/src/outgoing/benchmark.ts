@@ -1,6 +1,6 @@
 // Four processes and a foreign caller share the quota of an API. Counts the 429s, and the share of the quota used.
 
-import { startRedis } from "../../../test/support/redis-server.ts";
+import { startRedis } from "tidegate-test-support/redis-server";
 import type { Benchmark } from "../benchmark.ts";
 import { startContender } from "../process/contender.ts";
 import type { Bound, Section } from "../report/section.ts";

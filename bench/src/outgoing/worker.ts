@@ -7,7 +7,7 @@ import OpenAI from "openai";
 import { concurrency, createLimiter, leakyBucket } from "tidegate";
 import { limitFetch } from "tidegate/fetch";
 import { redisStore } from "tidegate/redis";
-import { patiently } from "../../../test/support/patient.ts";
+import { patiently } from "tidegate-test-support/patient";
 import { answerMeasurements } from "../process/answer.ts";
 
 export type Client = keyof typeof CLIENTS;

@@ -4,7 +4,7 @@ import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { packPackages } from "../../../test/support/packed.ts";
+import { packPackages } from "tidegate-test-support/packed";
 
 /** Returns the command of the service's package. It is unpacked below node_modules, to find its dependencies. */
 export async function unpackService(): Promise<{ command: string; remove: () => void }> {

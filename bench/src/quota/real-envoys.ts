@@ -1,9 +1,9 @@
 // Sends requests at random times to two real Envoys, each on a node of its own.
 
 import { setTimeout as sleep } from "node:timers/promises";
+import { startRedis } from "tidegate-test-support/redis-server";
+import { startTidegate } from "tidegate-test-support/tidegate-process";
 import { startQuotaEnvoy, sumOfMetric } from "../../../test/outside/proxies/quota-envoy.ts";
-import { startRedis } from "../../../test/support/redis-server.ts";
-import { startTidegate } from "../../../test/support/tidegate-process.ts";
 
 /** Requests for each one that the limit allows. */
 export const DEMAND = 1.5;

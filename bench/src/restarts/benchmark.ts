@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { freePort } from "../../../test/support/free-port.ts";
+import { freePort } from "tidegate-test-support/free-port";
 import type { Benchmark, Effort } from "../benchmark.ts";
 import { count } from "../report/figures.ts";
 import type { Bound, Column, Section } from "../report/section.ts";

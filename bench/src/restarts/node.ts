@@ -1,7 +1,7 @@
 // A service process that is stopped and started again on one HTTP port, with its peak memory and its slowest start.
 
 import { readFileSync, rmSync } from "node:fs";
-import { restartTidegate, type TidegateProcess } from "../../../test/support/tidegate-process.ts";
+import { restartTidegate, type TidegateProcess } from "tidegate-test-support/tidegate-process";
 import { encodeHeaders, Http2Connection } from "../grpc/http2-connection.ts";
 import { framed } from "../grpc/messages.ts";
 

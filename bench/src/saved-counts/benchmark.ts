@@ -13,8 +13,8 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Worker } from "node:worker_threads";
-import { freePort } from "../../../test/support/free-port.ts";
-import { restartTidegate, startTidegate } from "../../../test/support/tidegate-process.ts";
+import { freePort } from "tidegate-test-support/free-port";
+import { restartTidegate, startTidegate } from "tidegate-test-support/tidegate-process";
 import { fillKeys, MANY_KEYS_POLICIES, readTotals } from "../against/grpc.ts";
 import type { Benchmark, Effort } from "../benchmark.ts";
 import { cpuMsOf } from "../process/cpu-time.ts";

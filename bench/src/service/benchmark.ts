@@ -1,8 +1,8 @@
 // Measures the frontends of the service beside other services: requests per second on one core, and the processor time
 // of one request.
 
-import { freePort } from "../../../test/support/free-port.ts";
-import { startTidegate, type TidegateProcess } from "../../../test/support/tidegate-process.ts";
+import { freePort } from "tidegate-test-support/free-port";
+import { startTidegate, type TidegateProcess } from "tidegate-test-support/tidegate-process";
 import type { Benchmark, Effort } from "../benchmark.ts";
 import { encodeBatch, encodeFields } from "../grpc/messages.ts";
 import type { Section } from "../report/section.ts";

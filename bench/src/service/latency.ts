@@ -2,8 +2,8 @@
 
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
-import { startRedis } from "../../../test/support/redis-server.ts";
-import { startTidegate, type TidegateProcess } from "../../../test/support/tidegate-process.ts";
+import { startRedis } from "tidegate-test-support/redis-server";
+import { startTidegate, type TidegateProcess } from "tidegate-test-support/tidegate-process";
 import type { Benchmark } from "../benchmark.ts";
 import { count } from "../report/figures.ts";
 import type { Measurement } from "../report/section.ts";

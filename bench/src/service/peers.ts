@@ -6,8 +6,8 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { connect } from "node:net";
 import { promisify } from "node:util";
-import { eventually } from "../../../test/support/eventually.ts";
-import { freePort } from "../../../test/support/free-port.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { freePort } from "tidegate-test-support/free-port";
 
 /** A running server. */
 export interface Peer {

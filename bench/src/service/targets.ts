@@ -1,6 +1,6 @@
 // The requests for each frontend of the service, and how the benchmarks measure them.
 
-import type { TidegateProcess } from "../../../test/support/tidegate-process.ts";
+import type { TidegateProcess } from "tidegate-test-support/tidegate-process";
 import { describeCheckout, HERE } from "../against/checkout.ts";
 import { startServiceOf } from "../against/start-service.ts";
 import type { Effort } from "../benchmark.ts";

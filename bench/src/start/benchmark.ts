@@ -3,7 +3,7 @@
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { startTidegate } from "../../../test/support/tidegate-process.ts";
+import { startTidegate } from "tidegate-test-support/tidegate-process";
 import type { Benchmark } from "../benchmark.ts";
 import { unpackService } from "../process/packed-service.ts";
 import { barsOf, show } from "../report/figures.ts";

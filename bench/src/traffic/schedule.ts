@@ -1,7 +1,7 @@
 // Draws the times and keys of requests that are independent of each other (a Poisson process). A seed always gives the
 // same schedule.
 
-import { createSeededRandom } from "../../../test/support/seeded-random.ts";
+import { createSeededRandom } from "tidegate-test-support/seeded-random";
 
 /** Range of the integers that fractions are made of. */
 const DRAWS = 2 ** 32;

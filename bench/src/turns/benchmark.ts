@@ -1,7 +1,7 @@
 // Four processes run jobs through schedule() on one Redis. Measures how much of the time the permits are in use, and
 // the longest wait for a turn.
 
-import { startRedis } from "../../../test/support/redis-server.ts";
+import { startRedis } from "tidegate-test-support/redis-server";
 import type { Benchmark } from "../benchmark.ts";
 import { type Contender, startContender } from "../process/contender.ts";
 import type { JobOrders } from "./worker.ts";

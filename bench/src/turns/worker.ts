@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
 import { concurrency, createLimiter, type Limit, leakyBucket } from "tidegate";
 import { redisStore } from "tidegate/redis";
-import { patient } from "../../../test/support/patient.ts";
+import { patient } from "tidegate-test-support/patient";
 import { answerMeasurements } from "../process/answer.ts";
 
 /** All processes measure between the same two instants. With 0 permits, a job waits only for the answer to a PING. */

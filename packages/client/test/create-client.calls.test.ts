@@ -17,7 +17,7 @@ import {
 } from "tidegate";
 import { unwrapStore } from "tidegate/internal";
 import { createClient } from "tidegate-client";
-import { eventually } from "../../../test/support/eventually.ts";
+import { eventually } from "tidegate-test-support/eventually";
 import { PERMISSIONS } from "../../server/src/access/caller.ts";
 import { hashToken } from "../../server/src/access/token.ts";
 import type { Configuration } from "../../server/src/configuration.ts";

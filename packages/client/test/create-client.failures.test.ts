@@ -8,8 +8,8 @@ import type { AddressInfo } from "node:net";
 import { test } from "node:test";
 import type { CheckRequest, Limiter, Warning } from "tidegate";
 import { createClient } from "tidegate-client";
-import { eventually } from "../../../test/support/eventually.ts";
-import { startFaultProxy } from "../../../test/support/fault-proxy.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import { createManualTimers } from "../../server/test/service-support.ts";
 import { AI, API, connect, JOB, POLICIES, serve, socketPath } from "./support.ts";
 

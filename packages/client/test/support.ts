@@ -2,7 +2,7 @@ import { join } from "node:path";
 import type { TestContext } from "node:test";
 import { concurrency, type Limiter, type PolicyOptions, tokenBucket } from "tidegate";
 import { type ClientOptions, createClient, localFallback } from "tidegate-client";
-import { temporaryFolder } from "../../../test/support/temporary-folder.ts";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import type { Configuration } from "../../server/src/configuration.ts";
 import type { ServicePorts } from "../../server/src/service.ts";
 import { startTestService } from "../../server/test/service-support.ts";

@@ -17,10 +17,10 @@ import {
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
 import { unpack } from "tidegate-control";
 import { joinDashboard } from "tidegate-dashboard-agent";
+import { eventually } from "tidegate-test-support/eventually";
+import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { onlyLong } from "tidegate-test-support/size";
 import { Rolldown } from "tsdown";
-import { eventually } from "../../../test/support/eventually.ts";
-import { startRedis, withoutRedis } from "../../../test/support/redis-server.ts";
-import { onlyLong } from "../../../test/support/size.ts";
 import { startNode } from "../../server/test/frontends/admin/support.ts";
 
 const upTo = (capacity: number) => [tokenBucket({ capacity, refill: "1/1d" })];

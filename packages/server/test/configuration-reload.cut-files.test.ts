@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { eventually } from "../../../test/support/eventually.ts";
+import { eventually } from "tidegate-test-support/eventually";
 import { inSlices, systemTimers } from "../../control/src/base/timers.ts";
 import { hashToken } from "../src/access/token.ts";
 import { followFile } from "../src/cli/serve/follow-file.ts";

@@ -5,9 +5,9 @@ import { mkdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import type { Decision } from "tidegate";
-import { eventually } from "../../../test/support/eventually.ts";
-import { onlyLong } from "../../../test/support/size.ts";
-import { temporaryFolder } from "../../../test/support/temporary-folder.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { onlyLong } from "tidegate-test-support/size";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { start } from "./cli/support.ts";
 import { adminOf, bucket } from "./frontends/admin/support.ts";
 import { createHttpClient } from "./service-support.ts";

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { truncateSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { onlyLong } from "../../../test/support/size.ts";
+import { onlyLong } from "tidegate-test-support/size";
 import { loadConfiguration } from "../src/configuration.ts";
 import { inDirectory, POLICIES, problemsOf, rejected } from "./config/support.ts";
 

@@ -15,9 +15,9 @@ import {
   tokenBucket,
 } from "tidegate";
 import { type StoreProtocol, wrapStore } from "tidegate/internal";
+import { fc } from "tidegate-test-support/fast-check";
+import { onlyLong, sized } from "tidegate-test-support/size";
 import { stringify } from "yaml";
-import { fc } from "../../../test/support/fast-check.ts";
-import { onlyLong, sized } from "../../../test/support/size.ts";
 import { accepted, load, problemsOf } from "./config/support.ts";
 
 const encoder = new TextEncoder();

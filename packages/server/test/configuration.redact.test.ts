@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { redactText } from "tidegate-schema";
-import { fc } from "../../../test/support/fast-check.ts";
+import { fc } from "tidegate-test-support/fast-check";
 import { VARIABLES } from "../src/configuration.ts";
 import { load, POLICIES, rejected } from "./config/support.ts";
 

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { fixedWindow, manualClock, memoryStore, tokenBucket } from "tidegate";
 import { unwrapStore } from "tidegate/internal";
-import { startRedis, withoutRedis } from "../../../test/support/redis-server.ts";
+import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { runHere } from "./cli/support.ts";
 import { adminOf } from "./frontends/admin/support.ts";
 import { descriptor, serveFiles } from "./frontends/envoy/support.ts";

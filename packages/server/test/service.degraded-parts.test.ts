@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fixedWindow } from "tidegate";
-import { freePort } from "../../../test/support/free-port.ts";
+import { freePort } from "tidegate-test-support/free-port";
 import { createHttpClient, POLICIES, startTestService } from "./service-support.ts";
 
 test("a local policy beside a central one on a dead Redis is fail-open, and the metric counts it", async (context) => {

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { after, before, describe, type TestContext, test } from "node:test";
-import { type RedisServer, startRedis, withoutRedis } from "../../../test/support/redis-server.ts";
+import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { accepted, load } from "./config/support.ts";
 import {
   createHttpClient,

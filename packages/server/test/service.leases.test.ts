@@ -3,10 +3,10 @@
 
 import assert from "node:assert/strict";
 import { after, before, beforeEach, describe, type TestContext, test } from "node:test";
-import { eventually } from "../../../test/support/eventually.ts";
-import { type RedisServer, startRedis, withoutRedis } from "../../../test/support/redis-server.ts";
-import { onlyLong } from "../../../test/support/size.ts";
-import { startTidegate } from "../../../test/support/tidegate-process.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { onlyLong } from "tidegate-test-support/size";
+import { startTidegate } from "tidegate-test-support/tidegate-process";
 import { createGrpcClient, createHttpClient } from "./service-support.ts";
 
 /** A century is a window that no test sees the end of. */

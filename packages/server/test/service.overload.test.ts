@@ -13,9 +13,9 @@ import {
   createPacedStore,
   FLOOD_LIMIT,
   FLOODER,
-} from "../../../test/support/flood.ts";
-import { freePort } from "../../../test/support/free-port.ts";
-import { onlyLong } from "../../../test/support/size.ts";
+} from "tidegate-test-support/flood";
+import { freePort } from "tidegate-test-support/free-port";
+import { onlyLong } from "tidegate-test-support/size";
 import { systemTimers } from "../../control/src/base/timers.ts";
 import { settled } from "../../tidegate/test/support/manual-timer.ts";
 import { FRAME } from "../src/net/http2/frames.ts";

@@ -3,11 +3,11 @@
 
 import assert from "node:assert/strict";
 import { describe, type TestContext, test } from "node:test";
-import { eventually } from "../../../test/support/eventually.ts";
-import { freePort } from "../../../test/support/free-port.ts";
-import { startRedis, startRedisCluster, withoutRedis } from "../../../test/support/redis-server.ts";
-import { onlyLong } from "../../../test/support/size.ts";
-import { startTidegate } from "../../../test/support/tidegate-process.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { freePort } from "tidegate-test-support/free-port";
+import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
+import { onlyLong } from "tidegate-test-support/size";
+import { startTidegate } from "tidegate-test-support/tidegate-process";
 import { accepted, load } from "./config/support.ts";
 import { createHttpClient, startTestService } from "./service-support.ts";
 

@@ -7,7 +7,7 @@ import { networkInterfaces } from "node:os";
 import { type TestContext, test } from "node:test";
 import { gzipSync } from "node:zlib";
 import { httpTransport } from "tidegate/gossip";
-import { eventually } from "../../../test/support/eventually.ts";
+import { eventually } from "tidegate-test-support/eventually";
 import { hashToken } from "../src/access/token.ts";
 import { FRAME } from "../src/net/http2/frames.ts";
 import { literal } from "../src/net/http2/hpack.ts";

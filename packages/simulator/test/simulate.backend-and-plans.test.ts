@@ -11,7 +11,7 @@ import {
   simulate,
   validateScenario,
 } from "tidegate-simulator";
-import { sized } from "../../../test/support/size.ts";
+import { sized } from "tidegate-test-support/size";
 import { createPolicy } from "../../tidegate/src/policy/policy.ts";
 import { type Bound, judge } from "../src/checks/judge.ts";
 import { excessOf } from "../src/checks/limit-account.ts";

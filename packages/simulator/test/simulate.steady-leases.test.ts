@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { tokenBucket } from "tidegate";
 import { type ConfigurationReport, simulate, type TrafficOptions } from "tidegate-simulator";
-import { onlyLong } from "../../../test/support/size.ts";
+import { onlyLong } from "tidegate-test-support/size";
 
 interface Load {
   readonly name: string;

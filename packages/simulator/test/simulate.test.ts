@@ -9,7 +9,7 @@ import {
   type Scenario,
   simulate,
 } from "tidegate-simulator";
-import { onlyLong } from "../../../test/support/size.ts";
+import { onlyLong } from "tidegate-test-support/size";
 
 const limits = [tokenBucket({ capacity: 50, refill: "50/s" })];
 

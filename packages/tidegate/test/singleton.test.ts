@@ -12,9 +12,9 @@ import {
 import { betterAuthStorage } from "tidegate/drop-in";
 import { type clientIp, withRateLimit } from "tidegate/fetch";
 import { redisStore } from "tidegate/redis";
-import { eventually } from "../../../test/support/eventually.ts";
-import { patient } from "../../../test/support/patient.ts";
-import { startRedis, withoutRedis } from "../../../test/support/redis-server.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { patient } from "tidegate-test-support/patient";
+import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { importCopy } from "./support/second-copy.ts";
 
 const copy: typeof import("tidegate") = await importCopy("index.ts");

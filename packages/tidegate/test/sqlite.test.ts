@@ -5,15 +5,15 @@ import { DatabaseSync } from "node:sqlite";
 import { test } from "node:test";
 import { unwrapStore } from "tidegate/internal";
 import { sqliteStore } from "tidegate/sqlite";
+import { extendTimeouts } from "tidegate-test-support/patient";
+import { onlyLong, sized } from "tidegate-test-support/size";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import {
   equalsMemory,
   onDatabase,
   raceWithKills,
 } from "../../../test/behaviour/integration/database-suites.ts";
 import { storeContract } from "../../../test/behaviour/integration/store-contract.ts";
-import { extendTimeouts } from "../../../test/support/patient.ts";
-import { onlyLong, sized } from "../../../test/support/size.ts";
-import { temporaryFolder } from "../../../test/support/temporary-folder.ts";
 import { InSqlite } from "../src/stores/sql/in-sqlite.ts";
 
 const folder = temporaryFolder("sqlite");

@@ -11,6 +11,9 @@ import {
   tokenBucket,
 } from "tidegate";
 import { limitModelFetch } from "tidegate/ai";
+import { eventually } from "tidegate-test-support/eventually";
+import { fc } from "tidegate-test-support/fast-check";
+import { sized } from "tidegate-test-support/size";
 import { connect, serve } from "../../../packages/client/test/support.ts";
 import {
   CHAT,
@@ -23,9 +26,6 @@ import {
   USER,
   usage,
 } from "../../../packages/tidegate/test/outgoing/ai/support.ts";
-import { eventually } from "../../support/eventually.ts";
-import { fc } from "../../support/fast-check.ts";
-import { sized } from "../../support/size.ts";
 
 const access = {
   callers: {},

@@ -6,11 +6,11 @@ import Anthropic from "@anthropic-ai/sdk";
 import { APICallError } from "ai";
 import OpenAI from "openai";
 import { createLimiter, type Limiter, manualClock, type SettleOptions } from "tidegate";
+import { eventually } from "tidegate-test-support/eventually";
 import { createGateway } from "../../../examples/ai-gateway/gateway.ts";
 import { createModelServer, INPUT } from "../../../examples/ai-gateway/model-server.ts";
 import { policies } from "../../../examples/ai-gateway/policies.ts";
 import { STAND_IN_PRICES, standInSettings } from "../../../examples/ai-gateway/settings.ts";
-import { eventually } from "../../support/eventually.ts";
 import { CLIENTS, type Client, type Connect, listen, MAX_TOKENS } from "./clients.ts";
 
 const USER = { policy: "user", key: "ada" };

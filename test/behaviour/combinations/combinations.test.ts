@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
-import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
-import { SEED } from "../../support/seed.ts";
-import { sized } from "../../support/size.ts";
+import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { SEED } from "tidegate-test-support/seed";
+import { sized } from "tidegate-test-support/size";
 import { findFault } from "./run-history.ts";
 import { createWorlds } from "./worlds.ts";
 

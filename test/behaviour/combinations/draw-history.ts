@@ -9,7 +9,7 @@ import type {
   OverrideOptions,
   PolicyOptions,
 } from "tidegate";
-import { createSeededRandom, type SeededRandom } from "../../support/seeded-random.ts";
+import { createSeededRandom, type SeededRandom } from "tidegate-test-support/seeded-random";
 import {
   drawLimits,
   drawOverride,

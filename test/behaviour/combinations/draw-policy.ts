@@ -2,7 +2,7 @@
 // share counts.
 
 import type { CoordinationName, Limit, OverrideOptions, PolicyOptions } from "tidegate";
-import type { SeededRandom } from "../../support/seeded-random.ts";
+import type { SeededRandom } from "tidegate-test-support/seeded-random";
 
 export const UNFILLED = 1_000;
 export const KEYS = ["ann", "bob"];

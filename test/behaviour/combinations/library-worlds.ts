@@ -3,19 +3,18 @@
 import { type CoordinationName, createLimiter, manualClock } from "tidegate";
 import { gossip, type Transport } from "tidegate/gossip";
 import { type StoreProtocol, shareStore, wrapStore } from "tidegate/internal";
+import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
+import type { RedisServer } from "tidegate-test-support/redis-server";
+import { chance, createSeededRandom } from "tidegate-test-support/seeded-random";
 import { shareStore } from "../../../packages/tidegate/src/coordination/share-store.ts";
 import type { RowDatabase } from "../../../packages/tidegate/src/stores/sql/row-database.ts";
 import { InRows } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
-
 import type { ManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
 import {
   createManualTimer,
   settled,
 } from "../../../packages/tidegate/test/support/manual-timer.ts";
 import { createSharedStore } from "../../../packages/tidegate/test/support/shared-store.ts";
-import { openManualRedis, setRedisClock } from "../../support/manual-redis.ts";
-import type { RedisServer } from "../../support/redis-server.ts";
-import { chance, createSeededRandom } from "../../support/seeded-random.ts";
 import { START_MS } from "./draw-history.ts";
 import type { World, WorldKind } from "./world.ts";
 

@@ -1,6 +1,6 @@
 // Runs many random histories, or one to see a fault again. Started by `npm run combinations`.
 
-import { startRedis } from "../../support/redis-server.ts";
+import { startRedis } from "tidegate-test-support/redis-server";
 import { findFault } from "./run-history.ts";
 import { createWorlds } from "./worlds.ts";
 

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
-import { isLong } from "../../support/size.ts";
+import { isLong } from "tidegate-test-support/size";
 import { COORDINATIONS, type Try, tryFeatures } from "./try-features.ts";
 
 const PAGE = new URL("../../../docs/calls.md", import.meta.url);

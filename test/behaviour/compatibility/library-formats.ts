@@ -10,14 +10,14 @@ import {
   shareStore,
   wrapStore,
 } from "tidegate/internal";
+import { eventually } from "tidegate-test-support/eventually";
+import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
+import { createObjectStorage } from "tidegate-test-support/object-storage";
+import { type RedisServer, startRedis } from "tidegate-test-support/redis-server";
 import { readMessage } from "../../../packages/tidegate/src/coordination/gossip/wire/read-message.ts";
 import { answerCalls } from "../../../packages/tidegate/src/stores/cloudflare/counts-object.ts";
 import { InObjects } from "../../../packages/tidegate/src/stores/cloudflare/in-objects.ts";
 import { REPLACE_ROW } from "../../../packages/tidegate/src/stores/rows/sqlite-statements.ts";
-import { eventually } from "../../support/eventually.ts";
-import { openManualRedis, setRedisClock } from "../../support/manual-redis.ts";
-import { createObjectStorage } from "../../support/object-storage.ts";
-import { type RedisServer, startRedis } from "../../support/redis-server.ts";
 import type { StoredFormat } from "./format.ts";
 import {
   DIVISIBLE,

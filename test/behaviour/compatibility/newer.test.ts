@@ -7,11 +7,11 @@ import { brotliCompressSync, crc32 } from "node:zlib";
 import { createLimiter } from "tidegate";
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
 import { createClient, localFallback } from "tidegate-client";
+import { eventually } from "tidegate-test-support/eventually";
+import { patient } from "tidegate-test-support/patient";
+import { type RedisServer, withoutRedis } from "tidegate-test-support/redis-server";
 import { VERSION_LENGTH } from "../../../packages/control/src/cluster/cluster.ts";
 import { InObjects } from "../../../packages/tidegate/src/stores/cloudflare/in-objects.ts";
-import { eventually } from "../../support/eventually.ts";
-import { patient } from "../../support/patient.ts";
-import { type RedisServer, withoutRedis } from "../../support/redis-server.ts";
 import {
   limiterOn,
   type ObjectRow,

@@ -7,7 +7,7 @@ import { syncBuiltinESMExports } from "node:module";
 import os from "node:os";
 import { join } from "node:path";
 import { mock, test } from "node:test";
-import { withoutRedis } from "../../support/redis-server.ts";
+import { withoutRedis } from "tidegate-test-support/redis-server";
 import type { StoredFormat } from "./format.ts";
 import { FORMATS, listSamples, readSample, SAMPLES } from "./samples.ts";
 

@@ -1,10 +1,10 @@
 // Compares memory and Redis over many random histories, and prints its progress. Started by `npm run differential`.
 
-import { withEdges } from "../../support/edges.ts";
-import { ALGORITHMS, historyArbitrary } from "../../support/histories.ts";
-import { holdEqual } from "../../support/hold-equal.ts";
-import { withLists } from "../../support/list-histories.ts";
-import { startRedis } from "../../support/redis-server.ts";
+import { withEdges } from "tidegate-test-support/edges";
+import { ALGORITHMS, historyArbitrary } from "tidegate-test-support/histories";
+import { holdEqual } from "tidegate-test-support/hold-equal";
+import { withLists } from "tidegate-test-support/list-histories";
+import { startRedis } from "tidegate-test-support/redis-server";
 
 const SLICE = 5_000;
 

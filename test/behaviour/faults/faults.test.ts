@@ -3,8 +3,8 @@
 
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import { withoutRedis } from "../../support/redis-server.ts";
-import { onlyLong } from "../../support/size.ts";
+import { withoutRedis } from "tidegate-test-support/redis-server";
+import { onlyLong } from "tidegate-test-support/size";
 import { FAULTS } from "./faults.ts";
 import { Nodes } from "./nodes.ts";
 import { MODES } from "./orders.ts";

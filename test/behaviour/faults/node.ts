@@ -9,8 +9,8 @@ import { createClient } from "redis";
 import { createLimiter, type Limiter, type PolicyOptions, tokenBucket } from "tidegate";
 import type { InternalTelemetry } from "tidegate/internal";
 import { redisStore } from "tidegate/redis";
+import { eventually } from "tidegate-test-support/eventually";
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
-import { eventually } from "../../support/eventually.ts";
 import { Load } from "./load.ts";
 import {
   type Answer,

@@ -1,8 +1,8 @@
 // Runs one fault under the load of all nodes, and collects their reports.
 
+import { eventually } from "tidegate-test-support/eventually";
 import type { OnStoreFailure } from "../../../packages/tidegate/src/policy/policy-options.ts";
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
-import { eventually } from "../../support/eventually.ts";
 import type { Fault, Heard, Scene } from "./fault.ts";
 import type { Nodes } from "./nodes.ts";
 import { type FaultCoordination, monotonicMs, type NodeReport, POOL_KEYS } from "./orders.ts";

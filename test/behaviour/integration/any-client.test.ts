@@ -5,13 +5,13 @@ import { after, before, describe, type TestContext, test } from "node:test";
 import { createClient, createClientPool } from "redis";
 import { calendarWindow, createLimiter, type LimiterOptions, tokenBucket } from "tidegate";
 import { type RedisSend, type RedisStoreOptions, redisStore } from "tidegate/redis";
+import { eventually } from "tidegate-test-support/eventually";
+import { extendTimeouts, patiently } from "tidegate-test-support/patient";
+import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
 import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
 import { SCRIPT } from "../../../packages/tidegate/src/stores/redis/script.ts";
 import { settled } from "../../../packages/tidegate/test/support/manual-timer.ts";
-import { eventually } from "../../support/eventually.ts";
-import { extendTimeouts, patiently } from "../../support/patient.ts";
-import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
 
 const api = patiently({ limits: [tokenBucket({ capacity: 3, refill: "1/d" })] });
 

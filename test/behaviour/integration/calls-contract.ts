@@ -11,8 +11,8 @@ import {
   slidingWindow,
   tokenBucket,
 } from "tidegate";
-import { eventually } from "../../support/eventually.ts";
-import { patiently } from "../../support/patient.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { patiently } from "tidegate-test-support/patient";
 import { AGES, AWKWARD, limitsOf, type OpenLimiter, policiesOf } from "./contract-policies.ts";
 
 /**

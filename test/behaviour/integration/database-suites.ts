@@ -3,22 +3,22 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Clock } from "tidegate";
-import type { RowDatabase } from "../../../packages/tidegate/src/stores/sql/row-database.ts";
-import { InRows } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
-import { askFor } from "../../support/account.ts";
-import { withEdges, withSomeEdges } from "../../support/edges.ts";
-import { FAIR_SHARES } from "../../support/fair-share-histories.ts";
-import { FLEET_SIZE, type FleetDatabase, insist, startFleet } from "../../support/fleet.ts";
+import { askFor } from "tidegate-test-support/account";
+import { withEdges, withSomeEdges } from "tidegate-test-support/edges";
+import { FAIR_SHARES } from "tidegate-test-support/fair-share-histories";
+import { FLEET_SIZE, type FleetDatabase, insist, startFleet } from "tidegate-test-support/fleet";
 import {
   ALGORITHMS,
   BUSY_LEASES,
   CHANGING_LIMITS,
   historyArbitrary,
-} from "../../support/histories.ts";
-import { type ComparedStore, holdEqual } from "../../support/hold-equal.ts";
-import { Ledger } from "../../support/ledger.ts";
-import { withLists, withPlainLists, withWaiters } from "../../support/list-histories.ts";
-import { race, runRounds } from "../../support/race.ts";
+} from "tidegate-test-support/histories";
+import { type ComparedStore, holdEqual } from "tidegate-test-support/hold-equal";
+import { Ledger } from "tidegate-test-support/ledger";
+import { withLists, withPlainLists, withWaiters } from "tidegate-test-support/list-histories";
+import { race, runRounds } from "tidegate-test-support/race";
+import type { RowDatabase } from "../../../packages/tidegate/src/stores/sql/row-database.ts";
+import { InRows } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
 import { LIMITS, type PolicyName } from "../races/policies.ts";
 
 const HISTORIES = {

@@ -5,20 +5,20 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { type TestContext, test } from "node:test";
-import type { Algorithm } from "../../../packages/tidegate/test/support/any-limit.ts";
-import { withEdges, withSomeEdges } from "../../support/edges.ts";
-import { FAIR_SHARES } from "../../support/fair-share-histories.ts";
+import { withEdges, withSomeEdges } from "tidegate-test-support/edges";
+import { FAIR_SHARES } from "tidegate-test-support/fair-share-histories";
 import {
   ALGORITHMS,
   BUSY_LEASES,
   CHANGING_LIMITS,
   historyArbitrary,
-} from "../../support/histories.ts";
-import { holdEqual } from "../../support/hold-equal.ts";
-import { withLists, withPlainLists, withWaiters } from "../../support/list-histories.ts";
-import { MOVING_PERIODS } from "../../support/moving-histories.ts";
-import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
-import { isRelease, onlyLong, sized } from "../../support/size.ts";
+} from "tidegate-test-support/histories";
+import { holdEqual } from "tidegate-test-support/hold-equal";
+import { withLists, withPlainLists, withWaiters } from "tidegate-test-support/list-histories";
+import { MOVING_PERIODS } from "tidegate-test-support/moving-histories";
+import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { isRelease, onlyLong, sized } from "tidegate-test-support/size";
+import type { Algorithm } from "../../../packages/tidegate/test/support/any-limit.ts";
 
 const HISTORIES = isRelease ? 2_000 : sized(400, 40);
 const SEEDS = JSON.parse(

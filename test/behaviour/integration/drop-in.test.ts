@@ -18,16 +18,16 @@ import {
 } from "tidegate/drop-in";
 import { InMemory, wrapStore } from "tidegate/internal";
 import { redisStore } from "tidegate/redis";
+import { eventually } from "tidegate-test-support/eventually";
+import { fc } from "tidegate-test-support/fast-check";
+import { freePort } from "tidegate-test-support/free-port";
+import { extendTimeouts } from "tidegate-test-support/patient";
+import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { listen } from "../../../packages/tidegate/test/middleware/adapter.ts";
 import {
   createApplication,
   createController,
 } from "../../../packages/tidegate/test/middleware/nest-application.ts";
-import { eventually } from "../../support/eventually.ts";
-import { fc } from "../../support/fast-check.ts";
-import { freePort } from "../../support/free-port.ts";
-import { extendTimeouts } from "../../support/patient.ts";
-import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
 
 /** No window ends during a test. */
 const CENTURY_MS = 36_500 * 86_400_000;

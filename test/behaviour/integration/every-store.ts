@@ -3,6 +3,8 @@
 import { after, before, beforeEach, describe } from "node:test";
 import type { Decision, Limit, PolicyOptions } from "tidegate";
 import { InMemory } from "tidegate/internal";
+import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
+import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { createPolicy, type Policy } from "../../../packages/tidegate/src/policy/policy.ts";
 import type {
   Command,
@@ -10,8 +12,6 @@ import type {
   StoreProtocol,
 } from "../../../packages/tidegate/src/ports/store.ts";
 import { createServerClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
-import { openManualRedis, setRedisClock } from "../../support/manual-redis.ts";
-import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
 
 /** The key "k" of an empty store. Each test starts at midnight. */
 export interface KeyInStore {

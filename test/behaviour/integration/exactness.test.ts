@@ -3,9 +3,9 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { showExactness } from "../../support/exactness.ts";
-import { withoutRedis } from "../../support/redis-server.ts";
-import { sized } from "../../support/size.ts";
+import { showExactness } from "tidegate-test-support/exactness";
+import { withoutRedis } from "tidegate-test-support/redis-server";
+import { sized } from "tidegate-test-support/size";
 
 const REQUESTS = sized(10_000, 2_000);
 

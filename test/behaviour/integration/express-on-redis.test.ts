@@ -10,9 +10,9 @@ import express, { type RequestHandler } from "express";
 import { concurrency, createLimiter, fixedWindow, type Limiter, leakyBucket } from "tidegate";
 import { type RateLimitOptions, rateLimit } from "tidegate/express";
 import { redisStore } from "tidegate/redis";
-import { eventually } from "../../support/eventually.ts";
-import { patient } from "../../support/patient.ts";
-import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { patient } from "tidegate-test-support/patient";
+import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 
 const PACE_MS = 50;
 const TTL_MS = 1_000;

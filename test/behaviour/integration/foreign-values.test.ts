@@ -14,15 +14,15 @@ import {
   tokenBucket,
 } from "tidegate";
 import type { StoreProtocol } from "tidegate/internal";
+import { fc } from "tidegate-test-support/fast-check";
+import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
+import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { sized } from "tidegate-test-support/size";
 import { createPolicy, type Policy } from "../../../packages/tidegate/src/policy/policy.ts";
 import { recordKey } from "../../../packages/tidegate/src/stores/redis/key.ts";
 import { createManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
 import { numbersOf } from "../../../packages/tidegate/test/support/numbers-of.ts";
 import { redisKey } from "../../../packages/tidegate/test/support/redis-key.ts";
-import { fc } from "../../support/fast-check.ts";
-import { openManualRedis, setRedisClock } from "../../support/manual-redis.ts";
-import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
-import { sized } from "../../support/size.ts";
 
 const LIMITS: readonly (readonly Limit[])[] = [
   [tokenBucket({ capacity: 10, refill: "10/s" })],

@@ -6,12 +6,12 @@ import { once } from "node:events";
 import { describe, type TestContext, test } from "node:test";
 import { createLimiter, slidingWindow } from "tidegate";
 import { sqliteStore } from "tidegate/sqlite";
-import { startFaultProxy } from "../../support/fault-proxy.ts";
-import { patient } from "../../support/patient.ts";
-import { startRedis, startRedisCluster, withoutRedis } from "../../support/redis-server.ts";
-import { startWatched } from "../../support/sentinel.ts";
-import { onlyLong } from "../../support/size.ts";
-import { temporaryFolder } from "../../support/temporary-folder.ts";
+import { startFaultProxy } from "tidegate-test-support/fault-proxy";
+import { patient } from "tidegate-test-support/patient";
+import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
+import { startWatched } from "tidegate-test-support/sentinel";
+import { onlyLong } from "tidegate-test-support/size";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 
 async function runToEnd(t: TestContext, args: string[], meanwhile?: () => unknown): Promise<void> {
   const program = ["--conditions=@tidegate/source", `${import.meta.dirname}/idle-limiter.ts`];

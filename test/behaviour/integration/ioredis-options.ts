@@ -5,17 +5,17 @@ import { after, before, type TestContext, test } from "node:test";
 import type * as Ioredis from "ioredis";
 import { createLimiter, type PolicyOptions, slidingWindow, tokenBucket } from "tidegate";
 import { redisStore } from "tidegate/redis";
-import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
-import { redisKey } from "../../../packages/tidegate/test/support/redis-key.ts";
-import { eventually } from "../../support/eventually.ts";
-import { startFaultProxy } from "../../support/fault-proxy.ts";
-import { extendTimeouts, patiently } from "../../support/patient.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { startFaultProxy } from "tidegate-test-support/fault-proxy";
+import { extendTimeouts, patiently } from "tidegate-test-support/patient";
 import {
   type RedisCluster,
   type RedisServer,
   startRedis,
   startRedisCluster,
-} from "../../support/redis-server.ts";
+} from "tidegate-test-support/redis-server";
+import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
+import { redisKey } from "../../../packages/tidegate/test/support/redis-key.ts";
 
 const OPTIONS = [
   {},

@@ -13,12 +13,12 @@ import {
   type Warning,
 } from "tidegate";
 import { unwrapStore } from "tidegate/internal";
+import { eventually } from "tidegate-test-support/eventually";
 import { connect, serve, upTo } from "../../../packages/client/test/support.ts";
 import { PERMISSIONS } from "../../../packages/server/src/access/caller.ts";
 import { hashToken } from "../../../packages/server/src/access/token.ts";
 import { createManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
 import { createManualTimer } from "../../../packages/tidegate/test/support/manual-timer.ts";
-import { eventually } from "../../support/eventually.ts";
 
 const policies = {
   permits: { limits: [concurrency({ limit: 1, ttl: "1h" })] },

@@ -5,13 +5,13 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fixedWindow, type Limit, tokenBucket } from "tidegate";
 import type { StoreProtocol } from "tidegate/internal";
+import { eventually } from "tidegate-test-support/eventually";
 import { createPolicy, type Policy } from "../../../packages/tidegate/src/policy/policy.ts";
 import type {
   LeaseBack,
   LeaseRequest,
   Outcome,
 } from "../../../packages/tidegate/src/ports/store.ts";
-import { eventually } from "../../support/eventually.ts";
 import { AGES, AWKWARD, limitsOf } from "./contract-policies.ts";
 
 const LEASABLE = ["token-bucket", "fixed-window", "sliding-window", "calendar-window"];

@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type CheckRequest, createLimiter, fixedWindow, type Limiter } from "tidegate";
 import { redisStore } from "tidegate/redis";
-import { extendTimeouts, patient } from "../../support/patient.ts";
-import { startRedis, withoutRedis } from "../../support/redis-server.ts";
+import { extendTimeouts, patient } from "tidegate-test-support/patient";
+import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 
 const limitsOf = (limit: number) => [fixedWindow({ limit, window: "36500d" })];
 const api = {

@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { concurrency, slidingLog } from "tidegate";
+import { eventually } from "tidegate-test-support/eventually";
+import { patiently } from "tidegate-test-support/patient";
 import { splitId } from "../../../packages/tidegate/test/support/split-id.ts";
-import { eventually } from "../../support/eventually.ts";
-import { patiently } from "../../support/patient.ts";
 import { AGES, AWKWARD, limitsOf, type OpenLimiter, policiesOf } from "./contract-policies.ts";
 
 /**

@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createLimiter, fixedWindow } from "tidegate";
 import { redisStore } from "tidegate/redis";
-import { eventually } from "../../support/eventually.ts";
-import { startRedis, withoutRedis } from "../../support/redis-server.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 
 const TIMEOUT_MS = 200;
 const api = { limits: [fixedWindow({ limit: 1_000_000, window: "24h" })], timeout: TIMEOUT_MS };

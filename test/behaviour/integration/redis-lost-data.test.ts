@@ -4,13 +4,13 @@ import assert from "node:assert/strict";
 import { describe, type TestContext, test } from "node:test";
 import { fixedWindow } from "tidegate";
 import { connectRedis } from "tidegate/internal/redis";
+import { eventually } from "tidegate-test-support/eventually";
+import { extendTimeouts } from "tidegate-test-support/patient";
+import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
+import { onlyLong } from "tidegate-test-support/size";
 import { createPolicy } from "../../../packages/tidegate/src/policy/policy.ts";
 import { DataWatch } from "../../../packages/tidegate/src/stores/redis/data-watch.ts";
 import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
-import { eventually } from "../../support/eventually.ts";
-import { extendTimeouts } from "../../support/patient.ts";
-import { startRedis, startRedisCluster, withoutRedis } from "../../support/redis-server.ts";
-import { onlyLong } from "../../support/size.ts";
 
 extendTimeouts();
 

@@ -10,19 +10,19 @@ import { createClientPool, createSentinel } from "redis";
 import { createLimiter, fixedWindow, type Limiter } from "tidegate";
 import { type InternalTelemetry, unwrapStore, wrapStore } from "tidegate/internal";
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
-import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts";
-import { heapUsed } from "../../../packages/tidegate/test/support/heap-used.ts";
-import { slotOfKey } from "../../../packages/tidegate/test/support/redis-key.ts";
-import { eventually } from "../../support/eventually.ts";
-import { freePort } from "../../support/free-port.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { freePort } from "tidegate-test-support/free-port";
 import {
   type RedisServer,
   startRedis,
   startRedisCluster,
   withoutRedis,
-} from "../../support/redis-server.ts";
-import { onlyLong } from "../../support/size.ts";
-import { temporaryFolder } from "../../support/temporary-folder.ts";
+} from "tidegate-test-support/redis-server";
+import { onlyLong } from "tidegate-test-support/size";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts";
+import { heapUsed } from "../../../packages/tidegate/test/support/heap-used.ts";
+import { slotOfKey } from "../../../packages/tidegate/test/support/redis-key.ts";
 
 const options = { skip: withoutRedis };
 const LIMIT = 1_000_000;

@@ -6,9 +6,9 @@ import { concurrency, slidingLog, tokenBucket } from "tidegate";
 import type { StoreProtocol } from "tidegate/internal";
 import { unwrapStore } from "tidegate/internal";
 import { redisStore } from "tidegate/redis";
+import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
+import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { createServerClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
-import { openManualRedis, setRedisClock } from "../../support/manual-redis.ts";
-import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
 import { ALGORITHMS } from "../traps/worlds.ts";
 import { partOf, policyOf } from "./every-store.ts";
 

@@ -15,10 +15,10 @@ import {
 } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { joinDashboard } from "tidegate-dashboard-agent";
+import { eventually } from "tidegate-test-support/eventually";
+import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
+import { onlyLong } from "tidegate-test-support/size";
 import { startNode } from "../../../packages/server/test/frontends/admin/support.ts";
-import { eventually } from "../../support/eventually.ts";
-import { startRedis, startRedisCluster, withoutRedis } from "../../support/redis-server.ts";
-import { onlyLong } from "../../support/size.ts";
 
 const SECURITY = new URL("../../../SECURITY.md", import.meta.url);
 const SCRIPTS = ["tidegate", "control"].map(

@@ -9,20 +9,20 @@ import { Cluster } from "ioredis";
 import { createLimiter, fixedWindow, type Limiter, tokenBucket } from "tidegate";
 import { type InternalTelemetry, unwrapStore, wrapStore } from "tidegate/internal";
 import { redisStore } from "tidegate/redis";
-import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
-import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts";
-import { redisKey } from "../../../packages/tidegate/test/support/redis-key.ts";
-import { eventually } from "../../support/eventually.ts";
-import { freePort } from "../../support/free-port.ts";
-import { extendTimeouts, patient } from "../../support/patient.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { freePort } from "tidegate-test-support/free-port";
+import { extendTimeouts, patient } from "tidegate-test-support/patient";
 import {
   type RedisCluster,
   type RedisServer,
   startRedis,
   startRedisCluster,
   withoutRedis,
-} from "../../support/redis-server.ts";
-import { temporaryFolder } from "../../support/temporary-folder.ts";
+} from "tidegate-test-support/redis-server";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
+import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts";
+import { redisKey } from "../../../packages/tidegate/test/support/redis-key.ts";
 
 const policies = patient({
   api: { limits: [tokenBucket({ capacity: 100, refill: "1/m" })] },

@@ -7,13 +7,13 @@ import { after, before, describe, test } from "node:test";
 import { createLimiter, fixedWindow } from "tidegate";
 import { unwrapStore, wrapStore } from "tidegate/internal";
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
+import { eventually } from "tidegate-test-support/eventually";
+import { freePort } from "tidegate-test-support/free-port";
+import { patient } from "tidegate-test-support/patient";
+import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { startTidegate } from "tidegate-test-support/tidegate-process";
 import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts";
-import { eventually } from "../../support/eventually.ts";
-import { freePort } from "../../support/free-port.ts";
-import { patient } from "../../support/patient.ts";
-import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
-import { temporaryFolder } from "../../support/temporary-folder.ts";
-import { startTidegate } from "../../support/tidegate-process.ts";
 
 const policies = patient({ api: { limits: [fixedWindow({ limit: 100, window: "36500d" })] } });
 

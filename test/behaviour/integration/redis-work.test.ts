@@ -14,13 +14,13 @@ import {
 } from "tidegate";
 import { type InternalTelemetry, unwrapStore, wrapStore } from "tidegate/internal";
 import { redisStore } from "tidegate/redis";
+import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
+import { extendTimeouts, patient } from "tidegate-test-support/patient";
+import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { createPolicy } from "../../../packages/tidegate/src/policy/policy.ts";
 import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts";
 import { createManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
 import { redisKey } from "../../../packages/tidegate/test/support/redis-key.ts";
-import { openManualRedis, setRedisClock } from "../../support/manual-redis.ts";
-import { extendTimeouts, patient } from "../../support/patient.ts";
-import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
 
 const policies = {
   bucket: { limits: [tokenBucket({ capacity: 100, refill: "1/s" })] },

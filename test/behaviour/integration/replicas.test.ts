@@ -7,11 +7,8 @@ import { Redis } from "ioredis";
 import { createClient, createClientPool, createCluster } from "redis";
 import { createLimiter, fixedWindow, type Limiter } from "tidegate";
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
-import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
-import { settled } from "../../../packages/tidegate/test/support/manual-timer.ts";
-import { redisKey } from "../../../packages/tidegate/test/support/redis-key.ts";
-import { eventually } from "../../support/eventually.ts";
-import { patient } from "../../support/patient.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { patient } from "tidegate-test-support/patient";
 import {
   clusterArgs,
   meet,
@@ -19,8 +16,11 @@ import {
   startRedis,
   startRedisCluster,
   withoutRedis,
-} from "../../support/redis-server.ts";
-import { onlyLong } from "../../support/size.ts";
+} from "tidegate-test-support/redis-server";
+import { onlyLong } from "tidegate-test-support/size";
+import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
+import { settled } from "../../../packages/tidegate/test/support/manual-timer.ts";
+import { redisKey } from "../../../packages/tidegate/test/support/redis-key.ts";
 
 const limits = [fixedWindow({ limit: 1_000, window: "24h" })];
 

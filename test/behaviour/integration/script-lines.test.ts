@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Redis } from "ioredis";
+import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { SCRIPT } from "../../../packages/tidegate/src/stores/redis/script.ts";
-import { startRedis, withoutRedis } from "../../support/redis-server.ts";
 import { read } from "../../tidy/repository-files.ts";
 
 const lines = read("packages/tidegate/redis-script.lua").split("\n");

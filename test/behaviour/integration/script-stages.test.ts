@@ -4,14 +4,14 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { calendarWindow, fairShare, fixedWindow, slidingWindow, tokenBucket } from "tidegate";
+import { fc } from "tidegate-test-support/fast-check";
+import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
+import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { sized } from "tidegate-test-support/size";
 import { createPolicy, type Policy } from "../../../packages/tidegate/src/policy/policy.ts";
 import type { StoreProtocol } from "../../../packages/tidegate/src/ports/store.ts";
 import { createKeyNames } from "../../../packages/tidegate/src/stores/redis/key.ts";
 import { SCRIPT } from "../../../packages/tidegate/src/stores/redis/script.ts";
-import { fc } from "../../support/fast-check.ts";
-import { openManualRedis, setRedisClock } from "../../support/manual-redis.ts";
-import { startRedis, withoutRedis } from "../../support/redis-server.ts";
-import { sized } from "../../support/size.ts";
 
 const LIMITS = [
   tokenBucket({ capacity: 20, refill: "10/s" }),

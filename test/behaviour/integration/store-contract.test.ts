@@ -5,9 +5,9 @@ import { createClient, createCluster } from "redis";
 import { memoryStore } from "tidegate";
 import { unwrapStore } from "tidegate/internal";
 import { type RedisClient, redisStore } from "tidegate/redis";
-import { extendTimeouts } from "../../support/patient.ts";
-import { startRedis, startRedisCluster, withoutRedis } from "../../support/redis-server.ts";
-import { onlyLong } from "../../support/size.ts";
+import { extendTimeouts } from "tidegate-test-support/patient";
+import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
+import { onlyLong } from "tidegate-test-support/size";
 import { type StoreUnderTest, storeContract } from "./store-contract.ts";
 
 const options = { skip: withoutRedis };

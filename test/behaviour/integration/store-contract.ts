@@ -13,9 +13,9 @@ import {
   tokenBucket,
 } from "tidegate";
 import { type StoreProtocol, wrapStore } from "tidegate/internal";
+import { eventually } from "tidegate-test-support/eventually";
+import { patient } from "tidegate-test-support/patient";
 import { countedKey } from "../../../packages/tidegate/src/policy/counted-key.ts";
-import { eventually } from "../../support/eventually.ts";
-import { patient } from "../../support/patient.ts";
 import { callsContract } from "./calls-contract.ts";
 import { AGES } from "./contract-policies.ts";
 import { leasesContract } from "./leases-contract.ts";

@@ -5,9 +5,9 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { after, before, describe, test } from "node:test";
 import { calendarWindow, fixedWindow, leakyBucket, slidingWindow, tokenBucket } from "tidegate";
+import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
+import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { createPolicy } from "../../../packages/tidegate/src/policy/policy.ts";
-import { openManualRedis, setRedisClock } from "../../support/manual-redis.ts";
-import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
 
 const POLICIES = {
   bucket: [tokenBucket({ capacity: 20, refill: "10/s" })],

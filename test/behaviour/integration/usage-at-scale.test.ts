@@ -5,10 +5,10 @@ import { after, before, describe, test } from "node:test";
 import { createLimiter, fixedWindow, type KeyUsage, type Limiter } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { createClient } from "tidegate-client";
+import { eventually } from "tidegate-test-support/eventually";
+import { patient } from "tidegate-test-support/patient";
+import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { startTestService } from "../../../packages/server/test/service-support.ts";
-import { eventually } from "../../support/eventually.ts";
-import { patient } from "../../support/patient.ts";
-import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
 
 const quota = { limits: [fixedWindow({ limit: 10_000, window: "36500d" })] };
 const requests = Array.from({ length: 20_000 }, (_, index) => ({

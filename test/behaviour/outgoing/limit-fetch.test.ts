@@ -7,8 +7,8 @@ import { describe, type TestContext, test } from "node:test";
 import OpenAI from "openai";
 import { concurrency, createLimiter, type Limiter, tokenBucket } from "tidegate";
 import { type LimitFetchOptions, limitFetch } from "tidegate/fetch";
+import { eventually } from "tidegate-test-support/eventually";
 import { connect, serve } from "../../../packages/client/test/support.ts";
-import { eventually } from "../../support/eventually.ts";
 import { CLIENTS, listen } from "../ai/clients.ts";
 
 const limits = [

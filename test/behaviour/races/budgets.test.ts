@@ -3,10 +3,10 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type Fleet, insist, startFleet } from "../../support/fleet.ts";
-import { type Round, race, runRounds } from "../../support/race.ts";
-import { startRedis, startRedisCluster, withoutRedis } from "../../support/redis-server.ts";
-import { onlyLong } from "../../support/size.ts";
+import { type Fleet, insist, startFleet } from "tidegate-test-support/fleet";
+import { type Round, race, runRounds } from "tidegate-test-support/race";
+import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
+import { onlyLong } from "tidegate-test-support/size";
 import { BUDGETS } from "./policies.ts";
 
 /** After this many reservations the keys change to ones that have room. */

@@ -5,13 +5,17 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { after, before, describe, test } from "node:test";
 import { Cluster } from "ioredis";
-import { askFor, checkAccounts, readAccount } from "../../support/account.ts";
-import { type Fleet, startFleet } from "../../support/fleet.ts";
-import { type Entry, Ledger } from "../../support/ledger.ts";
-import { askSeveral, type Round, race, runRounds } from "../../support/race.ts";
-import { type RedisCluster, startRedisCluster, withoutRedis } from "../../support/redis-server.ts";
-import type { SeededRandom } from "../../support/seeded-random.ts";
-import { onlyLong } from "../../support/size.ts";
+import { askFor, checkAccounts, readAccount } from "tidegate-test-support/account";
+import { type Fleet, startFleet } from "tidegate-test-support/fleet";
+import { type Entry, Ledger } from "tidegate-test-support/ledger";
+import { askSeveral, type Round, race, runRounds } from "tidegate-test-support/race";
+import {
+  type RedisCluster,
+  startRedisCluster,
+  withoutRedis,
+} from "tidegate-test-support/redis-server";
+import type { SeededRandom } from "tidegate-test-support/seeded-random";
+import { onlyLong } from "tidegate-test-support/size";
 import { LIMITS, type PolicyName } from "./policies.ts";
 
 /** After this many groups the keys change to ones that have room. */

@@ -3,10 +3,10 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { insist, startFleet } from "../../support/fleet.ts";
-import { race, runRounds } from "../../support/race.ts";
-import { startRedis, startRedisCluster, withoutRedis } from "../../support/redis-server.ts";
-import { onlyLong } from "../../support/size.ts";
+import { insist, startFleet } from "tidegate-test-support/fleet";
+import { race, runRounds } from "tidegate-test-support/race";
+import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
+import { onlyLong } from "tidegate-test-support/size";
 import { SHARED_UNITS } from "./policies.ts";
 
 const DAY_MS = 86_400_000;

@@ -2,13 +2,13 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { askFor, checkAccounts, readAccount } from "../../support/account.ts";
-import { type Fleet, useFleet } from "../../support/fleet.ts";
-import { type Entry, Ledger } from "../../support/ledger.ts";
-import { type Round, race, runRounds } from "../../support/race.ts";
-import { type RedisServer, withoutRedis } from "../../support/redis-server.ts";
-import type { SeededRandom } from "../../support/seeded-random.ts";
-import { onlyLong } from "../../support/size.ts";
+import { askFor, checkAccounts, readAccount } from "tidegate-test-support/account";
+import { type Fleet, useFleet } from "tidegate-test-support/fleet";
+import { type Entry, Ledger } from "tidegate-test-support/ledger";
+import { type Round, race, runRounds } from "tidegate-test-support/race";
+import { type RedisServer, withoutRedis } from "tidegate-test-support/redis-server";
+import type { SeededRandom } from "tidegate-test-support/seeded-random";
+import { onlyLong } from "tidegate-test-support/size";
 import { LIMITS, type PolicyName } from "./policies.ts";
 
 /** After this many groups the keys change, so that some groups always have room and others have none. */

@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { eventually } from "../../support/eventually.ts";
-import { FLEET_SIZE, type Fleet, useFleet } from "../../support/fleet.ts";
-import { type RedisServer, withoutRedis } from "../../support/redis-server.ts";
-import { onlyLong } from "../../support/size.ts";
-import { nowMs } from "../../support/units-in-redis.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { FLEET_SIZE, type Fleet, useFleet } from "tidegate-test-support/fleet";
+import { type RedisServer, withoutRedis } from "tidegate-test-support/redis-server";
+import { onlyLong } from "tidegate-test-support/size";
+import { nowMs } from "tidegate-test-support/units-in-redis";
 import { LIMITS, TTL_MS } from "./policies.ts";
 
 const guarded = { policy: "guarded", key: "work" };

@@ -2,15 +2,15 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { askFor, checkAccounts, readAccount } from "../../support/account.ts";
-import { eventually } from "../../support/eventually.ts";
-import { FLEET_SIZE, type Fleet, insist, useFleet } from "../../support/fleet.ts";
-import { Holds } from "../../support/holds.ts";
-import { Ledger } from "../../support/ledger.ts";
-import { race, runRounds } from "../../support/race.ts";
-import { type RedisServer, withoutRedis } from "../../support/redis-server.ts";
-import { onlyLong } from "../../support/size.ts";
-import { unitsInRedis } from "../../support/units-in-redis.ts";
+import { askFor, checkAccounts, readAccount } from "tidegate-test-support/account";
+import { eventually } from "tidegate-test-support/eventually";
+import { FLEET_SIZE, type Fleet, insist, useFleet } from "tidegate-test-support/fleet";
+import { Holds } from "tidegate-test-support/holds";
+import { Ledger } from "tidegate-test-support/ledger";
+import { race, runRounds } from "tidegate-test-support/race";
+import { type RedisServer, withoutRedis } from "tidegate-test-support/redis-server";
+import { onlyLong } from "tidegate-test-support/size";
+import { unitsInRedis } from "tidegate-test-support/units-in-redis";
 import { LIMITS, TTL_MS } from "./policies.ts";
 
 /** Adds up the unexpired permits that Redis holds. */

@@ -3,14 +3,14 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { askFor, checkAccounts } from "../../support/account.ts";
-import { FLEET_SIZE, type Fleet, useFleet } from "../../support/fleet.ts";
-import { type Entry, Ledger } from "../../support/ledger.ts";
-import { askSeveral, race, runRounds } from "../../support/race.ts";
-import { type RedisServer, withoutRedis } from "../../support/redis-server.ts";
-import type { SeededRandom } from "../../support/seeded-random.ts";
-import { onlyLong } from "../../support/size.ts";
-import { unitsInRedis } from "../../support/units-in-redis.ts";
+import { askFor, checkAccounts } from "tidegate-test-support/account";
+import { FLEET_SIZE, type Fleet, useFleet } from "tidegate-test-support/fleet";
+import { type Entry, Ledger } from "tidegate-test-support/ledger";
+import { askSeveral, race, runRounds } from "tidegate-test-support/race";
+import { type RedisServer, withoutRedis } from "tidegate-test-support/redis-server";
+import type { SeededRandom } from "tidegate-test-support/seeded-random";
+import { onlyLong } from "tidegate-test-support/size";
+import { unitsInRedis } from "tidegate-test-support/units-in-redis";
 import { LIMITS, type PolicyName } from "./policies.ts";
 
 /** After this many requests the keys change to ones that have room. */

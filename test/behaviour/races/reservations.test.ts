@@ -2,15 +2,15 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { askFor, checkAccounts, readAccount } from "../../support/account.ts";
-import { eventually } from "../../support/eventually.ts";
-import { FLEET_SIZE, type Fleet, useFleet } from "../../support/fleet.ts";
-import { Ledger } from "../../support/ledger.ts";
-import { type Round, race, runRounds } from "../../support/race.ts";
-import { type RedisServer, withoutRedis } from "../../support/redis-server.ts";
-import type { SeededRandom } from "../../support/seeded-random.ts";
-import { onlyLong } from "../../support/size.ts";
-import { checkEntries, nowMs, unitsInRedis } from "../../support/units-in-redis.ts";
+import { askFor, checkAccounts, readAccount } from "tidegate-test-support/account";
+import { eventually } from "tidegate-test-support/eventually";
+import { FLEET_SIZE, type Fleet, useFleet } from "tidegate-test-support/fleet";
+import { Ledger } from "tidegate-test-support/ledger";
+import { type Round, race, runRounds } from "tidegate-test-support/race";
+import { type RedisServer, withoutRedis } from "tidegate-test-support/redis-server";
+import type { SeededRandom } from "tidegate-test-support/seeded-random";
+import { onlyLong } from "tidegate-test-support/size";
+import { checkEntries, nowMs, unitsInRedis } from "tidegate-test-support/units-in-redis";
 import { LIMITS, type PolicyName } from "./policies.ts";
 
 /** The estimates of a round. */

@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import type { Decision } from "tidegate";
-import { FLEET_SIZE, type Fleet, useFleet } from "../../support/fleet.ts";
-import { withoutRedis } from "../../support/redis-server.ts";
-import { createSeededRandom } from "../../support/seeded-random.ts";
-import { sized } from "../../support/size.ts";
+import { FLEET_SIZE, type Fleet, useFleet } from "tidegate-test-support/fleet";
+import { withoutRedis } from "tidegate-test-support/redis-server";
+import { createSeededRandom } from "tidegate-test-support/seeded-random";
+import { sized } from "tidegate-test-support/size";
 import { QUOTA_UNITS } from "./policies.ts";
 
 describe("thresholds, in 8 processes at once", { skip: withoutRedis }, () => {

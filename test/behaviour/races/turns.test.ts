@@ -2,10 +2,10 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { eventually } from "../../support/eventually.ts";
-import { type Fleet, useFleet } from "../../support/fleet.ts";
-import { type RedisServer, withoutRedis } from "../../support/redis-server.ts";
-import { nowMs } from "../../support/units-in-redis.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { type Fleet, useFleet } from "tidegate-test-support/fleet";
+import { type RedisServer, withoutRedis } from "tidegate-test-support/redis-server";
+import { nowMs } from "tidegate-test-support/units-in-redis";
 import { LIMITS } from "./policies.ts";
 
 /** Later jobs of the busy process. On a busy machine, a waiter may lose its position to some of them. */

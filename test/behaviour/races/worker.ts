@@ -11,9 +11,9 @@ import {
   TidegateError,
 } from "tidegate";
 import { redisStore } from "tidegate/redis";
-import { eventually } from "../../support/eventually.ts";
-import { extendTimeouts, patient } from "../../support/patient.ts";
-import type { Answer, Ask, WorkerCalls } from "../../support/worker-calls.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { extendTimeouts, patient } from "tidegate-test-support/patient";
+import type { Answer, Ask, WorkerCalls } from "tidegate-test-support/worker-calls";
 import { BUDGETS, policies, QUOTAS, SHARED } from "./policies.ts";
 
 process.on("disconnect", () => process.exit());

@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { test } from "node:test";
 import { promisify } from "node:util";
-import { withoutRedis } from "../../support/redis-server.ts";
-import { onlyLong } from "../../support/size.ts";
+import { withoutRedis } from "tidegate-test-support/redis-server";
+import { onlyLong } from "tidegate-test-support/size";
 import { ROOT, read } from "../../tidy/repository-files.ts";
 
 interface FailedSeed {

@@ -2,7 +2,7 @@
 
 import { calendarWindow, fixedWindow, slidingWindow, tokenBucket } from "tidegate";
 import type { Scenario } from "tidegate-simulator";
-import type { SeededRandom } from "../../support/seeded-random.ts";
+import type { SeededRandom } from "tidegate-test-support/seeded-random";
 import { drawNetwork } from "./draw-fault.ts";
 
 export function drawChurn(seed: number, random: SeededRandom): Scenario {

@@ -1,7 +1,7 @@
 // Draws the network and the faults of a scenario.
 
 import type { FaultOptions, NetworkOptions } from "tidegate-simulator";
-import { chance, ratioBetween, type SeededRandom } from "../../support/seeded-random.ts";
+import { chance, ratioBetween, type SeededRandom } from "tidegate-test-support/seeded-random";
 
 /** Draws a network, which loses nothing if it is calm. */
 export function drawNetwork(random: SeededRandom, isCalm: boolean): NetworkOptions {

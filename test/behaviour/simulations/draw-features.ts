@@ -2,7 +2,7 @@
 
 import { adaptive, concurrency, fairShare, type Limit, tokenBucket } from "tidegate";
 import { type ConfigurationOptions, type Scenario, validateScenario } from "tidegate-simulator";
-import { chance, type SeededRandom } from "../../support/seeded-random.ts";
+import { chance, type SeededRandom } from "tidegate-test-support/seeded-random";
 
 /** Leaves out the configurations whose coordination rejects a feature. */
 export function withFeatures(scenario: Scenario, random: SeededRandom): Scenario {

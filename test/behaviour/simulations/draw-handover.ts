@@ -2,7 +2,7 @@
 
 import { calendarWindow, fixedWindow, slidingWindow, tokenBucket } from "tidegate";
 import type { Scenario } from "tidegate-simulator";
-import { ratioBetween, type SeededRandom } from "../../support/seeded-random.ts";
+import { ratioBetween, type SeededRandom } from "tidegate-test-support/seeded-random";
 
 export function drawHandover(seed: number, random: SeededRandom): Scenario {
   const limit = random.between(40, 120);

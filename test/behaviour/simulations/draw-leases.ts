@@ -16,8 +16,8 @@ import {
   type TrafficOptions,
   validateScenario,
 } from "tidegate-simulator";
+import { chance, ratioBetween, type SeededRandom } from "tidegate-test-support/seeded-random";
 import { numbersOf } from "../../../packages/tidegate/test/support/numbers-of.ts";
-import { chance, ratioBetween, type SeededRandom } from "../../support/seeded-random.ts";
 import { drawFault } from "./draw-fault.ts";
 
 /** Nodes use their shares once they have discovered each other. Until then they get hardly any requests. */

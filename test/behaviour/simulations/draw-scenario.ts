@@ -17,13 +17,13 @@ import {
   type TrafficOptions,
   validateScenario,
 } from "tidegate-simulator";
-import { numbersOf } from "../../../packages/tidegate/test/support/numbers-of.ts";
 import {
   chance,
   createSeededRandom,
   ratioBetween,
   type SeededRandom,
-} from "../../support/seeded-random.ts";
+} from "tidegate-test-support/seeded-random";
+import { numbersOf } from "../../../packages/tidegate/test/support/numbers-of.ts";
 import { drawChurn } from "./draw-churn.ts";
 import { drawFault, drawNetwork } from "./draw-fault.ts";
 import { withFeatures } from "./draw-features.ts";

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { SEED } from "../../support/seed.ts";
-import { isRelease, onlyRelease, sized } from "../../support/size.ts";
+import { SEED } from "tidegate-test-support/seed";
+import { isRelease, onlyRelease, sized } from "tidegate-test-support/size";
 import { runSeed } from "./run-seed.ts";
 
 const SEEDS = isRelease ? 500 : sized(100, 8);

@@ -1,8 +1,8 @@
 // Runs one event after the other under traffic. After each, it holds the callers' count against `usage` on every node.
 
 import assert from "node:assert/strict";
-import { eventually } from "../../support/eventually.ts";
-import type { SeededRandom } from "../../support/seeded-random.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import type { SeededRandom } from "tidegate-test-support/seeded-random";
 import { monotonicMs } from "../faults/orders.ts";
 import { type Disturbance, findExcess, type KeyAccount, rangeOf } from "./accounts.ts";
 import {

@@ -2,10 +2,10 @@
 
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
+import { eventually } from "tidegate-test-support/eventually";
+import type { SeededRandom } from "tidegate-test-support/seeded-random";
+import type { TidegateProcess } from "tidegate-test-support/tidegate-process";
 import { adminOf } from "../../../packages/server/test/frontends/admin/support.ts";
-import { eventually } from "../../support/eventually.ts";
-import type { SeededRandom } from "../../support/seeded-random.ts";
-import type { TidegateProcess } from "../../support/tidegate-process.ts";
 import { changeOverride, type SoakEvent } from "./audit.ts";
 import { AUDITED, type Nodes, POSITIONS } from "./nodes.ts";
 import { TOKEN } from "./programs.ts";

@@ -2,8 +2,8 @@
 
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { eventually } from "../../support/eventually.ts";
-import type { TidegateProcess } from "../../support/tidegate-process.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import type { TidegateProcess } from "tidegate-test-support/tidegate-process";
 
 export const MIB = 2 ** 20;
 

@@ -3,14 +3,14 @@
 import { hash } from "node:crypto";
 import { renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { adminOf } from "../../../packages/server/test/frontends/admin/support.ts";
-import { freePort } from "../../support/free-port.ts";
-import { temporaryFolder } from "../../support/temporary-folder.ts";
+import { freePort } from "tidegate-test-support/free-port";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import {
   restartTidegate,
   startDashboard,
   type TidegateProcess,
-} from "../../support/tidegate-process.ts";
+} from "tidegate-test-support/tidegate-process";
+import { adminOf } from "../../../packages/server/test/frontends/admin/support.ts";
 import type { Frontend } from "../combinations/world.ts";
 import { COLLECT_ON_SIGNAL } from "./growth.ts";
 import { type Program, SERVICE, TOKEN } from "./programs.ts";

@@ -1,7 +1,7 @@
 // Pauses and crashes of a PostgreSQL. None of them may lose a count that was committed.
 
-import { startPostgres } from "../../support/postgres-server.ts";
-import type { SeededRandom } from "../../support/seeded-random.ts";
+import { startPostgres } from "tidegate-test-support/postgres-server";
+import type { SeededRandom } from "tidegate-test-support/seeded-random";
 import { pass } from "../faults/run-fault.ts";
 import type { SoakEvent } from "./audit.ts";
 import { type Gauges, MIB } from "./growth.ts";

@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { Agent } from "node:http";
 import { fileURLToPath } from "node:url";
 import { createClient } from "tidegate-client";
+import { TIDEGATE_COMMAND, type TidegateProcess } from "tidegate-test-support/tidegate-process";
 import { createHttpClient } from "../../../packages/server/test/service-support.ts";
-import { TIDEGATE_COMMAND, type TidegateProcess } from "../../support/tidegate-process.ts";
 import { openFrontends } from "../combinations/service-frontends.ts";
 import type { Frontend } from "../combinations/world.ts";
 

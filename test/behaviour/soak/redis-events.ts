@@ -1,10 +1,10 @@
 // Pauses and failovers of a Redis with a replica and a Sentinel.
 
 import assert from "node:assert/strict";
-import { eventually } from "../../support/eventually.ts";
-import { startRedis } from "../../support/redis-server.ts";
-import type { SeededRandom } from "../../support/seeded-random.ts";
-import { startWatched } from "../../support/sentinel.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { startRedis } from "tidegate-test-support/redis-server";
+import type { SeededRandom } from "tidegate-test-support/seeded-random";
+import { startWatched } from "tidegate-test-support/sentinel";
 import { monotonicMs } from "../faults/orders.ts";
 import { pass } from "../faults/run-fault.ts";
 import type { SoakEvent } from "./audit.ts";

@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { withoutRedis } from "../../support/redis-server.ts";
-import { SEED } from "../../support/seed.ts";
-import { onlyLong } from "../../support/size.ts";
+import { withoutRedis } from "tidegate-test-support/redis-server";
+import { SEED } from "tidegate-test-support/seed";
+import { onlyLong } from "tidegate-test-support/size";
 import { soak } from "./soak.ts";
 
 const FRONTENDS = [

@@ -1,7 +1,7 @@
 // The soak: three services or applications under traffic, while random events hit them.
 
 import assert from "node:assert/strict";
-import { createSeededRandom, type SeededRandom } from "../../support/seeded-random.ts";
+import { createSeededRandom, type SeededRandom } from "tidegate-test-support/seeded-random";
 import { monotonicMs } from "../faults/orders.ts";
 import { pass } from "../faults/run-fault.ts";
 import { Auditor, type SoakEvent } from "./audit.ts";

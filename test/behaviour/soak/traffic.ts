@@ -2,9 +2,9 @@
 
 import { randomUUID } from "node:crypto";
 import { isCounted, type Source } from "tidegate";
+import type { SeededRandom } from "tidegate-test-support/seeded-random";
 import type { ReadinessAnswer } from "../../../packages/server/src/node/resources.ts";
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
-import type { SeededRandom } from "../../support/seeded-random.ts";
 import type { Request } from "../combinations/draw-history.ts";
 import type { Frontend } from "../combinations/world.ts";
 import { monotonicMs } from "../faults/orders.ts";

@@ -7,12 +7,12 @@ import { mkdirSync, readdirSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { before, describe, test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { eventually } from "../../support/eventually.ts";
-import { startRedis } from "../../support/redis-server.ts";
-import { SEED } from "../../support/seed.ts";
-import { createSeededRandom } from "../../support/seeded-random.ts";
-import { temporaryFolder } from "../../support/temporary-folder.ts";
-import { TIDEGATE_COMMAND } from "../../support/tidegate-process.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { startRedis } from "tidegate-test-support/redis-server";
+import { SEED } from "tidegate-test-support/seed";
+import { createSeededRandom } from "tidegate-test-support/seeded-random";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { TIDEGATE_COMMAND } from "tidegate-test-support/tidegate-process";
 import { Auditor } from "./audit.ts";
 import { Nodes, POSITIONS } from "./nodes.ts";
 

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { inspect } from "node:util";
 import type { TidegateError } from "tidegate";
-import { eventually } from "../../support/eventually.ts";
+import { eventually } from "tidegate-test-support/eventually";
 import { LIMIT, type Node, PASSWORD, type Scene } from "./scene.ts";
 
 export interface Fault<Effect> {

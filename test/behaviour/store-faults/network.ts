@@ -1,7 +1,7 @@
 // The faults of the network, for every store that has a server.
 
 import type { TestContext } from "node:test";
-import { startFaultProxy } from "../../support/fault-proxy.ts";
+import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import type { Causes } from "./suite.ts";
 
 /**

@@ -1,9 +1,9 @@
 // The faults of a Redis server, whichever client calls it.
 
 import assert from "node:assert/strict";
+import { eventually } from "tidegate-test-support/eventually";
+import type { RedisServer } from "tidegate-test-support/redis-server";
 import { redisKey } from "../../../packages/tidegate/test/support/redis-key.ts";
-import { eventually } from "../../support/eventually.ts";
-import type { RedisServer } from "../../support/redis-server.ts";
 import type { Causes } from "./suite.ts";
 
 export const REDIS_CAUSES = {

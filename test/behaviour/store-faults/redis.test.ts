@@ -3,9 +3,9 @@
 import { cpSync } from "node:fs";
 import { describe, type TestContext } from "node:test";
 import { redisStore } from "tidegate/redis";
-import { startRedis, withoutRedis } from "../../support/redis-server.ts";
-import { onlyLong } from "../../support/size.ts";
-import { temporaryFolder } from "../../support/temporary-folder.ts";
+import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { onlyLong } from "tidegate-test-support/size";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import type { Restore } from "./faults.ts";
 import { NETWORK_CAUSES, startNetwork } from "./network.ts";
 import { REDIS_CAUSES } from "./redis-causes.ts";

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { createLimiter, fixedWindow, type PolicyOptions, type Store, type Warning } from "tidegate";
-import { eventually } from "../../support/eventually.ts";
+import { eventually } from "tidegate-test-support/eventually";
 
 export const LIMIT = 1_000;
 /** Of each store that has one. No warning and no error may contain it. */

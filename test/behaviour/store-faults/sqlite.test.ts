@@ -14,10 +14,10 @@ import {
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { sqliteStore } from "tidegate/sqlite";
+import { onlyLong } from "tidegate-test-support/size";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
 import { COUNTS_FILE } from "../../../packages/tidegate/src/stores/sql/sqlite-files.ts";
-import { onlyLong } from "../../support/size.ts";
-import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { faultSuite } from "./suite.ts";
 
 function start() {

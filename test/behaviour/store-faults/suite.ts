@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { describe, type TestContext, test } from "node:test";
 import type { Store } from "tidegate";
-import { extendTimeouts } from "../../support/patient.ts";
+import { extendTimeouts } from "tidegate-test-support/patient";
 import { read } from "../../tidy/repository-files.ts";
 import { FAULTS, type Fault } from "./faults.ts";
 import { Scene } from "./scene.ts";

@@ -6,15 +6,15 @@ import { describe, test } from "node:test";
 import { createLimiter, type Decision, fixedWindow, type Limiter } from "tidegate";
 import type { InternalTelemetry } from "tidegate/internal";
 import { redisStore } from "tidegate/redis";
+import { eventually } from "tidegate-test-support/eventually";
+import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { onlyLong } from "tidegate-test-support/size";
 import {
   brief,
   createGuardedLimiter,
 } from "../../../packages/tidegate/test/coordination/central/guarded-limiter.ts";
 import { settled } from "../../../packages/tidegate/test/support/manual-timer.ts";
 import { splitId } from "../../../packages/tidegate/test/support/split-id.ts";
-import { eventually } from "../../support/eventually.ts";
-import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
-import { onlyLong } from "../../support/size.ts";
 
 const HOUR_MS = 3_600_000;
 const limits = [fixedWindow({ limit: 100, window: "1h" })];

@@ -3,15 +3,15 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Redis } from "ioredis";
+import { FLOODS, flood } from "tidegate-test-support/floods";
+import { freePort } from "tidegate-test-support/free-port";
+import { onlyLong } from "tidegate-test-support/size";
+import { startTidegate } from "tidegate-test-support/tidegate-process";
 import { hashToken } from "../../../packages/server/src/access/token.ts";
 import {
   createGrpcClient,
   createHttpClient,
 } from "../../../packages/server/test/service-support.ts";
-import { FLOODS, flood } from "../../support/floods.ts";
-import { freePort } from "../../support/free-port.ts";
-import { onlyLong } from "../../support/size.ts";
-import { startTidegate } from "../../support/tidegate-process.ts";
 
 /** Makes the metrics show the peak of the resident memory in place of its current size. */
 const SHOW_PEAK = `const usage = process.memoryUsage;

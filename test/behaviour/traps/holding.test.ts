@@ -6,11 +6,11 @@ import { test } from "node:test";
 import { concurrency, createLimiter, fixedWindow, type Settlement, TidegateError } from "tidegate";
 import { unwrapStore, wrapStore } from "tidegate/internal";
 import { redisStore } from "tidegate/redis";
+import { eventually } from "tidegate-test-support/eventually";
+import { patient } from "tidegate-test-support/patient";
+import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts";
 import { splitId } from "../../../packages/tidegate/test/support/split-id.ts";
-import { eventually } from "../../support/eventually.ts";
-import { patient } from "../../support/patient.ts";
-import { startRedis, withoutRedis } from "../../support/redis-server.ts";
 import { ALGORITHMS, inEveryWorld } from "./worlds.ts";
 
 const request = { policy: "api", key: "k" };

@@ -10,23 +10,23 @@ import { createClient } from "redis";
 import { createLimiter, fixedWindow, slidingLog, type Warning } from "tidegate";
 import { unwrapStore } from "tidegate/internal";
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
+import { eventually } from "tidegate-test-support/eventually";
+import { startFaultProxy } from "tidegate-test-support/fault-proxy";
+import { extendTimeouts, patient } from "tidegate-test-support/patient";
+import {
+  type RedisServer,
+  startRedis,
+  startRedisCluster,
+  withoutRedis,
+} from "tidegate-test-support/redis-server";
+import { startWatched } from "tidegate-test-support/sentinel";
+import { onlyLong } from "tidegate-test-support/size";
 import { parseRedisUrl } from "../../../packages/tidegate/src/options/redis-url.ts";
 import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
 import { followSentinels } from "../../../packages/tidegate/src/stores/redis/sentinels.ts";
 import { createManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
 import { createManualTimer } from "../../../packages/tidegate/test/support/manual-timer.ts";
 import { redisKey } from "../../../packages/tidegate/test/support/redis-key.ts";
-import { eventually } from "../../support/eventually.ts";
-import { startFaultProxy } from "../../support/fault-proxy.ts";
-import { extendTimeouts, patient } from "../../support/patient.ts";
-import {
-  type RedisServer,
-  startRedis,
-  startRedisCluster,
-  withoutRedis,
-} from "../../support/redis-server.ts";
-import { startWatched } from "../../support/sentinel.ts";
-import { onlyLong } from "../../support/size.ts";
 
 after(extendTimeouts());
 

@@ -8,10 +8,10 @@ import { Redis } from "ioredis";
 import { createClient } from "redis";
 import { createLimiter, fixedWindow, type Warning } from "tidegate";
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
-import { eventually } from "../../support/eventually.ts";
-import { freePort } from "../../support/free-port.ts";
-import { startRedis, startRedisCluster, withoutRedis } from "../../support/redis-server.ts";
-import { onlyLong } from "../../support/size.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { freePort } from "tidegate-test-support/free-port";
+import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
+import { onlyLong } from "tidegate-test-support/size";
 
 const limits = [fixedWindow({ limit: 100, window: "36500d" })];
 const request = { policy: "api", key: "a" };

@@ -16,13 +16,13 @@ import {
   tokenBucket,
 } from "tidegate";
 import { InMemory, type StoreProtocol, shareStore, wrapStore } from "tidegate/internal";
+import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
+import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts";
 import {
   createServerClock,
   type ManualClock,
 } from "../../../packages/tidegate/test/support/manual-clock.ts";
-import { openManualRedis, setRedisClock } from "../../support/manual-redis.ts";
-import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
 
 /** A store and its clock. */
 export interface World {

@@ -7,12 +7,12 @@ import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { startService } from "tidegate-server";
+import { freePort } from "tidegate-test-support/free-port";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { restartTidegate, startTidegate } from "tidegate-test-support/tidegate-process";
 import { loadConfiguration } from "../../../packages/server/src/configuration.ts";
 import { accepted } from "../../../packages/server/test/config/support.ts";
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
-import { freePort } from "../../support/free-port.ts";
-import { temporaryFolder } from "../../support/temporary-folder.ts";
-import { restartTidegate, startTidegate } from "../../support/tidegate-process.ts";
 import { ROOT } from "../../tidy/repository-files.ts";
 import { startProxies } from "./proxies.ts";
 

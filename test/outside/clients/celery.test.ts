@@ -6,10 +6,10 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { test } from "node:test";
 import { createClient } from "tidegate-client";
-import { eventually } from "../../support/eventually.ts";
-import { followPage } from "../../support/follow-page.ts";
-import { startRedis } from "../../support/redis-server.ts";
-import { onlyRelease } from "../../support/size.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { followPage } from "tidegate-test-support/follow-page";
+import { startRedis } from "tidegate-test-support/redis-server";
+import { onlyRelease } from "tidegate-test-support/size";
 import { ROOT } from "../../tidy/repository-files.ts";
 
 const PACKAGES = "celery==5.7.0 dramatiq==2.2.1 redis==8.2.1 requests==2.34.2";

@@ -5,8 +5,8 @@ import { execFileSync, spawn } from "node:child_process";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
-import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 const here = (name: string) => fileURLToPath(new URL(name, import.meta.url));
 

@@ -4,9 +4,9 @@ import assert from "node:assert/strict";
 import { symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { followPage } from "../../support/follow-page.ts";
-import { runInModule } from "../../support/go.ts";
-import { startTidegate } from "../../support/tidegate-process.ts";
+import { followPage } from "tidegate-test-support/follow-page";
+import { runInModule } from "tidegate-test-support/go";
+import { startTidegate } from "tidegate-test-support/tidegate-process";
 import { ROOT } from "../../tidy/repository-files.ts";
 
 const CONFIGURATION = `

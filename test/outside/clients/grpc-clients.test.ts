@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { after, before, test } from "node:test";
-import { startTidegate, type TidegateProcess } from "../../support/tidegate-process.ts";
+import { startTidegate, type TidegateProcess } from "tidegate-test-support/tidegate-process";
 
 const CONFIGURATION = `
 policies:

@@ -4,9 +4,9 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { test } from "node:test";
+import { startTidegate } from "tidegate-test-support/tidegate-process";
 import { PROTO_FILE, protobuf } from "../../../packages/server/test/service-support.ts";
 import { countedKey } from "../../../packages/tidegate/src/policy/counted-key.ts";
-import { startTidegate } from "../../support/tidegate-process.ts";
 
 const CONFIGURATION = `
 policies:

@@ -6,9 +6,9 @@ import { cpSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { promisify } from "node:util";
-import { codeBlocks } from "../../support/code-blocks.ts";
-import { temporaryFolder } from "../../support/temporary-folder.ts";
-import { startTidegate } from "../../support/tidegate-process.ts";
+import { codeBlocks } from "tidegate-test-support/code-blocks";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { startTidegate } from "tidegate-test-support/tidegate-process";
 
 const YAML =
   "policies: { login: { limits: [{ algorithm: token-bucket, capacity: 1, refill: 1/1d }] } }";

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { followPage } from "../../support/follow-page.ts";
+import { followPage } from "tidegate-test-support/follow-page";
 import { PYTHON } from "./drivers.ts";
 
 const python = PYTHON.map((word) => `'${word}'`).join(" ");

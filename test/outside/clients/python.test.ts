@@ -7,10 +7,10 @@ import { symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { after, describe, test } from "node:test";
 import { promisify } from "node:util";
-import { eventually } from "../../support/eventually.ts";
-import { followPage } from "../../support/follow-page.ts";
-import { freePort } from "../../support/free-port.ts";
-import { startTidegate } from "../../support/tidegate-process.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { followPage } from "tidegate-test-support/follow-page";
+import { freePort } from "tidegate-test-support/free-port";
+import { startTidegate } from "tidegate-test-support/tidegate-process";
 import { ROOT } from "../../tidy/repository-files.ts";
 import { PYTHON } from "./drivers.ts";
 

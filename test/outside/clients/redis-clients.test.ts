@@ -7,10 +7,10 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { before, test } from "node:test";
 import { promisify } from "node:util";
-import { codeBlocks } from "../../support/code-blocks.ts";
-import { freePort } from "../../support/free-port.ts";
-import { temporaryFolder } from "../../support/temporary-folder.ts";
-import { startTidegate } from "../../support/tidegate-process.ts";
+import { codeBlocks } from "tidegate-test-support/code-blocks";
+import { freePort } from "tidegate-test-support/free-port";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { startTidegate } from "tidegate-test-support/tidegate-process";
 
 const TOKEN = "a-token-for-the-redis-clients";
 const HASH = createHash("sha256").update(TOKEN).digest("hex");

@@ -14,7 +14,7 @@ import {
   slidingLog,
   tokenBucket,
 } from "tidegate";
-import { startRedis } from "../../support/redis-server.ts";
+import { startRedis } from "tidegate-test-support/redis-server";
 import {
   ADA,
   elapsed,
@@ -25,7 +25,7 @@ import {
   START_MS,
   sharedLimiterOf,
   usePackages,
-} from "../../support/side-by-side.ts";
+} from "tidegate-test-support/side-by-side";
 
 const require = usePackages("bottleneck@2.19.5");
 const row = rowsOf("docs/coming-from/bottleneck.md");

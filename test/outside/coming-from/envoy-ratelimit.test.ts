@@ -5,12 +5,12 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { eventually } from "tidegate-test-support/eventually";
+import { freePort } from "tidegate-test-support/free-port";
+import { startRedis } from "tidegate-test-support/redis-server";
+import { inTurn } from "tidegate-test-support/side-by-side";
 import { startRatelimit } from "../../../packages/server/test/cli/ratelimit-support.ts";
 import { readSeries } from "../../../packages/server/test/telemetry/read-series.ts";
-import { eventually } from "../../support/eventually.ts";
-import { freePort } from "../../support/free-port.ts";
-import { startRedis } from "../../support/redis-server.ts";
-import { inTurn } from "../../support/side-by-side.ts";
 
 const SECONDS = {
   second: 1,

@@ -1,9 +1,9 @@
 // Runs the rows of docs/coming-from/httprate.md beside httprate.
 
 import { test } from "node:test";
-import { followPage } from "../../support/follow-page.ts";
-import { runInModule } from "../../support/go.ts";
-import { startTidegate } from "../../support/tidegate-process.ts";
+import { followPage } from "tidegate-test-support/follow-page";
+import { runInModule } from "tidegate-test-support/go";
+import { startTidegate } from "tidegate-test-support/tidegate-process";
 
 const MORE = `
   brief: { limits: [{ algorithm: sliding-window, limit: 2, window: 1s }] }

@@ -4,8 +4,8 @@ import { execFile } from "node:child_process";
 import { join } from "node:path";
 import { test } from "node:test";
 import { promisify } from "node:util";
-import { followPage } from "../../support/follow-page.ts";
-import { startTidegate } from "../../support/tidegate-process.ts";
+import { followPage } from "tidegate-test-support/follow-page";
+import { startTidegate } from "tidegate-test-support/tidegate-process";
 import { PYTHON } from "../clients/drivers.ts";
 
 const MORE = `

@@ -3,9 +3,8 @@
 import assert from "node:assert/strict";
 import { after, before, beforeEach, type TestContext } from "node:test";
 import { fixedWindow, type Limit, slidingWindow, tokenBucket } from "tidegate";
-import { settled } from "../../../packages/tidegate/test/support/manual-timer.ts";
-import { freePort } from "../../support/free-port.ts";
-import { type RedisServer, startRedis } from "../../support/redis-server.ts";
+import { freePort } from "tidegate-test-support/free-port";
+import { type RedisServer, startRedis } from "tidegate-test-support/redis-server";
 import {
   ADA,
   fakeDate,
@@ -14,7 +13,8 @@ import {
   rowsOf,
   sharedLimiterOf,
   usePackages,
-} from "../../support/side-by-side.ts";
+} from "tidegate-test-support/side-by-side";
+import { settled } from "../../../packages/tidegate/test/support/manual-timer.ts";
 import { startRestFront, TOKEN } from "../runtimes/rest-front.ts";
 
 const require = usePackages("@upstash/ratelimit@2.2.3", "@upstash/redis@1.41.1");

@@ -4,12 +4,12 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";
-import { eventually } from "../../support/eventually.ts";
-import { followPage } from "../../support/follow-page.ts";
-import { freePort } from "../../support/free-port.ts";
-import { packPackages } from "../../support/packed.ts";
-import { startRedis } from "../../support/redis-server.ts";
-import { onlyRelease } from "../../support/size.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { followPage } from "tidegate-test-support/follow-page";
+import { freePort } from "tidegate-test-support/free-port";
+import { packPackages } from "tidegate-test-support/packed";
+import { startRedis } from "tidegate-test-support/redis-server";
+import { onlyRelease } from "tidegate-test-support/size";
 import { ROOT } from "../../tidy/repository-files.ts";
 import { openDashboard, press, save, see, visit } from "./dashboard-browser.ts";
 

@@ -9,10 +9,10 @@ import { promisify } from "node:util";
 import { createLimiter, tokenBucket } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { joinDashboard } from "tidegate-dashboard-agent";
-import { eventually } from "../../support/eventually.ts";
-import { freePort } from "../../support/free-port.ts";
-import { startRedis } from "../../support/redis-server.ts";
-import { TIDEGATE_COMMAND } from "../../support/tidegate-process.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { freePort } from "tidegate-test-support/free-port";
+import { startRedis } from "tidegate-test-support/redis-server";
+import { TIDEGATE_COMMAND } from "tidegate-test-support/tidegate-process";
 import { assertUsable, openDashboard, press, save, see, visit } from "./dashboard-browser.ts";
 
 const PAGE = readFileSync(new URL("../../../docs/dashboard.md", import.meta.url), "utf8");

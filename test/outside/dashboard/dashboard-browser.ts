@@ -5,8 +5,8 @@ import assert from "node:assert/strict";
 import { after, type TestContext } from "node:test";
 import axe from "axe-core";
 import type { Locator, Page } from "playwright-core";
-import { launchChromium } from "../../support/launch-chromium.ts";
-import { startTidegate, type TidegateProcess } from "../../support/tidegate-process.ts";
+import { launchChromium } from "tidegate-test-support/launch-chromium";
+import { startTidegate, type TidegateProcess } from "tidegate-test-support/tidegate-process";
 
 /** No unit comes back during a test. */
 export const POLICIES = `

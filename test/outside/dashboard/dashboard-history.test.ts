@@ -5,11 +5,11 @@ import { createHash } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { type TestContext, test } from "node:test";
 import type { Page } from "playwright-core";
+import { eventually } from "tidegate-test-support/eventually";
+import { startFaultProxy } from "tidegate-test-support/fault-proxy";
+import { extendTimeouts } from "tidegate-test-support/patient";
+import { startRedis } from "tidegate-test-support/redis-server";
 import { at, createClock, startRecording } from "../../../packages/control/test/history/support.ts";
-import { eventually } from "../../support/eventually.ts";
-import { startFaultProxy } from "../../support/fault-proxy.ts";
-import { extendTimeouts } from "../../support/patient.ts";
-import { startRedis } from "../../support/redis-server.ts";
 import {
   admin,
   assertUsable,

@@ -5,9 +5,9 @@ import { createHash } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
 import type { Locator } from "playwright-core";
+import { eventually } from "tidegate-test-support/eventually";
+import type { TidegateProcess } from "tidegate-test-support/tidegate-process";
 import type { OverridePage, PolicyList } from "../../../packages/server/src/node/resources.ts";
-import { eventually } from "../../support/eventually.ts";
-import type { TidegateProcess } from "../../support/tidegate-process.ts";
 import {
   admin,
   assertUsable,

@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { test } from "node:test";
+import { TIDEGATE_COMMAND } from "tidegate-test-support/tidegate-process";
 import { parse } from "yaml";
-import { TIDEGATE_COMMAND } from "../../support/tidegate-process.ts";
 import { ROOT, read } from "../../tidy/repository-files.ts";
 
 interface Service {

@@ -7,13 +7,13 @@ import { once } from "node:events";
 import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { codeBlocks } from "tidegate-test-support/code-blocks";
+import { assertServesDashboard } from "tidegate-test-support/dashboard-files";
+import { eventually } from "tidegate-test-support/eventually";
+import { startRedis } from "tidegate-test-support/redis-server";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { parse } from "yaml";
 import { createGrpcClient } from "../../../packages/server/test/service-support.ts";
-import { codeBlocks } from "../../support/code-blocks.ts";
-import { assertServesDashboard } from "../../support/dashboard-files.ts";
-import { eventually } from "../../support/eventually.ts";
-import { startRedis } from "../../support/redis-server.ts";
-import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { buildImage, REPOSITORY } from "./image-build.ts";
 import { type ContainerOptions, enterOwnNetwork, startContainer } from "./image-container.ts";
 

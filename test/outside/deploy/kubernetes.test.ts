@@ -4,9 +4,9 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
+import { startTidegate, TIDEGATE_COMMAND } from "tidegate-test-support/tidegate-process";
 import { parse, parseAllDocuments } from "yaml";
 import { inDirectory } from "../../../packages/server/test/config/support.ts";
-import { startTidegate, TIDEGATE_COMMAND } from "../../support/tidegate-process.ts";
 import { ROOT, read } from "../../tidy/repository-files.ts";
 import { brokenReferences, type KubernetesObject } from "./kubernetes-references.ts";
 

@@ -4,9 +4,9 @@ import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { eventually } from "tidegate-test-support/eventually";
+import { freePort } from "tidegate-test-support/free-port";
 import { parse, stringify } from "yaml";
-import { eventually } from "../../support/eventually.ts";
-import { freePort } from "../../support/free-port.ts";
 import { ROOT, read } from "../../tidy/repository-files.ts";
 
 interface Panel {

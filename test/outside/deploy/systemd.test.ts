@@ -14,9 +14,9 @@ import {
 import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { codeBlocks } from "../../support/code-blocks.ts";
-import { temporaryFolder } from "../../support/temporary-folder.ts";
-import { Terminal } from "../../support/terminal.ts";
+import { codeBlocks } from "tidegate-test-support/code-blocks";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { Terminal } from "tidegate-test-support/terminal";
 import { ROOT } from "../../tidy/repository-files.ts";
 
 const UNIT = fileURLToPath(new URL("../../../deploy/tidegate.service", import.meta.url));

@@ -6,12 +6,12 @@ import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import type { Page } from "playwright-core";
-import { eventually } from "../../support/eventually.ts";
-import { followPage } from "../../support/follow-page.ts";
-import { packPackages } from "../../support/packed.ts";
-import { startRedis } from "../../support/redis-server.ts";
-import { onlyRelease } from "../../support/size.ts";
-import { Terminal } from "../../support/terminal.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { followPage } from "tidegate-test-support/follow-page";
+import { packPackages } from "tidegate-test-support/packed";
+import { startRedis } from "tidegate-test-support/redis-server";
+import { onlyRelease } from "tidegate-test-support/size";
+import { Terminal } from "tidegate-test-support/terminal";
 import { ROOT } from "../../tidy/repository-files.ts";
 import { browser } from "../dashboard/dashboard-browser.ts";
 

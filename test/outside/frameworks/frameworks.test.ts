@@ -6,10 +6,10 @@ import { spawnSync } from "node:child_process";
 import { cpSync, mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { codeBlocks } from "../../support/code-blocks.ts";
-import { userEnvironment } from "../../support/packed.ts";
-import { onlyRelease } from "../../support/size.ts";
-import { temporaryFolder } from "../../support/temporary-folder.ts";
+import { codeBlocks } from "tidegate-test-support/code-blocks";
+import { userEnvironment } from "tidegate-test-support/packed";
+import { onlyRelease } from "tidegate-test-support/size";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { ROOT, read } from "../../tidy/repository-files.ts";
 
 const OLDEST = {

@@ -5,12 +5,12 @@ import { copyFileSync, symlinkSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { codeBlocks } from "../../support/code-blocks.ts";
-import { eventually } from "../../support/eventually.ts";
-import { followPage } from "../../support/follow-page.ts";
-import { freePort } from "../../support/free-port.ts";
-import { type RedisServer, startRedis } from "../../support/redis-server.ts";
-import { Terminal } from "../../support/terminal.ts";
+import { codeBlocks } from "tidegate-test-support/code-blocks";
+import { eventually } from "tidegate-test-support/eventually";
+import { followPage } from "tidegate-test-support/follow-page";
+import { freePort } from "tidegate-test-support/free-port";
+import { type RedisServer, startRedis } from "tidegate-test-support/redis-server";
+import { Terminal } from "tidegate-test-support/terminal";
 import { ROOT } from "../../tidy/repository-files.ts";
 import { watchApplication } from "./watch-application.ts";
 

@@ -7,9 +7,9 @@ import { gossip, httpTransport } from "tidegate/gossip";
 import { type OpenTelemetryMeter, openTelemetry } from "tidegate/opentelemetry";
 import { redisStore } from "tidegate/redis";
 import { createClient, localFallback } from "tidegate-client";
-import { eventually } from "../../support/eventually.ts";
-import { freePort } from "../../support/free-port.ts";
-import { temporaryFolder } from "../../support/temporary-folder.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { freePort } from "tidegate-test-support/free-port";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { read } from "../../tidy/repository-files.ts";
 import { alerts, fillIn, panels, startPrometheus, variables } from "../deploy/prometheus.ts";
 

@@ -7,10 +7,10 @@ import { mkdirSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { after, test } from "node:test";
-import { eventually } from "../../support/eventually.ts";
-import { runInModule } from "../../support/go.ts";
-import { temporaryFolder } from "../../support/temporary-folder.ts";
-import { startTidegate } from "../../support/tidegate-process.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { runInModule } from "tidegate-test-support/go";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { startTidegate } from "tidegate-test-support/tidegate-process";
 import { compare, POLICIES } from "./compare.ts";
 import { startUpstream } from "./upstream.ts";
 

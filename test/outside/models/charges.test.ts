@@ -9,8 +9,8 @@ import { after, before, describe, it, type TestContext } from "node:test";
 import OpenAI from "openai";
 import { calendarWindow, concurrency, createLimiter, manualClock, tokenBucket } from "tidegate";
 import { type BudgetOptions, limitModelFetch } from "tidegate/ai";
+import { eventually } from "tidegate-test-support/eventually";
 import { type Client, type Connect, listen, model } from "../../behaviour/ai/clients.ts";
-import { eventually } from "../../support/eventually.ts";
 import { FOR_BOTH, FOR_OLLAMA, require } from "./clients.ts";
 import {
   type LlamaCpp,

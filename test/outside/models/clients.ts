@@ -1,6 +1,7 @@
 // The clients of the short tests, and those that only a real server can answer.
 
 import { limitModelFetch } from "tidegate/ai";
+import { usePackages } from "tidegate-test-support/side-by-side";
 import {
   aiSdk,
   CLIENTS,
@@ -9,7 +10,6 @@ import {
   MAX_TOKENS,
   model,
 } from "../../behaviour/ai/clients.ts";
-import { usePackages } from "../../support/side-by-side.ts";
 
 export const require = usePackages(
   "ollama@0.6.4",

@@ -5,9 +5,9 @@ import assert from "node:assert/strict";
 import { execFileSync, type SpawnOptions, spawn } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { eventually } from "../../support/eventually.ts";
-import { freePort } from "../../support/free-port.ts";
-import { temporaryFolder } from "../../support/temporary-folder.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { freePort } from "tidegate-test-support/free-port";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 
 export const MODEL = "tiny";
 

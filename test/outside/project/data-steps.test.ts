@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { eventually } from "../../support/eventually.ts";
-import { followPage } from "../../support/follow-page.ts";
-import type { Terminal } from "../../support/terminal.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { followPage } from "tidegate-test-support/follow-page";
+import type { Terminal } from "tidegate-test-support/terminal";
 
 const STORE = "store: redis://127.0.0.1:6379\n";
 /** The terminal replaces the value of an option only if it is in quotes. */

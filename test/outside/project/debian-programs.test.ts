@@ -6,7 +6,7 @@ import { createHash } from "node:crypto";
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
-import { temporaryFolder } from "../../support/temporary-folder.ts";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 
 const { downloadPrograms } = await import(
   new URL("../../../scripts/programs/debian-programs.mjs", import.meta.url).href

@@ -16,10 +16,10 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { assertServesDashboard } from "../../support/dashboard-files.ts";
-import { eventually } from "../../support/eventually.ts";
-import { freePort } from "../../support/free-port.ts";
-import { userEnvironment } from "../../support/packed.ts";
+import { assertServesDashboard } from "tidegate-test-support/dashboard-files";
+import { eventually } from "tidegate-test-support/eventually";
+import { freePort } from "tidegate-test-support/free-port";
+import { userEnvironment } from "tidegate-test-support/packed";
 import { allFiles, ROOT, read } from "../../tidy/repository-files.ts";
 
 const clone = mkdtempSync(join(tmpdir(), "tidegate first start "));

@@ -2,12 +2,12 @@
 
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { codeBlocks } from "../../support/code-blocks.ts";
-import { eventually } from "../../support/eventually.ts";
-import { followPage } from "../../support/follow-page.ts";
-import { startPostgres } from "../../support/postgres-server.ts";
-import { startRedis } from "../../support/redis-server.ts";
-import { Terminal } from "../../support/terminal.ts";
+import { codeBlocks } from "tidegate-test-support/code-blocks";
+import { eventually } from "tidegate-test-support/eventually";
+import { followPage } from "tidegate-test-support/follow-page";
+import { startPostgres } from "tidegate-test-support/postgres-server";
+import { startRedis } from "tidegate-test-support/redis-server";
+import { Terminal } from "tidegate-test-support/terminal";
 import { read } from "../../tidy/repository-files.ts";
 
 const NEST_MAIN = `

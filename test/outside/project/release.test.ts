@@ -11,11 +11,11 @@ import { join } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { after, before, test } from "node:test";
 import { promisify } from "node:util";
+import { codeBlocks } from "tidegate-test-support/code-blocks";
+import { PACKAGES, userEnvironment } from "tidegate-test-support/packed";
+import { onlyRelease } from "tidegate-test-support/size";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { parse } from "yaml";
-import { codeBlocks } from "../../support/code-blocks.ts";
-import { PACKAGES, userEnvironment } from "../../support/packed.ts";
-import { onlyRelease } from "../../support/size.ts";
-import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { allFiles, ROOT, read } from "../../tidy/repository-files.ts";
 
 const { version: FORMER } = JSON.parse(read("package.json"));

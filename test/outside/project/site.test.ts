@@ -9,9 +9,9 @@ import { join } from "node:path";
 import { after, type TestContext, test } from "node:test";
 import express from "express";
 import type { Page } from "playwright-core";
-import { codeBlocks } from "../../support/code-blocks.ts";
-import { eventually } from "../../support/eventually.ts";
-import { temporaryFolder } from "../../support/temporary-folder.ts";
+import { codeBlocks } from "tidegate-test-support/code-blocks";
+import { eventually } from "tidegate-test-support/eventually";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { allFiles, ROOT, read } from "../../tidy/repository-files.ts";
 import { browser } from "../dashboard/dashboard-browser.ts";
 

@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { eventually } from "../../support/eventually.ts";
-import { followPage } from "../../support/follow-page.ts";
-import { startRedis } from "../../support/redis-server.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { followPage } from "tidegate-test-support/follow-page";
+import { startRedis } from "tidegate-test-support/redis-server";
 import { read } from "../../tidy/repository-files.ts";
 
 test("npm start prints the banner, and answers curl and grpcurl", () =>

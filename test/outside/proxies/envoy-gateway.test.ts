@@ -4,14 +4,14 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type TestContext, test } from "node:test";
 import { parseDuration } from "tidegate/internal/options";
+import { codeBlocks } from "tidegate-test-support/code-blocks";
+import { eventually } from "tidegate-test-support/eventually";
+import { freePort } from "tidegate-test-support/free-port";
+import { startRedis } from "tidegate-test-support/redis-server";
+import { startTidegate } from "tidegate-test-support/tidegate-process";
 import { parse } from "yaml";
 import { startRatelimit } from "../../../packages/server/test/cli/ratelimit-support.ts";
 import { requestOf } from "../../../packages/server/test/frontends/envoy/support.ts";
-import { codeBlocks } from "../../support/code-blocks.ts";
-import { eventually } from "../../support/eventually.ts";
-import { freePort } from "../../support/free-port.ts";
-import { startRedis } from "../../support/redis-server.ts";
-import { startTidegate } from "../../support/tidegate-process.ts";
 import { read } from "../../tidy/repository-files.ts";
 import {
   actionsOf,

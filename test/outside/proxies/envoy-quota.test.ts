@@ -6,12 +6,12 @@ import { hash } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { test } from "node:test";
 import { promisify } from "node:util";
+import { codeBlocks } from "tidegate-test-support/code-blocks";
+import { eventually } from "tidegate-test-support/eventually";
+import { freePort } from "tidegate-test-support/free-port";
+import { startRedis } from "tidegate-test-support/redis-server";
+import { startTidegate } from "tidegate-test-support/tidegate-process";
 import { parse } from "yaml";
-import { codeBlocks } from "../../support/code-blocks.ts";
-import { eventually } from "../../support/eventually.ts";
-import { freePort } from "../../support/free-port.ts";
-import { startRedis } from "../../support/redis-server.ts";
-import { startTidegate } from "../../support/tidegate-process.ts";
 import { type EnvoyProcess, spawnEnvoy } from "./envoy-process.ts";
 import { startQuotaEnvoy, sumOfMetric } from "./quota-envoy.ts";
 

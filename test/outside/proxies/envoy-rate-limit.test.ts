@@ -9,6 +9,12 @@ import { createServer as createHttp2Server } from "node:http2";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { promisify } from "node:util";
+import { codeBlocks } from "tidegate-test-support/code-blocks";
+import { eventually } from "tidegate-test-support/eventually";
+import { startFaultProxy } from "tidegate-test-support/fault-proxy";
+import { freePort } from "tidegate-test-support/free-port";
+import { startRedis } from "tidegate-test-support/redis-server";
+import { startTidegate, type TidegateProcess } from "tidegate-test-support/tidegate-process";
 import { parse } from "yaml";
 import { hashToken } from "../../../packages/server/src/access/token.ts";
 import {
@@ -16,12 +22,6 @@ import {
   startRatelimit,
 } from "../../../packages/server/test/cli/ratelimit-support.ts";
 import { writeFiles } from "../../../packages/server/test/frontends/envoy/support.ts";
-import { codeBlocks } from "../../support/code-blocks.ts";
-import { eventually } from "../../support/eventually.ts";
-import { startFaultProxy } from "../../support/fault-proxy.ts";
-import { freePort } from "../../support/free-port.ts";
-import { startRedis } from "../../support/redis-server.ts";
-import { startTidegate, type TidegateProcess } from "../../support/tidegate-process.ts";
 import { type EnvoyProcess, spawnEnvoy, startEnvoy, typed } from "./envoy-process.ts";
 
 const block = (start: string) =>

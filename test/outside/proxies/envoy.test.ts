@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
+import { eventually } from "tidegate-test-support/eventually";
+import { startTidegate, type TidegateProcess } from "tidegate-test-support/tidegate-process";
 import { createGrpcClient } from "../../../packages/server/test/service-support.ts";
-import { eventually } from "../../support/eventually.ts";
-import { startTidegate, type TidegateProcess } from "../../support/tidegate-process.ts";
 import { type EnvoyOptions, type EnvoyProcess, startEnvoy } from "./envoy-process.ts";
 
 const CONFIGURATION = `

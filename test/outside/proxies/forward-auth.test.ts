@@ -11,14 +11,14 @@ import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { type TestContext, test } from "node:test";
 import { promisify } from "node:util";
+import { parseCodeBlocks } from "tidegate-test-support/code-blocks";
+import { eventually } from "tidegate-test-support/eventually";
+import { freePort } from "tidegate-test-support/free-port";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { WebSocketServer } from "ws";
 import { hashToken } from "../../../packages/server/src/access/token.ts";
 import { accepted, load } from "../../../packages/server/test/config/support.ts";
 import { startTestService } from "../../../packages/server/test/service-support.ts";
-import { parseCodeBlocks } from "../../support/code-blocks.ts";
-import { eventually } from "../../support/eventually.ts";
-import { freePort } from "../../support/free-port.ts";
-import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 const PAGE = readFileSync(new URL("../../../docs/forward-auth.md", import.meta.url), "utf8");
 const PROXIES = [

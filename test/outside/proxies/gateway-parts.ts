@@ -7,7 +7,7 @@ import { once } from "node:events";
 import { join, resolve } from "node:path";
 import { createInterface } from "node:readline";
 import type { TestContext } from "node:test";
-import { temporaryFolder } from "../../support/temporary-folder.ts";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { startEnvoy, typed } from "./envoy-process.ts";
 
 export const [ca, cert, key] = ["ca", "certificate", "key"].map((name) =>

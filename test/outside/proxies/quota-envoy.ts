@@ -1,7 +1,7 @@
 // Starts an Envoy with the quota filter and the cluster of docs/envoy-quota.md.
 
+import { codeBlocks } from "tidegate-test-support/code-blocks";
 import { parse } from "yaml";
-import { codeBlocks } from "../../support/code-blocks.ts";
 import { type EnvoyProcess, startEnvoy } from "./envoy-process.ts";
 
 /**

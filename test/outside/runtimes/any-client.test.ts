@@ -9,13 +9,17 @@ import { after, before, type TestContext, test } from "node:test";
 import { createLimiter, type Decision, tokenBucket } from "tidegate";
 import { unwrapStore } from "tidegate/internal";
 import { redisStore } from "tidegate/redis";
+import { codeBlocks } from "tidegate-test-support/code-blocks";
+import { eventually } from "tidegate-test-support/eventually";
+import { startFaultProxy, type Weather } from "tidegate-test-support/fault-proxy";
+import { extendTimeouts, patient } from "tidegate-test-support/patient";
+import {
+  type RedisServer,
+  startRedis,
+  startRedisCluster,
+} from "tidegate-test-support/redis-server";
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
 import { storeContract } from "../../behaviour/integration/store-contract.ts";
-import { codeBlocks } from "../../support/code-blocks.ts";
-import { eventually } from "../../support/eventually.ts";
-import { startFaultProxy, type Weather } from "../../support/fault-proxy.ts";
-import { extendTimeouts, patient } from "../../support/patient.ts";
-import { type RedisServer, startRedis, startRedisCluster } from "../../support/redis-server.ts";
 import { BUN, bin, env, install, project, run, serve, serveWorker, WORKERD } from "./project.ts";
 import { startRestFront, TOKEN } from "./rest-front.ts";
 

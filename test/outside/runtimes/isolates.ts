@@ -4,8 +4,8 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { eventually } from "../../support/eventually.ts";
-import { freePort } from "../../support/free-port.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { freePort } from "tidegate-test-support/free-port";
 import { read } from "../../tidy/repository-files.ts";
 import { bin, project, run } from "./project.ts";
 

@@ -5,10 +5,10 @@ import { cpSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
 import { promisify } from "node:util";
-import { eventually } from "../../support/eventually.ts";
-import { freePort } from "../../support/free-port.ts";
-import { packPackages, userEnvironment } from "../../support/packed.ts";
-import { temporaryFolder } from "../../support/temporary-folder.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { freePort } from "tidegate-test-support/free-port";
+import { packPackages, userEnvironment } from "tidegate-test-support/packed";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 
 export const BUN = "bun@1.5.0";
 export const WORKERD = ["workerd@1.20261211.1", "esbuild@0.28.2"];

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { json } from "node:stream/consumers";
-import type { RedisServer } from "../../support/redis-server.ts";
+import type { RedisServer } from "tidegate-test-support/redis-server";
 
 export const TOKEN = "the-token";
 

@@ -4,12 +4,12 @@ import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { codeBlocks } from "../../support/code-blocks.ts";
-import { eventually } from "../../support/eventually.ts";
-import { startFaultProxy } from "../../support/fault-proxy.ts";
-import { launchChromium } from "../../support/launch-chromium.ts";
-import { startRedis } from "../../support/redis-server.ts";
-import { startTidegate, type TidegateProcess } from "../../support/tidegate-process.ts";
+import { codeBlocks } from "tidegate-test-support/code-blocks";
+import { eventually } from "tidegate-test-support/eventually";
+import { startFaultProxy } from "tidegate-test-support/fault-proxy";
+import { launchChromium } from "tidegate-test-support/launch-chromium";
+import { startRedis } from "tidegate-test-support/redis-server";
+import { startTidegate, type TidegateProcess } from "tidegate-test-support/tidegate-process";
 import { BUN, bin, install, project, run, serve, serveWorker, WORKERD } from "./project.ts";
 
 const PROGRAMS = ["node@22.18.0", BUN, "deno@2.9.6", ...WORKERD];

@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { eventually } from "../../support/eventually.ts";
-import { onlyRelease } from "../../support/size.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { onlyRelease } from "tidegate-test-support/size";
 import { ROOT } from "../../tidy/repository-files.ts";
 import { bin, env, install, project, run, serve } from "./project.ts";
 

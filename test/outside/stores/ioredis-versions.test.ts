@@ -5,8 +5,8 @@ import { createRequire } from "node:module";
 import { join } from "node:path";
 import { describe } from "node:test";
 import { promisify } from "node:util";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { ioredisOptions } from "../../behaviour/integration/ioredis-options.ts";
-import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 for (const version of ["5.0.6", "5.4.1", "6.2.0"]) {
   describe(`options of ioredis ${version}`, () => {

@@ -9,15 +9,15 @@ import pg from "pg";
 import { createLimiter, fixedWindow } from "tidegate";
 import { betterAuthStorage } from "tidegate/drop-in";
 import { postgresSchema, postgresStore } from "tidegate/postgres";
+import { eventually } from "tidegate-test-support/eventually";
+import { extendTimeouts, patiently } from "tidegate-test-support/patient";
+import { createPool, startPgBouncer, startPostgres } from "tidegate-test-support/postgres-server";
 import { InPostgres } from "../../../packages/tidegate/src/stores/sql/in-postgres.ts";
 import {
   PostgresSession,
   type Statement,
 } from "../../../packages/tidegate/src/stores/sql/postgres-session.ts";
 import { InRows } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
-import { eventually } from "../../support/eventually.ts";
-import { extendTimeouts, patiently } from "../../support/patient.ts";
-import { createPool, startPgBouncer, startPostgres } from "../../support/postgres-server.ts";
 import { api, hold, LIMIT, opener, take, used } from "./postgres-limiter.ts";
 
 const server = await startPostgres(["fsync=off"]);

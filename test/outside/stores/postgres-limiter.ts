@@ -11,8 +11,8 @@ import {
   type Warning,
 } from "tidegate";
 import { postgresStore } from "tidegate/postgres";
-import { eventually } from "../../support/eventually.ts";
-import { patiently } from "../../support/patient.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { patiently } from "tidegate-test-support/patient";
 
 export const LIMIT = 2 ** 40;
 export const api = { limits: [fixedWindow({ limit: LIMIT, window: "36500d" })] };

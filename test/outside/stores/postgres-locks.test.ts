@@ -5,13 +5,13 @@ import { execFileSync } from "node:child_process";
 import { after, test } from "node:test";
 import { fixedWindow, type Limiter } from "tidegate";
 import { postgresSchema } from "tidegate/postgres";
+import { eventually } from "tidegate-test-support/eventually";
+import { startFaultProxy } from "tidegate-test-support/fault-proxy";
+import { extendTimeouts } from "tidegate-test-support/patient";
+import { startPostgres } from "tidegate-test-support/postgres-server";
 import { createPolicy } from "../../../packages/tidegate/src/policy/policy.ts";
 import { InPostgres } from "../../../packages/tidegate/src/stores/sql/in-postgres.ts";
 import { InRows } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
-import { eventually } from "../../support/eventually.ts";
-import { startFaultProxy } from "../../support/fault-proxy.ts";
-import { extendTimeouts } from "../../support/patient.ts";
-import { startPostgres } from "../../support/postgres-server.ts";
 import { api, hold, LIMIT, opener, take, used } from "./postgres-limiter.ts";
 
 const server = await startPostgres(["fsync=off"]);

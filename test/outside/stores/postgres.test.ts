@@ -5,6 +5,10 @@ import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { unwrapStore } from "tidegate/internal";
 import { postgresSchema, postgresStore } from "tidegate/postgres";
+import { extendTimeouts } from "tidegate-test-support/patient";
+import { startPgBouncer, startPostgres } from "tidegate-test-support/postgres-server";
+import { SEED } from "tidegate-test-support/seed";
+import { isRelease } from "tidegate-test-support/size";
 import { InPostgres } from "../../../packages/tidegate/src/stores/sql/in-postgres.ts";
 import { inDatabase, libraryWorld } from "../../behaviour/combinations/library-worlds.ts";
 import { findFault } from "../../behaviour/combinations/run-history.ts";
@@ -14,10 +18,6 @@ import {
   raceWithKills,
 } from "../../behaviour/integration/database-suites.ts";
 import { storeContract } from "../../behaviour/integration/store-contract.ts";
-import { extendTimeouts } from "../../support/patient.ts";
-import { startPgBouncer, startPostgres } from "../../support/postgres-server.ts";
-import { SEED } from "../../support/seed.ts";
-import { isRelease } from "../../support/size.ts";
 
 const HISTORIES = isRelease ? 100 : 5;
 

@@ -6,9 +6,9 @@ import { writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
-import { eventually } from "../../support/eventually.ts";
-import { freePort } from "../../support/free-port.ts";
-import { temporaryFolder } from "../../support/temporary-folder.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { freePort } from "tidegate-test-support/free-port";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { typed } from "../proxies/envoy-process.ts";
 
 /** Returns a command line, and may write files into the directory. */

@@ -16,12 +16,12 @@ import {
 import { unwrapStore } from "tidegate/internal";
 import { connectRedis } from "tidegate/internal/redis";
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
+import { eventually } from "tidegate-test-support/eventually";
+import { extendTimeouts, patient } from "tidegate-test-support/patient";
+import { type RedisServer, startRedis } from "tidegate-test-support/redis-server";
 import { systemTimers } from "../../../packages/control/src/base/timers.ts";
 import { ThroughRedis } from "../../../packages/control/src/cluster/through-redis.ts";
 import { startNode } from "../../../packages/server/test/frontends/admin/support.ts";
-import { eventually } from "../../support/eventually.ts";
-import { extendTimeouts, patient } from "../../support/patient.ts";
-import { type RedisServer, startRedis } from "../../support/redis-server.ts";
 import { envoy, server, startProgram, twemproxy } from "./redis-proxies.ts";
 
 const STORES: [name: string, bin: string][] = JSON.parse(process.env.TIDEGATE_TEST_STORES!);

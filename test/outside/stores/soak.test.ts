@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
+import { SEED } from "tidegate-test-support/seed";
+import { onlyRelease } from "tidegate-test-support/size";
 import { soak } from "../../behaviour/soak/soak.ts";
-import { SEED } from "../../support/seed.ts";
-import { onlyRelease } from "../../support/size.ts";
 
 describe("a short soak of applications", { concurrency: true, skip: onlyRelease }, () => {
   for (const setup of ["postgres", "dashboard"] as const) {

@@ -9,11 +9,11 @@ import { promisify } from "node:util";
 import pg from "pg";
 import { createLimiter, fixedWindow } from "tidegate";
 import { postgresSchema, postgresStore } from "tidegate/postgres";
+import { eventually } from "tidegate-test-support/eventually";
+import { type PostgresServer, startPostgres } from "tidegate-test-support/postgres-server";
 import { NETWORK_CAUSES, startNetwork } from "../../behaviour/store-faults/network.ts";
 import { PASSWORD } from "../../behaviour/store-faults/scene.ts";
 import { faultSuite } from "../../behaviour/store-faults/suite.ts";
-import { eventually } from "../../support/eventually.ts";
-import { type PostgresServer, startPostgres } from "../../support/postgres-server.ts";
 
 async function start(context: TestContext) {
   async function serve() {

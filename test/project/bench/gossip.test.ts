@@ -3,11 +3,11 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { onlyLong } from "tidegate-test-support/size";
 import { type Answers, judgeRun } from "../../../bench/src/gossip/judge.ts";
 import { boundWhileCut, type Phase, type Scenario } from "../../../bench/src/gossip/scenario.ts";
 import { simulateScenario } from "../../../bench/src/gossip/simulated.ts";
 import { encodeBatch, readAllowed } from "../../../bench/src/grpc/messages.ts";
-import { onlyLong } from "../../support/size.ts";
 
 const NONE = { bytesPerSecond: 0, messagesPerSecond: 0, cpu: 0, allSeenMs: 0 };
 

@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { createSeededRandom } from "tidegate-test-support/seeded-random";
 import { Histogram } from "../../../bench/src/process/histogram.ts";
 import { percentile } from "../../../bench/src/report/statistics.ts";
-import { createSeededRandom } from "../../support/seeded-random.ts";
 
 test("percentiles exceed the exact ones by at most 1/32 and a nanosecond", () => {
   const random = createSeededRandom(1);

@@ -3,12 +3,12 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { withoutRedis } from "tidegate-test-support/redis-server";
+import { onlyLong } from "tidegate-test-support/size";
 import { runWorkload } from "../../../bench/src/hybrid/run-workload.ts";
 import { CONTENDERS, type Workload } from "../../../bench/src/hybrid/workloads.ts";
 import { allowedByIdeal } from "../../../bench/src/traffic/ideal.ts";
 import { createSchedule } from "../../../bench/src/traffic/schedule.ts";
-import { withoutRedis } from "../../support/redis-server.ts";
-import { onlyLong } from "../../support/size.ts";
 
 const WORKLOAD: Workload = {
   title: "Small",

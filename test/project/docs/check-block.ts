@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { basename } from "node:path";
+import type { CodeBlock } from "tidegate-test-support/code-blocks";
 import { createProgram } from "../../../packages/server/src/cli/program.ts";
 import { accepted, load, POLICIES } from "../../../packages/server/test/config/support.ts";
-import type { CodeBlock } from "../../support/code-blocks.ts";
 import { ROOT, read } from "../../tidy/repository-files.ts";
 import { isExempt } from "./programs.ts";
 

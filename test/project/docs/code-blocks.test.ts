@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type CodeBlock, codeBlocks, parseCodeBlocks } from "../../support/code-blocks.ts";
-import { onlyLong } from "../../support/size.ts";
-import { temporaryFolder } from "../../support/temporary-folder.ts";
+import { type CodeBlock, codeBlocks, parseCodeBlocks } from "tidegate-test-support/code-blocks";
+import { onlyLong } from "tidegate-test-support/size";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { allFiles } from "../../tidy/repository-files.ts";
 import { checkBlock } from "./check-block.ts";
 import { compile, programsOf } from "./programs.ts";

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";
-import { temporaryFolder } from "../../support/temporary-folder.ts";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { allFiles, ROOT, read } from "../../tidy/repository-files.ts";
 import { compile, type Program } from "./programs.ts";
 

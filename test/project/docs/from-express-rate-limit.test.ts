@@ -10,8 +10,8 @@ import { parseList } from "structured-headers";
 import { fixedWindow, type Limiter, memoryStore, slidingWindow } from "tidegate";
 import { expressRateLimitStore } from "tidegate/drop-in";
 import { clientIp, rateLimit } from "tidegate/express";
-import { freePort } from "../../support/free-port.ts";
-import { startRedis, withoutRedis } from "../../support/redis-server.ts";
+import { freePort } from "tidegate-test-support/free-port";
+import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import {
   ADA,
   fakeDate,
@@ -19,7 +19,7 @@ import {
   limiterOf,
   rowsOf,
   sharedLimiterOf,
-} from "../../support/side-by-side.ts";
+} from "tidegate-test-support/side-by-side";
 
 type OwnOptions = Partial<Parameters<typeof rateLimit>[0]>;
 

@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { Redis } from "ioredis";
 import flexible from "rate-limiter-flexible";
 import { fixedWindow, type Limiter, leakyBucket, slidingLog, tokenBucket } from "tidegate";
-import { freePort } from "../../support/free-port.ts";
-import { startRedis, withoutRedis } from "../../support/redis-server.ts";
+import { freePort } from "tidegate-test-support/free-port";
+import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import {
   ADA,
   fakeDate,
@@ -15,7 +15,7 @@ import {
   rowsOf,
   START_MS,
   sharedLimiterOf,
-} from "../../support/side-by-side.ts";
+} from "tidegate-test-support/side-by-side";
 
 const { RateLimiterMemory, RateLimiterRedis, RateLimiterRes } = flexible;
 const row = rowsOf("docs/coming-from/rate-limiter-flexible.md", [

@@ -5,9 +5,9 @@ import { stripTypeScriptTypes } from "node:module";
 import { type TestContext, test } from "node:test";
 import { createLimiter, type LimiterOptions, manualClock, slidingLog } from "tidegate";
 import { redisStore } from "tidegate/redis";
-import { codeBlocks } from "../../support/code-blocks.ts";
-import { extendTimeouts } from "../../support/patient.ts";
-import { startRedis, withoutRedis } from "../../support/redis-server.ts";
+import { codeBlocks } from "tidegate-test-support/code-blocks";
+import { extendTimeouts } from "tidegate-test-support/patient";
+import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 
 // On a busy machine, an attempt may wait longer for its turn.
 const recipe = stripTypeScriptTypes(

@@ -3,7 +3,7 @@
 import { spawnSync } from "node:child_process";
 import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import type { CodeBlock } from "../../support/code-blocks.ts";
+import type { CodeBlock } from "tidegate-test-support/code-blocks";
 import { ROOT } from "../../tidy/repository-files.ts";
 
 export interface Program {

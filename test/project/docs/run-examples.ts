@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { symlinkSync } from "node:fs";
 import { join } from "node:path";
-import type { CodeBlock } from "../../support/code-blocks.ts";
-import { startRedis, withoutRedis } from "../../support/redis-server.ts";
-import { Terminal } from "../../support/terminal.ts";
-import { startTidegate } from "../../support/tidegate-process.ts";
+import type { CodeBlock } from "tidegate-test-support/code-blocks";
+import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { Terminal } from "tidegate-test-support/terminal";
+import { startTidegate } from "tidegate-test-support/tidegate-process";
 import { ROOT, read } from "../../tidy/repository-files.ts";
 import { isExempt, outputOf, programsOf } from "./programs.ts";
 

@@ -9,14 +9,14 @@ import { text } from "node:stream/consumers";
 import { type TestContext, test } from "node:test";
 import { type Clock, createLimiter, type Limiter, manualClock } from "tidegate";
 import { redisStore } from "tidegate/redis";
+import { eventually } from "tidegate-test-support/eventually";
+import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { createGateway } from "../../../examples/ai-gateway/gateway.ts";
 import { hideUsage } from "../../../examples/ai-gateway/hide-usage.ts";
 import { createModelServer, INPUT } from "../../../examples/ai-gateway/model-server.ts";
 import { policies } from "../../../examples/ai-gateway/policies.ts";
 import { readSettings, standInSettings } from "../../../examples/ai-gateway/settings.ts";
 import { listen } from "../../behaviour/ai/clients.ts";
-import { eventually } from "../../support/eventually.ts";
-import { startRedis, withoutRedis } from "../../support/redis-server.ts";
 
 const CHAT = "chat/completions";
 const ORG = { policy: "org", key: "acme" };

@@ -5,8 +5,8 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { type TestContext, test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { eventually } from "../../support/eventually.ts";
-import { onlyLong } from "../../support/size.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { onlyLong } from "tidegate-test-support/size";
 
 interface Started {
   readonly child: ChildProcess;

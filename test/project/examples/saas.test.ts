@@ -7,9 +7,9 @@ import type { AddressInfo } from "node:net";
 import { type TestContext, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { manualClock } from "tidegate";
+import { eventually } from "tidegate-test-support/eventually";
+import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { type Customer, createSaas } from "../../../examples/saas/app.ts";
-import { eventually } from "../../support/eventually.ts";
-import { startRedis, withoutRedis } from "../../support/redis-server.ts";
 
 /** Returns the calls of a customer. */
 function visit(url: string, token: string) {

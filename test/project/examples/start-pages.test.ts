@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { test } from "node:test";
-import { codeBlocks } from "../../support/code-blocks.ts";
-import { eventually } from "../../support/eventually.ts";
-import { freePort } from "../../support/free-port.ts";
-import { onlyLong } from "../../support/size.ts";
+import { codeBlocks } from "tidegate-test-support/code-blocks";
+import { eventually } from "tidegate-test-support/eventually";
+import { freePort } from "tidegate-test-support/free-port";
+import { onlyLong } from "tidegate-test-support/size";
 import { ROOT } from "../../tidy/repository-files.ts";
 
 for (const name of ["Express", "Fastify", "Hono", "Koa", "Fetch handlers"]) {

@@ -7,16 +7,16 @@ import { basename, join } from "node:path";
 import { before, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import { assertServesDashboard } from "../../support/dashboard-files.ts";
+import { assertServesDashboard } from "tidegate-test-support/dashboard-files";
 import {
   userEnvironment as env,
   PACKAGE_NAMES,
   PACKAGES,
   packPackages,
-} from "../../support/packed.ts";
-import { startRedis, withoutRedis } from "../../support/redis-server.ts";
-import { temporaryFolder } from "../../support/temporary-folder.ts";
-import { startTidegate } from "../../support/tidegate-process.ts";
+} from "tidegate-test-support/packed";
+import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { startTidegate } from "tidegate-test-support/tidegate-process";
 import { linkProblems } from "../../tidy/document-rules.ts";
 import { upgradeAndRollBack } from "./upgrade.ts";
 

@@ -5,8 +5,8 @@ import { execFileSync } from "node:child_process";
 import { cpSync, mkdirSync, readdirSync, readlinkSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { before, test } from "node:test";
-import { PACKAGE_NAMES, userEnvironment } from "../../support/packed.ts";
-import { temporaryFolder } from "../../support/temporary-folder.ts";
+import { PACKAGE_NAMES, userEnvironment } from "tidegate-test-support/packed";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { allFiles, exists, ROOT } from "../../tidy/repository-files.ts";
 
 const WORKFLOW = {

@@ -4,9 +4,9 @@ import assert from "node:assert/strict";
 import { request } from "node:http";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
-import { eventually } from "../../support/eventually.ts";
-import { startRedis } from "../../support/redis-server.ts";
-import { startTidegate, type TidegateProcess } from "../../support/tidegate-process.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { startRedis } from "tidegate-test-support/redis-server";
+import { startTidegate, type TidegateProcess } from "tidegate-test-support/tidegate-process";
 
 /** More than the test can use up. No unit returns while it runs. */
 const LIMIT = 1_000_000;

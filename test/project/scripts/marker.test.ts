@@ -5,7 +5,7 @@ import { spawnSync } from "node:child_process";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { temporaryFolder } from "../../support/temporary-folder.ts";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 
 const { takeMarker } = await import(
   new URL("../../../scripts/setup/marker.mjs", import.meta.url).href

@@ -7,9 +7,9 @@ import { cpSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node
 import { dirname, join } from "node:path";
 import { describe, test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { eventually } from "../../support/eventually.ts";
-import { onlyLong } from "../../support/size.ts";
-import { temporaryFolder } from "../../support/temporary-folder.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { onlyLong } from "tidegate-test-support/size";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 
 const scripts = new URL("../../../scripts/", import.meta.url);
 const load = (name: string) => import(new URL(name, scripts).href);

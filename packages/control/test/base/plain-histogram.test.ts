@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Histogram, Registry } from "prom-client";
-import { fc } from "../../../../test/support/fast-check.ts";
+import { fc } from "tidegate-test-support/fast-check";
 import { PlainHistogram } from "../../src/base/plain-histogram.ts";
 
 test("buckets, sum and count equal those of prom-client", async () => {

@@ -5,10 +5,10 @@ import { appendFile, copyFile, readFile, rm, stat, writeFile } from "node:fs/pro
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { connectRedis } from "tidegate/internal/redis";
-import { fc } from "../../../../test/support/fast-check.ts";
-import { startRedis } from "../../../../test/support/redis-server.ts";
-import { sized } from "../../../../test/support/size.ts";
-import { temporaryFolder } from "../../../../test/support/temporary-folder.ts";
+import { fc } from "tidegate-test-support/fast-check";
+import { startRedis } from "tidegate-test-support/redis-server";
+import { sized } from "tidegate-test-support/size";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { ChangeFile } from "../../../server/src/node/changes/change-file.ts";
 import { showChange } from "../../../server/src/node/changes/edits.ts";
 import { throughPeers } from "../../../server/src/node/cluster/through-peers.ts";

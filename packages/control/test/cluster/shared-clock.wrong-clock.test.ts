@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";
-import { eventually } from "../../../../test/support/eventually.ts";
-import { extendTimeouts } from "../../../../test/support/patient.ts";
-import { startRedis, withoutRedis } from "../../../../test/support/redis-server.ts";
-import { temporaryFolder } from "../../../../test/support/temporary-folder.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { extendTimeouts } from "tidegate-test-support/patient";
+import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { startNode } from "../../../server/test/frontends/admin/support.ts";
 import { gossipOf } from "../../../server/test/node/peers/support.ts";
 import { PATIENT_POLICIES as policies } from "../../../server/test/service-support.ts";

@@ -3,16 +3,12 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";
-import { eventually } from "../../../../test/support/eventually.ts";
-import { startFaultProxy } from "../../../../test/support/fault-proxy.ts";
-import { extendTimeouts } from "../../../../test/support/patient.ts";
-import {
-  startRedis,
-  startRedisCluster,
-  withoutRedis,
-} from "../../../../test/support/redis-server.ts";
-import { onlyLong } from "../../../../test/support/size.ts";
-import { temporaryFolder } from "../../../../test/support/temporary-folder.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { startFaultProxy } from "tidegate-test-support/fault-proxy";
+import { extendTimeouts } from "tidegate-test-support/patient";
+import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
+import { onlyLong } from "tidegate-test-support/size";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import type { History } from "../../../server/src/node/history-resources.ts";
 import { gossipOf } from "../../../server/test/node/peers/support.ts";
 import { PATIENT_POLICIES, POLICIES } from "../../../server/test/service-support.ts";

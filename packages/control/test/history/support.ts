@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import type { TestContext } from "node:test";
-import { eventually } from "../../../../test/support/eventually.ts";
+import { eventually } from "tidegate-test-support/eventually";
 import type { Configuration } from "../../../server/src/configuration.ts";
 import type { History } from "../../../server/src/node/history-resources.ts";
 import { startNode } from "../../../server/test/frontends/admin/support.ts";

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { eventually } from "../../../../test/support/eventually.ts";
+import { eventually } from "tidegate-test-support/eventually";
 import { MAX_OPEN_READS } from "../../src/calls/open-reads.ts";
 import { startFrontends } from "../frontend-support.ts";
 import { createHttpClient } from "../service-support.ts";

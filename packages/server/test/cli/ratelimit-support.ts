@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
-import { eventually } from "../../../../test/support/eventually.ts";
+import { eventually } from "tidegate-test-support/eventually";
 import { writeFiles } from "../frontends/envoy/support.ts";
 import { readSeries } from "../telemetry/read-series.ts";
 import { start } from "./support.ts";

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { codeBlocks } from "../../../../test/support/code-blocks.ts";
-import { fc } from "../../../../test/support/fast-check.ts";
+import { codeBlocks } from "tidegate-test-support/code-blocks";
+import { fc } from "tidegate-test-support/fast-check";
 import { CSV_HEADER, fitsCsv, readCsvRows, writeCsvRows } from "../../src/config/overrides-csv.ts";
 import { loadConfiguration } from "../../src/configuration.ts";
 import { accepted, inDirectory, rejected } from "./support.ts";

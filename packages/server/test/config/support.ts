@@ -3,7 +3,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { formatProblem } from "tidegate-schema";
-import { temporaryFolder } from "../../../../test/support/temporary-folder.ts";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import type { Environment } from "../../src/config/environment.ts";
 import type { Configuration } from "../../src/configuration.ts";
 import { type LoadedConfiguration, loadConfiguration } from "../../src/configuration.ts";

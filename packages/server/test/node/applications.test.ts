@@ -5,8 +5,8 @@ import { describe, type TestContext, test } from "node:test";
 import { adaptive, createLimiter, type LimiterOptions, tokenBucket } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { joinDashboard } from "tidegate-dashboard-agent";
-import { eventually } from "../../../../test/support/eventually.ts";
-import { startRedis, withoutRedis } from "../../../../test/support/redis-server.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { type Configuration, createConfiguration } from "../../src/configuration.ts";
 import { startNode } from "../frontends/admin/support.ts";
 

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fixedWindow, tokenBucket } from "tidegate";
 import { type FaultOptions, type Scenario, simulate, validateScenario } from "tidegate-simulator";
-import { isLong } from "../../../../test/support/size.ts";
+import { isLong } from "tidegate-test-support/size";
 
 const limits = [tokenBucket({ capacity: 200, refill: "200/s" })];
 const BASE = {

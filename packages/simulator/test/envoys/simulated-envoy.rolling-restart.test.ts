@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { isLong } from "../../../../test/support/size.ts";
+import { isLong } from "tidegate-test-support/size";
 import { memoryClaimLog } from "../../../envoy-quota/src/claim-log.ts";
 import { QuotaNode } from "../../../envoy-quota/src/quota-node.ts";
 import { type EnvoyConnection, SimulatedEnvoy } from "../../src/envoys/simulated-envoy.ts";

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { tokenBucket } from "tidegate";
 import { type ConfigurationReport, type Report, type Scenario, simulate } from "tidegate-simulator";
-import { onlyLong } from "../../../../test/support/size.ts";
+import { onlyLong } from "tidegate-test-support/size";
 import { readScenario } from "../../src/files/read-scenario.ts";
 import { listScenarios, loadShippedScenario } from "../../src/files/shipped-scenarios.ts";
 

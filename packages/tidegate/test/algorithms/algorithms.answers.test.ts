@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Decision, fixedWindow, type Limit, tokenBucket } from "tidegate";
-import { fc } from "../../../../test/support/fast-check.ts";
+import { fc } from "tidegate-test-support/fast-check";
 import { ALGORITHMS, checkedLimit, hardLimit, limitArbitraries } from "../support/any-limit.ts";
 import { numbersOf } from "../support/numbers-of.ts";
 import { runSteps } from "../support/step-table.ts";

@@ -12,7 +12,7 @@ import {
   slidingWindow,
   tokenBucket,
 } from "tidegate";
-import { fc } from "../../../../test/support/fast-check.ts";
+import { fc } from "tidegate-test-support/fast-check";
 import type { CompiledLimit } from "../../src/algorithms/dispatch.ts";
 import { ALGORITHMS, type Algorithm, COUNTING, limitArbitraries } from "../support/any-limit.ts";
 import { numbersOf } from "../support/numbers-of.ts";

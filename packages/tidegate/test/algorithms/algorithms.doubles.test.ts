@@ -11,7 +11,7 @@ import {
   slidingLog,
   slidingWindow,
 } from "tidegate";
-import { fc } from "../../../../test/support/fast-check.ts";
+import { fc } from "tidegate-test-support/fast-check";
 import { MAX_UNITS } from "../../src/options/options.ts";
 import { ceilDivide } from "../support/bucket-oracle.ts";
 import { numbersOf } from "../support/numbers-of.ts";

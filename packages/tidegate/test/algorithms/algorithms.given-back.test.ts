@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fixedWindow, type Limit, slidingLog, slidingWindow, tokenBucket } from "tidegate";
-import { fc } from "../../../../test/support/fast-check.ts";
+import { fc } from "tidegate-test-support/fast-check";
 import { ALGORITHMS, COUNTING, limitArbitraries } from "../support/any-limit.ts";
 import { numbersOf } from "../support/numbers-of.ts";
 import { createOpenKey, createTestKey } from "../support/test-key.ts";

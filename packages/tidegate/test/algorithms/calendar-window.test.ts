@@ -4,8 +4,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { calendarWindow, type Limit } from "tidegate";
-import { fc } from "../../../../test/support/fast-check.ts";
-import { onlyLong } from "../../../../test/support/size.ts";
+import { fc } from "tidegate-test-support/fast-check";
+import { onlyLong } from "tidegate-test-support/size";
 import type { CalendarWindowLimit } from "../../src/algorithms/calendar-window/arithmetic.ts";
 import { ZONES } from "../support/any-limit.ts";
 import { numbersOf } from "../support/numbers-of.ts";

@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { concurrency, type Decision, type Limit } from "tidegate";
 import { InMemory } from "tidegate/internal";
-import { fc } from "../../../../test/support/fast-check.ts";
+import { fc } from "tidegate-test-support/fast-check";
 import { createPolicy } from "../../src/policy/policy.ts";
 import { createServerClock } from "../support/manual-clock.ts";
 import { numbersOf } from "../support/numbers-of.ts";

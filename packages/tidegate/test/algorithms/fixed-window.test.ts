@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fixedWindow } from "tidegate";
-import { fc } from "../../../../test/support/fast-check.ts";
+import { fc } from "tidegate-test-support/fast-check";
 import { numbersOf } from "../support/numbers-of.ts";
 import { runSteps } from "../support/step-table.ts";
 import { allowedRequestsOf, createTestKey } from "../support/test-key.ts";

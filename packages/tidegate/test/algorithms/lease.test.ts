@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { calendarWindow, fixedWindow, type Limit, slidingWindow, tokenBucket } from "tidegate";
-import { fc } from "../../../../test/support/fast-check.ts";
-import { sized } from "../../../../test/support/size.ts";
+import { fc } from "tidegate-test-support/fast-check";
+import { sized } from "tidegate-test-support/size";
 import { advance, take } from "../../src/algorithms/dispatch.ts";
 import { grantOf, leftOf, windowLeft } from "../../src/algorithms/lease.ts";
 import { createState, mapLimits } from "../../src/algorithms/state.ts";

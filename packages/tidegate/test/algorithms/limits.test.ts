@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { burst, createLimiter, type Limit, manualClock, tokenBucket } from "tidegate";
 import { ALGORITHMS, createPolicy, describeLimit, validateLimit } from "tidegate/internal/options";
-import { fc } from "../../../../test/support/fast-check.ts";
+import { fc } from "tidegate-test-support/fast-check";
 import { limitArbitraries } from "../support/any-limit.ts";
 
 const BURST = { rate: "100/s", upTo: "150/s", for: "5s" };

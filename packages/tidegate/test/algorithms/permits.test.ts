@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { fc } from "../../../../test/support/fast-check.ts";
+import { fc } from "tidegate-test-support/fast-check";
 import { Permits } from "../../src/algorithms/permits.ts";
 
 interface Held {

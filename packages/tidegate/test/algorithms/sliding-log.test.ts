@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createLimiter, type Limit, memoryStore, slidingLog } from "tidegate";
-import { fc } from "../../../../test/support/fast-check.ts";
+import { fc } from "tidegate-test-support/fast-check";
 import { EntryLog } from "../../src/algorithms/entry-log.ts";
 import { createManualClock } from "../support/manual-clock.ts";
 import { numbersOf } from "../support/numbers-of.ts";

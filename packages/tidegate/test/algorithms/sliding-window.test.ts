@@ -6,7 +6,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { slidingWindow } from "tidegate";
-import { fc } from "../../../../test/support/fast-check.ts";
+import { fc } from "tidegate-test-support/fast-check";
 import { ceilDivide } from "../support/bucket-oracle.ts";
 import { numbersOf } from "../support/numbers-of.ts";
 import { runSteps } from "../support/step-table.ts";

@@ -11,7 +11,7 @@ import {
   type Warning,
 } from "tidegate";
 import type { InternalTelemetry } from "tidegate/internal";
-import { isLong } from "../../../../test/support/size.ts";
+import { isLong } from "tidegate-test-support/size";
 
 const WORKERS = 10;
 const TARGET_MS = 60;

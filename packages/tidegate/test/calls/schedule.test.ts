@@ -12,7 +12,7 @@ import {
   tokenBucket,
 } from "tidegate";
 import { wrapStore } from "tidegate/internal";
-import { onlyLong } from "../../../../test/support/size.ts";
+import { onlyLong } from "tidegate-test-support/size";
 import { createManualClock } from "../support/manual-clock.ts";
 import { settled } from "../support/manual-timer.ts";
 import { createSharedStore } from "../support/shared-store.ts";

@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { isIPv6 } from "node:net";
 import { describe, it } from "node:test";
-import { fc } from "../../../../test/support/fast-check.ts";
-import { sized } from "../../../../test/support/size.ts";
+import { fc } from "tidegate-test-support/fast-check";
+import { sized } from "tidegate-test-support/size";
 import { addressKey, validateIpv6Prefix } from "../../src/options/client-ip.ts";
 
 describe("addressKey", () => {

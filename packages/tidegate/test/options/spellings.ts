@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { TidegateError } from "tidegate";
-import { fc } from "../../../../test/support/fast-check.ts";
+import { fc } from "tidegate-test-support/fast-check";
 
 /** The units from the largest, with the words that mean them. */
 export const UNITS: readonly { readonly unitMs: number; readonly words: readonly string[] }[] = [

@@ -10,7 +10,7 @@ import {
   type LimiterOptions,
 } from "tidegate";
 import { wrapStore } from "tidegate/internal";
-import { onlyLong } from "../../../../test/support/size.ts";
+import { onlyLong } from "tidegate-test-support/size";
 import { countedKey } from "../../src/policy/counted-key.ts";
 import { heapUsed } from "../support/heap-used.ts";
 import { createManualClock } from "../support/manual-clock.ts";

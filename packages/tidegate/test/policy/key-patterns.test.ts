@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { fc } from "../../../../test/support/fast-check.ts";
-import { sized } from "../../../../test/support/size.ts";
+import { fc } from "tidegate-test-support/fast-check";
+import { sized } from "tidegate-test-support/size";
 import { KeyPatterns } from "../../src/policy/key-patterns.ts";
 import { OverrideTable } from "../../src/policy/override-table.ts";
 import { assertRejected } from "../options/spellings.ts";

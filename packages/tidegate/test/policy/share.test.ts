@@ -13,7 +13,7 @@ import {
   tokenBucket,
 } from "tidegate";
 import { InMemory } from "tidegate/internal";
-import { fc } from "../../../../test/support/fast-check.ts";
+import { fc } from "tidegate-test-support/fast-check";
 import { createPolicy, shareOfPolicy } from "../../src/policy/policy.ts";
 import { partOfLimit } from "../../src/policy/share.ts";
 import { hardLimit } from "../support/any-limit.ts";

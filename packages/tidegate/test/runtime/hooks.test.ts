@@ -6,7 +6,7 @@ import { createLimiter, slidingLog, type Warning } from "tidegate";
 import { withRateLimit } from "tidegate/fetch";
 import { redisStore } from "tidegate/redis";
 import { createClient } from "tidegate-client";
-import { eventually } from "../../../../test/support/eventually.ts";
+import { eventually } from "tidegate-test-support/eventually";
 import { settled } from "../support/manual-timer.ts";
 
 const limits = [slidingLog({ limit: 2, window: "1h" })];

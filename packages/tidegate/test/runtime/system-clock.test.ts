@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import os from "node:os";
 import { type TestContext, test } from "node:test";
-import { eventually } from "../../../../test/support/eventually.ts";
+import { eventually } from "tidegate-test-support/eventually";
 import { createSystemClock } from "../../src/runtime/system-clock.ts";
 
 const START_MS = Date.UTC(2026, 0, 1);

@@ -11,7 +11,7 @@ import {
   slidingWindow,
   tokenBucket,
 } from "tidegate";
-import { fc } from "../../../../test/support/fast-check.ts";
+import { fc } from "tidegate-test-support/fast-check";
 
 /** The algorithms with a fixed size for each key. The others have tests of their own. */
 export type Algorithm = Exclude<AlgorithmName, "adaptive" | "fair-share">;

@@ -1,6 +1,6 @@
 // A bucket in exact integers: the oracle of token and leaky buckets, and the rules to test them with.
 
-import { fc } from "../../../../test/support/fast-check.ts";
+import { fc } from "tidegate-test-support/fast-check";
 import { MAX_UNITS } from "../../src/options/options.ts";
 
 /** A bucket of `capacity` units. `units` return every `periodMs`. */

@@ -2,7 +2,7 @@
 // a unit takes, instants just before, at and after its boundaries, costs up to a little above it.
 
 import type { Limit } from "tidegate";
-import { fc } from "../../../../test/support/fast-check.ts";
+import { fc } from "tidegate-test-support/fast-check";
 import type { ManualClock } from "./manual-clock.ts";
 import { numbersOf } from "./numbers-of.ts";
 

@@ -1,6 +1,6 @@
 // Faults of time: a blocked event loop, and a wall clock that is set while the store is down.
 
-import { startRedis } from "../../../support/redis-server.ts";
+import { startRedis } from "tidegate-test-support/redis-server";
 import type { Fault, Scene } from "../fault.ts";
 import { openNetwork } from "./network.ts";
 

@@ -1,8 +1,6 @@
 // Faults of several servers: masters that fail behind Sentinels or in a Cluster, and slots that move while in use.
 
-import { slotOf } from "../../../../packages/tidegate/src/stores/redis/key.ts";
-import { redisKey } from "../../../../packages/tidegate/test/support/redis-key.ts";
-import { eventually } from "../../../support/eventually.ts";
+import { eventually } from "tidegate-test-support/eventually";
 import {
   clusterArgs,
   meet,
@@ -10,9 +8,11 @@ import {
   type RedisServer,
   startRedis,
   startRedisCluster,
-} from "../../../support/redis-server.ts";
-import { startWatched } from "../../../support/sentinel.ts";
-import { temporaryFolder } from "../../../support/temporary-folder.ts";
+} from "tidegate-test-support/redis-server";
+import { startWatched } from "tidegate-test-support/sentinel";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { slotOf } from "../../../../packages/tidegate/src/stores/redis/key.ts";
+import { redisKey } from "../../../../packages/tidegate/test/support/redis-key.ts";
 import type { Fault, Scene } from "../fault.ts";
 import { HOT_KEY, MODES, POOL_KEYS, policyName, SUM_KEY, sumPolicyName } from "../orders.ts";
 import { pass } from "../run-fault.ts";

@@ -1,7 +1,7 @@
 // Wrong passwords, and passwords that change at run time.
 
-import { startFaultProxy } from "../../../support/fault-proxy.ts";
-import { type RedisServer, startRedis } from "../../../support/redis-server.ts";
+import { startFaultProxy } from "tidegate-test-support/fault-proxy";
+import { type RedisServer, startRedis } from "tidegate-test-support/redis-server";
 import type { Fault, Scene } from "../fault.ts";
 
 const PASSWORD = "the-password-of-the-nodes";

@@ -1,7 +1,7 @@
 // A network that is slow, loses packets, cuts, swallows or refuses connections, and a name that no longer resolves.
 
-import { type FaultProxy, startFaultProxy, type Weather } from "../../../support/fault-proxy.ts";
-import { startRedis } from "../../../support/redis-server.ts";
+import { type FaultProxy, startFaultProxy, type Weather } from "tidegate-test-support/fault-proxy";
+import { startRedis } from "tidegate-test-support/redis-server";
 import type { Fault, Scene } from "../fault.ts";
 import type { Nodes } from "../nodes.ts";
 

@@ -1,8 +1,8 @@
 // Redis processes that are killed, restart, hang, load their data, or are not running yet.
 
-import { freePort } from "../../../support/free-port.ts";
-import { type RedisServer, startRedis } from "../../../support/redis-server.ts";
-import { temporaryFolder } from "../../../support/temporary-folder.ts";
+import { freePort } from "tidegate-test-support/free-port";
+import { type RedisServer, startRedis } from "tidegate-test-support/redis-server";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import type { Fault, Scene } from "../fault.ts";
 import type { Connection } from "../orders.ts";
 

@@ -1,9 +1,9 @@
 // A Redis that responds with errors: full, read-only, busy, or without its scripts.
 
+import { eventually } from "tidegate-test-support/eventually";
+import { startFaultProxy } from "tidegate-test-support/fault-proxy";
+import { type RedisServer, startRedis } from "tidegate-test-support/redis-server";
 import { systemTimer } from "../../../../packages/tidegate/src/runtime/system.ts";
-import { eventually } from "../../../support/eventually.ts";
-import { startFaultProxy } from "../../../support/fault-proxy.ts";
-import { type RedisServer, startRedis } from "../../../support/redis-server.ts";
 import type { Fault, Scene } from "../fault.ts";
 
 type Act = (server: RedisServer) => Promise<unknown>;

@@ -2,10 +2,10 @@
 
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
+import { eventually } from "tidegate-test-support/eventually";
+import { extendTimeouts } from "tidegate-test-support/patient";
+import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { parse } from "yaml";
-import { eventually } from "../../../../../test/support/eventually.ts";
-import { extendTimeouts } from "../../../../../test/support/patient.ts";
-import { startRedis, withoutRedis } from "../../../../../test/support/redis-server.ts";
 import { createConfiguration } from "../../../src/configuration.ts";
 import { bucket, startNode } from "../../frontends/admin/support.ts";
 import { PATIENT_POLICIES, TEST_CONFIGURATION } from "../../service-support.ts";

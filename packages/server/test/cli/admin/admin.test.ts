@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { startNode } from "../../frontends/admin/support.ts";
 import { runHere } from "../support.ts";
 

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import { type TestContext, test } from "node:test";
-import { freePort } from "../../../../../test/support/free-port.ts";
+import { freePort } from "tidegate-test-support/free-port";
 import { runHere } from "../support.ts";
 
 async function answering(t: TestContext, status: number, body: string): Promise<string> {

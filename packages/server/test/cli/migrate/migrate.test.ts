@@ -18,15 +18,11 @@ import {
 } from "tidegate";
 import { SavedStore, wrapStore } from "tidegate/internal/service";
 import { redisStore } from "tidegate/redis";
-import { eventually } from "../../../../../test/support/eventually.ts";
-import { extendTimeouts } from "../../../../../test/support/patient.ts";
-import {
-  startRedis,
-  startRedisCluster,
-  withoutRedis,
-} from "../../../../../test/support/redis-server.ts";
-import { onlyLong } from "../../../../../test/support/size.ts";
-import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { extendTimeouts } from "tidegate-test-support/patient";
+import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
+import { onlyLong } from "tidegate-test-support/size";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { CountsFile } from "../../../src/node/counts/counts-file.ts";
 import { POLICIES } from "../../config/support.ts";
 import { runHere } from "../support.ts";

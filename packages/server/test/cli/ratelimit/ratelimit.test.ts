@@ -5,14 +5,10 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { credentials } from "@grpc/grpc-js";
-import { eventually } from "../../../../../test/support/eventually.ts";
-import {
-  startRedis,
-  startRedisCluster,
-  withoutRedis,
-} from "../../../../../test/support/redis-server.ts";
-import { startWatched } from "../../../../../test/support/sentinel.ts";
-import { onlyLong } from "../../../../../test/support/size.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
+import { startWatched } from "tidegate-test-support/sentinel";
+import { onlyLong } from "tidegate-test-support/size";
 import { MAX_DETAILED } from "../../../src/cli/ratelimit/rule-metrics.ts";
 import { descriptor, requestOf, shouldRateLimit } from "../../frontends/envoy/support.ts";
 import { createGrpcClient } from "../../service-support.ts";

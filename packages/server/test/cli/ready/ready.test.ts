@@ -6,9 +6,9 @@ import { writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { freePort } from "../../../../../test/support/free-port.ts";
-import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
-import { startTidegate } from "../../../../../test/support/tidegate-process.ts";
+import { freePort } from "tidegate-test-support/free-port";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { startTidegate } from "tidegate-test-support/tidegate-process";
 import { runHere } from "../support.ts";
 
 const POLICIES =

@@ -6,9 +6,9 @@ import { once } from "node:events";
 import { existsSync, openSync } from "node:fs";
 import { connect, createServer } from "node:net";
 import { type TestContext, test } from "node:test";
-import { eventually } from "../../../../../test/support/eventually.ts";
-import { freePort } from "../../../../../test/support/free-port.ts";
-import { onlyLong } from "../../../../../test/support/size.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { freePort } from "tidegate-test-support/free-port";
+import { onlyLong } from "tidegate-test-support/size";
 import { inDirectory } from "../../config/support.ts";
 import {
   AS_TERMINAL,

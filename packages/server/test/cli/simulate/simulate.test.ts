@@ -5,8 +5,8 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import type { Report } from "tidegate-simulator";
-import { onlyLong } from "../../../../../test/support/size.ts";
-import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
+import { onlyLong } from "tidegate-test-support/size";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { exitCode } from "../../../src/cli/simulate/simulate.ts";
 import { execute, runHere } from "../support.ts";
 

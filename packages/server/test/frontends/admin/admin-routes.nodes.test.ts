@@ -3,15 +3,11 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { eventually } from "../../../../../test/support/eventually.ts";
-import { extendTimeouts } from "../../../../../test/support/patient.ts";
-import {
-  startRedis,
-  startRedisCluster,
-  withoutRedis,
-} from "../../../../../test/support/redis-server.ts";
-import { onlyLong } from "../../../../../test/support/size.ts";
-import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { extendTimeouts } from "tidegate-test-support/patient";
+import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
+import { onlyLong } from "tidegate-test-support/size";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { systemTimers, type Timers } from "../../../../control/src/base/timers.ts";
 import { WRITE_BACK_MS } from "../../../../control/src/changes/shared-log.ts";
 import { TIMEOUT_MS } from "../../../../tidegate/src/coordination/gossip/http/peer-link.ts";

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { eventually } from "../../../../../test/support/eventually.ts";
+import { eventually } from "tidegate-test-support/eventually";
 import { api, keysOf, onPlan, start } from "./many-support.ts";
 import { bucket } from "./support.ts";
 

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { assertServesDashboard } from "../../../../../test/support/dashboard-files.ts";
+import { assertServesDashboard } from "tidegate-test-support/dashboard-files";
 import { createHttpClient, startTestService } from "../../service-support.ts";
 
 test("the admin port serves the files of the dashboard, and no others", async (context) => {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { eventually } from "../../../../../test/support/eventually.ts";
-import { startRedis, withoutRedis } from "../../../../../test/support/redis-server.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { createHttpClient } from "../../service-support.ts";
 import { serveFiles } from "./support.ts";
 

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { status } from "@grpc/grpc-js";
-import { fc } from "../../../../../test/support/fast-check.ts";
-import { freePort } from "../../../../../test/support/free-port.ts";
-import { extendTimeouts } from "../../../../../test/support/patient.ts";
-import { startRedis, withoutRedis } from "../../../../../test/support/redis-server.ts";
-import { onlyLong, sized } from "../../../../../test/support/size.ts";
+import { fc } from "tidegate-test-support/fast-check";
+import { freePort } from "tidegate-test-support/free-port";
+import { extendTimeouts } from "tidegate-test-support/patient";
+import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { onlyLong, sized } from "tidegate-test-support/size";
 import { hashToken } from "../../../src/access/token.ts";
 import { keyOf, toBytes } from "../../../src/frontends/envoy/descriptor-key.ts";
 import { createRuleTree, findRule } from "../../../src/frontends/envoy/rule-tree.ts";

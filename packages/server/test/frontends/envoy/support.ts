@@ -7,7 +7,7 @@ import type { TestContext } from "node:test";
 import { fileURLToPath } from "node:url";
 import { type Client, Metadata } from "@grpc/grpc-js";
 import { formatProblem } from "tidegate-schema";
-import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { loadConfiguration } from "../../../src/configuration.ts";
 import { protobuf, startTestService } from "../../service-support.ts";
 

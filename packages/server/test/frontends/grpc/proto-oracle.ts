@@ -1,6 +1,6 @@
 // protobufjs with the proto file: writes requests and reads responses, as a reference for the codec.
 
-import { fc } from "../../../../../test/support/fast-check.ts";
+import { fc } from "tidegate-test-support/fast-check";
 import { PROTO_FILE, protobuf } from "../../service-support.ts";
 
 const root = new protobuf.Root().loadSync(PROTO_FILE, { keepCase: true });

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { TidegateError } from "tidegate";
-import { fc } from "../../../../../test/support/fast-check.ts";
-import { sized } from "../../../../../test/support/size.ts";
+import { fc } from "tidegate-test-support/fast-check";
+import { sized } from "tidegate-test-support/size";
 import * as decoders from "../../../src/frontends/grpc/read-requests.ts";
 import { WireError } from "../../../src/net/protobuf/wire-reader.ts";
 import { decode, decodeCanonical, encode, isMessage, text } from "./proto-oracle.ts";

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect } from "node:net";
 import { test } from "node:test";
-import { eventually } from "../../../../../test/support/eventually.ts";
+import { eventually } from "tidegate-test-support/eventually";
 import { createManualTimers, startTestService, until } from "../../service-support.ts";
 
 test("invalid HTTP gets a problem, and the connection is closed", async (context) => {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { fc } from "../../../../../test/support/fast-check.ts";
+import { fc } from "tidegate-test-support/fast-check";
 import { CommandReader, ProtocolError } from "../../../src/frontends/resp/command-reader.ts";
 import { bulk } from "../../../src/frontends/resp/replies.ts";
 

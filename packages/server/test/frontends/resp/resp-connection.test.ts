@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect } from "node:net";
 import { test } from "node:test";
-import { eventually } from "../../../../../test/support/eventually.ts";
-import { extendTimeouts } from "../../../../../test/support/patient.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { extendTimeouts } from "tidegate-test-support/patient";
 import {
   createManualStore,
   createManualTimers,

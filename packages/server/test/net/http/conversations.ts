@@ -1,6 +1,6 @@
 // Generates the input of a connection: usual requests, unusual ones and damaged ones, cut at random places.
 
-import type { SeededRandom } from "../../../../../test/support/seeded-random.ts";
+import type { SeededRandom } from "tidegate-test-support/seeded-random";
 
 export interface Conversation {
   readonly requests: number;

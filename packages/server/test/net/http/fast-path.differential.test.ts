@@ -4,9 +4,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { isDeepStrictEqual } from "node:util";
-import { SEED } from "../../../../../test/support/seed.ts";
-import { createSeededRandom } from "../../../../../test/support/seeded-random.ts";
-import { sized } from "../../../../../test/support/size.ts";
+import { SEED } from "tidegate-test-support/seed";
+import { createSeededRandom } from "tidegate-test-support/seeded-random";
+import { sized } from "tidegate-test-support/size";
 import { type Conversation, drawConversation } from "./conversations.ts";
 import { type MemorySocket, openMemoryPort, settle } from "./memory-socket.ts";
 

@@ -2,12 +2,9 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { SEED } from "../../../../../test/support/seed.ts";
-import {
-  createSeededRandom,
-  type SeededRandom,
-} from "../../../../../test/support/seeded-random.ts";
-import { sized } from "../../../../../test/support/size.ts";
+import { SEED } from "tidegate-test-support/seed";
+import { createSeededRandom, type SeededRandom } from "tidegate-test-support/seeded-random";
+import { sized } from "tidegate-test-support/size";
 import { FRAME } from "../../../src/net/http2/frames.ts";
 import { literal } from "../../../src/net/http2/hpack.ts";
 import { STATUS } from "../../../src/net/http2/status.ts";

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { eventually } from "../../../../../test/support/eventually.ts";
+import { eventually } from "tidegate-test-support/eventually";
 import { MAX_CONNECTION_BYTES } from "../../../src/net/account.ts";
 import { ERROR, FRAME, SETTING } from "../../../src/net/http2/frames.ts";
 import { MAX_STREAMS } from "../../../src/net/http2/settings.ts";

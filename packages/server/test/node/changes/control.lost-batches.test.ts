@@ -2,10 +2,10 @@
 
 import assert from "node:assert/strict";
 import { describe, type TestContext, test } from "node:test";
-import { eventually } from "../../../../../test/support/eventually.ts";
-import { fc } from "../../../../../test/support/fast-check.ts";
-import { extendTimeouts } from "../../../../../test/support/patient.ts";
-import { startRedis, withoutRedis } from "../../../../../test/support/redis-server.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { fc } from "tidegate-test-support/fast-check";
+import { extendTimeouts } from "tidegate-test-support/patient";
+import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { systemTimers, type Timers } from "../../../../control/src/base/timers.ts";
 import { createConfiguration } from "../../../src/configuration.ts";
 import { api, keysOf, onPlan } from "../../frontends/admin/many-support.ts";

@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { cpSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { eventually } from "../../../../../test/support/eventually.ts";
-import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { filesOf, open, withThreeKeys } from "./support.ts";
 
 function copyOf(directory: string, to = temporaryFolder("admin")): string {

@@ -11,12 +11,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Clock, createLimiter, fixedWindow, manualClock, tokenBucket } from "tidegate";
 import { wrapStore } from "tidegate/internal";
-import { SEED } from "../../../../../test/support/seed.ts";
-import {
-  createSeededRandom,
-  type SeededRandom,
-} from "../../../../../test/support/seeded-random.ts";
-import { sized } from "../../../../../test/support/size.ts";
+import { SEED } from "tidegate-test-support/seed";
+import { createSeededRandom, type SeededRandom } from "tidegate-test-support/seeded-random";
+import { sized } from "tidegate-test-support/size";
 import { systemTimers, type Timers } from "../../../../control/src/base/timers.ts";
 import { settled } from "../../../../tidegate/test/support/manual-timer.ts";
 import { SavedCounts } from "../../../src/node/counts/saved-counts.ts";

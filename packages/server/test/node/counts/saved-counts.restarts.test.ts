@@ -4,10 +4,10 @@ import assert from "node:assert/strict";
 import { cpSync, existsSync, globSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { eventually } from "../../../../../test/support/eventually.ts";
-import { freePort } from "../../../../../test/support/free-port.ts";
-import { onlyLong } from "../../../../../test/support/size.ts";
-import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { freePort } from "tidegate-test-support/free-port";
+import { onlyLong } from "tidegate-test-support/size";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { start } from "../../cli/support.ts";
 import { createHttpClient } from "../../service-support.ts";
 

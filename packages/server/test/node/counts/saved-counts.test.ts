@@ -13,8 +13,8 @@ import {
 import { open as openFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
-import { eventually } from "../../../../../test/support/eventually.ts";
-import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { CountsFile, readFile } from "../../../src/node/counts/counts-file.ts";
 import { filesOf, open, withThreeKeys } from "./support.ts";
 

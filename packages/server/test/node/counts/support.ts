@@ -4,7 +4,7 @@ import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { createLimiter, fixedWindow, manualClock } from "tidegate";
 import { wrapStore } from "tidegate/internal";
-import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { systemTimers, type Timers } from "../../../../control/src/base/timers.ts";
 import { SavedCounts } from "../../../src/node/counts/saved-counts.ts";
 import { createLogLines } from "../../service-support.ts";

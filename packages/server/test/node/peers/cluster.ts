@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import type { TestContext } from "node:test";
-import { eventually } from "../../../../../test/support/eventually.ts";
-import { freePort } from "../../../../../test/support/free-port.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { freePort } from "tidegate-test-support/free-port";
 import type { GossipReadiness, PeerReadiness } from "../../../src/node/resources.ts";
 import { type Running, start } from "../../cli/support.ts";
 import { inDirectory } from "../../config/support.ts";

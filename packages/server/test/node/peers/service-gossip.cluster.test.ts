@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { globSync, readFileSync } from "node:fs";
 import { test } from "node:test";
-import { eventually } from "../../../../../test/support/eventually.ts";
-import { onlyLong } from "../../../../../test/support/size.ts";
-import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { onlyLong } from "tidegate-test-support/size";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { type ClusterNode, withCluster } from "./cluster.ts";
 
 const FILE = `

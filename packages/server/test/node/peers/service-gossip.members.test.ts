@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { test } from "node:test";
-import { eventually } from "../../../../../test/support/eventually.ts";
-import { freePort } from "../../../../../test/support/free-port.ts";
-import { freeAddresses } from "../../../../../test/support/gossip-node.ts";
-import { onlyLong } from "../../../../../test/support/size.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { freePort } from "tidegate-test-support/free-port";
+import { freeAddresses } from "tidegate-test-support/gossip-node";
+import { onlyLong } from "tidegate-test-support/size";
 import { inDirectory } from "../../config/support.ts";
 import { ClusterNode, withCluster } from "./cluster.ts";
 

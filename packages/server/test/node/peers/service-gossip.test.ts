@@ -5,11 +5,11 @@ import { test } from "node:test";
 import { Client, credentials } from "@grpc/grpc-js";
 import { fixedWindow, type PolicyOptions, TidegateError } from "tidegate";
 import type { PeerChange } from "tidegate/internal";
-import { eventually } from "../../../../../test/support/eventually.ts";
-import { startFaultProxy } from "../../../../../test/support/fault-proxy.ts";
-import { freePort } from "../../../../../test/support/free-port.ts";
-import { startNode, tlsFixture } from "../../../../../test/support/gossip-node.ts";
-import { onlyLong } from "../../../../../test/support/size.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { startFaultProxy } from "tidegate-test-support/fault-proxy";
+import { freePort } from "tidegate-test-support/free-port";
+import { startNode, tlsFixture } from "tidegate-test-support/gossip-node";
+import { onlyLong } from "tidegate-test-support/size";
 import { createPeersLog } from "../../../src/node/peers/peers-log.ts";
 import type { GossipReadiness } from "../../../src/node/resources.ts";
 import {

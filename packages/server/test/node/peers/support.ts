@@ -1,6 +1,6 @@
 // Configurations of services that gossip, for tests.
 
-import { freePort } from "../../../../../test/support/free-port.ts";
+import { freePort } from "tidegate-test-support/free-port";
 import type { Configuration } from "../../../src/configuration.ts";
 
 /** Returns the settings of gossip on a free port of the loopback, with these peers. */

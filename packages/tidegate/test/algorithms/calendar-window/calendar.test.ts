@@ -3,8 +3,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { fc } from "../../../../../test/support/fast-check.ts";
-import { onlyLong } from "../../../../../test/support/size.ts";
+import { fc } from "tidegate-test-support/fast-check";
+import { onlyLong } from "tidegate-test-support/size";
 import {
   CALENDAR_PERIODS,
   type CalendarPeriod,

@@ -12,12 +12,8 @@ import {
   type PolicyOptions,
 } from "tidegate";
 import { type InternalTelemetry, wrapStore } from "tidegate/internal";
-import {
-  assertFloodIsLimited,
-  createPacedStore,
-  FLOOD_LIMIT,
-} from "../../../../../test/support/flood.ts";
-import { onlyLong } from "../../../../../test/support/size.ts";
+import { assertFloodIsLimited, createPacedStore, FLOOD_LIMIT } from "tidegate-test-support/flood";
+import { onlyLong } from "tidegate-test-support/size";
 import { OVERLOADED } from "../../../src/errors.ts";
 import { createWarningTelemetry } from "../../../src/runtime/warnings.ts";
 import { settled } from "../../support/manual-timer.ts";

@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fixedWindow } from "tidegate";
-import { fc } from "../../../../../test/support/fast-check.ts";
-import { sized } from "../../../../../test/support/size.ts";
+import { fc } from "tidegate-test-support/fast-check";
+import { sized } from "tidegate-test-support/size";
 import { DenialCache } from "../../../src/coordination/central/denial-cache.ts";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import { denialOf } from "../../support/decisions.ts";

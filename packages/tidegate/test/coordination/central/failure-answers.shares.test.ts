@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fixedWindow, type Limit } from "tidegate";
 import { InMemory } from "tidegate/internal";
-import { fc } from "../../../../../test/support/fast-check.ts";
+import { fc } from "tidegate-test-support/fast-check";
 import { FailureAnswers } from "../../../src/coordination/central/failure-answers.ts";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import { ALGORITHMS, limitArbitraries } from "../../support/any-limit.ts";

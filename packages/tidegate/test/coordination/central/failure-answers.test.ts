@@ -11,7 +11,7 @@ import {
   tokenBucket,
 } from "tidegate";
 import { InMemory } from "tidegate/internal";
-import { fc } from "../../../../../test/support/fast-check.ts";
+import { fc } from "tidegate-test-support/fast-check";
 import { FailureAnswers } from "../../../src/coordination/central/failure-answers.ts";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import type { OnStoreFailure } from "../../../src/policy/policy-options.ts";

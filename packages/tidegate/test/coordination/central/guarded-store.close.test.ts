@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { concurrency } from "tidegate";
-import { onlyLong } from "../../../../../test/support/size.ts";
+import { onlyLong } from "tidegate-test-support/size";
 import { settled } from "../../support/manual-timer.ts";
 import { createGuardedLimiter, type GuardedLimiter, POLICIES } from "./guarded-limiter.ts";
 

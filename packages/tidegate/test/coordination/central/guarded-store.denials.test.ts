@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { concurrency, fixedWindow, type Limiter } from "tidegate";
-import { onlyLong } from "../../../../../test/support/size.ts";
+import { onlyLong } from "tidegate-test-support/size";
 import { settled } from "../../support/manual-timer.ts";
 import { splitId } from "../../support/split-id.ts";
 import { brief, createGuardedLimiter, limits, POLICIES } from "./guarded-limiter.ts";

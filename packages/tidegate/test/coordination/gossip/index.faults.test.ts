@@ -3,7 +3,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { onlyLong } from "../../../../../test/support/size.ts";
+import { onlyLong } from "tidegate-test-support/size";
 import { createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
 import { fixedWindow, tokenBucket } from "../../../src/index.ts";
 import { Cluster, type ClusterOptions } from "./cluster.ts";

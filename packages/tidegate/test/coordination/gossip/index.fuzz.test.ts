@@ -3,8 +3,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { SEED } from "../../../../../test/support/seed.ts";
-import { onlyLong, sized } from "../../../../../test/support/size.ts";
+import { SEED } from "tidegate-test-support/seed";
+import { onlyLong, sized } from "tidegate-test-support/size";
 import { below, createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
 import { CountedKey } from "../../../src/coordination/gossip/counts/register.ts";
 import { MAX_SENT_UNITS } from "../../../src/coordination/gossip/wire/bytes.ts";

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import { onlyLong } from "../../../../../test/support/size.ts";
+import { onlyLong } from "tidegate-test-support/size";
 import { slidingWindow } from "../../../src/index.ts";
 import { askAll, createCluster, expectLeft, remaining } from "./quota-cluster.ts";
 

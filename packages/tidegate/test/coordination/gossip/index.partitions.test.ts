@@ -3,7 +3,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { isLong, onlyLong } from "../../../../../test/support/size.ts";
+import { isLong, onlyLong } from "tidegate-test-support/size";
 import { createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
 import { fixedWindow, tokenBucket } from "../../../src/index.ts";
 import type { Partition } from "../../../src/policy/policy-options.ts";

@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { fixedWindow, tokenBucket } from "tidegate";
-import { createSeededRandom } from "../../../../../test/support/seeded-random.ts";
-import { onlyLong } from "../../../../../test/support/size.ts";
+import { createSeededRandom } from "tidegate-test-support/seeded-random";
+import { onlyLong } from "tidegate-test-support/size";
 import { Cluster } from "./cluster.ts";
 
 const NODES = 5;

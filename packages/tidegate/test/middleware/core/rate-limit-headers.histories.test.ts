@@ -23,7 +23,7 @@ import {
   slidingWindow,
   tokenBucket,
 } from "tidegate";
-import { fc } from "../../../../../test/support/fast-check.ts";
+import { fc } from "tidegate-test-support/fast-check";
 
 const START_US = Date.UTC(2026, 1, 27, 22) * 1_000;
 /** Decisions are in milliseconds, rounded up. */

@@ -11,7 +11,7 @@ import {
   tokenBucket,
 } from "tidegate";
 import { InMemory, type InternalTelemetry, wrapStore } from "tidegate/internal";
-import { onlyLong } from "../../../../../test/support/size.ts";
+import { onlyLong } from "tidegate-test-support/size";
 import { heapUsed } from "../../support/heap-used.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { createTestLimiter } from "../../support/test-limiter.ts";

@@ -5,7 +5,7 @@ import { test } from "node:test";
 import v8 from "node:v8";
 import { type Clock, fixedWindow, slidingLog, tokenBucket } from "tidegate";
 import { InMemory } from "tidegate/internal";
-import { onlyLong } from "../../../../../test/support/size.ts";
+import { onlyLong } from "tidegate-test-support/size";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import { defaultMaxBytes } from "../../../src/stores/memory/memory-store.ts";
 import { createManualClock } from "../../support/manual-clock.ts";

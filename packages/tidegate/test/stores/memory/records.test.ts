@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { fc } from "../../../../../test/support/fast-check.ts";
+import { fc } from "tidegate-test-support/fast-check";
 import { Records, type Remembered, recordName } from "../../../src/stores/memory/records.ts";
 import { heapUsed } from "../../support/heap-used.ts";
 

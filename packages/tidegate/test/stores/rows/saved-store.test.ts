@@ -17,22 +17,22 @@ import {
 } from "tidegate";
 import { InMemory, type InMemoryOptions, wrapStore } from "tidegate/internal";
 import { SavedStore } from "tidegate/internal/service";
-import { EdgeFinder, withSomeEdges } from "../../../../../test/support/edges.ts";
-import { FAIR_SHARES } from "../../../../../test/support/fair-share-histories.ts";
-import { fc } from "../../../../../test/support/fast-check.ts";
+import { EdgeFinder, withSomeEdges } from "tidegate-test-support/edges";
+import { FAIR_SHARES } from "tidegate-test-support/fair-share-histories";
+import { fc } from "tidegate-test-support/fast-check";
 import {
   ALGORITHMS,
   BUSY_LEASES,
   CHANGING_LIMITS,
   type History,
   historyArbitrary,
-} from "../../../../../test/support/histories.ts";
-import { Side } from "../../../../../test/support/history-side.ts";
-import { answerOf, asksOf, peeksAfter, START_US } from "../../../../../test/support/hold-equal.ts";
-import { withLists } from "../../../../../test/support/list-histories.ts";
-import { MOVING_PERIODS } from "../../../../../test/support/moving-histories.ts";
-import { chance, createSeededRandom } from "../../../../../test/support/seeded-random.ts";
-import { sized } from "../../../../../test/support/size.ts";
+} from "tidegate-test-support/histories";
+import { Side } from "tidegate-test-support/history-side";
+import { answerOf, asksOf, peeksAfter, START_US } from "tidegate-test-support/hold-equal";
+import { withLists } from "tidegate-test-support/list-histories";
+import { MOVING_PERIODS } from "tidegate-test-support/moving-histories";
+import { chance, createSeededRandom } from "tidegate-test-support/seeded-random";
+import { sized } from "tidegate-test-support/size";
 import { windowFromFirstRequest } from "../../../src/algorithms/fixed-window/definition.ts";
 import { createPolicy, shareOfPolicy } from "../../../src/policy/policy.ts";
 import { readLimits, writeLimits } from "../../../src/stores/rows/limit-format.ts";

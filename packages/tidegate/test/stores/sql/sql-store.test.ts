@@ -7,12 +7,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fixedWindow } from "tidegate";
-import { SEED } from "../../../../../test/support/seed.ts";
-import {
-  createSeededRandom,
-  type SeededRandom,
-} from "../../../../../test/support/seeded-random.ts";
-import { sized } from "../../../../../test/support/size.ts";
+import { SEED } from "tidegate-test-support/seed";
+import { createSeededRandom, type SeededRandom } from "tidegate-test-support/seeded-random";
+import { sized } from "tidegate-test-support/size";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import { systemTimer } from "../../../src/runtime/system.ts";
 import type { RowDatabase, RowTransaction } from "../../../src/stores/sql/row-database.ts";

@@ -7,10 +7,10 @@ import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { createLimiter, fixedWindow } from "tidegate";
 import { sqliteStore } from "tidegate/sqlite";
-import { eventually } from "../../../../../test/support/eventually.ts";
-import { extendTimeouts, patient } from "../../../../../test/support/patient.ts";
-import { onlyLong } from "../../../../../test/support/size.ts";
-import { temporaryFolder } from "../../../../../test/support/temporary-folder.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { extendTimeouts, patient } from "tidegate-test-support/patient";
+import { onlyLong } from "tidegate-test-support/size";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { COUNTS_FILE } from "../../../src/stores/sql/sqlite-files.ts";
 
 const policies = patient({ api: { limits: [fixedWindow({ limit: 100, window: "36500d" })] } });

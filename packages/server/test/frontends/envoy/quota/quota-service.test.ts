@@ -5,13 +5,9 @@ import { readFileSync } from "node:fs";
 import { type TestContext, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { Client, credentials, Metadata, status } from "@grpc/grpc-js";
-import { eventually } from "../../../../../../test/support/eventually.ts";
-import {
-  startRedis,
-  startRedisCluster,
-  withoutRedis,
-} from "../../../../../../test/support/redis-server.ts";
-import { temporaryFolder } from "../../../../../../test/support/temporary-folder.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { hashToken } from "../../../../src/access/token.ts";
 import type { Configuration } from "../../../../src/configuration.ts";
 import { loadDescriptors } from "../../../../src/frontends/grpc/descriptors.ts";

@@ -3,7 +3,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { formatProblem } from "tidegate-schema";
-import { eventually } from "../../../../../../test/support/eventually.ts";
+import { eventually } from "tidegate-test-support/eventually";
 import { systemTimers } from "../../../../../control/src/base/timers.ts";
 import { importConfig } from "../../../../src/cli/config/config-import.ts";
 import { followFile } from "../../../../src/cli/serve/follow-file.ts";

@@ -6,8 +6,8 @@ import { createServer, type IncomingHttpHeaders, type ServerHttp2Stream } from "
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { eventually } from "../../../../../../test/support/eventually.ts";
-import { startFaultProxy } from "../../../../../../test/support/fault-proxy.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import { createConfiguration } from "../../../../src/configuration.ts";
 import { openXdsStream } from "../../../../src/frontends/envoy/xds/xds-stream.ts";
 import { prefixed } from "../../../../src/net/http2/message-prefix.ts";

@@ -3,7 +3,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { fc } from "../../../../../../test/support/fast-check.ts";
+import { fc } from "tidegate-test-support/fast-check";
 import { Levelling } from "../../../../src/coordination/gossip/allowance/levelling.ts";
 import {
   addRefill,

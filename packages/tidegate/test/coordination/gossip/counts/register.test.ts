@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { fc } from "../../../../../../test/support/fast-check.ts";
+import { fc } from "tidegate-test-support/fast-check";
 import type { NodeState, Register } from "../../../../src/coordination/gossip/counts/register.ts";
 import { CountedKey } from "../../../../src/coordination/gossip/counts/register.ts";
 import { nodeStateOf } from "../messages.ts";

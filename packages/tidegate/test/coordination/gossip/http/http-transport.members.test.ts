@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { eventually } from "../../../../../../test/support/eventually.ts";
-import { freeAddresses, NODE_TLS, startNode } from "../../../../../../test/support/gossip-node.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { freeAddresses, NODE_TLS, startNode } from "tidegate-test-support/gossip-node";
 
 for (const [name, tls] of [
   ["HTTP", undefined],

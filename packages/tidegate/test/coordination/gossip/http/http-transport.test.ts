@@ -5,12 +5,12 @@ import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { type TestContext, test } from "node:test";
 import { createLimiter, type Limiter, tokenBucket } from "tidegate";
 import { gossip, type HttpTransportOptions, httpTransport } from "tidegate/gossip";
-import { eventually } from "../../../../../../test/support/eventually.ts";
-import { fc } from "../../../../../../test/support/fast-check.ts";
-import { startFaultProxy } from "../../../../../../test/support/fault-proxy.ts";
-import { freePort } from "../../../../../../test/support/free-port.ts";
-import { NODE_TLS, STRANGER_TLS, startNode } from "../../../../../../test/support/gossip-node.ts";
-import { onlyLong } from "../../../../../../test/support/size.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { fc } from "tidegate-test-support/fast-check";
+import { startFaultProxy } from "tidegate-test-support/fault-proxy";
+import { freePort } from "tidegate-test-support/free-port";
+import { NODE_TLS, STRANGER_TLS, startNode } from "tidegate-test-support/gossip-node";
+import { onlyLong } from "tidegate-test-support/size";
 import { MAX_IN_FLIGHT } from "../../../../src/coordination/gossip/http/peer-link.ts";
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);

@@ -5,10 +5,10 @@ import { once } from "node:events";
 import { Agent, createServer, request, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { type TestContext, test } from "node:test";
-import { eventually } from "../../../../../../test/support/eventually.ts";
-import { startFaultProxy } from "../../../../../../test/support/fault-proxy.ts";
-import { freePort } from "../../../../../../test/support/free-port.ts";
-import { startNode } from "../../../../../../test/support/gossip-node.ts";
+import { eventually } from "tidegate-test-support/eventually";
+import { startFaultProxy } from "tidegate-test-support/fault-proxy";
+import { freePort } from "tidegate-test-support/free-port";
+import { startNode } from "tidegate-test-support/gossip-node";
 import {
   type LossReason,
   MAX_IN_FLIGHT,

@@ -3,8 +3,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { fc } from "../../../../../../test/support/fast-check.ts";
-import { sized } from "../../../../../../test/support/size.ts";
+import { fc } from "tidegate-test-support/fast-check";
+import { sized } from "tidegate-test-support/size";
 import { CountedKeys } from "../../../../src/coordination/gossip/counts/counted-keys.ts";
 import { NodeState, type Register } from "../../../../src/coordination/gossip/counts/register.ts";
 import { Replica } from "../../../../src/coordination/gossip/replication/replica.ts";

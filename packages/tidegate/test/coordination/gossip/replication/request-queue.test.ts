@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { onlyLong } from "../../../../../../test/support/size.ts";
+import { onlyLong } from "tidegate-test-support/size";
 import { createSeededRandom } from "../../../../../simulator/src/world/seeded-random.ts";
 import { RequestQueue } from "../../../../src/coordination/gossip/replication/request-queue.ts";
 import { ByteWriter } from "../../../../src/coordination/gossip/wire/bytes.ts";

@@ -4,8 +4,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { SEED } from "../../../../../../test/support/seed.ts";
-import { isRelease, sized } from "../../../../../../test/support/size.ts";
+import { SEED } from "tidegate-test-support/seed";
+import { isRelease, sized } from "tidegate-test-support/size";
 import { below, createSeededRandom } from "../../../../../simulator/src/world/seeded-random.ts";
 import {
   calendarWindow,
