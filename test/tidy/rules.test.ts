@@ -200,11 +200,11 @@ describe("directions", () => {
     ["policy → algorithms", from(library("policy/a.ts"), "../algorithms/b.ts"), 0],
     ["policy → ports", from(library("policy/a.ts"), "../ports/clock.ts"), 1],
     ["policy → limiter", from(library("policy/a.ts"), "../limiter.ts"), 1],
-    ["ports → decision", from(library("ports/a.ts"), "../decision.ts"), 0],
+    ["ports → decision", from(library("ports/a.ts"), "../decisions/decision.ts"), 0],
     ["ports → runtime", from(library("ports/a.ts"), "../runtime/system-clock.ts"), 1],
     ["runtime → stores", from(library("runtime/a.ts"), "../stores/memory/memory-store.ts"), 1],
     ["stores → runtime", from(library("stores/memory/a.ts"), "../../runtime/system.ts"), 0],
-    ["memory → gossip", from(library("stores/memory/a.ts"), "../gossip/a.ts"), 1],
+    ["memory → gossip", from(library("stores/memory/a.ts"), "../../coordination/gossip/a.ts"), 1],
     ["memory → redis", from(library("stores/memory/a.ts"), "../redis/redis-store.ts"), 1],
     ["redis → memory", from(library("stores/redis/a.ts"), "../memory/memory-store.ts"), 1],
     ["redis → ioredis", from(library("stores/redis/a.ts"), "ioredis"), 0],
@@ -263,7 +263,7 @@ describe("directions", () => {
     );
     assert.deepEqual(
       may.flatMap(({ files }) => files).filter((file) => !file.startsWith("middleware/")),
-      ["internal-service.ts", "index.ts"],
+      ["fetch.ts", "outgoing/ai/", "outgoing/", "internal/service.ts", "index.ts"],
     );
   });
 });

@@ -1,5 +1,5 @@
-// The entry point "tidegate-envoy-quota": divides limits among Envoys, which enforce their shares alone. The service and the
-// simulator run this code. It depends on neither gRPC nor Redis.
+// The entry point "tidegate-envoy-quota": divides limits among Envoys, which enforce their shares alone. The service
+// and the simulator run this code. It depends on neither gRPC nor Redis.
 
 export {
   type ClaimLog,

@@ -6,7 +6,6 @@ import { type StoreProtocol, shareStore, wrapStore } from "tidegate/internal";
 import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
 import type { RedisServer } from "tidegate-test-support/redis-server";
 import { chance, createSeededRandom } from "tidegate-test-support/seeded-random";
-import { shareStore } from "../../../packages/tidegate/src/coordination/share-store.ts";
 import type { RowDatabase } from "../../../packages/tidegate/src/stores/sql/row-database.ts";
 import { InRows } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
 import type { ManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";

@@ -13,6 +13,7 @@ import { onlyRelease } from "tidegate-test-support/size";
 import { ROOT } from "../../tidy/repository-files.ts";
 import { openDashboard, press, save, see, visit } from "./dashboard-browser.ts";
 
+const PACKAGES = ["tidegate", "dashboard-agent", "server"];
 const NEXT = "NEXT_TELEMETRY_DISABLED=1 node_modules/.bin/next";
 
 const ask = async (port: number, user: string) => {
@@ -28,11 +29,7 @@ test(
       const redis = await startRedis();
       t.after(redis.stop);
       terminal.ports["6379"] = redis.port;
-      const tarballs = await packPackages(terminal.directory, [
-        "tidegate",
-        "dashboard-agent",
-        "server",
-      ]);
+      const tarballs = await packPackages(terminal.directory, PACKAGES);
       const packages = `--ignore-scripts ${[...tarballs.values()].join(" ")} next@16.5.3 react@19.2.0 react-dom@19.2.0`;
       await terminal.run(
         block("npm install").replace("tidegate tidegate-dashboard-agent tidegate-server", packages),

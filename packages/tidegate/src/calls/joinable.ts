@@ -1,5 +1,5 @@
-// The part of a limiter that tidegate-dashboard-agent uses. That package may have loaded another copy of the library, so it
-// finds this under a registered symbol, and compiles policies with the limiter's own code.
+// The part of a limiter that tidegate-dashboard-agent uses. That package may have loaded another copy of the library,
+// so it finds this under a registered symbol, and compiles policies with the limiter's own code.
 
 import type { Limiter } from "../limiter.ts";
 import { compilePolicy } from "../policy/coordination-rules.ts";

@@ -1,5 +1,5 @@
-// The entry point "tidegate/internal/options": the checks of the library, for programs that read options from elsewhere, such
-// as a file. Errors name the path of the option, its value and the remedy.
+// The entry point "tidegate/internal/options": the checks of the library, for programs that read options from
+// elsewhere, such as a file. Errors name the path of the option, its value and the remedy.
 
 export { OUTCOMES } from "../algorithms/adaptive/outcomes.ts";
 export type { AlgorithmTraits } from "../algorithms/algorithm.ts";
