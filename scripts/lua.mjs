@@ -1,69 +1,29 @@
 // `npm run lua`: links the Lua files into script.ts, so that a bundled application reads no files. It also writes
 // the same lines for people, as redis-script.lua. With --check it only tests whether both are up to date.
-//
-// Each file names its inputs in its first statement, `local a, b = ...`, and its outputs in its last one. The script
-// has neither statement, so the files share the variables themselves. In lua/main.lua, `link('name')` stands for a
-// file, and `linkOthers()` for all others. lua/inline.mjs and lua/on-first-use.mjs make the result fast.
+// lua/README.md describes how.
 
 import { createHash } from "node:crypto";
-import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { inlineCalls } from "./lua/inline.mjs";
-import { readCode, readModule, replaceNames, withoutFunctions } from "./lua/module.mjs";
-import { defineOnFirstUse } from "./lua/on-first-use.mjs";
-import { readable, withoutNames } from "./lua/readable.mjs";
-import { root } from "./setup/packages.mjs";
+import { MAIN, readSources, USAGE } from "./lua/sources.mjs";
+import { LuaError } from "./lua/tree.mjs";
+import { ensurePackages, root } from "./setup/packages.mjs";
 
-const sources = join(root, "packages", "tidegate", "src");
-const directory = join(sources, "stores", "redis");
-const MAIN = join(directory, "lua", "main.lua");
+// The linker imports its parser, which a fresh clone lacks.
+ensurePackages();
+const { link } = await import("./lua/link.mjs");
 
-const modules = readdirSync(sources, { recursive: true })
-  .filter((file) => file.endsWith(".lua"))
-  .sort()
-  .map((file) => join(sources, file))
-  .filter((path) => path !== MAIN)
-  .map(readModule);
-
-// All files share one scope.
-const owners = new Map();
-for (const module of modules) {
-  for (const name of module.locals) {
-    if (owners.has(name))
-      throw new Error(`${module.path}: ${owners.get(name).path} has ${name} too`);
-    owners.set(name, module);
+function linkOrExit() {
+  try {
+    return link(readSources(), MAIN, USAGE);
+  } catch (error) {
+    if (!(error instanceof LuaError)) throw error;
+    console.error(error.message);
+    process.exit(1);
   }
 }
-for (const { path, inputs } of modules) {
-  const missing = inputs.filter((name) => !owners.get(name)?.outputs.includes(name));
-  if (missing.length > 0) throw new Error(`${path}: no file returns ${missing}`);
-}
 
-const constants = new Map(modules.flatMap((module) => module.constants));
-const others = new Set(modules);
-
-function link(_line, name) {
-  const module = modules.find(({ path }) => path === join(directory, "lua", `${name}.lua`));
-  if (module === undefined) throw new Error(`main.lua links ${name}.lua, which does not exist`);
-  const late = module.inputs.filter(
-    (input) => others.has(owners.get(input)) && !constants.has(input),
-  );
-  if (late.length > 0) throw new Error(`${module.path}: no earlier file returns ${late}`);
-  others.delete(module);
-  return inlineCalls(withoutFunctions(module), modules);
-}
-
-const linked = readCode(MAIN)
-  .replaceAll(/^(?:local [\w, ]+ = )?link\('([\w-]+)'\)$/gm, link)
-  .replace(/^ *local (\w+) = linkOthers\(\)$/m, (_line, name) =>
-    defineOnFirstUse(
-      [...others],
-      modules.filter((one) => !others.has(one)),
-      name,
-    ),
-  );
-const named = replaceNames(linked, constants).replaceAll(/^ +/gm, "");
-const text = withoutNames(named);
+const { text, readable } = linkOrExit();
 const sha = createHash("sha1").update(text).digest("hex");
 const module = `// Written by \`npm run lua\` from the files in lua/ and algorithms/. Do not edit.
 
@@ -78,7 +38,7 @@ export const SCRIPT: Script = {
   text: ${JSON.stringify(text)},
 };
 `;
-const copy = `${readable(named)}
+const copy = `${readable}
 
 -- Written by \`npm run lua\`. Do not edit. This note stands last so that each line keeps its number.
 -- If an error of Redis names the script ${sha} and "user_script:12", see line 12.

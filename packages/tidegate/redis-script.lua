@@ -5,17 +5,13 @@ local given, list = cjson.decode(ARGV[1]), ARGV[2] and cjson.decode(ARGV[2])
 local values = call('MGET', unpack(KEYS, 1, list and list[1]))
 local reply, filled = { now, nil, nil, nil, nil }, 1
 local lastExpiry, lastExpiryText
-
 local mayPack, endHour = given[1], given[2]
-local leftUs = endHour and endHour * 3600e6 - now
-if leftUs and (leftUs <= 0 or leftUs > 3 * 3600e6) then return { now } end
+local leftUs = endHour and endHour * 3600000000 - now
+if leftUs and (leftUs <= 0 or leftUs > 10800000000) then return { now } end
 local requests
-
-
-
 local nextKey, nextCommand = nil, 2
 do
-  local starts, from, index = list and list[2] == 'T' and {}, (3), (3) + given[(3)] - 1
+  local starts, from, index = list and list[2] == 'T' and {}, 3, 3 + given[3] - 1
   for position = 1, #values do
     index = index + 1
     local costs = given[index]
@@ -28,638 +24,747 @@ do
       local isDone
       repeat
         local value, start = values[position], filled
-        local request_
+        local request
         repeat
           requests = requests or {}
-          local request = requests[costs]
-          if not request then
-            local node, want, least, most, spare, keepUs, held, waiting, smallest =
-            string.match(costs, '^l(........)(%d+),(%d+),(-?%d+),([^,]+),(%d+),(%d+),(%d+),(%d+)$')
-            if not node then request_ = nil break end
-            request = {
-              node = node, want = tonumber(want), least = tonumber(least), most = tonumber(most), spare = tonumber(spare),
-              keepUs = tonumber(keepUs), held = tonumber(held), waiting = tonumber(waiting), smallest = tonumber(smallest),
-            }
-            requests[costs] = request
+          local request2 = requests[costs]
+          if not request2 then
+            local node, want, least, most, spare, keepUs, held, waiting, smallest = string.match(costs, '^l(........)(%d+),(%d+),(-?%d+),([^,]+),(%d+),(%d+),(%d+),(%d+)$')
+            if not node then
+              request = nil
+              break
+            end
+            request2 = { node = node, want = tonumber(want), least = tonumber(least), most = tonumber(most), spare = tonumber(spare), keepUs = tonumber(keepUs), held = tonumber(held), waiting = tonumber(waiting), smallest = tonumber(smallest) }
+            requests[costs] = request2
           end
-          request_ = request
+          request = request2
         until true
-        local request = request_
         filled, reply[start + 1], reply[start + 2] = start + 2, 0, 0
-        local new_,__,before_,unused_,room_,offset_
+        local new, at, last = given[from + 1], from + 2, from + given[from] - 1
+        local size, offset, old, later = value and #value, #new + 1, 0, now
+        local room, kept1, kept2
+        room = 2 ^ 1024
+        if value and find(value, new, 1, true) ~= 1 then new = nil end
+        while new do
+          local kind = given[at]
+          if kind == 'tb' or kind == 'lb' then
+            local capacity = given[at + 1]
+            local period = given[at + 2]
+            local units = given[at + 3]
+            local part, whole = 0, period
+            if units then
+              part, whole = period % units, (period - period % units) / units
+            else
+              units = 1
+            end
+            local s_1, s_2 = 0, 0
+            if value then
+              if size < offset + 15 then
+                new = nil
+                break
+              end
+              s_1, s_2 = unpackNumbers('<dd', value, offset)
+              offset = offset + 16
+              if not (s_1 >= 0 and s_1 < 2 ^ 53 and s_2 >= 0 and s_2 < 2 ^ 53) then
+                new = nil
+                break
+              end
+              local ends = s_2 % units > 0 and s_1 + 1 or s_1
+              if ends > old then old = ends end
+            end
+            repeat
+              local untilFullUs = s_1 - now
+              if untilFullUs < (s_2 / units - 2) * whole or untilFullUs < 0 then break end
+              local rest = s_2 % units
+              local ceiling = (s_2 - rest) / units
+              local product = ceiling * part
+              local part2 = product % units
+              local most = ceiling * whole + (product - part2) / units
+              if untilFullUs > most or untilFullUs == most and rest > part2 then s_1, s_2 = now + most, ceiling * units + part2 end
+            until true
+            do
+              local used
+              repeat
+                local untilFullUs, rest = s_1 - now, s_2 % units
+                if untilFullUs < 0 then
+                  used = 0
+                  break
+                end
+                if part == 0 then
+                  used = math.ceil(untilFullUs / whole)
+                  break
+                end
+                local used2 = math.max(math.ceil((untilFullUs + rest / units) / (period / units)) - 4, -1)
+                repeat
+                  used2 = used2 + 1
+                  local product = used2 * part
+                  local usedPart = product % units
+                  local usedUs = used2 * whole + (product - usedPart) / units
+                until usedUs > untilFullUs or usedUs == untilFullUs and usedPart >= rest
+                used = used2
+              until true
+              if capacity - used < room then room = capacity - used end
+            end
+            local us
+            repeat
+              local spare, untilFullUs = capacity - 0, s_1 - now
+              if spare < 0 then
+                us = 2 ^ 1024
+                break
+              end
+              if untilFullUs < spare * whole or true then
+                us = 0
+                break
+              end
+              local product = spare * part
+              local sparePart = product % units
+              local spareUs = spare * whole + (product - sparePart) / units
+              local more = 0
+              if s_2 % units > sparePart then more = 1 end
+              local wait = untilFullUs - spareUs + more
+              us = wait > 0 and wait or 0
+            until true
+            if us > 0 then  end
+            local ends = s_2 % units > 0 and s_1 + 1 or s_1
+            if ends > later then later = ends end
+            filled, at = filled + 1, at + 4
+            reply[filled] = s_1 - now or s_1
+            reply[filled + 1], filled = s_2, filled + 1
+            if kept1 then
+              new, kept1 = pack('<c0dddd', new, kept1, kept2, s_1, s_2), nil
+            elseif at < last then
+              kept1, kept2 = s_1, s_2
+            else
+              new = pack('<c0dd', new, s_1, s_2)
+            end
+            if at >= last then break end
+          elseif kind == 'sw' then
+            local capacity = given[at + 1]
+            local window = given[at + 2]
+            local s_1, s_2, s_3 = 0, 0, 0
+            if value then
+              if size < offset + 23 then
+                new = nil
+                break
+              end
+              s_1, s_2, s_3 = unpackNumbers('<ddd', value, offset)
+              offset = offset + 24
+              if not (s_1 >= 0 and s_1 < 2 ^ 53 and s_2 >= 0 and s_2 < 2 ^ 53) then
+                new = nil
+                break
+              end
+              if not (s_3 >= 0 and s_3 < 2 ^ 53) then
+                new = nil
+                break
+              end
+              local ends
+              repeat
+                if s_2 > 0 then
+                  ends = s_1 + 2 * window
+                  break
+                end
+                ends = s_3 > 0 and s_1 + window or 0
+              until true
+              if ends > old then old = ends end
+            end
+            do
+              local passed = now - s_1
+              if passed >= window then
+                if passed < 2 * window then
+                  s_3 = s_2
+                else
+                  s_3 = 0
+                end
+                s_2 = 0
+                s_1 = now - now % window
+              elseif -passed > window or passed < 0 and s_2 == 0 and s_3 == 0 then s_1 = now - now % window end
+            end
+            do
+              local used = s_2 + math.min(math.ceil(s_3 * (s_1 + window - now) / window), s_3)
+              if capacity - used < room then room = capacity - used end
+            end
+            local us
+            repeat
+              if 0 > capacity then
+                us = 2 ^ 1024
+                break
+              end
+              us = 0
+              break
+            until true
+            if us > 0 then  end
+            local ends
+            repeat
+              if s_2 > 0 then
+                ends = s_1 + 2 * window
+                break
+              end
+              ends = s_3 > 0 and s_1 + window or 0
+            until true
+            if ends > later then later = ends end
+            filled, at = filled + 1, at + 3
+            reply[filled] = s_1 - now or s_1
+            reply[filled + 1], filled = s_2, filled + 2
+            reply[filled] = s_3
+            if kept1 then
+              new, kept1 = pack('<c0ddddd', new, kept1, kept2, s_1, s_2, s_3), nil
+            else
+              new = pack('<c0ddd', new, s_1, s_2, s_3)
+            end
+            if at >= last then break end
+          elseif kind == 'fw' then
+            local capacity = given[at + 1]
+            local window = given[at + 2]
+            local grid = given[at + 3]
+            if not grid then grid = window end
+            local s_1, s_2 = 0, 0
+            if value then
+              if size < offset + 15 then
+                new = nil
+                break
+              end
+              s_1, s_2 = unpackNumbers('<dd', value, offset)
+              offset = offset + 16
+              if not (s_1 >= 0 and s_1 < 2 ^ 53 and s_2 >= 0 and s_2 < 2 ^ 53) then
+                new = nil
+                break
+              end
+              local ends = s_2 > 0 and s_1 + window or 0
+              if ends > old then old = ends end
+            end
+            do
+              local start2 = s_1
+              if now - start2 >= window then s_2 = 0 end
+              if s_2 == 0 or start2 - now > window then s_1 = now - now % grid end
+            end
+            if capacity - s_2 < room then room = capacity - s_2 end
+            local us
+            repeat
+              if 0 > capacity then
+                us = 2 ^ 1024
+                break
+              end
+              us = 0
+              break
+            until true
+            if us > 0 then  end
+            local ends = s_2 > 0 and s_1 + window or 0
+            if ends > later then later = ends end
+            filled, at = filled + 1, at + 4
+            reply[filled] = s_1 - now or s_1
+            reply[filled + 1], filled = s_2, filled + 1
+            if kept1 then
+              new, kept1 = pack('<c0dddd', new, kept1, kept2, s_1, s_2), nil
+            elseif at < last then
+              kept1, kept2 = s_1, s_2
+            else
+              new = pack('<c0dd', new, s_1, s_2)
+            end
+            if at >= last then break end
+          elseif kind == 'cw' then
+            local capacity = given[at + 1]
+            local start2 = given[at + 2]
+            local finish = given[at + 3]
+            local following = given[at + 4]
+            local keepsPrevious = given[at + 5]
+            if following and now >= finish then start2, finish = finish, following end
+            local s_1, s_2, s_3, s_4, s_5, s_6 = 0, 0, 0, 0, 0, 0
+            if value then
+              if size < offset + 47 then
+                new = nil
+                break
+              end
+              s_1, s_2, s_3, s_4, s_5, s_6 = unpackNumbers('<dddddd', value, offset)
+              offset = offset + 48
+              if not (s_1 >= 0 and s_1 < 2 ^ 53 and s_2 >= 0 and s_2 < 2 ^ 53) then
+                new = nil
+                break
+              end
+              if not (s_3 >= 0 and s_3 < 2 ^ 53) then
+                new = nil
+                break
+              end
+              if not (s_4 >= 0 and s_4 < 2 ^ 53 and s_5 >= 0 and s_5 < 2 ^ 53 and s_6 >= 0 and s_6 < 2 ^ 53) then
+                new = nil
+                break
+              end
+              local ends
+              repeat
+                local latest = s_2 > s_5 and s_3 > s_6 and s_3 or s_6
+                if keepsPrevious and latest > 0 then
+                  ends = latest + 1.25 * (s_3 - s_1)
+                  break
+                end
+                ends = s_4 > 0 and s_3 > latest and s_3 or latest
+              until true
+              if ends > old then old = ends end
+            end
+            repeat
+              if s_3 <= now then
+                s_4 = keepsPrevious and s_3 >= start2 and s_2 - s_5 or 0
+                s_2 = s_5
+              end
+              if s_2 <= s_5 or s_1 > now and s_1 ~= finish then s_1, s_3 = start2, finish end
+              if s_5 == 0 then break end
+              if s_6 <= now then
+                if keepsPrevious and s_6 > s_1 then s_4 = s_5 end
+                s_2 = s_2 - s_5
+              end
+              if s_6 <= now or s_6 > s_3 + 1.25 * (s_3 - s_1) then s_5, s_6 = 0, 0 end
+            until true
+            if capacity - s_2 < room then room = capacity - s_2 end
+            local us
+            repeat
+              if 0 > capacity then
+                us = 2 ^ 1024
+                break
+              end
+              local missing = s_2 + 0 - capacity
+              us = 0
+              break
+            until true
+            if us > 0 then  end
+            local ends
+            repeat
+              local latest = s_2 > s_5 and s_3 > s_6 and s_3 or s_6
+              if keepsPrevious and latest > 0 then
+                ends = latest + 1.25 * (s_3 - s_1)
+                break
+              end
+              ends = s_4 > 0 and s_3 > latest and s_3 or latest
+            until true
+            if ends > later then later = ends end
+            filled, at = filled + 1, at + 6
+            reply[filled] = s_1 - now or s_1
+            reply[filled + 1], filled = s_2, filled + 5
+            reply[filled - 3], reply[filled - 2], reply[filled - 1], reply[filled] = s_3, s_4, s_5, s_6
+            if kept1 then
+              new, kept1 = pack('<c0dddddddd', new, kept1, kept2, s_1, s_2, s_3, s_4, s_5, s_6), nil
+            else
+              new = pack('<c0dddddd', new, s_1, s_2, s_3, s_4, s_5, s_6)
+            end
+            if at >= last then break end
+          else
+            error(kind)
+          end
+        end
+        local new2, before, unused = new, old, later
+        local ends, resetAt, first, last2
         repeat
-          local new, at, last = given[from + 1], from + 2, from + given[from] - 1
-          local size, offset, isAllowed, old, later = value and #value, #new + 1, true, 0, now
-          local room, since, kept1, kept2
-          if true then room = (2 ^ 1024) end
-          if value and find(value, new, 1, true) ~= 1 then new = nil end
-          while new do
-            local kind = given[at]
+          if not value or #value < offset then
+            ends, resetAt, first, last2 = 0, 0, 1, 0
+            break
+          end
+          if #value < offset + 23 then
+            ends, resetAt, first, last2 = nil
+            break
+          end
+          local ends2, resetAt2, nodes = unpackNumbers('<ddd', value, offset)
+          local isRead = nodes >= 0 and nodes % 1 == 0 and ends2 >= 0 and ends2 < 2 ^ 53 and resetAt2 >= 0 and resetAt2 < 2 ^ 53
+          if not (isRead and offset + 23 + 40 * nodes == #value) then
+            ends, resetAt, first, last2 = nil
+            break
+          end
+          if ends2 <= now then
+            ends, resetAt, first, last2 = ends2, 0, 1, 0
+            break
+          end
+          ends, resetAt, first, last2 = ends2, resetAt2, offset + 24, #value
+        until true
+        if not (new2 and ends) then
+          filled = start
+          isDone = false
+          break
+        end
+        if ends > before then before = ends end
+        local total, others, count, kept, from2 = request.want, 0, 0, '', first
+        for at2 = first, last2, 40 do
+          local instant, units, own, ends2, name = unpackNumbers('<ddddc8', value, at2)
+          local isKept = name ~= request.node and ends2 > now and units >= 0 and units < 2 ^ 53 and own >= 0 and own < 2 ^ 53
+          if isKept and count < 127 then
+            others, count = others + own, count + 1
+            if instant <= now and now - instant < 1000000 then total = total + units end
+          else
+            if from2 < at2 then kept = kept .. string.sub(value, from2, at2 - 1) end
+            from2 = at2 + 40
+          end
+        end
+        if from2 < last2 then kept = kept .. string.sub(value, from2, last2) end
+        local holds = kept
+        reply[start + 2] = others
+        local granted
+        repeat
+          local want, least, most = request.want, request.least, request.most
+          if want == 0 or room <= 0 or room < request.smallest then
+            granted = 0
+            break
+          end
+          local granted2 = room > total and want + math.floor(request.spare * (room - total)) or math.floor(room * want / total)
+          if most >= 0 and granted2 > most and granted2 > want then granted2 = most > want and most or want end
+          if granted2 < least and room >= least then granted2 = least end
+          granted = granted2 < request.smallest and request.smallest or granted2
+        until true
+        if granted > 0 then
+          filled = start + 2
+          local new3, at2, last3 = given[from + 1], from + 2, from + given[from] - 1
+          local size2, offset2, isAllowed, old2, later2 = value and #value, #new3 + 1, true, 0, now
+          local kept12, kept22
+          if value and find(value, new3, 1, true) ~= 1 then new3 = nil end
+          while new3 do
+            local kind = given[at2]
             if kind == 'tb' or kind == 'lb' then
-              local limit_capacity, limit_period, limit_units = given[at + 1],given[at + 2],given[at + 3]
-              local limit_part, limit_whole = 0, limit_period
-              if limit_units then limit_part, limit_whole = limit_period % limit_units, (limit_period - limit_period % limit_units) / limit_units else limit_units = 1 end
-
-              local s1,s2 = 0,0
+              local capacity = given[at2 + 1]
+              local period = given[at2 + 2]
+              local units = given[at2 + 3]
+              local part, whole = 0, period
+              if units then
+                part, whole = period % units, (period - period % units) / units
+              else
+                units = 1
+              end
+              local s_1, s_2 = 0, 0
               if value then
-                if size < offset + (8 * 2 - 1) then new = nil break end
-                s1,s2 = unpackNumbers('<dd', value, offset)
-                offset = offset + 8 * 2
-                if not (s1 >= 0 and s1 < (2 ^ 53) and s2 >= 0 and s2 < (2 ^ 53)) then new = nil break end
-                if false and not (s4 >= 0 and s4 < (2 ^ 53) and s5 >= 0 and s5 < (2 ^ 53) and s6 >= 0
-                  and s6 < (2 ^ 53)) then new = nil break end
-                local ends = s2 % limit_units > 0 and s1 + 1 or s1
-                if ends > old then old = ends end
+                if size2 < offset2 + 15 then
+                  new3 = nil
+                  break
+                end
+                s_1, s_2 = unpackNumbers('<dd', value, offset2)
+                offset2 = offset2 + 16
+                if not (s_1 >= 0 and s_1 < 2 ^ 53 and s_2 >= 0 and s_2 < 2 ^ 53) then
+                  new3 = nil
+                  break
+                end
+                local ends2 = s_2 % units > 0 and s_1 + 1 or s_1
+                if ends2 > old2 then old2 = ends2 end
               end
               repeat
-                local untilFullUs = s1 - now
-                local b, units = s2, limit_units
-                if untilFullUs < (b / units - 2) * limit_whole or untilFullUs < 0 then  break end
-                local rest = b % units
-                local ceiling = (b - rest) / units
-                local product = ceiling * limit_part
-                local part = product % units
-                local most = ceiling * limit_whole + (product - part) / units
-                if untilFullUs > most or (untilFullUs == most and rest > part) then
-                  s1, s2 = now + most, ceiling * units + part
-                end
+                local untilFullUs = s_1 - now
+                if untilFullUs < (s_2 / units - 2) * whole or untilFullUs < 0 then break end
+                local rest = s_2 % units
+                local ceiling = (s_2 - rest) / units
+                local product = ceiling * part
+                local part2 = product % units
+                local most = ceiling * whole + (product - part2) / units
+                if untilFullUs > most or untilFullUs == most and rest > part2 then s_1, s_2 = now + most, ceiling * units + part2 end
               until true
-              if true then
-                local used_
-                repeat
-                  local untilFullUs, rest = s1 - now, s2 % limit_units
-                  if untilFullUs < 0 then used_ = 0 break end
-                  if limit_part == 0 then used_ = math.ceil(untilFullUs / limit_whole) break end
-                  local used = math.max(math.ceil((untilFullUs + rest / limit_units) / (limit_period / limit_units)) - 4, -1)
-                  repeat
-                    used = used + 1
-                    local product = used * limit_part
-                    local usedPart = product % limit_units
-                    local usedUs = used * limit_whole + (product - usedPart) / limit_units
-                  until usedUs > untilFullUs or (usedUs == untilFullUs and usedPart >= rest)
-                  used_ = used
-                until true
-                local used = used_
-                if limit_capacity - used < room then room = limit_capacity - used end
-              end
               local us
               repeat
-                local spare, untilFullUs = limit_capacity - 0, s1 - now
-                if spare < 0 then us = (2 ^ 1024) break end
-                if untilFullUs < spare * limit_whole or true then us = 0 break end
-                local product = spare * limit_part
-                local sparePart = product % limit_units
-                local spareUs = spare * limit_whole + (product - sparePart) / limit_units
+                local spare, untilFullUs = capacity - granted, s_1 - now
+                if spare < 0 then
+                  us = 2 ^ 1024
+                  break
+                end
+                if untilFullUs < spare * whole or granted == 0 then
+                  us = 0
+                  break
+                end
+                local product = spare * part
+                local sparePart = product % units
+                local spareUs = spare * whole + (product - sparePart) / units
                 local more = 0
-                if s2 % limit_units > sparePart then more = 1 end
+                if s_2 % units > sparePart then more = 1 end
                 local wait = untilFullUs - spareUs + more
                 us = wait > 0 and wait or 0
               until true
-              if us > 0 then isAllowed = false elseif false then
-                repeat
-                  if s1 < now then s1, s2 = now, 0 end
-                  local product = 0 * limit_part + s2 % limit_units
-                  local part = product % limit_units
-                  s1 = s1 + 0 * limit_whole + (product - part) / limit_units
-                  s2 = limit_capacity * limit_units + part
-                until true
-              end
-              local ends = s2 % limit_units > 0 and s1 + 1 or s1
-              if ends > later then later = ends end
-              filled, at = filled + 1, at + (1 + 3)
-              if true then reply[filled] = true and s1 - now or s1 end
-              if not (false and limit_part == 0) then
-                reply[filled + 1], filled = s2, filled + (2 - 1)
-              end
-              if kept1 then new, kept1 = pack('<c0dddd', new, kept1, kept2, s1, s2), nil
-              elseif true and at < last then kept1, kept2 = s1, s2
-              else new = pack('<c0dd', new, s1, s2) end
-              if at >= last then break end
-            elseif kind == 'sw' then
-              local limit_capacity, limit_window = given[at + 1],given[at + 2]
-
-              local s1,s2,s3 = 0,0,0
-              if value then
-                if size < offset + (8 * 3 - 1) then new = nil break end
-                s1,s2,s3 = unpackNumbers('<ddd', value, offset)
-                offset = offset + 8 * 3
-                if not (s1 >= 0 and s1 < (2 ^ 53) and s2 >= 0 and s2 < (2 ^ 53)) then new = nil break end
-                if not (s3 >= 0 and s3 < (2 ^ 53)) then new = nil break end
-                if false and not (s4 >= 0 and s4 < (2 ^ 53) and s5 >= 0 and s5 < (2 ^ 53) and s6 >= 0
-                  and s6 < (2 ^ 53)) then new = nil break end
-                local ends
-                repeat
-                  if s2 > 0 then ends = s1 + 2 * limit_window break end
-                  ends = s3 > 0 and s1 + limit_window or 0
-                until true
-                if ends > old then old = ends end
-              end
-              repeat
-                local window = limit_window
-                local passed = now - s1
-                if passed >= window then
-                  if passed < 2 * window then s3 = s2 else s3 = 0 end
-                  s2 = 0
-                  s1 = now - now % window
-                elseif -passed > window or (passed < 0 and s2 == 0 and s3 == 0) then
-                  s1 = now - now % window
+              if us > 0 then
+                isAllowed = false
+              else
+                do
+                  if s_1 < now then s_1, s_2 = now, 0 end
+                  local product = granted * part + s_2 % units
+                  local part2 = product % units
+                  s_1 = s_1 + granted * whole + (product - part2) / units
+                  s_2 = capacity * units + part2
                 end
-              until true
-              if true then
-                local used
+              end
+              local ends2 = s_2 % units > 0 and s_1 + 1 or s_1
+              if ends2 > later2 then later2 = ends2 end
+              filled, at2 = filled + 1, at2 + 4
+              reply[filled] = s_1 - now or s_1
+              reply[filled + 1], filled = s_2, filled + 1
+              if kept12 then
+                new3, kept12 = pack('<c0dddd', new3, kept12, kept22, s_1, s_2), nil
+              elseif at2 < last3 then
+                kept12, kept22 = s_1, s_2
+              else
+                new3 = pack('<c0dd', new3, s_1, s_2)
+              end
+              if at2 >= last3 then break end
+            elseif kind == 'sw' then
+              local capacity = given[at2 + 1]
+              local window = given[at2 + 2]
+              local s_1, s_2, s_3 = 0, 0, 0
+              if value then
+                if size2 < offset2 + 23 then
+                  new3 = nil
+                  break
+                end
+                s_1, s_2, s_3 = unpackNumbers('<ddd', value, offset2)
+                offset2 = offset2 + 24
+                if not (s_1 >= 0 and s_1 < 2 ^ 53 and s_2 >= 0 and s_2 < 2 ^ 53) then
+                  new3 = nil
+                  break
+                end
+                if not (s_3 >= 0 and s_3 < 2 ^ 53) then
+                  new3 = nil
+                  break
+                end
+                local ends2
                 repeat
-                  used = s2 + math.min(math.ceil(s3 * (s1 + limit_window - now) / limit_window), s3)
+                  if s_2 > 0 then
+                    ends2 = s_1 + 2 * window
+                    break
+                  end
+                  ends2 = s_3 > 0 and s_1 + window or 0
                 until true
-                if limit_capacity - used < room then room = limit_capacity - used end
+                if ends2 > old2 then old2 = ends2 end
+              end
+              do
+                local passed = now - s_1
+                if passed >= window then
+                  if passed < 2 * window then
+                    s_3 = s_2
+                  else
+                    s_3 = 0
+                  end
+                  s_2 = 0
+                  s_1 = now - now % window
+                elseif -passed > window or passed < 0 and s_2 == 0 and s_3 == 0 then s_1 = now - now % window end
               end
               local us
               repeat
-                local capacity = limit_capacity
-                if 0 > capacity then us = (2 ^ 1024) break end
-                if true then us = 0 break end
-                local window = limit_window
-                local finish, before, spare = s1 + window, s3, capacity - 0 - s2
-                if spare < 0 then
-                  finish, before, spare = finish + window, s2, capacity - 0
-                elseif before <= spare or before * (finish - now) / window <= spare then
-                  us = 0 break
+                if granted > capacity then
+                  us = 2 ^ 1024
+                  break
                 end
-                local left = math.floor((spare / before) * window)
-                while before * left / window > spare do left = left - 1 end
-                while before * (left + 1) / window <= spare do left = left + 1 end
+                if granted == 0 then
+                  us = 0
+                  break
+                end
+                local finish, before2, spare = s_1 + window, s_3, capacity - granted - s_2
+                if spare < 0 then
+                  finish, before2, spare = finish + window, s_2, capacity - granted
+                elseif before2 <= spare or before2 * (finish - now) / window <= spare then
+                  us = 0
+                  break
+                end
+                local left = math.floor(spare / before2 * window)
+                while before2 * left / window > spare do
+                  left = left - 1
+                end
+                while before2 * (left + 1) / window <= spare do
+                  left = left + 1
+                end
                 us = finish - left - now
               until true
-              if us > 0 then isAllowed = false elseif false then
-                repeat
-                  s2 = s2 + 0
-                until true
+              if us > 0 then
+                isAllowed = false
+              else
+                s_2 = s_2 + granted
               end
-              local ends
+              local ends2
               repeat
-                if s2 > 0 then ends = s1 + 2 * limit_window break end
-                ends = s3 > 0 and s1 + limit_window or 0
+                if s_2 > 0 then
+                  ends2 = s_1 + 2 * window
+                  break
+                end
+                ends2 = s_3 > 0 and s_1 + window or 0
               until true
-              if ends > later then later = ends end
-              filled, at = filled + 1, at + (1 + 2)
-              if true then reply[filled] = true and s1 - now or s1 end
-              if not (false and false) then
-                reply[filled + 1], filled = s2, filled + (3 - 1)
-                if true then reply[filled] = s3 end
+              if ends2 > later2 then later2 = ends2 end
+              filled, at2 = filled + 1, at2 + 3
+              reply[filled] = s_1 - now or s_1
+              reply[filled + 1], filled = s_2, filled + 2
+              reply[filled] = s_3
+              if kept12 then
+                new3, kept12 = pack('<c0ddddd', new3, kept12, kept22, s_1, s_2, s_3), nil
+              else
+                new3 = pack('<c0ddd', new3, s_1, s_2, s_3)
               end
-              if kept1 then new, kept1 = pack('<c0ddddd', new, kept1, kept2, s1, s2, s3), nil
-              else new = pack('<c0ddd', new, s1, s2, s3) end
-              if at >= last then break end
+              if at2 >= last3 then break end
             elseif kind == 'fw' then
-              local limit_capacity, limit_window, limit_grid = given[at + 1],given[at + 2],given[at + 3]
-              if not limit_grid then limit_grid = limit_window end
-
-              local s1,s2 = 0,0
+              local capacity = given[at2 + 1]
+              local window = given[at2 + 2]
+              local grid = given[at2 + 3]
+              if not grid then grid = window end
+              local s_1, s_2 = 0, 0
               if value then
-                if size < offset + (8 * 2 - 1) then new = nil break end
-                s1,s2 = unpackNumbers('<dd', value, offset)
-                offset = offset + 8 * 2
-                if not (s1 >= 0 and s1 < (2 ^ 53) and s2 >= 0 and s2 < (2 ^ 53)) then new = nil break end
-                if false and not (s4 >= 0 and s4 < (2 ^ 53) and s5 >= 0 and s5 < (2 ^ 53) and s6 >= 0
-                  and s6 < (2 ^ 53)) then new = nil break end
-                local ends = s2 > 0 and s1 + limit_window or 0
-                if ends > old then old = ends end
+                if size2 < offset2 + 15 then
+                  new3 = nil
+                  break
+                end
+                s_1, s_2 = unpackNumbers('<dd', value, offset2)
+                offset2 = offset2 + 16
+                if not (s_1 >= 0 and s_1 < 2 ^ 53 and s_2 >= 0 and s_2 < 2 ^ 53) then
+                  new3 = nil
+                  break
+                end
+                local ends2 = s_2 > 0 and s_1 + window or 0
+                if ends2 > old2 then old2 = ends2 end
               end
-              repeat
-                local start, window = s1, limit_window
-                if now - start >= window then s2 = 0 end
-                if s2 == 0 or start - now > window then s1 = now - now % limit_grid end
-              until true
-              if true then
-                local used = s2
-                if limit_capacity - used < room then room = limit_capacity - used end
+              do
+                local start2 = s_1
+                if now - start2 >= window then s_2 = 0 end
+                if s_2 == 0 or start2 - now > window then s_1 = now - now % grid end
               end
               local us
               repeat
-                if 0 > limit_capacity then us = (2 ^ 1024) break end
-                if true or s2 + 0 <= limit_capacity then us = 0 break end
-                us = s1 + limit_window - now
+                if granted > capacity then
+                  us = 2 ^ 1024
+                  break
+                end
+                if granted == 0 or s_2 + granted <= capacity then
+                  us = 0
+                  break
+                end
+                us = s_1 + window - now
               until true
-              if us > 0 then isAllowed = false elseif false then
-                repeat
-                  s2 = s2 + 0
-                until true
+              if us > 0 then
+                isAllowed = false
+              else
+                s_2 = s_2 + granted
               end
-              local ends = s2 > 0 and s1 + limit_window or 0
-              if ends > later then later = ends end
-              filled, at = filled + 1, at + (1 + 3)
-              if true then reply[filled] = true and s1 - now or s1 end
-              if not (false and false) then
-                reply[filled + 1], filled = s2, filled + (2 - 1)
+              local ends2 = s_2 > 0 and s_1 + window or 0
+              if ends2 > later2 then later2 = ends2 end
+              filled, at2 = filled + 1, at2 + 4
+              reply[filled] = s_1 - now or s_1
+              reply[filled + 1], filled = s_2, filled + 1
+              if kept12 then
+                new3, kept12 = pack('<c0dddd', new3, kept12, kept22, s_1, s_2), nil
+              elseif at2 < last3 then
+                kept12, kept22 = s_1, s_2
+              else
+                new3 = pack('<c0dd', new3, s_1, s_2)
               end
-              if kept1 then new, kept1 = pack('<c0dddd', new, kept1, kept2, s1, s2), nil
-              elseif true and at < last then kept1, kept2 = s1, s2
-              else new = pack('<c0dd', new, s1, s2) end
-              if at >= last then break end
+              if at2 >= last3 then break end
             elseif kind == 'cw' then
-              local limit_capacity, limit_start, limit_finish, limit_following, limit_keepsPrevious = given[at + 1],given[at + 2],given[at + 3],given[at + 4],given[at + 5]
-              if limit_following and now >= limit_finish then limit_start, limit_finish = limit_finish, limit_following end
-
-              local s1,s2,s3,s4,s5,s6 = 0,0,0,0,0,0
+              local capacity = given[at2 + 1]
+              local start2 = given[at2 + 2]
+              local finish = given[at2 + 3]
+              local following = given[at2 + 4]
+              local keepsPrevious = given[at2 + 5]
+              if following and now >= finish then start2, finish = finish, following end
+              local s_1, s_2, s_3, s_4, s_5, s_6 = 0, 0, 0, 0, 0, 0
               if value then
-                if size < offset + (8 * 6 - 1) then new = nil break end
-                s1,s2,s3,s4,s5,s6 = unpackNumbers('<dddddd', value, offset)
-                offset = offset + 8 * 6
-                if not (s1 >= 0 and s1 < (2 ^ 53) and s2 >= 0 and s2 < (2 ^ 53)) then new = nil break end
-                if not (s3 >= 0 and s3 < (2 ^ 53)) then new = nil break end
-                if not (s4 >= 0 and s4 < (2 ^ 53) and s5 >= 0 and s5 < (2 ^ 53) and s6 >= 0
-                  and s6 < (2 ^ 53)) then new = nil break end
-                local ends
+                if size2 < offset2 + 47 then
+                  new3 = nil
+                  break
+                end
+                s_1, s_2, s_3, s_4, s_5, s_6 = unpackNumbers('<dddddd', value, offset2)
+                offset2 = offset2 + 48
+                if not (s_1 >= 0 and s_1 < 2 ^ 53 and s_2 >= 0 and s_2 < 2 ^ 53) then
+                  new3 = nil
+                  break
+                end
+                if not (s_3 >= 0 and s_3 < 2 ^ 53) then
+                  new3 = nil
+                  break
+                end
+                if not (s_4 >= 0 and s_4 < 2 ^ 53 and s_5 >= 0 and s_5 < 2 ^ 53 and s_6 >= 0 and s_6 < 2 ^ 53) then
+                  new3 = nil
+                  break
+                end
+                local ends2
                 repeat
-                  local latest = s2 > s5 and s3 > s6 and s3 or s6
-                  if limit_keepsPrevious and latest > 0 then ends = latest + 1.25 * (s3 - s1) break end
-                  ends = s4 > 0 and s3 > latest and s3 or latest
+                  local latest = s_2 > s_5 and s_3 > s_6 and s_3 or s_6
+                  if keepsPrevious and latest > 0 then
+                    ends2 = latest + 1.25 * (s_3 - s_1)
+                    break
+                  end
+                  ends2 = s_4 > 0 and s_3 > latest and s_3 or latest
                 until true
-                if ends > old then old = ends end
+                if ends2 > old2 then old2 = ends2 end
               end
               repeat
-                if s3 <= now then
-                  s4 = limit_keepsPrevious and s3 >= limit_start and s2 - s5 or 0
-                  s2 = s5
+                if s_3 <= now then
+                  s_4 = keepsPrevious and s_3 >= start2 and s_2 - s_5 or 0
+                  s_2 = s_5
                 end
-                if s2 <= s5 or s1 > now and s1 ~= limit_finish then
-                  s1, s3 = limit_start, limit_finish
+                if s_2 <= s_5 or s_1 > now and s_1 ~= finish then s_1, s_3 = start2, finish end
+                if s_5 == 0 then break end
+                if s_6 <= now then
+                  if keepsPrevious and s_6 > s_1 then s_4 = s_5 end
+                  s_2 = s_2 - s_5
                 end
-                if s5 == 0 then  break end
-                if s6 <= now then
-                  if limit_keepsPrevious and s6 > s1 then s4 = s5 end
-                  s2 = s2 - s5
-                end
-                if s6 <= now or s6 > s3 + 1.25 * (s3 - s1) then s5, s6 = 0, 0 end
+                if s_6 <= now or s_6 > s_3 + 1.25 * (s_3 - s_1) then s_5, s_6 = 0, 0 end
               until true
-              if true then
-                local used = s2
-                if limit_capacity - used < room then room = limit_capacity - used end
-              end
               local us
               repeat
-                if 0 > limit_capacity then us = (2 ^ 1024) break end
-                local missing = s2 + 0 - limit_capacity
-                if true or missing <= 0 then us = 0 break end
-                if s6 < s3 then us = (missing <= s5 and s6 or s3) - now break end
-                us = (missing <= s2 - s5 and s3 or s6) - now
+                if granted > capacity then
+                  us = 2 ^ 1024
+                  break
+                end
+                local missing = s_2 + granted - capacity
+                if granted == 0 or missing <= 0 then
+                  us = 0
+                  break
+                end
+                if s_6 < s_3 then
+                  us = (missing <= s_5 and s_6 or s_3) - now
+                  break
+                end
+                us = (missing <= s_2 - s_5 and s_3 or s_6) - now
               until true
-              if us > 0 then isAllowed = false elseif false then
-                repeat
-                  s2 = s2 + 0
-                until true
+              if us > 0 then
+                isAllowed = false
+              else
+                s_2 = s_2 + granted
               end
-              local ends
+              local ends2
               repeat
-                local latest = s2 > s5 and s3 > s6 and s3 or s6
-                if limit_keepsPrevious and latest > 0 then ends = latest + 1.25 * (s3 - s1) break end
-                ends = s4 > 0 and s3 > latest and s3 or latest
+                local latest = s_2 > s_5 and s_3 > s_6 and s_3 or s_6
+                if keepsPrevious and latest > 0 then
+                  ends2 = latest + 1.25 * (s_3 - s_1)
+                  break
+                end
+                ends2 = s_4 > 0 and s_3 > latest and s_3 or latest
               until true
-              if ends > later then later = ends end
-              filled, at = filled + 1, at + (1 + 5)
-              if true then reply[filled] = true and s1 - now or s1 end
-              if not (false and false) then
-                reply[filled + 1], filled = s2, filled + (6 - 1)
-                if true then
-                  if false and s4 == 0 and s5 == 0 then
-                    filled = filled - 3
-                    reply[filled] = -s3
-                  else
-                    reply[filled - 3], reply[filled - 2], reply[filled - 1], reply[filled] = s3, s4, s5, s6
-                  end
-                end
+              if ends2 > later2 then later2 = ends2 end
+              filled, at2 = filled + 1, at2 + 6
+              reply[filled] = s_1 - now or s_1
+              reply[filled + 1], filled = s_2, filled + 5
+              reply[filled - 3], reply[filled - 2], reply[filled - 1], reply[filled] = s_3, s_4, s_5, s_6
+              if kept12 then
+                new3, kept12 = pack('<c0dddddddd', new3, kept12, kept22, s_1, s_2, s_3, s_4, s_5, s_6), nil
+              else
+                new3 = pack('<c0dddddd', new3, s_1, s_2, s_3, s_4, s_5, s_6)
               end
-              if kept1 then new, kept1 = pack('<c0dddddddd', new, kept1, kept2, s1, s2, s3, s4, s5, s6), nil
-              else new = pack('<c0dddddd', new, s1, s2, s3, s4, s5, s6) end
-              if at >= last then break end
-            else error(kind) end
-          end
-          new_,__,before_,unused_,room_,offset_ = new, isAllowed, old, later, room, offset
-        until true
-        local new, _, before, unused, room, offset = new_,__,before_,unused_,room_,offset_
-        local ends_,resetAt_,first_,last_
-        repeat
-          if not value or #value < offset then ends_,resetAt_,first_,last_ = 0, 0, 1, 0 break end
-          if #value < offset + 23 then ends_,resetAt_,first_,last_ = nil break end
-          local ends, resetAt, nodes = unpackNumbers('<ddd', value, offset)
-          local isRead = nodes >= 0 and nodes % 1 == 0 and ends >= 0 and ends < (2 ^ 53) and resetAt >= 0 and resetAt < (2 ^ 53)
-          if not (isRead and offset + 23 + (40) * nodes == #value) then ends_,resetAt_,first_,last_ = nil break end
-          if ends <= now then ends_,resetAt_,first_,last_ = ends, 0, 1, 0 break end
-          ends_,resetAt_,first_,last_ = ends, resetAt, offset + 24, #value
-        until true
-        local ends, resetAt, first, last = ends_,resetAt_,first_,last_
-        if not (new and ends) then filled = start isDone = false break end
-        if ends > before then before = ends end
-        local demand,held,holds
-        repeat
-          local total, others, count, kept, from = request.want, 0, 0, '', first
-          for at = first, last, (40) do
-            local instant, units, own, ends, name = unpackNumbers(('<ddddc8'), value, at)
-            local isKept = name ~= request.node and ends > now and units >= 0 and units < (2 ^ 53) and own >= 0 and own < (2 ^ 53)
-            if isKept and count < (128) - 1 then
-              others, count = others + own, count + 1
-              if instant <= now and now - instant < (1000000) then total = total + units end
+              if at2 >= last3 then break end
             else
-              if from < at then kept = kept .. string.sub(value, from, at - 1) end
-              from = at + (40)
+              error(kind)
             end
           end
-          if from < last then kept = kept .. string.sub(value, from, last) end
-          demand,held,holds = total, others, kept
-        until true
-        reply[start + 2] = held
-        local granted_
-        repeat
-          local want, least, most = request.want, request.least, request.most
-          if want == 0 or room <= 0 or room < request.smallest then granted_ = 0 break end
-          local granted = room > demand and want + math.floor(request.spare * (room - demand)) or math.floor(room * want / demand)
-          if most >= 0 and granted > most and granted > want then granted = most > want and most or want end
-          if granted < least and room >= least then granted = least end
-          granted_ = granted < request.smallest and request.smallest or granted
-        until true
-        local granted = granted_
-        if granted > 0 then
-          filled = start + 2
-          local taken_,isAllowed_,__,later_
-          repeat
-            local new, at, last = given[from + 1], from + 2, from + given[from] - 1
-            local size, offset, isAllowed, old, later = value and #value, #new + 1, true, 0, now
-            local room, since, kept1, kept2
-            if true then room = (2 ^ 1024) end
-            if value and find(value, new, 1, true) ~= 1 then new = nil end
-            while new do
-              local kind = given[at]
-              if kind == 'tb' or kind == 'lb' then
-                local limit_capacity, limit_period, limit_units = given[at + 1],given[at + 2],given[at + 3]
-                local limit_part, limit_whole = 0, limit_period
-                if limit_units then limit_part, limit_whole = limit_period % limit_units, (limit_period - limit_period % limit_units) / limit_units else limit_units = 1 end
-
-                local s1,s2 = 0,0
-                if value then
-                  if size < offset + (8 * 2 - 1) then new = nil break end
-                  s1,s2 = unpackNumbers('<dd', value, offset)
-                  offset = offset + 8 * 2
-                  if not (s1 >= 0 and s1 < (2 ^ 53) and s2 >= 0 and s2 < (2 ^ 53)) then new = nil break end
-                  if false and not (s4 >= 0 and s4 < (2 ^ 53) and s5 >= 0 and s5 < (2 ^ 53) and s6 >= 0
-                    and s6 < (2 ^ 53)) then new = nil break end
-                  local ends = s2 % limit_units > 0 and s1 + 1 or s1
-                  if ends > old then old = ends end
-                end
-                repeat
-                  local untilFullUs = s1 - now
-                  local b, units = s2, limit_units
-                  if untilFullUs < (b / units - 2) * limit_whole or untilFullUs < 0 then  break end
-                  local rest = b % units
-                  local ceiling = (b - rest) / units
-                  local product = ceiling * limit_part
-                  local part = product % units
-                  local most = ceiling * limit_whole + (product - part) / units
-                  if untilFullUs > most or (untilFullUs == most and rest > part) then
-                    s1, s2 = now + most, ceiling * units + part
-                  end
-                until true
-                local us
-                repeat
-                  local spare, untilFullUs = limit_capacity - granted, s1 - now
-                  if spare < 0 then us = (2 ^ 1024) break end
-                  if untilFullUs < spare * limit_whole or granted == 0 then us = 0 break end
-                  local product = spare * limit_part
-                  local sparePart = product % limit_units
-                  local spareUs = spare * limit_whole + (product - sparePart) / limit_units
-                  local more = 0
-                  if s2 % limit_units > sparePart then more = 1 end
-                  local wait = untilFullUs - spareUs + more
-                  us = wait > 0 and wait or 0
-                until true
-                if us > 0 then isAllowed = false elseif true then
-                  repeat
-                    if s1 < now then s1, s2 = now, 0 end
-                    local product = granted * limit_part + s2 % limit_units
-                    local part = product % limit_units
-                    s1 = s1 + granted * limit_whole + (product - part) / limit_units
-                    s2 = limit_capacity * limit_units + part
-                  until true
-                end
-                local ends = s2 % limit_units > 0 and s1 + 1 or s1
-                if ends > later then later = ends end
-                filled, at = filled + 1, at + (1 + 3)
-                if true then reply[filled] = true and s1 - now or s1 end
-                if not (false and limit_part == 0) then
-                  reply[filled + 1], filled = s2, filled + (2 - 1)
-                end
-                if kept1 then new, kept1 = pack('<c0dddd', new, kept1, kept2, s1, s2), nil
-                elseif true and at < last then kept1, kept2 = s1, s2
-                else new = pack('<c0dd', new, s1, s2) end
-                if at >= last then break end
-              elseif kind == 'sw' then
-                local limit_capacity, limit_window = given[at + 1],given[at + 2]
-
-                local s1,s2,s3 = 0,0,0
-                if value then
-                  if size < offset + (8 * 3 - 1) then new = nil break end
-                  s1,s2,s3 = unpackNumbers('<ddd', value, offset)
-                  offset = offset + 8 * 3
-                  if not (s1 >= 0 and s1 < (2 ^ 53) and s2 >= 0 and s2 < (2 ^ 53)) then new = nil break end
-                  if not (s3 >= 0 and s3 < (2 ^ 53)) then new = nil break end
-                  if false and not (s4 >= 0 and s4 < (2 ^ 53) and s5 >= 0 and s5 < (2 ^ 53) and s6 >= 0
-                    and s6 < (2 ^ 53)) then new = nil break end
-                  local ends
-                  repeat
-                    if s2 > 0 then ends = s1 + 2 * limit_window break end
-                    ends = s3 > 0 and s1 + limit_window or 0
-                  until true
-                  if ends > old then old = ends end
-                end
-                repeat
-                  local window = limit_window
-                  local passed = now - s1
-                  if passed >= window then
-                    if passed < 2 * window then s3 = s2 else s3 = 0 end
-                    s2 = 0
-                    s1 = now - now % window
-                  elseif -passed > window or (passed < 0 and s2 == 0 and s3 == 0) then
-                    s1 = now - now % window
-                  end
-                until true
-                local us
-                repeat
-                  local capacity = limit_capacity
-                  if granted > capacity then us = (2 ^ 1024) break end
-                  if granted == 0 then us = 0 break end
-                  local window = limit_window
-                  local finish, before, spare = s1 + window, s3, capacity - granted - s2
-                  if spare < 0 then
-                    finish, before, spare = finish + window, s2, capacity - granted
-                  elseif before <= spare or before * (finish - now) / window <= spare then
-                    us = 0 break
-                  end
-                  local left = math.floor((spare / before) * window)
-                  while before * left / window > spare do left = left - 1 end
-                  while before * (left + 1) / window <= spare do left = left + 1 end
-                  us = finish - left - now
-                until true
-                if us > 0 then isAllowed = false elseif true then
-                  repeat
-                    s2 = s2 + granted
-                  until true
-                end
-                local ends
-                repeat
-                  if s2 > 0 then ends = s1 + 2 * limit_window break end
-                  ends = s3 > 0 and s1 + limit_window or 0
-                until true
-                if ends > later then later = ends end
-                filled, at = filled + 1, at + (1 + 2)
-                if true then reply[filled] = true and s1 - now or s1 end
-                if not (false and false) then
-                  reply[filled + 1], filled = s2, filled + (3 - 1)
-                  if true then reply[filled] = s3 end
-                end
-                if kept1 then new, kept1 = pack('<c0ddddd', new, kept1, kept2, s1, s2, s3), nil
-                else new = pack('<c0ddd', new, s1, s2, s3) end
-                if at >= last then break end
-              elseif kind == 'fw' then
-                local limit_capacity, limit_window, limit_grid = given[at + 1],given[at + 2],given[at + 3]
-                if not limit_grid then limit_grid = limit_window end
-
-                local s1,s2 = 0,0
-                if value then
-                  if size < offset + (8 * 2 - 1) then new = nil break end
-                  s1,s2 = unpackNumbers('<dd', value, offset)
-                  offset = offset + 8 * 2
-                  if not (s1 >= 0 and s1 < (2 ^ 53) and s2 >= 0 and s2 < (2 ^ 53)) then new = nil break end
-                  if false and not (s4 >= 0 and s4 < (2 ^ 53) and s5 >= 0 and s5 < (2 ^ 53) and s6 >= 0
-                    and s6 < (2 ^ 53)) then new = nil break end
-                  local ends = s2 > 0 and s1 + limit_window or 0
-                  if ends > old then old = ends end
-                end
-                repeat
-                  local start, window = s1, limit_window
-                  if now - start >= window then s2 = 0 end
-                  if s2 == 0 or start - now > window then s1 = now - now % limit_grid end
-                until true
-                local us
-                repeat
-                  if granted > limit_capacity then us = (2 ^ 1024) break end
-                  if granted == 0 or s2 + granted <= limit_capacity then us = 0 break end
-                  us = s1 + limit_window - now
-                until true
-                if us > 0 then isAllowed = false elseif true then
-                  repeat
-                    s2 = s2 + granted
-                  until true
-                end
-                local ends = s2 > 0 and s1 + limit_window or 0
-                if ends > later then later = ends end
-                filled, at = filled + 1, at + (1 + 3)
-                if true then reply[filled] = true and s1 - now or s1 end
-                if not (false and false) then
-                  reply[filled + 1], filled = s2, filled + (2 - 1)
-                end
-                if kept1 then new, kept1 = pack('<c0dddd', new, kept1, kept2, s1, s2), nil
-                elseif true and at < last then kept1, kept2 = s1, s2
-                else new = pack('<c0dd', new, s1, s2) end
-                if at >= last then break end
-              elseif kind == 'cw' then
-                local limit_capacity, limit_start, limit_finish, limit_following, limit_keepsPrevious = given[at + 1],given[at + 2],given[at + 3],given[at + 4],given[at + 5]
-                if limit_following and now >= limit_finish then limit_start, limit_finish = limit_finish, limit_following end
-
-                local s1,s2,s3,s4,s5,s6 = 0,0,0,0,0,0
-                if value then
-                  if size < offset + (8 * 6 - 1) then new = nil break end
-                  s1,s2,s3,s4,s5,s6 = unpackNumbers('<dddddd', value, offset)
-                  offset = offset + 8 * 6
-                  if not (s1 >= 0 and s1 < (2 ^ 53) and s2 >= 0 and s2 < (2 ^ 53)) then new = nil break end
-                  if not (s3 >= 0 and s3 < (2 ^ 53)) then new = nil break end
-                  if not (s4 >= 0 and s4 < (2 ^ 53) and s5 >= 0 and s5 < (2 ^ 53) and s6 >= 0
-                    and s6 < (2 ^ 53)) then new = nil break end
-                  local ends
-                  repeat
-                    local latest = s2 > s5 and s3 > s6 and s3 or s6
-                    if limit_keepsPrevious and latest > 0 then ends = latest + 1.25 * (s3 - s1) break end
-                    ends = s4 > 0 and s3 > latest and s3 or latest
-                  until true
-                  if ends > old then old = ends end
-                end
-                repeat
-                  if s3 <= now then
-                    s4 = limit_keepsPrevious and s3 >= limit_start and s2 - s5 or 0
-                    s2 = s5
-                  end
-                  if s2 <= s5 or s1 > now and s1 ~= limit_finish then
-                    s1, s3 = limit_start, limit_finish
-                  end
-                  if s5 == 0 then  break end
-                  if s6 <= now then
-                    if limit_keepsPrevious and s6 > s1 then s4 = s5 end
-                    s2 = s2 - s5
-                  end
-                  if s6 <= now or s6 > s3 + 1.25 * (s3 - s1) then s5, s6 = 0, 0 end
-                until true
-                local us
-                repeat
-                  if granted > limit_capacity then us = (2 ^ 1024) break end
-                  local missing = s2 + granted - limit_capacity
-                  if granted == 0 or missing <= 0 then us = 0 break end
-                  if s6 < s3 then us = (missing <= s5 and s6 or s3) - now break end
-                  us = (missing <= s2 - s5 and s3 or s6) - now
-                until true
-                if us > 0 then isAllowed = false elseif true then
-                  repeat
-                    s2 = s2 + granted
-                  until true
-                end
-                local ends
-                repeat
-                  local latest = s2 > s5 and s3 > s6 and s3 or s6
-                  if limit_keepsPrevious and latest > 0 then ends = latest + 1.25 * (s3 - s1) break end
-                  ends = s4 > 0 and s3 > latest and s3 or latest
-                until true
-                if ends > later then later = ends end
-                filled, at = filled + 1, at + (1 + 5)
-                if true then reply[filled] = true and s1 - now or s1 end
-                if not (false and false) then
-                  reply[filled + 1], filled = s2, filled + (6 - 1)
-                  if true then
-                    if false and s4 == 0 and s5 == 0 then
-                      filled = filled - 3
-                      reply[filled] = -s3
-                    else
-                      reply[filled - 3], reply[filled - 2], reply[filled - 1], reply[filled] = s3, s4, s5, s6
-                    end
-                  end
-                end
-                if kept1 then new, kept1 = pack('<c0dddddddd', new, kept1, kept2, s1, s2, s3, s4, s5, s6), nil
-                else new = pack('<c0dddddd', new, s1, s2, s3, s4, s5, s6) end
-                if at >= last then break end
-              else error(kind) end
-            end
-            taken_,isAllowed_,__,later_ = new, isAllowed, old, later
-          until true
-          local taken, isAllowed, _, later = taken_,isAllowed_,__,later_
-          if not isAllowed then filled = start isDone = false break end
-          new, unused, reply[start + 1] = taken, later, 2 * granted
+          if not isAllowed then
+            filled = start
+            isDone = false
+            break
+          end
+          new2, unused, reply[start + 1] = new3, later2, 2 * granted
         end
-        local hold,lasts
+        local hold, lasts
         repeat
           local units = request.held + granted
-          if units == 0 and request.want == 0 then hold,lasts = '', 0 break end
-          local last = now + (units > 0 and request.keepUs > (1000000) and request.keepUs or (1000000))
+          if units == 0 and request.want == 0 then
+            hold, lasts = '', 0
+            break
+          end
+          local last3 = now + (units > 0 and request.keepUs > 1000000 and request.keepUs or 1000000)
           if units >= request.waiting then units = units - request.waiting end
-          hold,lasts = pack(('<ddddc8'), now, request.want, units, last, request.node), last
+          hold, lasts = pack('<ddddc8', now, request.want, units, last3, request.node), last3
         until true
         holds = holds .. hold
         if ends > lasts then lasts = ends end
-        if now < lasts then new = new .. pack('<ddd', lasts, resetAt, #holds / (40)) .. holds end
+        if now < lasts then new2 = new2 .. pack('<ddd', lasts, resetAt, #holds / 40) .. holds end
         if lasts > unused then unused = lasts end
-        if new ~= value and (value or unused > now) then
+        if new2 ~= value and (value or unused > now) then
           repeat
             local key = KEYS[position]
-            if value and #value == #new then call('SETRANGE', key, '0', new)
-            elseif new then call('SET', key, new, 'KEEPTTL') end
+            if value and #value == #new2 then
+              call('SETRANGE', key, '0', new2)
+            elseif new2 then call('SET', key, new2, 'KEEPTTL') end
             local expiry = unused + -unused % 1000000
-            if before <= expiry and before > expiry - 1000000 then  break end
+            if before <= expiry and before > expiry - 1000000 then break end
             if expiry ~= lastExpiry then
-              local seconds = expiry / 1e6 + (1000) / 1000
+              local seconds = expiry / 1000000 + 1
               lastExpiry, lastExpiryText = expiry, string.format(seconds < 2 ^ 31 and '%d000' or '%.0f000', seconds)
             end
             call('PEXPIREAT', key, lastExpiryText)
@@ -667,660 +772,834 @@ do
         end
         isDone = true
       until true
-      if not isDone then nextKey = position break end
+      if not isDone then
+        nextKey = position
+        break
+      end
     elseif costs then
-      local isDone
-      repeat
-        local stored, cost, n = values[position], 1, 1
-        if costs ~= true then cost = type(costs) == 'table' and costs[1] or costs end
-        local value, isTaking, begin, before, unused = stored, cost > 0, filled, nil, nil
-        while true do
-          local start = filled
-          local new, at, last = given[from + 1], from + 2, from + given[from] - 1
-          local size, offset, isAllowed, old, later = value and #value, #new + 1, true, 0, now
-          local room, since, kept1, kept2
-          if value and find(value, new, 1, true) ~= 1 then new = nil end
-          while new do
-            local kind = given[at]
-            if kind == 'tb' or kind == 'lb' then
-              local limit_capacity, limit_period, limit_units = given[at + 1],given[at + 2],given[at + 3]
-              local limit_part, limit_whole = 0, limit_period
-              if limit_units then limit_part, limit_whole = limit_period % limit_units, (limit_period - limit_period % limit_units) / limit_units else limit_units = 1 end
-
-              local s1,s2 = 0,0
-              if value then
-                if size < offset + (8 * 2 - 1) then new = nil break end
-                s1,s2 = unpackNumbers('<dd', value, offset)
-                offset = offset + 8 * 2
-                if not (s1 >= 0 and s1 < (2 ^ 53) and s2 >= 0 and s2 < (2 ^ 53)) then new = nil break end
-                if false and not (s4 >= 0 and s4 < (2 ^ 53) and s5 >= 0 and s5 < (2 ^ 53) and s6 >= 0
-                  and s6 < (2 ^ 53)) then new = nil break end
-                local ends = s2 % limit_units > 0 and s1 + 1 or s1
-                if ends > old then old = ends end
-              end
-              repeat
-                local untilFullUs = s1 - now
-                local b, units = s2, limit_units
-                if untilFullUs < (b / units - 2) * limit_whole or untilFullUs < 0 then  break end
-                local rest = b % units
-                local ceiling = (b - rest) / units
-                local product = ceiling * limit_part
-                local part = product % units
-                local most = ceiling * limit_whole + (product - part) / units
-                if untilFullUs > most or (untilFullUs == most and rest > part) then
-                  s1, s2 = now + most, ceiling * units + part
-                end
-              until true
-              local us
-              repeat
-                local spare, untilFullUs = limit_capacity - cost, s1 - now
-                if spare < 0 then us = (2 ^ 1024) break end
-                if untilFullUs < spare * limit_whole or cost == 0 then us = 0 break end
-                local product = spare * limit_part
-                local sparePart = product % limit_units
-                local spareUs = spare * limit_whole + (product - sparePart) / limit_units
-                local more = 0
-                if s2 % limit_units > sparePart then more = 1 end
-                local wait = untilFullUs - spareUs + more
-                us = wait > 0 and wait or 0
-              until true
-              if us > 0 then isAllowed = false elseif isTaking then
-                repeat
-                  if s1 < now then s1, s2 = now, 0 end
-                  local product = cost * limit_part + s2 % limit_units
-                  local part = product % limit_units
-                  s1 = s1 + cost * limit_whole + (product - part) / limit_units
-                  s2 = limit_capacity * limit_units + part
-                until true
-              end
-              local ends = s2 % limit_units > 0 and s1 + 1 or s1
-              if ends > later then later = ends end
-              filled, at = filled + 1, at + (1 + 3)
-              if true then reply[filled] = 2 * (s1 - now) end
-              if not (true and limit_part == 0) then
-                reply[filled + 1], filled = s2, filled + (2 - 1)
-              end
-              if kept1 then new, kept1 = pack('<c0dddd', new, kept1, kept2, s1, s2), nil
-              elseif true and at < last then kept1, kept2 = s1, s2
-              else new = pack('<c0dd', new, s1, s2) end
-              if at >= last then break end
-            elseif kind == 'sw' then
-              local limit_capacity, limit_window = given[at + 1],given[at + 2]
-
-              local s1,s2,s3 = 0,0,0
-              if value then
-                if size < offset + (8 * 3 - 1) then new = nil break end
-                s1,s2,s3 = unpackNumbers('<ddd', value, offset)
-                offset = offset + 8 * 3
-                if not (s1 >= 0 and s1 < (2 ^ 53) and s2 >= 0 and s2 < (2 ^ 53)) then new = nil break end
-                if not (s3 >= 0 and s3 < (2 ^ 53)) then new = nil break end
-                if false and not (s4 >= 0 and s4 < (2 ^ 53) and s5 >= 0 and s5 < (2 ^ 53) and s6 >= 0
-                  and s6 < (2 ^ 53)) then new = nil break end
-                local ends
-                repeat
-                  if s2 > 0 then ends = s1 + 2 * limit_window break end
-                  ends = s3 > 0 and s1 + limit_window or 0
-                until true
-                if ends > old then old = ends end
-              end
-              repeat
-                local window = limit_window
-                local passed = now - s1
-                if passed >= window then
-                  if passed < 2 * window then s3 = s2 else s3 = 0 end
-                  s2 = 0
-                  s1 = now - now % window
-                elseif -passed > window or (passed < 0 and s2 == 0 and s3 == 0) then
-                  s1 = now - now % window
-                end
-              until true
-              local us
-              repeat
-                local capacity = limit_capacity
-                if cost > capacity then us = (2 ^ 1024) break end
-                if cost == 0 then us = 0 break end
-                local window = limit_window
-                local finish, before, spare = s1 + window, s3, capacity - cost - s2
-                if spare < 0 then
-                  finish, before, spare = finish + window, s2, capacity - cost
-                elseif before <= spare or before * (finish - now) / window <= spare then
-                  us = 0 break
-                end
-                local left = math.floor((spare / before) * window)
-                while before * left / window > spare do left = left - 1 end
-                while before * (left + 1) / window <= spare do left = left + 1 end
-                us = finish - left - now
-              until true
-              if us > 0 then isAllowed = false elseif isTaking then
-                repeat
-                  s2 = s2 + cost
-                until true
-              end
-              local ends
-              repeat
-                if s2 > 0 then ends = s1 + 2 * limit_window break end
-                ends = s3 > 0 and s1 + limit_window or 0
-              until true
-              if ends > later then later = ends end
-              filled, at = filled + 1, at + (1 + 2)
-              if true then reply[filled] = 2 * (s1 - now) end
-              if not (true and false) then
-                reply[filled + 1], filled = s2, filled + (3 - 1)
-                if true then reply[filled] = s3 end
-              end
-              if kept1 then new, kept1 = pack('<c0ddddd', new, kept1, kept2, s1, s2, s3), nil
-              else new = pack('<c0ddd', new, s1, s2, s3) end
-              if at >= last then break end
-            elseif kind == 'fw' then
-              local limit_capacity, limit_window, limit_grid = given[at + 1],given[at + 2],given[at + 3]
-              if not limit_grid then limit_grid = limit_window end
-
-              local s1,s2 = 0,0
-              if value then
-                if size < offset + (8 * 2 - 1) then new = nil break end
-                s1,s2 = unpackNumbers('<dd', value, offset)
-                offset = offset + 8 * 2
-                if not (s1 >= 0 and s1 < (2 ^ 53) and s2 >= 0 and s2 < (2 ^ 53)) then new = nil break end
-                if false and not (s4 >= 0 and s4 < (2 ^ 53) and s5 >= 0 and s5 < (2 ^ 53) and s6 >= 0
-                  and s6 < (2 ^ 53)) then new = nil break end
-                local ends = s2 > 0 and s1 + limit_window or 0
-                if ends > old then old = ends end
-              end
-              repeat
-                local start, window = s1, limit_window
-                if now - start >= window then s2 = 0 end
-                if s2 == 0 or start - now > window then s1 = now - now % limit_grid end
-              until true
-              local us
-              repeat
-                if cost > limit_capacity then us = (2 ^ 1024) break end
-                if cost == 0 or s2 + cost <= limit_capacity then us = 0 break end
-                us = s1 + limit_window - now
-              until true
-              if us > 0 then isAllowed = false elseif isTaking then
-                repeat
-                  s2 = s2 + cost
-                until true
-              end
-              local ends = s2 > 0 and s1 + limit_window or 0
-              if ends > later then later = ends end
-              filled, at = filled + 1, at + (1 + 3)
-              if true then reply[filled] = 2 * (s1 - now) end
-              if not (true and false) then
-                reply[filled + 1], filled = s2, filled + (2 - 1)
-              end
-              if kept1 then new, kept1 = pack('<c0dddd', new, kept1, kept2, s1, s2), nil
-              elseif true and at < last then kept1, kept2 = s1, s2
-              else new = pack('<c0dd', new, s1, s2) end
-              if at >= last then break end
-            elseif kind == 'cw' then
-              local limit_capacity, limit_start, limit_finish, limit_following, limit_keepsPrevious = given[at + 1],given[at + 2],given[at + 3],given[at + 4],given[at + 5]
-              if limit_following and now >= limit_finish then limit_start, limit_finish = limit_finish, limit_following end
-
-              local s1,s2,s3,s4,s5,s6 = 0,0,0,0,0,0
-              if value then
-                if size < offset + (8 * 6 - 1) then new = nil break end
-                s1,s2,s3,s4,s5,s6 = unpackNumbers('<dddddd', value, offset)
-                offset = offset + 8 * 6
-                if not (s1 >= 0 and s1 < (2 ^ 53) and s2 >= 0 and s2 < (2 ^ 53)) then new = nil break end
-                if not (s3 >= 0 and s3 < (2 ^ 53)) then new = nil break end
-                if not (s4 >= 0 and s4 < (2 ^ 53) and s5 >= 0 and s5 < (2 ^ 53) and s6 >= 0
-                  and s6 < (2 ^ 53)) then new = nil break end
-                local ends
-                repeat
-                  local latest = s2 > s5 and s3 > s6 and s3 or s6
-                  if limit_keepsPrevious and latest > 0 then ends = latest + 1.25 * (s3 - s1) break end
-                  ends = s4 > 0 and s3 > latest and s3 or latest
-                until true
-                if ends > old then old = ends end
-              end
-              repeat
-                if s3 <= now then
-                  s4 = limit_keepsPrevious and s3 >= limit_start and s2 - s5 or 0
-                  s2 = s5
-                end
-                if s2 <= s5 or s1 > now and s1 ~= limit_finish then
-                  s1, s3 = limit_start, limit_finish
-                end
-                if s5 == 0 then  break end
-                if s6 <= now then
-                  if limit_keepsPrevious and s6 > s1 then s4 = s5 end
-                  s2 = s2 - s5
-                end
-                if s6 <= now or s6 > s3 + 1.25 * (s3 - s1) then s5, s6 = 0, 0 end
-              until true
-              local us
-              repeat
-                if cost > limit_capacity then us = (2 ^ 1024) break end
-                local missing = s2 + cost - limit_capacity
-                if cost == 0 or missing <= 0 then us = 0 break end
-                if s6 < s3 then us = (missing <= s5 and s6 or s3) - now break end
-                us = (missing <= s2 - s5 and s3 or s6) - now
-              until true
-              if us > 0 then isAllowed = false elseif isTaking then
-                repeat
-                  s2 = s2 + cost
-                until true
-              end
-              local ends
-              repeat
-                local latest = s2 > s5 and s3 > s6 and s3 or s6
-                if limit_keepsPrevious and latest > 0 then ends = latest + 1.25 * (s3 - s1) break end
-                ends = s4 > 0 and s3 > latest and s3 or latest
-              until true
-              if ends > later then later = ends end
-              filled, at = filled + 1, at + (1 + 5)
-              if true then reply[filled] = 2 * (s1 - now) end
-              if not (true and false) then
-                reply[filled + 1], filled = s2, filled + (6 - 1)
-                if true then
-                  if s4 == 0 and s5 == 0 then
-                    filled = filled - 3
-                    reply[filled] = -s3
-                  else
-                    reply[filled - 3], reply[filled - 2], reply[filled - 1], reply[filled] = s3, s4, s5, s6
-                  end
-                end
-              end
-              if kept1 then new, kept1 = pack('<c0dddddddd', new, kept1, kept2, s1, s2, s3, s4, s5, s6), nil
-              else new = pack('<c0dddddd', new, s1, s2, s3, s4, s5, s6) end
-              if at >= last then break end
-            else error(kind) end
-          end
-          if value and size >= offset and new then
-            local ends = size >= offset + 23 and (size - offset) % 8 == 7 and unpackNumbers('<d', value, offset)
-            new = ends and ends >= 0 and ends < (2 ^ 53) and new .. string.sub(value, offset)
-            if new and ends > old then old = ends end
-            if new and ends > later then later = ends end
-          end
-          if not new or value and #value >= offset + 24
-          and (not isAllowed or cost < 0 or given[from + given[from] - 1] == 'watch') then
-            filled, value = begin, nil
-            break
-          elseif not isAllowed and isTaking and new ~= value then
-            filled, isTaking = start, false
-          else
-            if isAllowed and cost >= 0 then reply[start + 1] = reply[start + 1] + 1 end
-            if cost > 0 and (value or later > now) then value, before, unused = new, before or old, later end
-            if costs == true or costs == cost or n == #costs then break end
-            cost, isTaking, n = costs[n + 1], costs[n + 1] > 0, n + 1
-          end
-        end
-        if value and value ~= stored then
-          repeat
-            local key = KEYS[position]
-            if stored and #stored == #value then call('SETRANGE', key, '0', value)
-            elseif value then call('SET', key, value, 'KEEPTTL') end
-            local expiry = unused + -unused % 1000000
-            if before <= expiry and before > expiry - 1000000 then  break end
-            if expiry ~= lastExpiry then
-              local seconds = expiry / 1e6 + (1000) / 1000
-              lastExpiry, lastExpiryText = expiry, string.format(seconds < 2 ^ 31 and '%d000' or '%.0f000', seconds)
+      local stored, cost, n = values[position], 1, 1
+      if costs ~= true then cost = type(costs) == 'table' and costs[1] or costs end
+      local value, isTaking, begin, before, unused = stored, cost > 0, filled, nil, nil
+      while true do
+        local start = filled
+        local new, at, last = given[from + 1], from + 2, from + given[from] - 1
+        local size, offset, isAllowed, old, later = value and #value, #new + 1, true, 0, now
+        local kept1, kept2
+        if value and find(value, new, 1, true) ~= 1 then new = nil end
+        while new do
+          local kind = given[at]
+          if kind == 'tb' or kind == 'lb' then
+            local capacity = given[at + 1]
+            local period = given[at + 2]
+            local units = given[at + 3]
+            local part, whole = 0, period
+            if units then
+              part, whole = period % units, (period - period % units) / units
+            else
+              units = 1
             end
-            call('PEXPIREAT', key, lastExpiryText)
-          until true
+            local s_1, s_2 = 0, 0
+            if value then
+              if size < offset + 15 then
+                new = nil
+                break
+              end
+              s_1, s_2 = unpackNumbers('<dd', value, offset)
+              offset = offset + 16
+              if not (s_1 >= 0 and s_1 < 2 ^ 53 and s_2 >= 0 and s_2 < 2 ^ 53) then
+                new = nil
+                break
+              end
+              local ends = s_2 % units > 0 and s_1 + 1 or s_1
+              if ends > old then old = ends end
+            end
+            repeat
+              local untilFullUs = s_1 - now
+              if untilFullUs < (s_2 / units - 2) * whole or untilFullUs < 0 then break end
+              local rest = s_2 % units
+              local ceiling = (s_2 - rest) / units
+              local product = ceiling * part
+              local part2 = product % units
+              local most = ceiling * whole + (product - part2) / units
+              if untilFullUs > most or untilFullUs == most and rest > part2 then s_1, s_2 = now + most, ceiling * units + part2 end
+            until true
+            local us
+            repeat
+              local spare, untilFullUs = capacity - cost, s_1 - now
+              if spare < 0 then
+                us = 2 ^ 1024
+                break
+              end
+              if untilFullUs < spare * whole or cost == 0 then
+                us = 0
+                break
+              end
+              local product = spare * part
+              local sparePart = product % units
+              local spareUs = spare * whole + (product - sparePart) / units
+              local more = 0
+              if s_2 % units > sparePart then more = 1 end
+              local wait = untilFullUs - spareUs + more
+              us = wait > 0 and wait or 0
+            until true
+            if us > 0 then
+              isAllowed = false
+            elseif isTaking then
+              do
+                if s_1 < now then s_1, s_2 = now, 0 end
+                local product = cost * part + s_2 % units
+                local part2 = product % units
+                s_1 = s_1 + cost * whole + (product - part2) / units
+                s_2 = capacity * units + part2
+              end
+            end
+            local ends = s_2 % units > 0 and s_1 + 1 or s_1
+            if ends > later then later = ends end
+            filled, at = filled + 1, at + 4
+            reply[filled] = 2 * (s_1 - now)
+            if not (part == 0) then reply[filled + 1], filled = s_2, filled + 1 end
+            if kept1 then
+              new, kept1 = pack('<c0dddd', new, kept1, kept2, s_1, s_2), nil
+            elseif at < last then
+              kept1, kept2 = s_1, s_2
+            else
+              new = pack('<c0dd', new, s_1, s_2)
+            end
+            if at >= last then break end
+          elseif kind == 'sw' then
+            local capacity = given[at + 1]
+            local window = given[at + 2]
+            local s_1, s_2, s_3 = 0, 0, 0
+            if value then
+              if size < offset + 23 then
+                new = nil
+                break
+              end
+              s_1, s_2, s_3 = unpackNumbers('<ddd', value, offset)
+              offset = offset + 24
+              if not (s_1 >= 0 and s_1 < 2 ^ 53 and s_2 >= 0 and s_2 < 2 ^ 53) then
+                new = nil
+                break
+              end
+              if not (s_3 >= 0 and s_3 < 2 ^ 53) then
+                new = nil
+                break
+              end
+              local ends
+              repeat
+                if s_2 > 0 then
+                  ends = s_1 + 2 * window
+                  break
+                end
+                ends = s_3 > 0 and s_1 + window or 0
+              until true
+              if ends > old then old = ends end
+            end
+            do
+              local passed = now - s_1
+              if passed >= window then
+                if passed < 2 * window then
+                  s_3 = s_2
+                else
+                  s_3 = 0
+                end
+                s_2 = 0
+                s_1 = now - now % window
+              elseif -passed > window or passed < 0 and s_2 == 0 and s_3 == 0 then s_1 = now - now % window end
+            end
+            local us
+            repeat
+              if cost > capacity then
+                us = 2 ^ 1024
+                break
+              end
+              if cost == 0 then
+                us = 0
+                break
+              end
+              local finish, before2, spare = s_1 + window, s_3, capacity - cost - s_2
+              if spare < 0 then
+                finish, before2, spare = finish + window, s_2, capacity - cost
+              elseif before2 <= spare or before2 * (finish - now) / window <= spare then
+                us = 0
+                break
+              end
+              local left = math.floor(spare / before2 * window)
+              while before2 * left / window > spare do
+                left = left - 1
+              end
+              while before2 * (left + 1) / window <= spare do
+                left = left + 1
+              end
+              us = finish - left - now
+            until true
+            if us > 0 then
+              isAllowed = false
+            elseif isTaking then s_2 = s_2 + cost end
+            local ends
+            repeat
+              if s_2 > 0 then
+                ends = s_1 + 2 * window
+                break
+              end
+              ends = s_3 > 0 and s_1 + window or 0
+            until true
+            if ends > later then later = ends end
+            filled, at = filled + 1, at + 3
+            reply[filled] = 2 * (s_1 - now)
+            reply[filled + 1], filled = s_2, filled + 2
+            reply[filled] = s_3
+            if kept1 then
+              new, kept1 = pack('<c0ddddd', new, kept1, kept2, s_1, s_2, s_3), nil
+            else
+              new = pack('<c0ddd', new, s_1, s_2, s_3)
+            end
+            if at >= last then break end
+          elseif kind == 'fw' then
+            local capacity = given[at + 1]
+            local window = given[at + 2]
+            local grid = given[at + 3]
+            if not grid then grid = window end
+            local s_1, s_2 = 0, 0
+            if value then
+              if size < offset + 15 then
+                new = nil
+                break
+              end
+              s_1, s_2 = unpackNumbers('<dd', value, offset)
+              offset = offset + 16
+              if not (s_1 >= 0 and s_1 < 2 ^ 53 and s_2 >= 0 and s_2 < 2 ^ 53) then
+                new = nil
+                break
+              end
+              local ends = s_2 > 0 and s_1 + window or 0
+              if ends > old then old = ends end
+            end
+            do
+              local start2 = s_1
+              if now - start2 >= window then s_2 = 0 end
+              if s_2 == 0 or start2 - now > window then s_1 = now - now % grid end
+            end
+            local us
+            repeat
+              if cost > capacity then
+                us = 2 ^ 1024
+                break
+              end
+              if cost == 0 or s_2 + cost <= capacity then
+                us = 0
+                break
+              end
+              us = s_1 + window - now
+            until true
+            if us > 0 then
+              isAllowed = false
+            elseif isTaking then s_2 = s_2 + cost end
+            local ends = s_2 > 0 and s_1 + window or 0
+            if ends > later then later = ends end
+            filled, at = filled + 1, at + 4
+            reply[filled] = 2 * (s_1 - now)
+            reply[filled + 1], filled = s_2, filled + 1
+            if kept1 then
+              new, kept1 = pack('<c0dddd', new, kept1, kept2, s_1, s_2), nil
+            elseif at < last then
+              kept1, kept2 = s_1, s_2
+            else
+              new = pack('<c0dd', new, s_1, s_2)
+            end
+            if at >= last then break end
+          elseif kind == 'cw' then
+            local capacity = given[at + 1]
+            local start2 = given[at + 2]
+            local finish = given[at + 3]
+            local following = given[at + 4]
+            local keepsPrevious = given[at + 5]
+            if following and now >= finish then start2, finish = finish, following end
+            local s_1, s_2, s_3, s_4, s_5, s_6 = 0, 0, 0, 0, 0, 0
+            if value then
+              if size < offset + 47 then
+                new = nil
+                break
+              end
+              s_1, s_2, s_3, s_4, s_5, s_6 = unpackNumbers('<dddddd', value, offset)
+              offset = offset + 48
+              if not (s_1 >= 0 and s_1 < 2 ^ 53 and s_2 >= 0 and s_2 < 2 ^ 53) then
+                new = nil
+                break
+              end
+              if not (s_3 >= 0 and s_3 < 2 ^ 53) then
+                new = nil
+                break
+              end
+              if not (s_4 >= 0 and s_4 < 2 ^ 53 and s_5 >= 0 and s_5 < 2 ^ 53 and s_6 >= 0 and s_6 < 2 ^ 53) then
+                new = nil
+                break
+              end
+              local ends
+              repeat
+                local latest = s_2 > s_5 and s_3 > s_6 and s_3 or s_6
+                if keepsPrevious and latest > 0 then
+                  ends = latest + 1.25 * (s_3 - s_1)
+                  break
+                end
+                ends = s_4 > 0 and s_3 > latest and s_3 or latest
+              until true
+              if ends > old then old = ends end
+            end
+            repeat
+              if s_3 <= now then
+                s_4 = keepsPrevious and s_3 >= start2 and s_2 - s_5 or 0
+                s_2 = s_5
+              end
+              if s_2 <= s_5 or s_1 > now and s_1 ~= finish then s_1, s_3 = start2, finish end
+              if s_5 == 0 then break end
+              if s_6 <= now then
+                if keepsPrevious and s_6 > s_1 then s_4 = s_5 end
+                s_2 = s_2 - s_5
+              end
+              if s_6 <= now or s_6 > s_3 + 1.25 * (s_3 - s_1) then s_5, s_6 = 0, 0 end
+            until true
+            local us
+            repeat
+              if cost > capacity then
+                us = 2 ^ 1024
+                break
+              end
+              local missing = s_2 + cost - capacity
+              if cost == 0 or missing <= 0 then
+                us = 0
+                break
+              end
+              if s_6 < s_3 then
+                us = (missing <= s_5 and s_6 or s_3) - now
+                break
+              end
+              us = (missing <= s_2 - s_5 and s_3 or s_6) - now
+            until true
+            if us > 0 then
+              isAllowed = false
+            elseif isTaking then s_2 = s_2 + cost end
+            local ends
+            repeat
+              local latest = s_2 > s_5 and s_3 > s_6 and s_3 or s_6
+              if keepsPrevious and latest > 0 then
+                ends = latest + 1.25 * (s_3 - s_1)
+                break
+              end
+              ends = s_4 > 0 and s_3 > latest and s_3 or latest
+            until true
+            if ends > later then later = ends end
+            filled, at = filled + 1, at + 6
+            reply[filled] = 2 * (s_1 - now)
+            reply[filled + 1], filled = s_2, filled + 5
+            if s_4 == 0 and s_5 == 0 then
+              filled = filled - 3
+              reply[filled] = -s_3
+            else
+              reply[filled - 3], reply[filled - 2], reply[filled - 1], reply[filled] = s_3, s_4, s_5, s_6
+            end
+            if kept1 then
+              new, kept1 = pack('<c0dddddddd', new, kept1, kept2, s_1, s_2, s_3, s_4, s_5, s_6), nil
+            else
+              new = pack('<c0dddddd', new, s_1, s_2, s_3, s_4, s_5, s_6)
+            end
+            if at >= last then break end
+          else
+            error(kind)
+          end
         end
-        isDone = value ~= nil
-      until true
-      if not isDone then nextKey = position break end
+        if value and size >= offset and new then
+          local ends = size >= offset + 23 and (size - offset) % 8 == 7 and unpackNumbers('<d', value, offset)
+          new = ends and ends >= 0 and ends < 2 ^ 53 and new .. string.sub(value, offset)
+          if new and ends > old then old = ends end
+          if new and ends > later then later = ends end
+        end
+        if not new or value and #value >= offset + 24 and (not isAllowed or cost < 0 or given[from + given[from] - 1] == 'watch') then
+          filled, value = begin, nil
+          break
+        elseif not isAllowed and isTaking and new ~= value then
+          filled, isTaking = start, false
+        else
+          if isAllowed and cost >= 0 then reply[start + 1] = reply[start + 1] + 1 end
+          if cost > 0 and (value or later > now) then value, before, unused = new, before or old, later end
+          if costs == true or costs == cost or n == #costs then break end
+          cost, isTaking, n = costs[n + 1], costs[n + 1] > 0, n + 1
+        end
+      end
+      if value and value ~= stored then
+        repeat
+          local key = KEYS[position]
+          if stored and #stored == #value then
+            call('SETRANGE', key, '0', value)
+          elseif value then call('SET', key, value, 'KEEPTTL') end
+          local expiry = unused + -unused % 1000000
+          if before <= expiry and before > expiry - 1000000 then break end
+          if expiry ~= lastExpiry then
+            local seconds = expiry / 1000000 + 1
+            lastExpiry, lastExpiryText = expiry, string.format(seconds < 2 ^ 31 and '%d000' or '%.0f000', seconds)
+          end
+          call('PEXPIREAT', key, lastExpiryText)
+        until true
+      end
+      local isDone = value ~= nil
+      if not isDone then
+        nextKey = position
+        break
+      end
     end
   end
   while starts and not nextKey and list[nextCommand] == 'T' do
     local last = nextCommand + 3 * list[nextCommand + 1]
     local number = list[nextCommand + 2] > 0 and list[last + 6]
     if number and values[number] then break end
-    local isTaken
-    repeat
-      local first = nextCommand + 3
-      local start, writes, parts = filled, { nil, nil, nil, nil, nil, nil }, ''
+    local first = nextCommand + 3
+    local start, writes, parts = filled, { nil, nil, nil, nil, nil, nil }, ''
+    filled = filled + 1
+    reply[filled] = 1
+    for i = first, last, 3 do
       filled = filled + 1
       reply[filled] = 1
-      for i = first, last, 3 do
-        filled = filled + 1
-        reply[filled] = 1
-        local from, value, cost, flags = starts[list[i]], values[list[i]], list[i + 1], filled
-        local new_,isAllowed_,old_,later_,__,offset_,since_
-        repeat
-          local new, at, last = given[from + 1], from + 2, from + given[from] - 1
-          local size, offset, isAllowed, old, later = value and #value, #new + 1, true, 0, now
-          local room, since, kept1, kept2
-          if number then since = 0 end
-          if value and find(value, new, 1, true) ~= 1 then new = nil end
-          while new do
-            local kind = given[at]
-            if kind == 'tb' or kind == 'lb' then
-              local limit_capacity, limit_period, limit_units = given[at + 1],given[at + 2],given[at + 3]
-              local limit_part, limit_whole = 0, limit_period
-              if limit_units then limit_part, limit_whole = limit_period % limit_units, (limit_period - limit_period % limit_units) / limit_units else limit_units = 1 end
-
-              local s1,s2 = 0,0
-              if value then
-                if size < offset + (8 * 2 - 1) then new = nil break end
-                s1,s2 = unpackNumbers('<dd', value, offset)
-                offset = offset + 8 * 2
-                if not (s1 >= 0 and s1 < (2 ^ 53) and s2 >= 0 and s2 < (2 ^ 53)) then new = nil break end
-                if false and not (s4 >= 0 and s4 < (2 ^ 53) and s5 >= 0 and s5 < (2 ^ 53) and s6 >= 0
-                  and s6 < (2 ^ 53)) then new = nil break end
-                local ends = s2 % limit_units > 0 and s1 + 1 or s1
-                if ends > old then old = ends end
-              end
-              repeat
-                local untilFullUs = s1 - now
-                local b, units = s2, limit_units
-                if untilFullUs < (b / units - 2) * limit_whole or untilFullUs < 0 then  break end
-                local rest = b % units
-                local ceiling = (b - rest) / units
-                local product = ceiling * limit_part
-                local part = product % units
-                local most = ceiling * limit_whole + (product - part) / units
-                if untilFullUs > most or (untilFullUs == most and rest > part) then
-                  s1, s2 = now + most, ceiling * units + part
-                end
-              until true
-              local us
-              repeat
-                local spare, untilFullUs = limit_capacity - cost, s1 - now
-                if spare < 0 then us = (2 ^ 1024) break end
-                if untilFullUs < spare * limit_whole or cost == 0 then us = 0 break end
-                local product = spare * limit_part
-                local sparePart = product % limit_units
-                local spareUs = spare * limit_whole + (product - sparePart) / limit_units
-                local more = 0
-                if s2 % limit_units > sparePart then more = 1 end
-                local wait = untilFullUs - spareUs + more
-                us = wait > 0 and wait or 0
-              until true
-              if us > 0 then isAllowed = false elseif true then
-                repeat
-                  if s1 < now then s1, s2 = now, 0 end
-                  local product = cost * limit_part + s2 % limit_units
-                  local part = product % limit_units
-                  s1 = s1 + cost * limit_whole + (product - part) / limit_units
-                  s2 = limit_capacity * limit_units + part
-                until true
-              end
-              local ends = s2 % limit_units > 0 and s1 + 1 or s1
-              if ends > later then later = ends end
-              filled, at = filled + 1, at + (1 + 3)
-              if true then reply[filled] = false and s1 - now or s1 end
-              if not (false and limit_part == 0) then
-                reply[filled + 1], filled = s2, filled + (2 - 1)
-              end
-              if kept1 then new, kept1 = pack('<c0dddd', new, kept1, kept2, s1, s2), nil
-              elseif true and at < last then kept1, kept2 = s1, s2
-              else new = pack('<c0dd', new, s1, s2) end
-              if at >= last then break end
-            elseif kind == 'sw' then
-              local limit_capacity, limit_window = given[at + 1],given[at + 2]
-
-              local s1,s2,s3 = 0,0,0
-              if value then
-                if size < offset + (8 * 3 - 1) then new = nil break end
-                s1,s2,s3 = unpackNumbers('<ddd', value, offset)
-                offset = offset + 8 * 3
-                if not (s1 >= 0 and s1 < (2 ^ 53) and s2 >= 0 and s2 < (2 ^ 53)) then new = nil break end
-                if not (s3 >= 0 and s3 < (2 ^ 53)) then new = nil break end
-                if false and not (s4 >= 0 and s4 < (2 ^ 53) and s5 >= 0 and s5 < (2 ^ 53) and s6 >= 0
-                  and s6 < (2 ^ 53)) then new = nil break end
-                local ends
-                repeat
-                  if s2 > 0 then ends = s1 + 2 * limit_window break end
-                  ends = s3 > 0 and s1 + limit_window or 0
-                until true
-                if ends > old then old = ends end
-              end
-              repeat
-                local window = limit_window
-                local passed = now - s1
-                if passed >= window then
-                  if passed < 2 * window then s3 = s2 else s3 = 0 end
-                  s2 = 0
-                  s1 = now - now % window
-                elseif -passed > window or (passed < 0 and s2 == 0 and s3 == 0) then
-                  s1 = now - now % window
-                end
-              until true
-              local us
-              repeat
-                local capacity = limit_capacity
-                if cost > capacity then us = (2 ^ 1024) break end
-                if cost == 0 then us = 0 break end
-                local window = limit_window
-                local finish, before, spare = s1 + window, s3, capacity - cost - s2
-                if spare < 0 then
-                  finish, before, spare = finish + window, s2, capacity - cost
-                elseif before <= spare or before * (finish - now) / window <= spare then
-                  us = 0 break
-                end
-                local left = math.floor((spare / before) * window)
-                while before * left / window > spare do left = left - 1 end
-                while before * (left + 1) / window <= spare do left = left + 1 end
-                us = finish - left - now
-              until true
-              if us > 0 then isAllowed = false elseif true then
-                repeat
-                  s2 = s2 + cost
-                until true
-              end
-              local ends
-              repeat
-                if s2 > 0 then ends = s1 + 2 * limit_window break end
-                ends = s3 > 0 and s1 + limit_window or 0
-              until true
-              if ends > later then later = ends end
-              filled, at = filled + 1, at + (1 + 2)
-              if true then reply[filled] = false and s1 - now or s1 end
-              if not (false and false) then
-                reply[filled + 1], filled = s2, filled + (3 - 1)
-                if true then reply[filled] = s3 end
-              end
-              if kept1 then new, kept1 = pack('<c0ddddd', new, kept1, kept2, s1, s2, s3), nil
-              else new = pack('<c0ddd', new, s1, s2, s3) end
-              if at >= last then break end
-            elseif kind == 'fw' then
-              local limit_capacity, limit_window, limit_grid = given[at + 1],given[at + 2],given[at + 3]
-              if not limit_grid then limit_grid = limit_window end
-
-              local s1,s2 = 0,0
-              if value then
-                if size < offset + (8 * 2 - 1) then new = nil break end
-                s1,s2 = unpackNumbers('<dd', value, offset)
-                offset = offset + 8 * 2
-                if not (s1 >= 0 and s1 < (2 ^ 53) and s2 >= 0 and s2 < (2 ^ 53)) then new = nil break end
-                if false and not (s4 >= 0 and s4 < (2 ^ 53) and s5 >= 0 and s5 < (2 ^ 53) and s6 >= 0
-                  and s6 < (2 ^ 53)) then new = nil break end
-                local ends = s2 > 0 and s1 + limit_window or 0
-                if ends > old then old = ends end
-              end
-              repeat
-                local start, window = s1, limit_window
-                if now - start >= window then s2 = 0 end
-                if s2 == 0 or start - now > window then s1 = now - now % limit_grid end
-              until true
-              if number and s1 > since then since = s1 end
-              local us
-              repeat
-                if cost > limit_capacity then us = (2 ^ 1024) break end
-                if cost == 0 or s2 + cost <= limit_capacity then us = 0 break end
-                us = s1 + limit_window - now
-              until true
-              if us > 0 then isAllowed = false elseif true then
-                repeat
-                  s2 = s2 + cost
-                until true
-              end
-              local ends = s2 > 0 and s1 + limit_window or 0
-              if ends > later then later = ends end
-              filled, at = filled + 1, at + (1 + 3)
-              if true then reply[filled] = false and s1 - now or s1 end
-              if not (false and false) then
-                reply[filled + 1], filled = s2, filled + (2 - 1)
-              end
-              if kept1 then new, kept1 = pack('<c0dddd', new, kept1, kept2, s1, s2), nil
-              elseif true and at < last then kept1, kept2 = s1, s2
-              else new = pack('<c0dd', new, s1, s2) end
-              if at >= last then break end
-            elseif kind == 'cw' then
-              local limit_capacity, limit_start, limit_finish, limit_following, limit_keepsPrevious = given[at + 1],given[at + 2],given[at + 3],given[at + 4],given[at + 5]
-              if limit_following and now >= limit_finish then limit_start, limit_finish = limit_finish, limit_following end
-
-              local s1,s2,s3,s4,s5,s6 = 0,0,0,0,0,0
-              if value then
-                if size < offset + (8 * 6 - 1) then new = nil break end
-                s1,s2,s3,s4,s5,s6 = unpackNumbers('<dddddd', value, offset)
-                offset = offset + 8 * 6
-                if not (s1 >= 0 and s1 < (2 ^ 53) and s2 >= 0 and s2 < (2 ^ 53)) then new = nil break end
-                if not (s3 >= 0 and s3 < (2 ^ 53)) then new = nil break end
-                if not (s4 >= 0 and s4 < (2 ^ 53) and s5 >= 0 and s5 < (2 ^ 53) and s6 >= 0
-                  and s6 < (2 ^ 53)) then new = nil break end
-                local ends
-                repeat
-                  local latest = s2 > s5 and s3 > s6 and s3 or s6
-                  if limit_keepsPrevious and latest > 0 then ends = latest + 1.25 * (s3 - s1) break end
-                  ends = s4 > 0 and s3 > latest and s3 or latest
-                until true
-                if ends > old then old = ends end
-              end
-              repeat
-                if s3 <= now then
-                  s4 = limit_keepsPrevious and s3 >= limit_start and s2 - s5 or 0
-                  s2 = s5
-                end
-                if s2 <= s5 or s1 > now and s1 ~= limit_finish then
-                  s1, s3 = limit_start, limit_finish
-                end
-                if s5 == 0 then  break end
-                if s6 <= now then
-                  if limit_keepsPrevious and s6 > s1 then s4 = s5 end
-                  s2 = s2 - s5
-                end
-                if s6 <= now or s6 > s3 + 1.25 * (s3 - s1) then s5, s6 = 0, 0 end
-              until true
-              if number and s1 > since then since = s1 end
-              local us
-              repeat
-                if cost > limit_capacity then us = (2 ^ 1024) break end
-                local missing = s2 + cost - limit_capacity
-                if cost == 0 or missing <= 0 then us = 0 break end
-                if s6 < s3 then us = (missing <= s5 and s6 or s3) - now break end
-                us = (missing <= s2 - s5 and s3 or s6) - now
-              until true
-              if us > 0 then isAllowed = false elseif true then
-                repeat
-                  s2 = s2 + cost
-                until true
-              end
-              local ends
-              repeat
-                local latest = s2 > s5 and s3 > s6 and s3 or s6
-                if limit_keepsPrevious and latest > 0 then ends = latest + 1.25 * (s3 - s1) break end
-                ends = s4 > 0 and s3 > latest and s3 or latest
-              until true
-              if ends > later then later = ends end
-              filled, at = filled + 1, at + (1 + 5)
-              if true then reply[filled] = false and s1 - now or s1 end
-              if not (false and false) then
-                reply[filled + 1], filled = s2, filled + (6 - 1)
-                if true then
-                  if false and s4 == 0 and s5 == 0 then
-                    filled = filled - 3
-                    reply[filled] = -s3
-                  else
-                    reply[filled - 3], reply[filled - 2], reply[filled - 1], reply[filled] = s3, s4, s5, s6
-                  end
-                end
-              end
-              if kept1 then new, kept1 = pack('<c0dddddddd', new, kept1, kept2, s1, s2, s3, s4, s5, s6), nil
-              else new = pack('<c0dddddd', new, s1, s2, s3, s4, s5, s6) end
-              if at >= last then break end
-            else error(kind) end
+      local from2, value, cost, flags = starts[list[i]], values[list[i]], list[i + 1], filled
+      local new, at, last2 = given[from2 + 1], from2 + 2, from2 + given[from2] - 1
+      local size, offset, isAllowed, old, later = value and #value, #new + 1, true, 0, now
+      local since, kept1, kept2
+      if number then since = 0 end
+      if value and find(value, new, 1, true) ~= 1 then new = nil end
+      while new do
+        local kind = given[at]
+        if kind == 'tb' or kind == 'lb' then
+          local capacity = given[at + 1]
+          local period = given[at + 2]
+          local units = given[at + 3]
+          local part, whole = 0, period
+          if units then
+            part, whole = period % units, (period - period % units) / units
+          else
+            units = 1
           end
-          if value and size >= offset and new then
-            local ends = size >= offset + 23 and (size - offset) % 8 == 7 and unpackNumbers('<d', value, offset)
-            new = ends and ends >= 0 and ends < (2 ^ 53) and new .. string.sub(value, offset)
-            if new and ends > old then old = ends end
-            if new and ends > later then later = ends end
-          end
-          new_,isAllowed_,old_,later_,__,offset_,since_ = new, isAllowed, old, later, room, offset, since
-        until true
-        local new, isAllowed, old, later, _, offset, since = new_,isAllowed_,old_,later_,__,offset_,since_
-        if number and new and isAllowed then
-          local ends_,resetAt_,begin_,finish_
-          repeat
-            if not value or #value < offset then ends_,resetAt_,begin_,finish_ = 0, 0, 1, 0 break end
-            if #value < offset + 23 then ends_,resetAt_,begin_,finish_ = nil break end
-            local ends, resetAt, nodes = unpackNumbers('<ddd', value, offset)
-            local isRead = nodes >= 0 and nodes % 1 == 0 and ends >= 0 and ends < (2 ^ 53) and resetAt >= 0 and resetAt < (2 ^ 53)
-            if not (isRead and offset + 23 + (40) * nodes == #value) then ends_,resetAt_,begin_,finish_ = nil break end
-            if ends <= now then ends_,resetAt_,begin_,finish_ = ends, 0, 1, 0 break end
-            ends_,resetAt_,begin_,finish_ = ends, resetAt, offset + 24, #value
-          until true
-          local ends, resetAt, begin, finish = ends_,resetAt_,begin_,finish_
-          if not ends then filled = start break end
-          local ttlUs, head = list[last + 7], value and string.sub(new, 1, offset - 1) or new
-          local holds,isAdded
-          repeat
-            local ends = now + ttlUs
-            local kept, total, spanEnd = '', cost, ends + -ends % ttlUs
-            for position = begin, finish, (40) do
-              local at, _, held, own, node = unpackNumbers(('<ddddc8'), value, position)
-              if own == spanEnd and at == since and node == ('        ') then
-                total = total + held
-              elseif own > now then
-                kept = kept .. string.sub(value, position, position + (40) - 1)
-              end
+          local s_1, s_2 = 0, 0
+          if value then
+            if size < offset + 15 then
+              new = nil
+              break
             end
-            if total <= 0 or #kept >= (128) * (40) then holds,isAdded = kept, false break end
-            holds,isAdded = kept .. pack(('<ddddc8'), since, 0, total, spanEnd, ('        ')), true
-          until true
-          if ends < now + ttlUs then ends = now + ttlUs end
-          if ends > later then later = ends end
-          new = isAdded and head .. pack('<ddd', ends, resetAt, #holds / (40)) .. holds
-          reply[flags], reply[filled + 1], filled = (1) + (8), since, filled + 1
-          local rules = string.sub(given[from + 1], (find(given[from + 1], '@', 1, true) or 0) + 1, -2)
-          local text
-          repeat
-            local key = KEYS[list[i]]
-            local count = filled - flags + 1
-            text = pack(('<Hc0sdH') .. string.rep('d', count), #key, key, rules, cost, count, unpack(reply, flags, filled))
-          until true
-          parts = parts .. text
-        end
-        if not (new and isAllowed) then filled = start break end
-        writes[i - first + 1], writes[i - first + 2], writes[i - first + 3] = new, later, old
-      end
-      for i = first, filled > start and last or 0, 3 do
-        repeat
-          local key,written,unused,before,stored = KEYS[list[i]],writes[i - first + 1],writes[i - first + 2],writes[i - first + 3],values[list[i]]
-          if stored and #stored == #written then call('SETRANGE', key, '0', written)
-          elseif written then call('SET', key, written, 'KEEPTTL') end
-          local expiry = unused + -unused % 1000000
-          if before <= expiry and before > expiry - 1000000 then  break end
-          if expiry ~= lastExpiry then
-            local seconds = expiry / 1e6 + (1000) / 1000
-            lastExpiry, lastExpiryText = expiry, string.format(seconds < 2 ^ 31 and '%d000' or '%.0f000', seconds)
+            s_1, s_2 = unpackNumbers('<dd', value, offset)
+            offset = offset + 16
+            if not (s_1 >= 0 and s_1 < 2 ^ 53 and s_2 >= 0 and s_2 < 2 ^ 53) then
+              new = nil
+              break
+            end
+            local ends = s_2 % units > 0 and s_1 + 1 or s_1
+            if ends > old then old = ends end
           end
-          call('PEXPIREAT', key, lastExpiryText)
-        until true
-        values[list[i]] = writes[i - first + 1]
+          repeat
+            local untilFullUs = s_1 - now
+            if untilFullUs < (s_2 / units - 2) * whole or untilFullUs < 0 then break end
+            local rest = s_2 % units
+            local ceiling = (s_2 - rest) / units
+            local product = ceiling * part
+            local part2 = product % units
+            local most = ceiling * whole + (product - part2) / units
+            if untilFullUs > most or untilFullUs == most and rest > part2 then s_1, s_2 = now + most, ceiling * units + part2 end
+          until true
+          local us
+          repeat
+            local spare, untilFullUs = capacity - cost, s_1 - now
+            if spare < 0 then
+              us = 2 ^ 1024
+              break
+            end
+            if untilFullUs < spare * whole or cost == 0 then
+              us = 0
+              break
+            end
+            local product = spare * part
+            local sparePart = product % units
+            local spareUs = spare * whole + (product - sparePart) / units
+            local more = 0
+            if s_2 % units > sparePart then more = 1 end
+            local wait = untilFullUs - spareUs + more
+            us = wait > 0 and wait or 0
+          until true
+          if us > 0 then
+            isAllowed = false
+          else
+            do
+              if s_1 < now then s_1, s_2 = now, 0 end
+              local product = cost * part + s_2 % units
+              local part2 = product % units
+              s_1 = s_1 + cost * whole + (product - part2) / units
+              s_2 = capacity * units + part2
+            end
+          end
+          local ends = s_2 % units > 0 and s_1 + 1 or s_1
+          if ends > later then later = ends end
+          filled, at = filled + 1, at + 4
+          reply[filled] = s_1
+          reply[filled + 1], filled = s_2, filled + 1
+          if kept1 then
+            new, kept1 = pack('<c0dddd', new, kept1, kept2, s_1, s_2), nil
+          elseif at < last2 then
+            kept1, kept2 = s_1, s_2
+          else
+            new = pack('<c0dd', new, s_1, s_2)
+          end
+          if at >= last2 then break end
+        elseif kind == 'sw' then
+          local capacity = given[at + 1]
+          local window = given[at + 2]
+          local s_1, s_2, s_3 = 0, 0, 0
+          if value then
+            if size < offset + 23 then
+              new = nil
+              break
+            end
+            s_1, s_2, s_3 = unpackNumbers('<ddd', value, offset)
+            offset = offset + 24
+            if not (s_1 >= 0 and s_1 < 2 ^ 53 and s_2 >= 0 and s_2 < 2 ^ 53) then
+              new = nil
+              break
+            end
+            if not (s_3 >= 0 and s_3 < 2 ^ 53) then
+              new = nil
+              break
+            end
+            local ends
+            repeat
+              if s_2 > 0 then
+                ends = s_1 + 2 * window
+                break
+              end
+              ends = s_3 > 0 and s_1 + window or 0
+            until true
+            if ends > old then old = ends end
+          end
+          do
+            local passed = now - s_1
+            if passed >= window then
+              if passed < 2 * window then
+                s_3 = s_2
+              else
+                s_3 = 0
+              end
+              s_2 = 0
+              s_1 = now - now % window
+            elseif -passed > window or passed < 0 and s_2 == 0 and s_3 == 0 then s_1 = now - now % window end
+          end
+          local us
+          repeat
+            if cost > capacity then
+              us = 2 ^ 1024
+              break
+            end
+            if cost == 0 then
+              us = 0
+              break
+            end
+            local finish, before, spare = s_1 + window, s_3, capacity - cost - s_2
+            if spare < 0 then
+              finish, before, spare = finish + window, s_2, capacity - cost
+            elseif before <= spare or before * (finish - now) / window <= spare then
+              us = 0
+              break
+            end
+            local left = math.floor(spare / before * window)
+            while before * left / window > spare do
+              left = left - 1
+            end
+            while before * (left + 1) / window <= spare do
+              left = left + 1
+            end
+            us = finish - left - now
+          until true
+          if us > 0 then
+            isAllowed = false
+          else
+            s_2 = s_2 + cost
+          end
+          local ends
+          repeat
+            if s_2 > 0 then
+              ends = s_1 + 2 * window
+              break
+            end
+            ends = s_3 > 0 and s_1 + window or 0
+          until true
+          if ends > later then later = ends end
+          filled, at = filled + 1, at + 3
+          reply[filled] = s_1
+          reply[filled + 1], filled = s_2, filled + 2
+          reply[filled] = s_3
+          if kept1 then
+            new, kept1 = pack('<c0ddddd', new, kept1, kept2, s_1, s_2, s_3), nil
+          else
+            new = pack('<c0ddd', new, s_1, s_2, s_3)
+          end
+          if at >= last2 then break end
+        elseif kind == 'fw' then
+          local capacity = given[at + 1]
+          local window = given[at + 2]
+          local grid = given[at + 3]
+          if not grid then grid = window end
+          local s_1, s_2 = 0, 0
+          if value then
+            if size < offset + 15 then
+              new = nil
+              break
+            end
+            s_1, s_2 = unpackNumbers('<dd', value, offset)
+            offset = offset + 16
+            if not (s_1 >= 0 and s_1 < 2 ^ 53 and s_2 >= 0 and s_2 < 2 ^ 53) then
+              new = nil
+              break
+            end
+            local ends = s_2 > 0 and s_1 + window or 0
+            if ends > old then old = ends end
+          end
+          do
+            local start2 = s_1
+            if now - start2 >= window then s_2 = 0 end
+            if s_2 == 0 or start2 - now > window then s_1 = now - now % grid end
+          end
+          if number and s_1 > since then since = s_1 end
+          local us
+          repeat
+            if cost > capacity then
+              us = 2 ^ 1024
+              break
+            end
+            if cost == 0 or s_2 + cost <= capacity then
+              us = 0
+              break
+            end
+            us = s_1 + window - now
+          until true
+          if us > 0 then
+            isAllowed = false
+          else
+            s_2 = s_2 + cost
+          end
+          local ends = s_2 > 0 and s_1 + window or 0
+          if ends > later then later = ends end
+          filled, at = filled + 1, at + 4
+          reply[filled] = s_1
+          reply[filled + 1], filled = s_2, filled + 1
+          if kept1 then
+            new, kept1 = pack('<c0dddd', new, kept1, kept2, s_1, s_2), nil
+          elseif at < last2 then
+            kept1, kept2 = s_1, s_2
+          else
+            new = pack('<c0dd', new, s_1, s_2)
+          end
+          if at >= last2 then break end
+        elseif kind == 'cw' then
+          local capacity = given[at + 1]
+          local start2 = given[at + 2]
+          local finish = given[at + 3]
+          local following = given[at + 4]
+          local keepsPrevious = given[at + 5]
+          if following and now >= finish then start2, finish = finish, following end
+          local s_1, s_2, s_3, s_4, s_5, s_6 = 0, 0, 0, 0, 0, 0
+          if value then
+            if size < offset + 47 then
+              new = nil
+              break
+            end
+            s_1, s_2, s_3, s_4, s_5, s_6 = unpackNumbers('<dddddd', value, offset)
+            offset = offset + 48
+            if not (s_1 >= 0 and s_1 < 2 ^ 53 and s_2 >= 0 and s_2 < 2 ^ 53) then
+              new = nil
+              break
+            end
+            if not (s_3 >= 0 and s_3 < 2 ^ 53) then
+              new = nil
+              break
+            end
+            if not (s_4 >= 0 and s_4 < 2 ^ 53 and s_5 >= 0 and s_5 < 2 ^ 53 and s_6 >= 0 and s_6 < 2 ^ 53) then
+              new = nil
+              break
+            end
+            local ends
+            repeat
+              local latest = s_2 > s_5 and s_3 > s_6 and s_3 or s_6
+              if keepsPrevious and latest > 0 then
+                ends = latest + 1.25 * (s_3 - s_1)
+                break
+              end
+              ends = s_4 > 0 and s_3 > latest and s_3 or latest
+            until true
+            if ends > old then old = ends end
+          end
+          repeat
+            if s_3 <= now then
+              s_4 = keepsPrevious and s_3 >= start2 and s_2 - s_5 or 0
+              s_2 = s_5
+            end
+            if s_2 <= s_5 or s_1 > now and s_1 ~= finish then s_1, s_3 = start2, finish end
+            if s_5 == 0 then break end
+            if s_6 <= now then
+              if keepsPrevious and s_6 > s_1 then s_4 = s_5 end
+              s_2 = s_2 - s_5
+            end
+            if s_6 <= now or s_6 > s_3 + 1.25 * (s_3 - s_1) then s_5, s_6 = 0, 0 end
+          until true
+          if number and s_1 > since then since = s_1 end
+          local us
+          repeat
+            if cost > capacity then
+              us = 2 ^ 1024
+              break
+            end
+            local missing = s_2 + cost - capacity
+            if cost == 0 or missing <= 0 then
+              us = 0
+              break
+            end
+            if s_6 < s_3 then
+              us = (missing <= s_5 and s_6 or s_3) - now
+              break
+            end
+            us = (missing <= s_2 - s_5 and s_3 or s_6) - now
+          until true
+          if us > 0 then
+            isAllowed = false
+          else
+            s_2 = s_2 + cost
+          end
+          local ends
+          repeat
+            local latest = s_2 > s_5 and s_3 > s_6 and s_3 or s_6
+            if keepsPrevious and latest > 0 then
+              ends = latest + 1.25 * (s_3 - s_1)
+              break
+            end
+            ends = s_4 > 0 and s_3 > latest and s_3 or latest
+          until true
+          if ends > later then later = ends end
+          filled, at = filled + 1, at + 6
+          reply[filled] = s_1
+          reply[filled + 1], filled = s_2, filled + 5
+          reply[filled - 3], reply[filled - 2], reply[filled - 1], reply[filled] = s_3, s_4, s_5, s_6
+          if kept1 then
+            new, kept1 = pack('<c0dddddddd', new, kept1, kept2, s_1, s_2, s_3, s_4, s_5, s_6), nil
+          else
+            new = pack('<c0dddddd', new, s_1, s_2, s_3, s_4, s_5, s_6)
+          end
+          if at >= last2 then break end
+        else
+          error(kind)
+        end
       end
-      if number and filled > start then
+      if value and size >= offset and new then
+        local ends = size >= offset + 23 and (size - offset) % 8 == 7 and unpackNumbers('<d', value, offset)
+        new = ends and ends >= 0 and ends < 2 ^ 53 and new .. string.sub(value, offset)
+        if new and ends > old then old = ends end
+        if new and ends > later then later = ends end
+      end
+      local new2, later2 = new, later
+      if number and new2 and isAllowed then
+        local ends, resetAt, begin, finish
         repeat
-          local status,ttlUs,asked,hash = 'A',list[last + 7],list[last + 8],list[last + 9]
-          local value = pack(('<c1ddddss'), status, now + ttlUs, ttlUs, now, #parts, asked, hash) .. parts
-          values[number] = value
-          call('SET', KEYS[number], value, 'PX', string.format('%d', ttlUs / 1000 + 1 + (1000)))
+          if not value or #value < offset then
+            ends, resetAt, begin, finish = 0, 0, 1, 0
+            break
+          end
+          if #value < offset + 23 then
+            ends, resetAt, begin, finish = nil
+            break
+          end
+          local ends2, resetAt2, nodes = unpackNumbers('<ddd', value, offset)
+          local isRead = nodes >= 0 and nodes % 1 == 0 and ends2 >= 0 and ends2 < 2 ^ 53 and resetAt2 >= 0 and resetAt2 < 2 ^ 53
+          if not (isRead and offset + 23 + 40 * nodes == #value) then
+            ends, resetAt, begin, finish = nil
+            break
+          end
+          if ends2 <= now then
+            ends, resetAt, begin, finish = ends2, 0, 1, 0
+            break
+          end
+          ends, resetAt, begin, finish = ends2, resetAt2, offset + 24, #value
         until true
+        if not ends then
+          filled = start
+          break
+        end
+        local ttlUs, head = list[last + 7], value and string.sub(new2, 1, offset - 1) or new2
+        local holds, isAdded
+        repeat
+          local ends2 = now + ttlUs
+          local kept, total, spanEnd = '', cost, ends2 + -ends2 % ttlUs
+          for position = begin, finish, 40 do
+            local at2, _, held, own, node = unpackNumbers('<ddddc8', value, position)
+            if own == spanEnd and at2 == since and node == '        ' then
+              total = total + held
+            elseif own > now then kept = kept .. string.sub(value, position, position + 40 - 1) end
+          end
+          if total <= 0 or #kept >= 5120 then
+            holds, isAdded = kept, false
+            break
+          end
+          holds, isAdded = kept .. pack('<ddddc8', since, 0, total, spanEnd, '        '), true
+        until true
+        if ends < now + ttlUs then ends = now + ttlUs end
+        if ends > later2 then later2 = ends end
+        new2 = isAdded and head .. pack('<ddd', ends, resetAt, #holds / 40) .. holds
+        reply[flags], reply[filled + 1], filled = 9, since, filled + 1
+        local rules = string.sub(given[from2 + 1], (find(given[from2 + 1], '@', 1, true) or 0) + 1, -2)
+        local key = KEYS[list[i]]
+        local count = filled - flags + 1
+        local text = pack('<Hc0sdH' .. string.rep('d', count), #key, key, rules, cost, count, unpack(reply, flags, filled))
+        parts = parts .. text
       end
-      isTaken = filled > start
-    until true
+      if not (new2 and isAllowed) then
+        filled = start
+        break
+      end
+      writes[i - first + 1], writes[i - first + 2], writes[i - first + 3] = new2, later2, old
+    end
+    for i = first, filled > start and last or 0, 3 do
+      repeat
+        local key = KEYS[list[i]]
+        local written = writes[i - first + 1]
+        local unused = writes[i - first + 2]
+        local before = writes[i - first + 3]
+        local stored = values[list[i]]
+        if stored and #stored == #written then
+          call('SETRANGE', key, '0', written)
+        elseif written then call('SET', key, written, 'KEEPTTL') end
+        local expiry = unused + -unused % 1000000
+        if before <= expiry and before > expiry - 1000000 then break end
+        if expiry ~= lastExpiry then
+          local seconds = expiry / 1000000 + 1
+          lastExpiry, lastExpiryText = expiry, string.format(seconds < 2 ^ 31 and '%d000' or '%.0f000', seconds)
+        end
+        call('PEXPIREAT', key, lastExpiryText)
+      until true
+      values[list[i]] = writes[i - first + 1]
+    end
+    if number and filled > start then
+      do
+        local ttlUs = list[last + 7]
+        local asked = list[last + 8]
+        local hash = list[last + 9]
+        local value = pack('<c1ddddss', 'A', now + ttlUs, ttlUs, now, #parts, asked, hash) .. parts
+        values[number] = value
+        call('SET', KEYS[number], value, 'PX', string.format('%d', ttlUs / 1000 + 1 + 1000))
+      end
+    end
+    local isTaken = filled > start
     if not isTaken then break end
     nextCommand = last + 3 + list[nextCommand + 2]
   end
 end
 if nextKey or list and list[nextCommand] then
-  local scored, scoreText, MAX_COUNT, knownKinds, commons, NO_EXTRAS, policyOf, states, peeked
-  local F = { nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil,nil }
+  local scored, scoreText
+  local knownKinds = { tb = nil }
+  local commons
+  local NO_EXTRAS = { choice = '', blockedUntil = 0, absentUntil = 0, isShared = true }
+  local policyOf = { nil }
+  local states, peeked = { nil }, {}
+  local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
   setmetatable(F, { __index = function(_, n)
     if n <= 80 then
       if n <= 54 then
@@ -1329,46 +1608,45 @@ if nextKey or list and list[nextCommand] then
             if n <= 19 then
               if n <= 12 then
                 F[1] = function() -- runCommands
-                  local from, isWatched = (3), false
+                  local from, isWatched = 3, false
                   while given[from] do
                     local first, policy = #policyOf + 1, F[2](from) -- readPolicy
-                    if policy.limits[1].kind == 'fs' then F[61](policy, first) end -- readCommon
+                    if policy.limits[1].kind == 'fs' then F[60](policy, first) end -- readCommon
                     isWatched = isWatched or policy.isWatched
                     from = #policyOf + policy.shift + 2
                   end
                   for position = nextKey or 1, nextKey and #policyOf or 0 do
                     local own = given[position + policyOf[position].shift]
-                    if type(own) == 'string' then F[103](F[4](position), own) elseif own then F[101](position, own) end -- lease, stateOf, checkAny
+                    if type(own) == 'string' then
+                      F[102](F[4](position), own) -- lease, stateOf
+                    elseif own then F[100](position, own) end -- checkAny
                   end
                   local at = nextCommand
                   while list and list[at] do
                     local letter, first, last = list[at], at + 3, at + 3 * list[at + 1]
                     at = last + 3 + list[at + 2]
-                    local run = commons and letter == 't' and at == first + 3 and F[77] -- takeShare
-                    or (letter == 't' or letter == 'T') and F[13] or letter == 's' and F[24] or letter == 'c' and F[78] -- take, settle, takeOrCharge
-                    or letter == 'e' and F[127] or letter == 'g' and F[102] or letter == 'l' and F[105] or letter == 'z' and F[104] -- extend, give, leaseListed, reset
-                    or letter == 'b' and F[106] or letter == 'u' and F[108] or F[107] -- blockKey, readUsage, peekKey
+                    local run = commons and letter == 't' and at == first + 3 and F[76] or (letter == 't' or letter == 'T') and F[13] or letter == 's' and F[24] or letter == 'c' and F[77] or letter == 'e' and F[126] or letter == 'g' and F[101] or letter == 'l' and F[104] or letter == 'z' and F[103] or letter == 'b' and F[105] or letter == 'u' and F[107] or F[106] -- takeShare, take, settle, takeOrCharge, extend, give, leaseListed, reset, blockKey, readUsage, peekKey
                     local levels
-                    for i = first, isWatched and last or 0, 3 do levels = F[70](levels, list[i]) end -- addLevels
+                    for i = first, isWatched and last or 0, 3 do
+                      levels = F[69](levels, list[i]) -- addLevels
+                    end
                     run(first, last, unpack(list, last + 3, at - 1))
-                    for i = first, levels and last or 0, 3 do F[70](levels, list[i]) end -- addLevels
-                    if levels then F[71](levels) end -- pushLevels
+                    for i = first, levels and last or 0, 3 do
+                      F[69](levels, list[i]) -- addLevels
+                    end
+                    if levels then F[70](levels) end -- pushLevels
                   end
                   for position = 1, #policyOf do
                     if states[position] then F[8](states[position]) end -- writeState
                   end
-                  if commons then F[63]() end -- writeCommons
+                  if commons then F[62]() end -- writeCommons
                   if reply.hasSkipped then F[11]('!?') end -- push
                 end
                 F[2] = function(from) -- readPolicy
                   local header, at, last, width = given[from + 1], from + 2, from + given[from], 0
                   local chosen, limits, kinds, ats, marks = find(header, '@', 1, true) or 0, { nil }, { nil }, { nil }, { nil }
                   local choice, rules = chosen > 0 and string.sub(header, 1, chosen - 1) or '', string.sub(header, chosen + 1, -2)
-                  local policy = {
-                    header = header, choice = choice, rules = rules, limits = limits, kinds = kinds, ats = ats, marks = marks,
-                    extras = choice == '' and NO_EXTRAS or { choice = choice, blockedUntil = 0, absentUntil = 0, isShared = true },
-                    shift = last - 1 - #policyOf, blockUs = 0, width = 0, length = 0, format = '',
-                  }
+                  local policy = { header = header, choice = choice, rules = rules, limits = limits, kinds = kinds, ats = ats, marks = marks, extras = choice == '' and NO_EXTRAS or { choice = choice, blockedUntil = 0, absentUntil = 0, isShared = true }, shift = last - 1 - #policyOf, blockUs = 0, width = 0, length = 0, format = '' }
                   local i = 0
                   while at < last do
                     if given[at] == 'soft' then
@@ -1385,26 +1663,23 @@ if nextKey or list and list[nextCommand] then
                       limits[i], kinds[i], ats[i], marks[i] = limit, kind, width + 1, width + 1 + (kind.mark or 0)
                       width = width + kind.width
                       if limit.isBucket then policy.hasBucket = true end
-                      if limit.kind == 'cc' then policy.hasPermits = true else policy.hasCounts = true end
+                      if limit.kind == 'cc' then
+                        policy.hasPermits = true
+                      else
+                        policy.hasCounts = true
+                      end
                       if limit.suffix then policy.hasEntries, limit.__index = true, limit end
                     end
                   end
                   policy.width, policy.length, policy.format = width, #header + 8 * width, '<' .. string.rep('d', width)
-                  if policy.hasPermits and choice == '' then
-                    policy.vacant = header .. string.rep('\0', 8 * width)
+                  if policy.hasPermits and choice == '' then policy.vacant = header .. string.rep('\000', 8 * width) end
+                  while given[at] ~= nil and given[at] ~= '' do
+                    policyOf[#policyOf + 1], at = policy, at + 1
                   end
-                  while given[at] ~= nil and given[at] ~= '' do policyOf[#policyOf + 1], at = policy, at + 1 end
                   return policy
                 end
                 F[3] = function(name) -- kindOf
-                  knownKinds[name] = knownKinds[name]
-                  or (name == 'tb' or name == 'lb') and F[32]() -- tokenBucket
-                  or name == 'fw' and F[47]() -- fixedWindow
-                  or name == 'sw' and F[53]() -- slidingWindow
-                  or name == 'cw' and F[39]() -- calendarWindow
-                  or name == 'sl' and F[51]() -- slidingLog
-                  or name == 'cc' and F[45]() -- concurrency
-                  or name == 'fs' and F[46]() -- fairShare
+                  knownKinds[name] = knownKinds[name] or (name == 'tb' or name == 'lb') and F[32]() or name == 'fw' and F[46]() or name == 'sw' and F[52]() or name == 'cw' and F[38]() or name == 'sl' and F[50]() or name == 'cc' and F[44]() or name == 'fs' and F[45]() -- tokenBucket, fixedWindow, slidingWindow, calendarWindow, slidingLog, concurrency, fairShare
                   return knownKinds[name]
                 end
                 F[4] = function(position) -- stateOf
@@ -1417,37 +1692,34 @@ if nextKey or list and list[nextCommand] then
                   local limits = policy.hasEntries and { unpack(policy.limits) } or policy.limits
                   for i = 1, policy.hasEntries and #limits or 0 do
                     local limit = limits[i]
-                    if limit.suffix then
-                      limits[i] = setmetatable({ entries = key .. limit.suffix, skip = isPeek and 0, renewed = false }, limit)
-                    end
+                    if limit.suffix then limits[i] = setmetatable({ entries = key .. limit.suffix, skip = isPeek and 0, renewed = false }, limit) end
                   end
                   local isUsual = value and #value >= policy.length and find(value, policy.header, 1, true) == 1
                   local s = isUsual and F[6](policy.width, value, #policy.header + 1, policy.format) -- readNumbers
-                  local state = {
-                    policy = policy, key = key, limits = limits, s = s, value = value, before = s and F[7](policy, s) or 0, -- unusedFrom
-                    extras = s and policy.extras or NO_EXTRAS, ledger = nil,
-                  }
+                  local state = { policy = policy, key = key, limits = limits, s = s, value = value, before = s and F[7](policy, s) or 0, extras = s and policy.extras or NO_EXTRAS, ledger = nil } -- unusedFrom
                   if s then
                     local ends = #value > policy.length and F[20](state, policy.length + 1) or 0 -- loadLedger
                     if ends > state.before then state.before = ends end
                     return state
                   end
-                  if value and F[75](state) then return state end -- readUnusual
+                  if value and F[74](state) then return state end -- readUnusual
                   if value then reply.hasSkipped = true end
                   state.s, state.extras = {}, NO_EXTRAS
-                  for i = 1, policy.width do state.s[i] = 0 end
+                  for i = 1, policy.width do
+                    state.s[i] = 0
+                  end
                   for i = 1, policy.hasEntries and not isPeek and #limits or 0 do
-                    if limits[i].entries then F[64](limits[i].entries) end -- drop
+                    if limits[i].entries then F[63](limits[i].entries) end -- drop
                   end
                   return state
                 end
                 F[6] = function(width, value, position, format) -- readNumbers
-                  if width > (7000) then return nil end
+                  if width > 7000 then return nil end
                   local numbers = { unpackNumbers(format or '<' .. string.rep('d', width), value, position) }
                   numbers[width + 1] = nil
                   for i = 1, width do
                     local number = numbers[i]
-                    if not (number >= 0 and number < (2 ^ 53)) then return nil end
+                    if not (number >= 0 and number < 2 ^ 53) then return nil end
                   end
                   return numbers
                 end
@@ -1463,11 +1735,11 @@ if nextKey or list and list[nextCommand] then
                   local policy, s, old, ledger = state.policy, state.s, state.value, state.ledger
                   if policy.common then s[1], s[2], s[3], s[4], s[5] = 0, 0, 0, 0, 0 end
                   local head, ends, tail, unused = policy.header, now, not ledger and state.ended or '', F[7](policy, s) -- unusedFrom
-                  if state.extras ~= policy.extras then head, ends = F[113](state) end -- headOf
+                  if state.extras ~= policy.extras then head, ends = F[112](state) end -- headOf
                   if ledger and now < ledger.ends then
                     local holds, refunds = ledger.holds, ledger.refunds or ''
-                    if refunds ~= '' and type(refunds) ~= 'string' then refunds = F[124](refunds, policy) end -- refundsText
-                    tail = pack('<ddd', ledger.ends, ledger.resetAt, #holds / (40)) .. holds .. refunds
+                    if refunds ~= '' and type(refunds) ~= 'string' then refunds = F[123](refunds, policy) end -- refundsText
+                    tail = pack('<ddd', ledger.ends, ledger.resetAt, #holds / 40) .. holds .. refunds
                     if ends < ledger.ends then ends = ledger.ends end
                   end
                   if unused < now then unused = now end
@@ -1478,24 +1750,23 @@ if nextKey or list and list[nextCommand] then
                   if value ~= old then F[9](state.key, value, ends, state.before) end -- write
                   for i = 1, policy.hasEntries and #state.limits or 0 do
                     local limit = state.limits[i]
-                    if s[policy.ats[i]] > 0 and limit.entries and (value ~= old or limit.renewed) then
-                      F[9](limit.entries, nil, unused, 0) -- write
-                    end
+                    if s[policy.ats[i]] > 0 and limit.entries and (value ~= old or limit.renewed) then F[9](limit.entries, nil, unused, 0) end -- write
                   end
                 end
                 F[9] = function(key, written, unused, before, stored) -- write
-                  if stored and #stored == #written then call('SETRANGE', key, '0', written)
+                  if stored and #stored == #written then
+                    call('SETRANGE', key, '0', written)
                   elseif written then call('SET', key, written, 'KEEPTTL') end
                   local expiry = unused + -unused % 1000000
                   if before <= expiry and before > expiry - 1000000 then return end
                   if expiry ~= lastExpiry then
-                    local seconds = expiry / 1e6 + (1000) / 1000
+                    local seconds = expiry / 1000000 + 1
                     lastExpiry, lastExpiryText = expiry, string.format(seconds < 2 ^ 31 and '%d000' or '%.0f000', seconds)
                   end
                   call('PEXPIREAT', key, lastExpiryText)
                 end
                 F[10] = function(state, cost) -- peek
-                  local longest, waits, policy = state.extras.isShared and 0 or F[114](state), nil, state.policy -- blockedFor
+                  local longest, waits, policy = state.extras.isShared and 0 or F[113](state), nil, state.policy -- blockedFor
                   local limits, s, kinds, ats = state.limits, state.s, policy.kinds, policy.ats
                   for i = 1, #limits do
                     local limit, kind, at = limits[i], kinds[i], ats[i]
@@ -1514,1904 +1785,1748 @@ if nextKey or list and list[nextCommand] then
                   reply[filled] = number
                 end
                 F[12] = function(state, flags, wait, waits, units, refunds, blockedUs) -- append
-                  local policy, s, n = state.policy, state.s, filled + 1
+                  local policy, s, n2 = state.policy, state.s, filled + 1
                   local hasDetails, width = wait > 0 or waits or units, policy.width
-                  reply[n] = hasDetails and flags + (2) or flags
-                  for i = 1, width do reply[n + i] = s[i] end
-                  filled = n + width
+                  reply[n2] = hasDetails and flags + 2 or flags
+                  for i = 1, width do
+                    reply[n2 + i] = s[i]
+                  end
+                  filled = n2 + width
                   if not hasDetails then return end
-                  local held = wait > 0 and state.ledger and F[38](state) or 0 -- heldOf
-                  reply[filled + 1], reply[filled + 2] = F[69](wait), blockedUs or F[114](state) -- waitNumber, blockedFor
+                  local held = wait > 0 and state.ledger and F[37](state) or 0 -- heldOf
+                  reply[filled + 1], reply[filled + 2] = F[68](wait), blockedUs or F[113](state) -- waitNumber, blockedFor
                   filled = filled + 2
                   for i, limit in ipairs(policy.limits) do
                     local mark = units and s[policy.marks[i]] or 0
-                    if refunds and limit.isBucket then mark = F[118](refunds[i], mark) end -- positionTaken
-                    reply[filled + 1] = F[69](waits and waits[i] or 0) -- waitNumber
+                    if refunds and limit.isBucket then mark = F[117](refunds[i], mark) end -- positionTaken
+                    reply[filled + 1] = F[68](waits and waits[i] or 0) -- waitNumber
                     reply[filled + 2] = units and units[i] or 0
                     reply[filled + 3] = units and units.isCovered and -mark or mark
                     filled = filled + 3
                   end
-                  if held > 0 then reply[n], reply[filled + 1], filled = reply[n] + (8), held, filled + 1 end
+                  if held > 0 then reply[n2], reply[filled + 1], filled = reply[n2] + 8, held, filled + 1 end
                   return held > 0
                 end
+              elseif n <= 15 then
+                F[13] = function(first, last, permit, isFresh, receiptUs, number, ttlUs, asked, hash, isReserved, waiter) -- take
+                  if number and values[number] and F[83](number, first, last, permit, asked, hash) then return end -- repeatAnswer
+                  permit = permit ~= '' and permit
+                  if permit and not isFresh and F[84](first, last, permit) then return end -- answerHeld
+                  local longest, delays = F[14](first, last, waiter) -- peekAll
+                  if waiter then F[73](waiter, longest == 0) end -- recordWaiter
+                  local parts, denialUs = number and { nil }, 10000000
+                  F[11](longest == 0 and 1 or 0) -- push
+                  for i = first, last, 3 do
+                    local state, cost, from = states[list[i]], list[i + 1], filled + 1
+                    local delay = delays and delays[i]
+                    local wait, waits = delay and delay.wait or 0, delay and delay.waits
+                    if longest == 0 and wait == 0 then
+                      local refunds = receiptUs and F[18](state, receiptUs) -- keepRefunds
+                      local units = (waits or refunds or commons and state.limits[1].guaranteed) and {}
+                      local isHeld = permit and cost > 0 and state.policy.hasPermits
+                      F[15](state, cost, isHeld and permit, units) -- takeFrom
+                      F[12](state, isHeld and 5 or 1, 0, waits, units, refunds) -- append
+                      if isReserved and cost > 0 and state.policy.hasCounts then
+                        reply[from], filled = reply[from] + 8, filled + 1
+                        reply[filled] = F[19](state) -- latestStart
+                        F[22](state, reply[filled], now + ttlUs, ttlUs, cost) -- changeHold
+                      end
+                    elseif F[12](state, 0, wait, waits, nil, nil, delay and delay.blockedUs) then denialUs = 1000000 end -- append
+                    if number then parts[#parts + 1] = F[16](state.key, state.policy.rules, cost, from) end -- partText
+                  end
+                  if not number then return longest, delays end
+                  if longest > 0 then ttlUs = math.min(ttlUs, 1000 * math.ceil(longest / 1000), denialUs) end
+                  F[17](number, longest == 0 and 'A' or 'D', ttlUs, asked, hash, table.concat(parts)) -- writeRecord
+                end
+                F[14] = function(first, last, waiter) -- peekAll
+                  local longest, delays, isJoined = 0, nil, false
+                  for i = first, last, 3 do
+                    local state = F[4](list[i]) -- stateOf
+                    local wait, waits = F[10](state, list[i + 1]) -- peek
+                    if waiter and wait == 0 then wait = F[72](waiter, (i - first) / 3 + 1) end -- yieldFor
+                    local common = state.policy.common
+                    if common then
+                      F[61](common, state.s) -- publish
+                      common.ahead = common.ahead + list[i + 1]
+                    end
+                    if wait > 0 or waits then
+                      delays = delays or {}
+                      delays[i] = { wait = wait, waits = waits }
+                      isJoined = isJoined or wait > 0 and (list[i + 2] or state.policy.blockUs > 0)
+                    end
+                  end
+                  for i = first, commons and last or 0, 3 do
+                    local common = policyOf[list[i]].common
+                    if common then common.ahead = 0 end
+                  end
+                  if not delays then return 0 end
+                  if isJoined then F[75](first, last, delays) end -- joinUnits
+                  for i = first, last, 3 do
+                    if delays[i] and not list[i + 2] then longest = math.max(longest, delays[i].wait) end
+                  end
+                  return longest, delays
+                end
+                F[15] = function(state, cost, permit, taken) -- takeFrom
+                  local policy = state.policy
+                  local limits, s, kinds, ats = state.limits, state.s, policy.kinds, policy.ats
+                  for i = 1, #limits do
+                    local limit = limits[i]
+                    local units = limit.soft and F[64](limit, kinds[i], s, ats[i], cost) or cost -- ownUnits
+                    local isCovered = units > 0 and (limit.soft and kinds[i].charge or kinds[i].take)(limit, s, ats[i], units, permit)
+                    if taken then taken[i], taken.isCovered = units, isCovered or nil end
+                  end
+                  if policy.common and cost > 0 then F[61](policy.common, s) end -- publish
+                  if state.extras ~= policy.extras and cost > 0 and (permit or policy.hasCounts) then F[115](state) end -- choose
+                end
               else
-                if n <= 15 then
-                  F[13] = function(first, last, permit, isFresh, receiptUs, number, ttlUs, asked, hash, isReserved, waiter) -- take
-                    if number and values[number] and F[84](number, first, last, permit, asked, hash) then return end -- repeatAnswer
-                    permit = permit ~= '' and permit
-                    if permit and not isFresh and F[85](first, last, permit) then return end -- answerHeld
-                    local longest, delays = F[14](first, last, waiter) -- peekAll
-                    if waiter then F[74](waiter, longest == 0) end -- recordWaiter
-                    local parts, denialUs = number and { nil }, (10000000)
-                    F[11](longest == 0 and 1 or 0) -- push
-                    for i = first, last, 3 do
-                      local state, cost, from = states[list[i]], list[i + 1], filled + 1
-                      local delay = delays and delays[i]
-                      local wait, waits = delay and delay.wait or 0, delay and delay.waits
-                      if longest == 0 and wait == 0 then
-                        local refunds = receiptUs and F[18](state, receiptUs) -- keepRefunds
-                        local units = (waits or refunds or commons and state.limits[1].guaranteed) and {}
-                        local isHeld = permit and cost > 0 and state.policy.hasPermits
-                        F[15](state, cost, isHeld and permit, units) -- takeFrom
-                        F[12](state, isHeld and (1) + (4) or (1), 0, waits, units, refunds) -- append
-                        if isReserved and cost > 0 and state.policy.hasCounts then
-                          reply[from], filled = reply[from] + (8), filled + 1
-                          reply[filled] = F[19](state) -- latestStart
-                          F[22](state, reply[filled], now + ttlUs, ttlUs, cost) -- changeHold
-                        end
-                      elseif F[12](state, 0, wait, waits, nil, nil, delay and delay.blockedUs) then -- append
-                        denialUs = (1000000)
-                      end
-                      if number then parts[#parts + 1] = F[16](state.key, state.policy.rules, cost, from) end -- partText
-                    end
-                    if not number then return longest, delays end
-                    if longest > 0 then ttlUs = math.min(ttlUs, 1000 * math.ceil(longest / 1000), denialUs) end
-                    F[17](number, longest == 0 and 'A' or 'D', ttlUs, asked, hash, table.concat(parts)) -- writeRecord
+                F[16] = function(key, rules, cost, first) -- partText
+                  local count = filled - first + 1
+                  return pack('<Hc0sdH' .. string.rep('d', count), #key, key, rules, cost, count, unpack(reply, first, filled))
+                end
+                F[17] = function(number, status, ttlUs, asked, hash, parts) -- writeRecord
+                  local value = pack('<c1ddddss', status, now + ttlUs, ttlUs, now, #parts, asked, hash) .. parts
+                  values[number] = value
+                  call('SET', KEYS[number], value, 'PX', string.format('%d', ttlUs / 1000 + 1 + 1000))
+                end
+                F[18] = function(state, us) -- keepRefunds
+                  if not state.policy.hasBucket then return nil end
+                  local ledger = F[21](state) -- ledgerOf
+                  if now + us > ledger.ends then ledger.ends = now + us end
+                  return ledger.refunds
+                end
+                F[19] = function(state) -- latestStart
+                  local latest, kinds = 0, state.policy.kinds
+                  for i = 1, #kinds do
+                    local start = state.s[state.policy.ats[i]]
+                    if kinds[i].period and start > latest then latest = start end
                   end
-                  F[14] = function(first, last, waiter) -- peekAll
-                    local longest, delays, isJoined = 0, nil, false
-                    for i = first, last, 3 do
-                      local state = F[4](list[i]) -- stateOf
-                      local wait, waits = F[10](state, list[i + 1]) -- peek
-                      if waiter and wait == 0 then wait = F[73](waiter, (i - first) / 3 + 1) end -- yieldFor
-                      local common = state.policy.common
-                      if common then
-                        F[62](common, state.s) -- publish
-                        common.ahead = common.ahead + list[i + 1]
-                      end
-                      if wait > 0 or waits then
-                        delays = delays or {}
-                        delays[i] = { wait = wait, waits = waits }
-                        isJoined = isJoined or wait > 0 and (list[i + 2] or state.policy.blockUs > 0)
-                      end
-                    end
-                    for i = first, commons and last or 0, 3 do
-                      local common = policyOf[list[i]].common
-                      if common then common.ahead = 0 end
-                    end
-                    if not delays then return 0 end
-                    if isJoined then F[76](first, last, delays) end -- joinUnits
-                    for i = first, last, 3 do
-                      if delays[i] and not list[i + 2] then longest = math.max(longest, delays[i].wait) end
-                    end
-                    return longest, delays
-                  end
-                  F[15] = function(state, cost, permit, taken) -- takeFrom
-                    local policy = state.policy
-                    local limits, s, kinds, ats = state.limits, state.s, policy.kinds, policy.ats
-                    for i = 1, #limits do
-                      local limit = limits[i]
-                      local units = limit.soft and F[65](limit, kinds[i], s, ats[i], cost) or cost -- ownUnits
-                      local isCovered = units > 0 and (limit.soft and kinds[i].charge or kinds[i].take)(limit, s, ats[i], units, permit)
-                      if taken then taken[i], taken.isCovered = units, isCovered or nil end
-                    end
-                    if policy.common and cost > 0 then F[62](policy.common, s) end -- publish
-                    if state.extras ~= policy.extras and cost > 0 and (permit or policy.hasCounts) then F[116](state) end -- choose
-                  end
-                else
-                  F[16] = function(key, rules, cost, first) -- partText
-                    local count = filled - first + 1
-                    return pack(('<Hc0sdH') .. string.rep('d', count), #key, key, rules, cost, count, unpack(reply, first, filled))
-                  end
-                  F[17] = function(number, status, ttlUs, asked, hash, parts) -- writeRecord
-                    local value = pack(('<c1ddddss'), status, now + ttlUs, ttlUs, now, #parts, asked, hash) .. parts
-                    values[number] = value
-                    call('SET', KEYS[number], value, 'PX', string.format('%d', ttlUs / 1000 + 1 + (1000)))
-                  end
-                  F[18] = function(state, us) -- keepRefunds
-                    if not state.policy.hasBucket then return nil end
-                    local ledger = F[21](state) -- ledgerOf
-                    if now + us > ledger.ends then ledger.ends = now + us end
-                    return ledger.refunds
-                  end
-                  F[19] = function(state) -- latestStart
-                    local latest, kinds = 0, state.policy.kinds
-                    for i = 1, #kinds do
-                      local start = state.s[state.policy.ats[i]]
-                      if kinds[i].period and start > latest then latest = start end
-                    end
-                    return latest
-                  end
+                  return latest
                 end
               end
-            else
-              if n <= 23 then
-                F[20] = function(state, position) -- loadLedger
-                  local value, from = state.value, position + 24
-                  if from > #value + 1 or (#value - position) % 8 ~= 7 then return 0 end
-                  local ends, resetAt, nodes = unpackNumbers('<ddd', value, position)
-                  local to = from + (40) * nodes
-                  if not (ends >= 0 and ends < (2 ^ 53) and resetAt >= 0 and resetAt < (2 ^ 53)) then return 0 end
-                  if not (nodes >= 0 and nodes % 1 == 0 and to <= #value + 1) then return 0 end
-                  if ends <= now then
-                    state.ended = string.sub(value, position)
-                    return ends
-                  end
-                  local holds = from < to and string.sub(value, from, to - 1) or ''
-                  state.ledger = { ends = ends, resetAt = resetAt, holds = holds, refunds = to <= #value and string.sub(value, to) }
+            elseif n <= 23 then
+              F[20] = function(state, position) -- loadLedger
+                local value, from = state.value, position + 24
+                if from > #value + 1 or (#value - position) % 8 ~= 7 then return 0 end
+                local ends, resetAt, nodes = unpackNumbers('<ddd', value, position)
+                local to = from + 40 * nodes
+                if not (ends >= 0 and ends < 2 ^ 53 and resetAt >= 0 and resetAt < 2 ^ 53) then return 0 end
+                if not (nodes >= 0 and nodes % 1 == 0 and to <= #value + 1) then return 0 end
+                if ends <= now then
+                  state.ended = string.sub(value, position)
                   return ends
                 end
-                F[21] = function(state) -- ledgerOf
-                  local ledger = state.ledger or { ends = 0, resetAt = 0, holds = '', refunds = false }
-                  if ledger.refunds and type(ledger.refunds) == 'string' then
-                    ledger.refunds = F[123](state, ledger.refunds) -- readRefunds
-                  end
-                  state.ledger = ledger
-                  return ledger
-                end
-                F[22] = function(state, since, ends, ttlUs, units) -- changeHold
-                  local ledger = state.ledger or F[21](state) -- ledgerOf
-                  local holds, isAdded = F[23](ledger.holds, 1, #ledger.holds, since, ends, ttlUs, units) -- withHold
-                  ledger.holds = holds
-                  if isAdded and ends > ledger.ends then ledger.ends = ends end
-                end
-                F[23] = function(value, first, last, since, ends, ttlUs, units) -- withHold
-                  local kept, total, spanEnd = '', units, ends + -ends % ttlUs
-                  for position = first, last, (40) do
-                    local at, _, held, own, node = unpackNumbers(('<ddddc8'), value, position)
-                    if own == spanEnd and at == since and node == ('        ') then
-                      total = total + held
-                    elseif own > now then
-                      kept = kept .. string.sub(value, position, position + (40) - 1)
-                    end
-                  end
-                  if total <= 0 or #kept >= (128) * (40) then return kept, false end
-                  return kept .. pack(('<ddddc8'), since, 0, total, spanEnd, ('        ')), true
-                end
-              else
-                if n <= 31 then
-                  F[24] = function(first, last, permit) -- settle
-                    local done = 0
-                    for i = first, last, 3 do
-                      local status = list[i + 2] and F[25](list[i + 2], first, last, F[26]) -- eachReserved, settlePart
-                      if status then done = 1 end
-                      if status == 'A' then F[29](list[i + 2], 'S') end -- changeRecord
-                    end
-                    for i = first, last, 3 do
-                      if F[27](list[i], permit) then done = 1 end -- release
-                    end
-                    F[35](done, first, last) -- answerStanding
-                  end
-                  F[25] = function(number, first, last, work, isExtended) -- eachReserved
-                    local status, ends, ttlUs, at, position, to = F[31](number) -- readRecord
-                    if not status or status == 'U' then return nil end
-                    local i, indexes, isAny = first, nil, false
-                    while position < to do
-                      local after, key, rules, cost, flags, from = F[28](number, position) -- readPart
-                      if not indexes and (i > last or KEYS[list[i]] ~= key) then
-                        indexes = {}
-                        for n = first, last, 3 do indexes[KEYS[list[n]]] = n end
-                      end
-                      if flags % 2 == (1) then
-                        local own = not indexes and i or indexes[key]
-                        if own and status == 'A' then
-                          local state = flags >= (8) and F[4](list[own]) -- stateOf
-                          if state and at > (state.ledger and state.ledger.resetAt or 0) then
-                            local since = unpackNumbers('<d', values[number], after - 8)
-                            F[22](state, since, ends, ttlUs, -cost) -- changeHold
-                            if isExtended then F[22](state, since, now + ttlUs, ttlUs, cost) end -- changeHold
-                          end
-                          work(own, number, at, ttlUs, rules, cost, flags, from)
-                        end
-                        isAny = true
-                      end
-                      position, i = after, i + 3
-                    end
-                    return isAny and status, ttlUs
-                  end
-                  F[26] = function(i, number, at, _, rules, cost, flags, from) -- settlePart
-                    local actual = list[i + 1]
-                    if not actual or actual == cost then return end
-                    local state = F[4](list[i]) -- stateOf
-                    if actual > cost then return F[66](state, actual - cost) end -- charge
-                    local layout = rules == state.policy.rules and state.policy or F[98](rules) -- layoutOf
-                    if not layout then return end
-                    local marks, lacking = F[30](layout, cost, number, flags, from) -- receiptOf
-                    if layout ~= state.policy then marks, lacking = F[99](layout, state.policy, cost, marks, lacking) end -- carryReceipt
-                    F[67](state, cost - actual, at, marks, lacking) -- giveBack
-                  end
-                  F[27] = function(position, permit) -- release
-                    local state = F[36](position) -- peekState
-                    if not state.policy.hasPermits and state.extras.isShared then return false end
-                    if state.policy.hasPermits and F[126](state) then -- isCurrent
-                      if not F[68](state, 'release', permit) then return false end -- onPermit
-                      for i = 1, #state.limits do
-                        if state.limits[i].entries then state.limits[i].skip = false end
-                      end
-                      states[position] = state
-                      return true
-                    end
-                    return F[125](state, 'find', permit) and F[125](F[4](position), 'release', permit) -- onAnyPermit, onAnyPermit, stateOf
-                  end
-                  F[28] = function(number, position) -- readPart
-                    local key, rules, cost, count, flags, after = unpackNumbers(('<Hc0sdHd'), values[number], position)
-                    return after + 8 * count - 8, key, rules, cost, flags, after - 8
-                  end
-                  F[29] = function(number, status, ends) -- changeRecord
-                    local key = KEYS[number]
-                    values[number] = status .. (ends and pack('<d', ends) .. string.sub(values[number], 10) or string.sub(values[number], 2))
-                    if not ends then return call('SETRANGE', key, '0', status) end
-                    call('SET', key, values[number], 'PX', string.format('%d', (ends - now) / 1000 + 1 + (1000)))
-                  end
-                  F[30] = function(policy, cost, number, flags, from) -- receiptOf
-                    local value, marks, lacking = values[number], { 0 }, flags % (2 * (2)) >= (2) and {}
-                    for i = 1, #policy.limits do
-                      if lacking then
-                        local units, mark = unpackNumbers('<dd', value, from + 8 * (policy.width + 3 * i + 1))
-                        lacking[i], marks[i] = cost - units, mark
-                      else
-                        marks[i] = unpackNumbers('<d', value, from + 8 * policy.marks[i])
-                      end
-                    end
-                    return marks, lacking
-                  end
-                  F[31] = function(number) -- readRecord
-                    local value = values[number]
-                    if not value then return nil end
-                    local isRead, status, ends, ttlUs, at, length, asked, hash, from = pcall(unpackNumbers, ('<c1ddddss'), value)
-                    if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then return nil end
-                    if not (ends > now and ends < (2 ^ 53) and ttlUs > 0 and at >= 0 and at < (2 ^ 53)) then return nil end
-                    if from + length ~= #value + 1 then
-                      if (from + length - #value - 1) % 8 ~= 0 then return nil end
-                      length, hash = 0, ''
-                    end
-                    return status, ends, ttlUs, at, from, from + length, asked, hash
-                  end
-                else
-                  F[32] = function() -- tokenBucket
-                    return {
-                      width = 2,
-                      arity = 3,
-                      isPlain = true,
-                      create = function(capacity, period, units)
-                        local part, whole = 0, period
-                        if units then part, whole = period % units, (period - period % units) / units else units = 1 end
-                        return { kind = 'tb', capacity = capacity, period = period, units = units, whole = whole, part = part }
-                      end,
-                      advance = function(limit, s, at)
-                        local untilFullUs = s[at] - now
-                        local b, units = s[at + 1], limit.units
-                        if untilFullUs < (b / units - 2) * limit.whole or untilFullUs < 0 then return end
-                        local rest = b % units
-                        local ceiling = (b - rest) / units
-                        local product = ceiling * limit.part
-                        local part = product % units
-                        local most = ceiling * limit.whole + (product - part) / units
-                        if untilFullUs > most or (untilFullUs == most and rest > part) then
-                          s[at], s[at + 1] = now + most, ceiling * units + part
-                        end
-                      end,
-                      wait = function(limit, s, at, cost)
-                        local spare, untilFullUs = limit.capacity - cost, s[at] - now
-                        if spare < 0 then return (2 ^ 1024) end
-                        if untilFullUs < spare * limit.whole or cost == 0 then return 0 end
-                        local product = spare * limit.part
-                        local sparePart = product % limit.units
-                        local spareUs = spare * limit.whole + (product - sparePart) / limit.units
-                        local more = 0
-                        if s[at + 1] % limit.units > sparePart then more = 1 end
-                        local wait = untilFullUs - spareUs + more
-                        return wait > 0 and wait or 0
-                      end,
-                      take = F[33], -- takeBucket
-                      charge = function(limit, s, at, units)
-                        local used = F[34](limit, s, at) -- consumedOfBucket
-                        local charged = math.min(units, math.min(2 * limit.capacity, F[54](limit)) - used) -- unitsMax
-                        if charged > 0 then F[55](limit, s, at, charged, used + charged) end -- overdraw
-                      end,
-                      give = function(limit, s, at, units, mark)
-                        if not limit.isBucket then return end
-                        local given = units <= limit.capacity and units or math.min(units, F[54](limit)) -- unitsMax
-                        local per, before, b = limit.units, s[at], s[at + 1]
-                        local product = given * limit.part
-                        local part = product % per
-                        local whole = given * limit.whole + (product - part) / per
-                        if whole >= mark - now then whole, part = mark > now and mark - now or 0, 0 end
-                        local borrowed = b % per < part and 1 or 0
-                        local tat = before - whole - borrowed
-                        if tat < now then
-                          s[at], s[at + 1] = 0, 0
-                          return before > now and before - now + 1 or 0
-                        end
-                        s[at], s[at + 1] = tat, b + borrowed * per - part
-                        return before - tat + (part > 0 and 1 or 0)
-                      end,
-                      consumed = F[34], -- consumedOfBucket
-                      unusedFrom = function(limit, s, at) return s[at + 1] % limit.units > 0 and s[at] + 1 or s[at] end,
-                    }
-                  end
-                  F[33] = function(limit, s, at, units) -- takeBucket
-                    if s[at] < now then s[at], s[at + 1] = now, 0 end
-                    local product = units * limit.part + s[at + 1] % limit.units
-                    local part = product % limit.units
-                    s[at] = s[at] + units * limit.whole + (product - part) / limit.units
-                    s[at + 1] = limit.capacity * limit.units + part
-                  end
-                  F[34] = function(limit, s, at) -- consumedOfBucket
-                    local untilFullUs, rest = s[at] - now, s[at + 1] % limit.units
-                    if untilFullUs < 0 then return 0 end
-                    if limit.part == 0 then return math.ceil(untilFullUs / limit.whole) end
-                    local used = math.max(math.ceil((untilFullUs + rest / limit.units) / (limit.period / limit.units)) - 4, -1)
-                    repeat
-                      used = used + 1
-                      local product = used * limit.part
-                      local usedPart = product % limit.units
-                      local usedUs = used * limit.whole + (product - usedPart) / limit.units
-                    until usedUs > untilFullUs or (usedUs == untilFullUs and usedPart >= rest)
-                    return used
-                  end
-                end
+                local holds = from < to and string.sub(value, from, to - 1) or ''
+                state.ledger = { ends = ends, resetAt = resetAt, holds = holds, refunds = to <= #value and string.sub(value, to) }
+                return ends
               end
-            end
-          else
-            if n <= 38 then
-              if n <= 36 then
-                F[35] = function(status, first, last, hasCosts) -- answerStanding
-                  if status then F[11](status) end -- push
-                  for i = first, last, 3 do
-                    local state = states[list[i]] or F[36](list[i]) -- peekState
-                    F[12](state, 0, F[10](state, hasCosts and list[i + 1] or 0)) -- append, peek
-                  end
+              F[21] = function(state) -- ledgerOf
+                local ledger = state.ledger or { ends = 0, resetAt = 0, holds = '', refunds = false }
+                if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[122](state, ledger.refunds) end -- readRefunds
+                state.ledger = ledger
+                return ledger
+              end
+              F[22] = function(state, since, ends, ttlUs, units) -- changeHold
+                local ledger = state.ledger or F[21](state) -- ledgerOf
+                local holds, isAdded = F[23](ledger.holds, 1, #ledger.holds, since, ends, ttlUs, units) -- withHold
+                ledger.holds = holds
+                if isAdded and ends > ledger.ends then ledger.ends = ends end
+              end
+              F[23] = function(value, first, last, since, ends, ttlUs, units) -- withHold
+                local kept, total, spanEnd = '', units, ends + -ends % ttlUs
+                for position = first, last, 40 do
+                  local at, _2, held, own, node = unpackNumbers('<ddddc8', value, position)
+                  if own == spanEnd and at == since and node == '        ' then
+                    total = total + held
+                  elseif own > now then kept = kept .. string.sub(value, position, position + 40 - 1) end
                 end
-                F[36] = function(position) -- peekState
-                  local state = states[position] or peeked[position] or F[5](position, true) -- readState
-                  if not state.policy.hasEntries then peeked[position] = state end
-                  return state
+                if total <= 0 or #kept >= 5120 then return kept, false end
+                return kept .. pack('<ddddc8', since, 0, total, spanEnd, '        '), true
+              end
+            elseif n <= 31 then
+              F[24] = function(first, last, permit) -- settle
+                local done = 0
+                for i = first, last, 3 do
+                  local status = list[i + 2] and F[25](list[i + 2], first, last, F[26]) -- eachReserved, settlePart
+                  if status then done = 1 end
+                  if status == 'A' then F[29](list[i + 2], 'S') end -- changeRecord
                 end
-              else
-                if n <= 37 then
-                  F[37] = function(value, offset) -- readHolds
-                    if not value or #value < offset then return 0, 0, 1, 0 end
-                    if #value < offset + 23 then return nil end
-                    local ends, resetAt, nodes = unpackNumbers('<ddd', value, offset)
-                    local isRead = nodes >= 0 and nodes % 1 == 0 and ends >= 0 and ends < (2 ^ 53) and resetAt >= 0 and resetAt < (2 ^ 53)
-                    if not (isRead and offset + 23 + (40) * nodes == #value) then return nil end
-                    if ends <= now then return ends, 0, 1, 0 end
-                    return ends, resetAt, offset + 24, #value
-                  end
-                else
-                  F[38] = function(state, each) -- heldOf
-                    local holds, total = state.ledger and state.ledger.holds or '', 0
-                    for position = 1, #holds, (40) do
-                      local at, _, held, ends, node = unpackNumbers(('<ddddc8'), holds, position)
-                      if ends > now and held > 0 and held < (2 ^ 53) then
-                        total = total + held
-                        if each then each(at, held, node) end
-                      end
+                for i = first, last, 3 do
+                  if F[27](list[i], permit) then done = 1 end -- release
+                end
+                F[35](done, first, last) -- answerStanding
+              end
+              F[25] = function(number, first, last, work, isExtended) -- eachReserved
+                local status, ends, ttlUs, at, position, to = F[31](number) -- readRecord
+                if not status or status == 'U' then return nil end
+                local i, indexes, isAny = first, nil, false
+                while position < to do
+                  local after, key, rules, cost, flags, from = F[28](number, position) -- readPart
+                  if not indexes and (i > last or KEYS[list[i]] ~= key) then
+                    indexes = {}
+                    for n2 = first, last, 3 do
+                      indexes[KEYS[list[n2]]] = n2
                     end
-                    return total
+                  end
+                  if flags % 2 == 1 then
+                    local own = not indexes and i or indexes[key]
+                    if own and status == 'A' then
+                      local state = flags >= 8 and F[4](list[own]) -- stateOf
+                      if state and at > (state.ledger and state.ledger.resetAt or 0) then
+                        local since = unpackNumbers('<d', values[number], after - 8)
+                        F[22](state, since, ends, ttlUs, -cost) -- changeHold
+                        if isExtended then F[22](state, since, now + ttlUs, ttlUs, cost) end -- changeHold
+                      end
+                      work(own, number, at, ttlUs, rules, cost, flags, from)
+                    end
+                    isAny = true
+                  end
+                  position, i = after, i + 3
+                end
+                return isAny and status, ttlUs
+              end
+              F[26] = function(i, number, at, _2, rules, cost, flags, from) -- settlePart
+                local actual = list[i + 1]
+                if not actual or actual == cost then return end
+                local state = F[4](list[i]) -- stateOf
+                if actual > cost then return F[65](state, actual - cost) end -- charge
+                local layout = rules == state.policy.rules and state.policy or F[97](rules) -- layoutOf
+                if not layout then return end
+                local marks, lacking = F[30](layout, cost, number, flags, from) -- receiptOf
+                if layout ~= state.policy then marks, lacking = F[98](layout, state.policy, cost, marks, lacking) end -- carryReceipt
+                F[66](state, cost - actual, at, marks, lacking) -- giveBack
+              end
+              F[27] = function(position, permit) -- release
+                local state = F[36](position) -- peekState
+                if not state.policy.hasPermits and state.extras.isShared then return false end
+                if state.policy.hasPermits and F[125](state) then -- isCurrent
+                  if not F[67](state, 'release', permit) then return false end -- onPermit
+                  for i = 1, #state.limits do
+                    if state.limits[i].entries then state.limits[i].skip = false end
+                  end
+                  states[position] = state
+                  return true
+                end
+                return F[124](state, 'find', permit) and F[124](F[4](position), 'release', permit) -- onAnyPermit, onAnyPermit, stateOf
+              end
+              F[28] = function(number, position) -- readPart
+                local key, rules, cost, count, flags, after = unpackNumbers('<Hc0sdHd', values[number], position)
+                return after + 8 * count - 8, key, rules, cost, flags, after - 8
+              end
+              F[29] = function(number, status, ends) -- changeRecord
+                local key = KEYS[number]
+                values[number] = status .. (ends and pack('<d', ends) .. string.sub(values[number], 10) or string.sub(values[number], 2))
+                if not ends then return call('SETRANGE', key, '0', status) end
+                call('SET', key, values[number], 'PX', string.format('%d', (ends - now) / 1000 + 1 + 1000))
+              end
+              F[30] = function(policy, cost, number, flags, from) -- receiptOf
+                local value, marks, lacking = values[number], { 0 }, flags % 4 >= 2 and {}
+                for i = 1, #policy.limits do
+                  if lacking then
+                    local units, mark = unpackNumbers('<dd', value, from + 8 * (policy.width + 3 * i + 1))
+                    lacking[i], marks[i] = cost - units, mark
+                  else
+                    marks[i] = unpackNumbers('<d', value, from + 8 * policy.marks[i])
                   end
                 end
+                return marks, lacking
+              end
+              F[31] = function(number) -- readRecord
+                local value = values[number]
+                if not value then return nil end
+                local isRead, status, ends, ttlUs, at, length, asked, hash, from = pcall(unpackNumbers, '<c1ddddss', value)
+                if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then return nil end
+                if not (ends > now and ends < 2 ^ 53 and ttlUs > 0 and at >= 0 and at < 2 ^ 53) then return nil end
+                if from + length ~= #value + 1 then
+                  if (from + length - #value - 1) % 8 ~= 0 then return nil end
+                  length, hash = 0, ''
+                end
+                return status, ends, ttlUs, at, from, from + length, asked, hash
               end
             else
-              if n <= 39 then
-                F[39] = function() -- calendarWindow
-                  return {
-                    width = 6,
-                    arity = 5,
-                    period = 1,
-                    isPlain = true,
-                    create = function(capacity, start, finish, following, keepsPrevious)
-                      if following and now >= finish then start, finish = finish, following end
-                      return { kind = 'cw', capacity = capacity, start = start, finish = finish, keepsPrevious = keepsPrevious }
-                    end,
-                    advance = function(limit, s, at)
-                      if s[at + 2] <= now then
-                        s[at + 3] = limit.keepsPrevious and s[at + 2] >= limit.start and s[at + 1] - s[at + 4] or 0
-                        s[at + 1] = s[at + 4]
-                      end
-                      if s[at + 1] <= s[at + 4] or s[at] > now and s[at] ~= limit.finish then
-                        s[at], s[at + 2] = limit.start, limit.finish
-                      end
-                      if s[at + 4] == 0 then return end
-                      if s[at + 5] <= now then
-                        if limit.keepsPrevious and s[at + 5] > s[at] then s[at + 3] = s[at + 4] end
-                        s[at + 1] = s[at + 1] - s[at + 4]
-                      end
-                      if s[at + 5] <= now or s[at + 5] > s[at + 2] + 1.25 * (s[at + 2] - s[at]) then s[at + 4], s[at + 5] = 0, 0 end
-                    end,
-                    move = function(limit, s, at)
-                      local taken = s[at + 2] ~= limit.finish and s[at + 1] - s[at + 4] or 0
-                      local earlier = s[at + 5] ~= limit.finish and s[at + 4] or 0
-                      s[at + 4], s[at + 5] = taken + earlier, math.max(taken > 0 and s[at + 2] or 0, earlier > 0 and s[at + 5] or 0)
-                      s[at], s[at + 2] = limit.start, limit.finish
-                    end,
-                    wait = function(limit, s, at, cost)
-                      if cost > limit.capacity then return (2 ^ 1024) end
-                      local missing = s[at + 1] + cost - limit.capacity
-                      if cost == 0 or missing <= 0 then return 0 end
-                      if s[at + 5] < s[at + 2] then return (missing <= s[at + 4] and s[at + 5] or s[at + 2]) - now end
-                      return (missing <= s[at + 1] - s[at + 4] and s[at + 2] or s[at + 5]) - now
-                    end,
-                    take = F[58], -- takeCount
-                    charge = F[56], -- chargeCount
-                    give = function(limit, s, at, units, mark)
-                      local takenAt, longest = math.max(mark, -mark), 1.25 * (s[at + 2] - s[at])
-                      local before = s[at] - takenAt
-                      if mark < 0 and before ~= 0 and s[at + 4] > 0 and s[at + 5] - takenAt < longest then
-                        units = math.min(units, s[at + 4])
-                        s[at + 1], s[at + 4] = s[at + 1] - units, s[at + 4] - units
-                      else
-                        F[57](limit, s, at, units, takenAt) -- giveCount
-                        s[at + 4] = math.min(s[at + 4], s[at + 1])
-                        if limit.keepsPrevious and before > 0 and before < longest then s[at + 3] = math.max(s[at + 3] - units, 0) end
-                      end
-                      if s[at + 4] == 0 then s[at + 5] = 0 end
-                    end,
-                    consumed = F[59], -- countOf
-                    unusedFrom = function(limit, s, at)
-                      local latest = s[at + 1] > s[at + 4] and s[at + 2] > s[at + 5] and s[at + 2] or s[at + 5]
-                      if limit.keepsPrevious and latest > 0 then return latest + 1.25 * (s[at + 2] - s[at]) end
-                      return s[at + 3] > 0 and s[at + 2] > latest and s[at + 2] or latest
-                    end,
-                  }
-                end
-              else
-                if n <= 40 then
-                  F[40] = function(instant) -- score
-                    if instant ~= scored then scored, scoreText = instant, string.format('%.0f', instant) end
-                    return scoreText
+              F[32] = function() -- tokenBucket
+                return { width = 2, arity = 3, create = function(capacity, period, units)
+                  local part, whole = 0, period
+                  if units then
+                    part, whole = period % units, (period - period % units) / units
+                  else
+                    units = 1
                   end
+                  return { kind = 'tb', capacity = capacity, period = period, units = units, whole = whole, part = part }
+                end, advance = function(limit, s, at)
+                  local untilFullUs = s[at] - now
+                  local b, units = s[at + 1], limit.units
+                  if untilFullUs < (b / units - 2) * limit.whole or untilFullUs < 0 then return end
+                  local rest = b % units
+                  local ceiling = (b - rest) / units
+                  local product = ceiling * limit.part
+                  local part = product % units
+                  local most = ceiling * limit.whole + (product - part) / units
+                  if untilFullUs > most or untilFullUs == most and rest > part then s[at], s[at + 1] = now + most, ceiling * units + part end
+                end, wait = function(limit, s, at, cost)
+                  local spare, untilFullUs = limit.capacity - cost, s[at] - now
+                  if spare < 0 then return 2 ^ 1024 end
+                  if untilFullUs < spare * limit.whole or cost == 0 then return 0 end
+                  local product = spare * limit.part
+                  local sparePart = product % limit.units
+                  local spareUs = spare * limit.whole + (product - sparePart) / limit.units
+                  local more = 0
+                  if s[at + 1] % limit.units > sparePart then more = 1 end
+                  local wait = untilFullUs - spareUs + more
+                  return wait > 0 and wait or 0
+                end, take = F[33], charge = function(limit, s, at, units) -- takeBucket
+                  local used = F[34](limit, s, at) -- consumedOfBucket
+                  local charged = math.min(units, math.min(2 * limit.capacity, F[53](limit)) - used) -- unitsMax
+                  if charged > 0 then F[54](limit, s, at, charged, used + charged) end -- overdraw
+                end, give = function(limit, s, at, units, mark)
+                  if not limit.isBucket then return end
+                  local given2 = units <= limit.capacity and units or math.min(units, F[53](limit)) -- unitsMax
+                  local per, before, b = limit.units, s[at], s[at + 1]
+                  local product = given2 * limit.part
+                  local part = product % per
+                  local whole = given2 * limit.whole + (product - part) / per
+                  if whole >= mark - now then whole, part = mark > now and mark - now or 0, 0 end
+                  local borrowed = b % per < part and 1 or 0
+                  local tat = before - whole - borrowed
+                  if tat < now then
+                    s[at], s[at + 1] = 0, 0
+                    return before > now and before - now + 1 or 0
+                  end
+                  s[at], s[at + 1] = tat, b + borrowed * per - part
+                  return before - tat + (part > 0 and 1 or 0)
+                end, consumed = F[34], unusedFrom = function(limit, s, at) -- consumedOfBucket
+                  return s[at + 1] % limit.units > 0 and s[at] + 1 or s[at]
+                end }
+              end
+              F[33] = function(limit, s, at, units) -- takeBucket
+                if s[at] < now then s[at], s[at + 1] = now, 0 end
+                local product = units * limit.part + s[at + 1] % limit.units
+                local part = product % limit.units
+                s[at] = s[at] + units * limit.whole + (product - part) / limit.units
+                s[at + 1] = limit.capacity * limit.units + part
+              end
+              F[34] = function(limit, s, at) -- consumedOfBucket
+                local untilFullUs, rest = s[at] - now, s[at + 1] % limit.units
+                if untilFullUs < 0 then return 0 end
+                if limit.part == 0 then return math.ceil(untilFullUs / limit.whole) end
+                local used = math.max(math.ceil((untilFullUs + rest / limit.units) / (limit.period / limit.units)) - 4, -1)
+                repeat
+                  used = used + 1
+                  local product = used * limit.part
+                  local usedPart = product % limit.units
+                  local usedUs = used * limit.whole + (product - usedPart) / limit.units
+                until usedUs > untilFullUs or usedUs == untilFullUs and usedPart >= rest
+                return used
+              end
+            end
+          elseif n <= 38 then
+            if n <= 36 then
+              F[35] = function(status, first, last, hasCosts) -- answerStanding
+                if status then F[11](status) end -- push
+                for i = first, last, 3 do
+                  local state = states[list[i]] or F[36](list[i]) -- peekState
+                  F[12](state, 0, F[10](state, hasCosts and list[i + 1] or 0)) -- append, peek
+                end
+              end
+              F[36] = function(position) -- peekState
+                local state = states[position] or peeked[position] or F[5](position, true) -- readState
+                if not state.policy.hasEntries then peeked[position] = state end
+                return state
+              end
+            elseif n <= 37 then
+              F[37] = function(state, each) -- heldOf
+                local holds, total = state.ledger and state.ledger.holds or '', 0
+                for position = 1, #holds, 40 do
+                  local at, _2, held, ends, node = unpackNumbers('<ddddc8', holds, position)
+                  if ends > now and held > 0 and held < 2 ^ 53 then
+                    total = total + held
+                    if each then each(at, held, node) end
+                  end
+                end
+                return total
+              end
+            else
+              F[38] = function() -- calendarWindow
+                return { width = 6, arity = 5, period = 1, create = function(capacity, start, finish, following, keepsPrevious)
+                  if following and now >= finish then start, finish = finish, following end
+                  return { kind = 'cw', capacity = capacity, start = start, finish = finish, keepsPrevious = keepsPrevious }
+                end, advance = function(limit, s, at)
+                  if s[at + 2] <= now then
+                    s[at + 3] = limit.keepsPrevious and s[at + 2] >= limit.start and s[at + 1] - s[at + 4] or 0
+                    s[at + 1] = s[at + 4]
+                  end
+                  if s[at + 1] <= s[at + 4] or s[at] > now and s[at] ~= limit.finish then s[at], s[at + 2] = limit.start, limit.finish end
+                  if s[at + 4] == 0 then return end
+                  if s[at + 5] <= now then
+                    if limit.keepsPrevious and s[at + 5] > s[at] then s[at + 3] = s[at + 4] end
+                    s[at + 1] = s[at + 1] - s[at + 4]
+                  end
+                  if s[at + 5] <= now or s[at + 5] > s[at + 2] + 1.25 * (s[at + 2] - s[at]) then s[at + 4], s[at + 5] = 0, 0 end
+                end, move = function(limit, s, at)
+                  local taken = s[at + 2] ~= limit.finish and s[at + 1] - s[at + 4] or 0
+                  local earlier = s[at + 5] ~= limit.finish and s[at + 4] or 0
+                  s[at + 4], s[at + 5] = taken + earlier, math.max(taken > 0 and s[at + 2] or 0, earlier > 0 and s[at + 5] or 0)
+                  s[at], s[at + 2] = limit.start, limit.finish
+                end, wait = function(limit, s, at, cost)
+                  if cost > limit.capacity then return 2 ^ 1024 end
+                  local missing = s[at + 1] + cost - limit.capacity
+                  if cost == 0 or missing <= 0 then return 0 end
+                  if s[at + 5] < s[at + 2] then return (missing <= s[at + 4] and s[at + 5] or s[at + 2]) - now end
+                  return (missing <= s[at + 1] - s[at + 4] and s[at + 2] or s[at + 5]) - now
+                end, take = F[57], charge = F[55], give = function(limit, s, at, units, mark) -- takeCount, chargeCount
+                  local takenAt, longest = math.max(mark, -mark), 1.25 * (s[at + 2] - s[at])
+                  local before = s[at] - takenAt
+                  if mark < 0 and before ~= 0 and s[at + 4] > 0 and s[at + 5] - takenAt < longest then
+                    units = math.min(units, s[at + 4])
+                    s[at + 1], s[at + 4] = s[at + 1] - units, s[at + 4] - units
+                  else
+                    F[56](limit, s, at, units, takenAt) -- giveCount
+                    s[at + 4] = math.min(s[at + 4], s[at + 1])
+                    if limit.keepsPrevious and before > 0 and before < longest then s[at + 3] = math.max(s[at + 3] - units, 0) end
+                  end
+                  if s[at + 4] == 0 then s[at + 5] = 0 end
+                end, consumed = F[58], unusedFrom = function(limit, s, at) -- countOf
+                  local latest = s[at + 1] > s[at + 4] and s[at + 2] > s[at + 5] and s[at + 2] or s[at + 5]
+                  if limit.keepsPrevious and latest > 0 then return latest + 1.25 * (s[at + 2] - s[at]) end
+                  return s[at + 3] > 0 and s[at + 2] > latest and s[at + 2] or latest
+                end }
+              end
+            end
+          elseif n <= 39 then
+            F[39] = function(instant) -- score
+              if instant ~= scored then scored, scoreText = instant, string.format('%.0f', instant) end
+              return scoreText
+            end
+          elseif n <= 40 then
+            F[40] = function(member) -- unitsOf
+              return tonumber(string.match(member, '^(%d+):'))
+            end
+          else
+            F[41] = function(limit, s, at) -- settleEnds
+              local key, skip = limit.entries, limit.skip or 0
+              local first = s[at] ~= 0 and call('ZRANGE', key, skip, skip, 'WITHSCORES')[2]
+              if not first then
+                s[at], s[at + 1], s[at + 2], s[at + 3] = 0, 0, 0, 0
+                return
+              end
+              local last = call('ZREVRANGE', key, 0, 0, 'WITHSCORES')[2]
+              local latest = limit.skip and now + s[at + 3] or 2 ^ 1024
+              s[at + 1], s[at + 2] = math.min(tonumber(first), latest), math.min(tonumber(last), latest)
+            end
+          end
+        elseif n <= 47 then
+          if n <= 44 then
+            if n <= 42 then
+              F[42] = function(limit, s, at, id) -- findPermit
+                if s[at] == 0 then return nil end
+                local single = call('ZSCORE', limit.entries, '1:' .. id)
+                local ends = tonumber(single or call('ZSCORE', limit.entries, '0:' .. id) or 0)
+                if ends <= now then return nil end
+                if single then return 1, ends end
+                for _2, member in ipairs(call('ZRANGE', limit.entries, 0, -1)) do
+                  local units, own = string.match(member, '^(%d+):(.*)$')
+                  if own == id and units ~= '0' then return tonumber(units), ends end
+                end
+              end
+            elseif n <= 43 then
+              F[43] = function(limit, s, at, units, id) -- putPermit
+                local ends = now + limit.window
+                if units == 1 then
+                  call('ZADD', limit.entries, F[39](ends), '1:' .. id) -- score
                 else
-                  F[41] = function(member) -- unitsOf
-                    return tonumber(string.match(member, '^(%d+):'))
-                  end
+                  call('ZADD', limit.entries, F[39](ends), string.format('%d:', units) .. id, F[39](ends), '0:' .. id) -- score, score
                 end
+                if limit.window > s[at + 3] then s[at + 3] = limit.window end
+                return ends
+              end
+            else
+              F[44] = function() -- concurrency
+                return { width = 4, arity = 3, create = function(capacity, ttl, suffix)
+                  return { kind = 'cc', capacity = capacity, window = ttl, suffix = suffix }
+                end, advance = function(limit, s, at)
+                  if s[at] == 0 then return end
+                  local key = limit.entries
+                  local latest = now + s[at + 3]
+                  if s[at + 2] > latest then
+                    local late = limit.skip and {} or call('ZRANGEBYSCORE', key, '(' .. F[39](latest), '+inf') -- score
+                    for i = 1, #late do
+                      call('ZADD', key, F[39](latest), late[i]) -- score
+                    end
+                    F[41](limit, s, at) -- settleEnds
+                  end
+                  if now < s[at + 1] then return end
+                  local ended = call('ZRANGEBYSCORE', key, '-inf', F[39](now)) -- score
+                  for i = 1, #ended do
+                    s[at] = s[at] - F[40](ended[i]) -- unitsOf
+                  end
+                  if limit.skip then
+                    limit.skip = #ended
+                  else
+                    call('ZREMRANGEBYSCORE', key, '-inf', F[39](now)) -- score
+                  end
+                  F[41](limit, s, at) -- settleEnds
+                end, wait = function(limit, s, at, cost)
+                  if cost > limit.capacity then return 2 ^ 1024 end
+                  local missing = s[at] + cost - limit.capacity
+                  if cost == 0 or missing <= 0 then return 0 end
+                  if missing == 1 then return s[at + 1] - now end
+                  local from, held = limit.skip or 0, nil
+                  repeat
+                    held = call('ZRANGE', limit.entries, from, from + 32 - 1, 'WITHSCORES')
+                    for i = 1, #held, 2 do
+                      missing = missing - F[40](held[i]) -- unitsOf
+                      if missing <= 0 then return math.min(tonumber(held[i + 1]), s[at + 2]) - now end
+                    end
+                    from = from + 32
+                  until #held < 64
+                  return 2 ^ 1024
+                end, take = function(limit, s, at, units, permit)
+                  if not permit then return end
+                  local ends = F[43](limit, s, at, units, permit) -- putPermit
+                  limit.renewed = true
+                  if s[at] == 0 or ends < s[at + 1] then s[at + 1] = ends end
+                  if ends > s[at + 2] then s[at + 2] = ends end
+                  s[at] = s[at] + units
+                end, charge = function()
+                end, give = function()
+                end, consumed = function(_2, s, at)
+                  return s[at]
+                end, unusedFrom = function(_2, s, at)
+                  return s[at] > 0 and s[at + 2] or 0
+                end, find = F[42], release = function(limit, s, at, id) -- findPermit
+                  local units = s[at] > 0 and call('ZREM', limit.entries, '1:' .. id) == 1 and 1 or F[42](limit, s, at, id) -- findPermit
+                  if not units then return nil end
+                  if units > 1 then call('ZREM', limit.entries, string.format('%d:', units) .. id, '0:' .. id) end
+                  s[at] = s[at] - units
+                  F[41](limit, s, at) -- settleEnds
+                  return units, now
+                end, extend = function(limit, s, at, id)
+                  local units = F[42](limit, s, at, id) -- findPermit
+                  if not units then return nil end
+                  local ends = F[43](limit, s, at, units, id) -- putPermit
+                  F[41](limit, s, at) -- settleEnds
+                  return units, ends
+                end }
+              end
+            end
+          elseif n <= 45 then
+            F[45] = function() -- fairShare
+              local leftAfter = function(rate, amount, us)
+                local left = amount - math.floor(us * rate.units * 65536 / rate.period)
+                return left > 0 and left or 0
+              end
+              local timeFor = function(rate, amount)
+                return amount > 0 and math.ceil(amount * rate.period / (rate.units * 65536)) or 0
+              end
+              local read = function(limit, s)
+                local used, capacity = leftAfter(limit, s[1] - s[2], now - s[3]), limit.capacity * 65536
+                if now < s[5] then capacity = capacity * 0.75 end
+                local lead = used > 0 and s[6] <= s[1] and s[6] > s[4] and s[6] - s[4] or 0
+                local spent = limit.guaranteed and leftAfter(limit.guaranteed, s[8], now - s[9]) or 0
+                return used, lead, spent, capacity, 0.0625 + 16 * s[7] / (limit.weight * capacity)
+              end
+              local burstOf = function(limit)
+                local own = limit.guaranteed
+                return math.floor(limit.capacity * 65536 / 4 * own.units * limit.period / (own.period * limit.units))
+              end
+              local untilCovered = function(limit, spent, amount)
+                return timeFor(limit.guaranteed, spent - math.max(burstOf(limit) - amount, 0))
+              end
+              local join = function(limit, s)
+                local common = limit.common
+                s[1], s[2], s[3], s[4], s[5] = common[1], common[2], common[3] < now and common[3] or now, common[4], common[5]
+                if limit.guaranteed and s[5] < now + 43200000000 then s[5] = now + 86400000000 end
+              end
+              local write = function(limit, s, used, lead, spent)
+                local keepUs = timeFor(limit, lead * 65536)
+                if spent > 0 then keepUs = math.max(keepUs, timeFor(limit.guaranteed, spent)) end
+                if keepUs > 86400000000 then keepUs = 86400000000 end
+                s[2], s[3], s[6] = s[1] - used, now, s[4] + lead
+                if s[8] > 0 and not limit.guaranteed then
+                  s[10] = math.max(s[10], now + keepUs)
+                  return
+                end
+                s[8], s[9], s[10] = spent, now, now + keepUs
+                if keepUs == 0 then s[6], s[7], s[9], s[10] = 0, 0, 0, 0 end
+              end
+              local add = function(limit, s, used, lead, spent, amount, isCovered)
+                local isAnew = s[1] > 2 ^ 52
+                if isAnew then s[1] = used + lead end
+                if isAnew or used == 0 then s[4] = s[1] - lead end
+                s[1] = s[1] + amount
+                if isCovered then
+                  spent = spent + amount
+                else
+                  lead = lead + math.ceil(amount / limit.weight)
+                end
+                write(limit, s, math.min(used + amount, math.max(used, 2 * limit.capacity * 65536)), lead, spent)
+              end
+              return { width = 10, arity = 6, create = function(capacity, units, period, weight, ownUnits, ownPeriod)
+                return { kind = 'fs', capacity = capacity, units = units, period = period, weight = weight, guaranteed = ownUnits > 0 and { units = ownUnits, period = ownPeriod } }
+              end, advance = function(limit, s)
+                if now >= s[10] then s[6], s[7], s[8], s[9], s[10] = 0, 0, 0, 0, 0 end
+                if now < s[9] then s[9] = now end
+                join(limit, s)
+              end, wait = function(limit, s, _2, cost)
+                local ahead = limit.common.ahead
+                if cost + ahead > limit.capacity then return 2 ^ 1024 end
+                local own, lead, spent, capacity, slope = read(limit, s)
+                local amount, used, needed = cost * 65536, own + ahead * 65536, math.ceil(lead / slope)
+                local wait = timeFor(limit, used + (amount > needed and amount or needed) - capacity)
+                if wait == 0 then return 0 end
+                local idleUs = s[8] > 0 and not limit.guaranteed and 0 or now - s[9]
+                if needed > 0 and used + needed > capacity then wait = math.max(wait, math.floor(idleUs / 4)) end
+                wait = math.min(wait, timeFor(limit, own))
+                if not limit.guaranteed then return wait end
+                return math.min(wait, math.max(untilCovered(limit, spent, amount), timeFor(limit, used + amount - limit.capacity * 65536)))
+              end, take = function(limit, s, _2, cost)
+                join(limit, s)
+                local amount, size, used, lead, spent, capacity, slope = cost * 65536, s[7], read(limit, s)
+                local isCovered = limit.guaranteed and untilCovered(limit, spent, amount) == 0
+                add(limit, s, used, lead, spent, amount, isCovered)
+                if isCovered then return true end
+                local beyond, faded = lead - slope * (capacity / 2 + size), size - amount / 16
+                if beyond > 0 then s[4] = s[4] + math.floor(beyond) end
+                s[7] = amount > faded and amount or faded
+              end, charge = function(limit, s, _2, units)
+                local used, lead, spent = read(limit, s)
+                local whole = limit.capacity * 65536
+                local amount = math.min(units * 65536, math.max(16 * whole - lead, 2 * whole - used))
+                if amount > 0 then add(limit, s, used, lead, spent, amount, limit.guaranteed and spent <= burstOf(limit)) end
+              end, give = function(limit, s, _2, units, mark)
+                local used, lead, spent = read(limit, s)
+                local later, owed = s[1] - math.abs(mark), lead * limit.weight
+                local amount = math.min(units * 65536, used, mark == 2 ^ 1024 and owed + spent or later < 0 and 0 or used - later)
+                if amount <= 0 then return end
+                local covered = mark < 0 and amount or 0
+                if mark == 2 ^ 1024 and spent > 0 then covered = spent > math.max(burstOf(limit), amount) and math.max(amount - owed, 0) or math.min(amount, spent) end
+                write(limit, s, used - amount, math.max(lead - math.ceil((amount - covered) / limit.weight), 0), math.max(spent - covered, 0))
+              end, unusedFrom = function(_2, s)
+                return s[10]
+              end }
+            end
+          elseif n <= 46 then
+            F[46] = function() -- fixedWindow
+              return { width = 2, arity = 3, period = 1, create = function(capacity, window, grid)
+                if not grid then grid = window end
+                return { kind = 'fw', capacity = capacity, window = window, grid = grid }
+              end, advance = function(limit, s, at)
+                local start, window = s[at], limit.window
+                if now - start >= window then s[at + 1] = 0 end
+                if s[at + 1] == 0 or start - now > window then s[at] = now - now % limit.grid end
+              end, wait = function(limit, s, at, cost)
+                if cost > limit.capacity then return 2 ^ 1024 end
+                if cost == 0 or s[at + 1] + cost <= limit.capacity then return 0 end
+                return s[at] + limit.window - now
+              end, take = F[57], charge = F[55], give = F[56], consumed = F[58], unusedFrom = function(limit, s, at) -- takeCount, chargeCount, giveCount, countOf
+                return s[at + 1] > 0 and s[at] + limit.window or 0
+              end }
+            end
+          else
+            F[47] = function(limit, work) -- eachOldest
+              local key, from = limit.entries, limit.skip or 0
+              while true do
+                local list2 = call('LRANGE', key, from, from + 32 - 1)
+                for i = 1, #list2 do
+                  local instant, units = unpackNumbers('<dd', list2[i])
+                  if work(instant, units) then return end
+                end
+                if #list2 < 32 then return end
+                from = from + 32
               end
             end
           end
-        else
-          if n <= 47 then
-            if n <= 44 then
-              if n <= 42 then
-                F[42] = function(limit, s, at) -- settleEnds
-                  local key, skip = limit.entries, limit.skip or 0
-                  local first = s[at] ~= 0 and call('ZRANGE', key, skip, skip, 'WITHSCORES')[2]
-                  if not first then
-                    s[at], s[at + 1], s[at + 2], s[at + 3] = 0, 0, 0, 0
-                    return
-                  end
-                  local last = call('ZREVRANGE', key, 0, 0, 'WITHSCORES')[2]
-                  local latest = limit.skip and now + s[at + 3] or (2 ^ 1024)
-                  s[at + 1], s[at + 2] = math.min(tonumber(first), latest), math.min(tonumber(last), latest)
-                end
+        elseif n <= 50 then
+          if n <= 48 then
+            F[48] = function(limit, s, at) -- clearLog
+              s[at], s[at + 1], s[at + 2] = 0, 0, 0
+              if limit.skip then
+                limit.skip = 2 ^ 31
               else
-                if n <= 43 then
-                  F[43] = function(limit, s, at, id) -- findPermit
-                    if s[at] == 0 then return nil end
-                    local single = call('ZSCORE', limit.entries, '1:' .. id)
-                    local ends = tonumber(single or call('ZSCORE', limit.entries, '0:' .. id) or 0)
-                    if ends <= now then return nil end
-                    if single then return 1, ends end
-                    for _, member in ipairs(call('ZRANGE', limit.entries, 0, -1)) do
-                      local units, own = string.match(member, '^(%d+):(.*)$')
-                      if own == id and units ~= '0' then return tonumber(units), ends end
-                    end
-                  end
-                else
-                  F[44] = function(limit, s, at, units, id) -- putPermit
-                    local ends = now + limit.window
-                    if units == 1 then call('ZADD', limit.entries, F[40](ends), '1:' .. id) -- score
-                    else call('ZADD', limit.entries, F[40](ends), string.format('%d:', units) .. id, F[40](ends), '0:' .. id) end -- score, score
-                    if limit.window > s[at + 3] then s[at + 3] = limit.window end
-                    return ends
-                  end
-                end
+                F[63](limit.entries) -- drop
               end
-            else
-              if n <= 45 then
-                F[45] = function() -- concurrency
-                  return {
-                    width = 4,
-                    arity = 3,
-                    create = function(capacity, ttl, suffix)
-                      return { kind = 'cc', capacity = capacity, window = ttl, suffix = suffix }
-                    end,
-                    advance = function(limit, s, at)
-                      if s[at] == 0 then return end
-                      local key = limit.entries
-                      local latest = now + s[at + 3]
-                      if s[at + 2] > latest then
-                        local late = limit.skip and {} or call('ZRANGEBYSCORE', key, '(' .. F[40](latest), '+inf') -- score
-                        for i = 1, #late do call('ZADD', key, F[40](latest), late[i]) end -- score
-                        F[42](limit, s, at) -- settleEnds
-                      end
-                      if now < s[at + 1] then return end
-                      local ended = call('ZRANGEBYSCORE', key, '-inf', F[40](now)) -- score
-                      for i = 1, #ended do s[at] = s[at] - F[41](ended[i]) end -- unitsOf
-                      if limit.skip then limit.skip = #ended else call('ZREMRANGEBYSCORE', key, '-inf', F[40](now)) end -- score
-                      F[42](limit, s, at) -- settleEnds
-                    end,
-                    wait = function(limit, s, at, cost)
-                      if cost > limit.capacity then return (2 ^ 1024) end
-                      local missing = s[at] + cost - limit.capacity
-                      if cost == 0 or missing <= 0 then return 0 end
-                      if missing == 1 then return s[at + 1] - now end
-                      local from, held = limit.skip or 0, nil
-                      repeat
-                        held = call('ZRANGE', limit.entries, from, from + (32) - 1, 'WITHSCORES')
-                        for i = 1, #held, 2 do
-                          missing = missing - F[41](held[i]) -- unitsOf
-                          if missing <= 0 then return math.min(tonumber(held[i + 1]), s[at + 2]) - now end
-                        end
-                        from = from + (32)
-                      until #held < 2 * (32)
-                      return (2 ^ 1024)
-                    end,
-                    take = function(limit, s, at, units, permit)
-                      if not permit then return end
-                      local ends = F[44](limit, s, at, units, permit) -- putPermit
-                      limit.renewed = true
-                      if s[at] == 0 or ends < s[at + 1] then s[at + 1] = ends end
-                      if ends > s[at + 2] then s[at + 2] = ends end
-                      s[at] = s[at] + units
-                    end,
-                    charge = function() end,
-                    give = function() end,
-                    consumed = function(_, s, at) return s[at] end,
-                    unusedFrom = function(_, s, at) return s[at] > 0 and s[at + 2] or 0 end,
-                    find = F[43], -- findPermit
-                    release = function(limit, s, at, id)
-                      local units = s[at] > 0 and call('ZREM', limit.entries, '1:' .. id) == 1 and 1 or F[43](limit, s, at, id) -- findPermit
-                      if not units then return nil end
-                      if units > 1 then call('ZREM', limit.entries, string.format('%d:', units) .. id, '0:' .. id) end
-                      s[at] = s[at] - units
-                      F[42](limit, s, at) -- settleEnds
-                      return units, now
-                    end,
-                    extend = function(limit, s, at, id)
-                      local units = F[43](limit, s, at, id) -- findPermit
-                      if not units then return nil end
-                      local ends = F[44](limit, s, at, units, id) -- putPermit
-                      F[42](limit, s, at) -- settleEnds
-                      return units, ends
-                    end,
-                  }
-                end
+            end
+          elseif n <= 49 then
+            F[49] = function(limit, s, at, units, from, isJoined) -- pushEntry
+              local instant, key = math.max(from, s[at + 1]), limit.entries
+              local newest = s[at] > 0 and (isJoined or s[at + 1] == instant) and call('LINDEX', key, -1)
+              if s[at] == 0 then s[at + 2] = instant end
+              s[at], s[at + 1] = s[at] + units, instant
+              if limit.skip then return end
+              if newest then
+                local _2, there = unpackNumbers('<dd', newest)
+                call('LSET', key, -1, pack('<dd', instant, there + units))
               else
-                if n <= 46 then
-                  F[46] = function() -- fairShare
-                    local SCALE, DAY_US = 65536, 86400000000
-                    local function leftAfter(rate, amount, us)
-                      local left = amount - math.floor(us * rate.units * SCALE / rate.period)
-                      return left > 0 and left or 0
-                    end
-                    local function timeFor(rate, amount) return amount > 0 and math.ceil(amount * rate.period / (rate.units * SCALE)) or 0 end
-                    local function read(limit, s)
-                      local used, capacity = leftAfter(limit, s[1] - s[2], now - s[3]), limit.capacity * SCALE
-                      if now < s[5] then capacity = capacity * 0.75 end
-                      local lead = used > 0 and s[6] <= s[1] and s[6] > s[4] and s[6] - s[4] or 0
-                      local spent = limit.guaranteed and leftAfter(limit.guaranteed, s[8], now - s[9]) or 0
-                      return used, lead, spent, capacity, 1 / 16 + 16 * s[7] / (limit.weight * capacity)
-                    end
-                    local function burstOf(limit)
-                      local own = limit.guaranteed
-                      return math.floor(limit.capacity * SCALE / 4 * own.units * limit.period / (own.period * limit.units))
-                    end
-                    local function untilCovered(limit, spent, amount)
-                      return timeFor(limit.guaranteed, spent - math.max(burstOf(limit) - amount, 0))
-                    end
-                    local function join(limit, s)
-                      local common = limit.common
-                      s[1], s[2], s[3], s[4], s[5] = common[1], common[2], common[3] < now and common[3] or now, common[4], common[5]
-                      if limit.guaranteed and s[5] < now + DAY_US / 2 then s[5] = now + DAY_US end
-                    end
-                    local function write(limit, s, used, lead, spent)
-                      local keepUs = timeFor(limit, lead * SCALE)
-                      if spent > 0 then keepUs = math.max(keepUs, timeFor(limit.guaranteed, spent)) end
-                      if keepUs > DAY_US then keepUs = DAY_US end
-                      s[2], s[3], s[6] = s[1] - used, now, s[4] + lead
-                      if s[8] > 0 and not limit.guaranteed then s[10] = math.max(s[10], now + keepUs) return end
-                      s[8], s[9], s[10] = spent, now, now + keepUs
-                      if keepUs == 0 then s[6], s[7], s[9], s[10] = 0, 0, 0, 0 end
-                    end
-                    local function add(limit, s, used, lead, spent, amount, isCovered)
-                      local isAnew = s[1] > 2 ^ 52
-                      if isAnew then s[1] = used + lead end
-                      if isAnew or used == 0 then s[4] = s[1] - lead end
-                      s[1] = s[1] + amount
-                      if isCovered then spent = spent + amount else lead = lead + math.ceil(amount / limit.weight) end
-                      write(limit, s, math.min(used + amount, math.max(used, 2 * limit.capacity * SCALE)), lead, spent)
-                    end
-                    return {
-                      width = 10,
-                      arity = 6,
-                      create = function(capacity, units, period, weight, ownUnits, ownPeriod)
-                        return {
-                          kind = 'fs', capacity = capacity, units = units, period = period, weight = weight,
-                          guaranteed = ownUnits > 0 and { units = ownUnits, period = ownPeriod },
-                        }
-                      end,
-                      advance = function(limit, s)
-                        if now >= s[10] then s[6], s[7], s[8], s[9], s[10] = 0, 0, 0, 0, 0 end
-                        if now < s[9] then s[9] = now end
-                        join(limit, s)
-                      end,
-                      wait = function(limit, s, _, cost)
-                        local ahead = limit.common.ahead
-                        if cost + ahead > limit.capacity then return (2 ^ 1024) end
-                        local own, lead, spent, capacity, slope = read(limit, s)
-                        local amount, used, needed = cost * SCALE, own + ahead * SCALE, math.ceil(lead / slope)
-                        local wait = timeFor(limit, used + (amount > needed and amount or needed) - capacity)
-                        if wait == 0 then return 0 end
-                        local idleUs = s[8] > 0 and not limit.guaranteed and 0 or now - s[9]
-                        if needed > 0 and used + needed > capacity then wait = math.max(wait, math.floor(idleUs / 4)) end
-                        wait = math.min(wait, timeFor(limit, own))
-                        if not limit.guaranteed then return wait end
-                        return math.min(wait, math.max(untilCovered(limit, spent, amount), timeFor(limit, used + amount - limit.capacity * SCALE)))
-                      end,
-                      take = function(limit, s, _, cost)
-                        join(limit, s)
-                        local amount, size, used, lead, spent, capacity, slope = cost * SCALE, s[7], read(limit, s)
-                        local isCovered = limit.guaranteed and untilCovered(limit, spent, amount) == 0
-                        add(limit, s, used, lead, spent, amount, isCovered)
-                        if isCovered then return true end
-                        local beyond, faded = lead - slope * (capacity / 2 + size), size - amount / 16
-                        if beyond > 0 then s[4] = s[4] + math.floor(beyond) end
-                        s[7] = amount > faded and amount or faded
-                      end,
-                      charge = function(limit, s, _, units)
-                        local used, lead, spent = read(limit, s)
-                        local whole = limit.capacity * SCALE
-                        local amount = math.min(units * SCALE, math.max(16 * whole - lead, 2 * whole - used))
-                        if amount > 0 then add(limit, s, used, lead, spent, amount, limit.guaranteed and spent <= burstOf(limit)) end
-                      end,
-                      give = function(limit, s, _, units, mark)
-                        local used, lead, spent = read(limit, s)
-                        local later, owed = s[1] - math.abs(mark), lead * limit.weight
-                        local amount = math.min(units * SCALE, used, mark == (2 ^ 1024) and owed + spent or later < 0 and 0 or used - later)
-                        if amount <= 0 then return end
-                        local covered = mark < 0 and amount or 0
-                        if mark == (2 ^ 1024) and spent > 0 then
-                          covered = spent > math.max(burstOf(limit), amount) and math.max(amount - owed, 0) or math.min(amount, spent)
-                        end
-                        write(limit, s, used - amount, math.max(lead - math.ceil((amount - covered) / limit.weight), 0), math.max(spent - covered, 0))
-                      end,
-                      unusedFrom = function(_, s) return s[10] end,
-                    }
-                  end
-                else
-                  F[47] = function() -- fixedWindow
-                    return {
-                      width = 2,
-                      arity = 3,
-                      period = 1,
-                      isPlain = true,
-                      create = function(capacity, window, grid)
-                        if not grid then grid = window end
-                        return { kind = 'fw', capacity = capacity, window = window, grid = grid }
-                      end,
-                      advance = function(limit, s, at)
-                        local start, window = s[at], limit.window
-                        if now - start >= window then s[at + 1] = 0 end
-                        if s[at + 1] == 0 or start - now > window then s[at] = now - now % limit.grid end
-                      end,
-                      wait = function(limit, s, at, cost)
-                        if cost > limit.capacity then return (2 ^ 1024) end
-                        if cost == 0 or s[at + 1] + cost <= limit.capacity then return 0 end
-                        return s[at] + limit.window - now
-                      end,
-                      take = F[58], -- takeCount
-                      charge = F[56], -- chargeCount
-                      give = F[57], -- giveCount
-                      consumed = F[59], -- countOf
-                      unusedFrom = function(limit, s, at) return s[at + 1] > 0 and s[at] + limit.window or 0 end,
-                    }
-                  end
-                end
+                call('RPUSH', key, pack('<dd', instant, units))
+                limit.renewed = true
               end
             end
           else
-            if n <= 50 then
-              if n <= 48 then
-                F[48] = function(limit, work) -- eachOldest
-                  local key, from = limit.entries, limit.skip or 0
-                  while true do
-                    local list = call('LRANGE', key, from, from + (32) - 1)
-                    for i = 1, #list do
-                      local instant, units = unpackNumbers(('<dd'), list[i])
-                      if work(instant, units) then return end
-                    end
-                    if #list < (32) then return end
-                    from = from + (32)
-                  end
+            F[50] = function() -- slidingLog
+              return { width = 3, arity = 3, create = function(capacity, window, suffix)
+                return { kind = 'sl', capacity = capacity, window = window, suffix = suffix }
+              end, mark = 1, advance = function(limit, s, at)
+                if s[at] == 0 then return end
+                local used, window = s[at], limit.window
+                if s[at + 1] - now > window then
+                  F[48](limit, s, at) -- clearLog
+                  return F[49](limit, s, at, used, now) -- pushEntry
                 end
-              else
-                if n <= 49 then
-                  F[49] = function(limit, s, at) -- clearLog
-                    s[at], s[at + 1], s[at + 2] = 0, 0, 0
-                    if limit.skip then limit.skip = (2 ^ 31) else F[64](limit.entries) end -- drop
+                if now - s[at + 2] < window then return end
+                if now - s[at + 1] >= window then return F[48](limit, s, at) end -- clearLog
+                local dropped, oldest = 0, 0
+                F[47](limit, function(instant, units) -- eachOldest
+                  if now - instant < window then
+                    oldest = instant
+                    return true
                   end
+                  dropped, used = dropped + 1, used - units
+                end)
+                if oldest == 0 then return F[48](limit, s, at) end -- clearLog
+                if limit.skip then
+                  limit.skip = limit.skip + dropped
                 else
-                  F[50] = function(limit, s, at, units, from, isJoined) -- pushEntry
-                    local instant, key = math.max(from, s[at + 1]), limit.entries
-                    local newest = s[at] > 0 and (isJoined or s[at + 1] == instant) and call('LINDEX', key, -1)
-                    if s[at] == 0 then s[at + 2] = instant end
-                    s[at], s[at + 1] = s[at] + units, instant
-                    if limit.skip then return end
-                    if newest then
-                      local _, there = unpackNumbers(('<dd'), newest)
-                      call('LSET', key, -1, pack(('<dd'), instant, there + units))
+                  call('LTRIM', limit.entries, dropped, -1)
+                end
+                s[at], s[at + 2] = used, oldest
+              end, wait = function(limit, s, at, cost)
+                if cost > limit.capacity then return 2 ^ 1024 end
+                local missing = s[at] + cost - limit.capacity
+                if cost == 0 or missing <= 0 then return 0 end
+                local free = s[at + 2]
+                if missing > 1 then
+                  F[47](limit, function(instant, units) -- eachOldest
+                    free, missing = instant, missing - units
+                    return missing <= 0
+                  end)
+                  if missing > 0 then free = s[at + 1] end
+                end
+                return free + limit.window - now
+              end, take = function(limit, s, at, units)
+                F[49](limit, s, at, units, now) -- pushEntry
+              end, charge = function(limit, s, at, units)
+                local charged = math.min(units, 4000000000000000 - s[at])
+                if charged <= 0 then return end
+                local isFull = s[at] > limit.capacity and call('LLEN', limit.entries) > limit.capacity
+                local step = isFull and limit.soft and limit.window / 100 or 1
+                F[49](limit, s, at, charged, math.ceil(now / step) * step, isFull and not limit.soft) -- pushEntry
+              end, give = function(limit, s, at, units, takenAt)
+                local key, left, index = limit.entries, units, -1
+                while left > 0 and s[at] > 0 do
+                  local text = call('LINDEX', key, index)
+                  if not text then break end
+                  local instant, there = unpackNumbers('<dd', text)
+                  if takenAt == 2 ^ 1024 or instant == takenAt then
+                    local given2 = math.min(left, there)
+                    left, s[at] = left - given2, s[at] - given2
+                    if given2 < there then
+                      call('LSET', key, index, pack('<dd', instant, there - given2))
+                    elseif index == -1 then
+                      call('RPOP', key)
                     else
-                      call('RPUSH', key, pack(('<dd'), instant, units))
-                      limit.renewed = true
+                      call('LSET', key, index, 'given')
+                      call('LREM', key, -1, 'given')
                     end
+                    if takenAt ~= 2 ^ 1024 then break end
+                  elseif instant < takenAt then
+                    break
+                  else
+                    index = index - 1
                   end
                 end
+                local oldest, newest = call('LINDEX', key, 0), call('LINDEX', key, -1)
+                s[at + 1] = newest and unpackNumbers('<dd', newest) or 0
+                s[at + 2] = oldest and unpackNumbers('<dd', oldest) or 0
+              end, consumed = function(_2, s, at)
+                return s[at]
+              end, unusedFrom = function(limit, s, at)
+                return s[at] > 0 and s[at + 1] + limit.window or 0
+              end }
+            end
+          end
+        elseif n <= 52 then
+          if n <= 51 then
+            F[51] = function(limit, s, at) -- consumedOfWindow
+              return s[at + 1] + math.min(math.ceil(s[at + 2] * (s[at] + limit.window - now) / limit.window), s[at + 2])
+            end
+          else
+            F[52] = function() -- slidingWindow
+              return { width = 3, arity = 2, create = function(capacity, window)
+                return { kind = 'sw', capacity = capacity, window = window }
+              end, advance = function(limit, s, at)
+                local window = limit.window
+                local passed = now - s[at]
+                if passed >= window then
+                  if passed < 2 * window then
+                    s[at + 2] = s[at + 1]
+                  else
+                    s[at + 2] = 0
+                  end
+                  s[at + 1] = 0
+                  s[at] = now - now % window
+                elseif -passed > window or passed < 0 and s[at + 1] == 0 and s[at + 2] == 0 then s[at] = now - now % window end
+              end, wait = function(limit, s, at, cost)
+                local capacity = limit.capacity
+                if cost > capacity then return 2 ^ 1024 end
+                if cost == 0 then return 0 end
+                local window = limit.window
+                local finish, before, spare = s[at] + window, s[at + 2], capacity - cost - s[at + 1]
+                if spare < 0 then
+                  finish, before, spare = finish + window, s[at + 1], capacity - cost
+                elseif before <= spare or before * (finish - now) / window <= spare then return 0 end
+                local left = math.floor(spare / before * window)
+                while before * left / window > spare do
+                  left = left - 1
+                end
+                while before * (left + 1) / window <= spare do
+                  left = left + 1
+                end
+                return finish - left - now
+              end, take = F[57], charge = function(limit, s, at, units) -- takeCount
+                local most = 4000000000000000 - F[51](limit, s, at) -- consumedOfWindow
+                s[at + 1] = s[at + 1] + math.max(math.min(units, most), 0)
+              end, give = function(limit, s, at, units, takenAt)
+                local left = units
+                if takenAt >= s[at] then
+                  local given2 = math.min(left, s[at + 1])
+                  s[at + 1] = s[at + 1] - given2
+                  if takenAt == 2 ^ 1024 then
+                    left = left - given2
+                  else
+                    left = 0
+                  end
+                elseif takenAt < s[at] - limit.window then left = 0 end
+                s[at + 2] = math.max(s[at + 2] - left, 0)
+              end, consumed = F[51], unusedFrom = function(limit, s, at) -- consumedOfWindow
+                if s[at + 1] > 0 then return s[at] + 2 * limit.window end
+                return s[at + 2] > 0 and s[at] + limit.window or 0
+              end }
+            end
+          end
+        elseif n <= 53 then
+          F[53] = function(limit) -- unitsMax
+            return math.max(limit.capacity, math.min(math.floor(2 ^ 52 / limit.units), math.floor(3153600000000000 / (limit.period / limit.units))))
+          end
+        else
+          F[54] = function(limit, s, at, units, used) -- overdraw
+            F[33](limit, s, at, units) -- takeBucket
+            s[at + 1] = s[at + 1] + math.max(used - limit.capacity, 0) * limit.units
+          end
+        end
+      elseif n <= 67 then
+        if n <= 60 then
+          if n <= 57 then
+            if n <= 55 then
+              F[55] = function(_2, s, at, units) -- chargeCount
+                s[at + 1] = math.max(s[at + 1], math.min(s[at + 1] + units, 4000000000000000))
+              end
+            elseif n <= 56 then
+              F[56] = function(_2, s, at, units, takenAt) -- giveCount
+                if takenAt >= s[at] then s[at + 1] = math.max(s[at + 1] - units, 0) end
               end
             else
-              if n <= 52 then
-                if n <= 51 then
-                  F[51] = function() -- slidingLog
-                    return {
-                      width = 3,
-                      arity = 3,
-                      create = function(capacity, window, suffix)
-                        return { kind = 'sl', capacity = capacity, window = window, suffix = suffix }
-                      end,
-                      mark = 1,
-                      advance = function(limit, s, at)
-                        if s[at] == 0 then return end
-                        local used, window = s[at], limit.window
-                        if s[at + 1] - now > window then
-                          F[49](limit, s, at) -- clearLog
-                          return F[50](limit, s, at, used, now) -- pushEntry
-                        end
-                        if now - s[at + 2] < window then return end
-                        if now - s[at + 1] >= window then return F[49](limit, s, at) end -- clearLog
-                        local dropped, oldest = 0, 0
-                        F[48](limit, function(instant, units) -- eachOldest
-                          if now - instant < window then
-                            oldest = instant
-                            return true
-                          end
-                          dropped, used = dropped + 1, used - units
-                        end)
-                        if oldest == 0 then return F[49](limit, s, at) end -- clearLog
-                        if limit.skip then limit.skip = limit.skip + dropped else call('LTRIM', limit.entries, dropped, -1) end
-                        s[at], s[at + 2] = used, oldest
-                      end,
-                      wait = function(limit, s, at, cost)
-                        if cost > limit.capacity then return (2 ^ 1024) end
-                        local missing = s[at] + cost - limit.capacity
-                        if cost == 0 or missing <= 0 then return 0 end
-                        local free = s[at + 2]
-                        if missing > 1 then
-                          F[48](limit, function(instant, units) -- eachOldest
-                            free, missing = instant, missing - units
-                            return missing <= 0
-                          end)
-                          if missing > 0 then free = s[at + 1] end
-                        end
-                        return free + limit.window - now
-                      end,
-                      take = function(limit, s, at, units) F[50](limit, s, at, units, now) end, -- pushEntry
-                      charge = function(limit, s, at, units)
-                        local charged = math.min(units, MAX_COUNT - s[at])
-                        if charged <= 0 then return end
-                        local isFull = s[at] > limit.capacity and call('LLEN', limit.entries) > limit.capacity
-                        local step = isFull and limit.soft and limit.window / (100) or 1
-                        F[50](limit, s, at, charged, math.ceil(now / step) * step, isFull and not limit.soft) -- pushEntry
-                      end,
-                      give = function(limit, s, at, units, takenAt)
-                        local key, left, index = limit.entries, units, -1
-                        while left > 0 and s[at] > 0 do
-                          local text = call('LINDEX', key, index)
-                          if not text then break end
-                          local instant, there = unpackNumbers(('<dd'), text)
-                          if takenAt == (2 ^ 1024) or instant == takenAt then
-                            local given = math.min(left, there)
-                            left, s[at] = left - given, s[at] - given
-                            if given < there then
-                              call('LSET', key, index, pack(('<dd'), instant, there - given))
-                            elseif index == -1 then
-                              call('RPOP', key)
-                            else
-                              call('LSET', key, index, 'given')
-                              call('LREM', key, -1, 'given')
-                            end
-                            if takenAt ~= (2 ^ 1024) then break end
-                          elseif instant < takenAt then
-                            break
-                          else
-                            index = index - 1
-                          end
-                        end
-                        local oldest, newest = call('LINDEX', key, 0), call('LINDEX', key, -1)
-                        s[at + 1] = newest and unpackNumbers(('<dd'), newest) or 0
-                        s[at + 2] = oldest and unpackNumbers(('<dd'), oldest) or 0
-                      end,
-                      consumed = function(_, s, at) return s[at] end,
-                      unusedFrom = function(limit, s, at) return s[at] > 0 and s[at + 1] + limit.window or 0 end,
-                    }
-                  end
-                else
-                  F[52] = function(limit, s, at) -- consumedOfWindow
-                    return s[at + 1] + math.min(math.ceil(s[at + 2] * (s[at] + limit.window - now) / limit.window), s[at + 2])
-                  end
+              F[57] = function(_2, s, at, units) -- takeCount
+                s[at + 1] = s[at + 1] + units
+              end
+            end
+          elseif n <= 58 then
+            F[58] = function(_2, s, at) -- countOf
+              return s[at + 1]
+            end
+          elseif n <= 59 then
+            F[59] = function(common) -- commonEnd
+              return common[3] + common.fillUs * 2 + 86400000000
+            end
+          else
+            F[60] = function(policy, position) -- readCommon
+              local limit, tag, value = policy.limits[1], string.match(KEYS[position], '^[^}]*'), values[position]
+              commons = commons or {}
+              if not commons[tag] then
+                local common = value and #value == 40 and F[6](5, value, 1, '<ddddd') -- readNumbers
+                common, value = common or { 0, 0, 0, 0, 0 }, common and value or '\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000'
+                common.key, common.value, common.ahead = KEYS[position], value, 0
+                common.fillUs = limit.capacity * limit.period / limit.units
+                common.before, commons[tag] = common[3] > 0 and F[59](common) or 0, common -- commonEnd
+              end
+              limit.common, policy.common = commons[tag], commons[tag]
+            end
+          end
+        elseif n <= 63 then
+          if n <= 61 then
+            F[61] = function(common, s) -- publish
+              common[1], common[2], common[3], common[4], common[5] = s[1], s[2], s[3], s[4], s[5]
+            end
+          elseif n <= 62 then
+            F[62] = function() -- writeCommons
+              for _2, common in pairs(commons) do
+                local value = pack('<ddddd', unpack(common))
+                if value ~= common.value then F[9](common.key, value, math.max(F[59](common), common[5], now), common.before) end -- write, commonEnd
+              end
+            end
+          else
+            F[63] = function(key) -- drop
+              if call('EXISTS', key) == 1 then call('DEL', key) end
+            end
+          end
+        elseif n <= 65 then
+          if n <= 64 then
+            F[64] = function(limit, kind, s, at, units) -- ownUnits
+              if not (limit.soft and limit.isBucket) then return units end
+              return math.min(units, math.max(limit.capacity - kind.consumed(limit, s, at), 0))
+            end
+          else
+            F[65] = function(state, units, storesChoice) -- charge
+              if storesChoice and state.policy.hasCounts then F[115](state) end -- choose
+              local s, kinds, ats = state.s, state.policy.kinds, state.policy.ats
+              for i, limit in ipairs(state.limits) do
+                kinds[i].advance(limit, s, ats[i])
+                kinds[i].charge(limit, s, ats[i], F[64](limit, kinds[i], s, ats[i], units)) -- ownUnits
+              end
+              if state.policy.common then F[61](state.policy.common, s) end -- publish
+            end
+          end
+        elseif n <= 66 then
+          F[66] = function(state, units, takenAt, marks, lacking) -- giveBack
+            local ledger = state.ledger and F[21](state) -- ledgerOf
+            if ledger and takenAt <= ledger.resetAt then return false end
+            local limits, s, kinds, ats = state.limits, state.s, state.policy.kinds, state.policy.ats
+            for i = 1, #limits do
+              local limit, kind, at = limits[i], kinds[i], ats[i]
+              local own, mark = lacking and units - lacking[i] or units, marks and marks[i]
+              kind.advance(limit, s, at)
+              if own > 0 and ledger and limit.isBucket then
+                local refunds, full = ledger.refunds and ledger.refunds[i], s[at] > now and s[at] or now
+                local last = refunds and F[116](refunds, full) or full -- positionOf
+                local size = kind.give(limit, s, at, own, mark and (refunds and F[118](refunds, mark) or mark) or takenAt) -- instantOf
+                local isLast = mark == last and limit.whole > 0 and not (refunds and refunds.list[1])
+                if size > 0 and not isLast then
+                  ledger.refunds = ledger.refunds or F[122](state, '') -- readRefunds
+                  F[120](ledger.refunds[i], mark or last - size, size) -- addRefund
                 end
-              else
-                if n <= 53 then
-                  F[53] = function() -- slidingWindow
-                    return {
-                      width = 3,
-                      arity = 2,
-                      isPlain = true,
-                      create = function(capacity, window) return { kind = 'sw', capacity = capacity, window = window } end,
-                      advance = function(limit, s, at)
-                        local window = limit.window
-                        local passed = now - s[at]
-                        if passed >= window then
-                          if passed < 2 * window then s[at + 2] = s[at + 1] else s[at + 2] = 0 end
-                          s[at + 1] = 0
-                          s[at] = now - now % window
-                        elseif -passed > window or (passed < 0 and s[at + 1] == 0 and s[at + 2] == 0) then
-                          s[at] = now - now % window
-                        end
-                      end,
-                      wait = function(limit, s, at, cost)
-                        local capacity = limit.capacity
-                        if cost > capacity then return (2 ^ 1024) end
-                        if cost == 0 then return 0 end
-                        local window = limit.window
-                        local finish, before, spare = s[at] + window, s[at + 2], capacity - cost - s[at + 1]
-                        if spare < 0 then
-                          finish, before, spare = finish + window, s[at + 1], capacity - cost
-                        elseif before <= spare or before * (finish - now) / window <= spare then
-                          return 0
-                        end
-                        local left = math.floor((spare / before) * window)
-                        while before * left / window > spare do left = left - 1 end
-                        while before * (left + 1) / window <= spare do left = left + 1 end
-                        return finish - left - now
-                      end,
-                      take = F[58], -- takeCount
-                      charge = function(limit, s, at, units)
-                        local most = MAX_COUNT - F[52](limit, s, at) -- consumedOfWindow
-                        s[at + 1] = s[at + 1] + math.max(math.min(units, most), 0)
-                      end,
-                      give = function(limit, s, at, units, takenAt)
-                        local left = units
-                        if takenAt >= s[at] then
-                          local given = math.min(left, s[at + 1])
-                          s[at + 1] = s[at + 1] - given
-                          if takenAt == (2 ^ 1024) then left = left - given else left = 0 end
-                        elseif takenAt < s[at] - limit.window then
-                          left = 0
-                        end
-                        s[at + 2] = math.max(s[at + 2] - left, 0)
-                      end,
-                      consumed = F[52], -- consumedOfWindow
-                      unusedFrom = function(limit, s, at)
-                        if s[at + 1] > 0 then return s[at] + 2 * limit.window end
-                        return s[at + 2] > 0 and s[at] + limit.window or 0
-                      end,
-                    }
-                  end
-                else
-                  F[54] = function(limit) -- unitsMax
-                    return math.max(limit.capacity, math.min(math.floor((2 ^ 52) / limit.units), math.floor((36500 * 86400000000) / (limit.period / limit.units))))
-                  end
-                end
+              elseif own > 0 then kind.give(limit, s, at, own, mark or takenAt) end
+            end
+            if state.policy.common then F[61](state.policy.common, s) end -- publish
+            return true
+          end
+        else
+          F[67] = function(state, action, permit) -- onPermit
+            local units, ends, limits, kinds, ats = nil, 2 ^ 1024, state.limits, state.policy.kinds, state.policy.ats
+            for i = 1, #limits do
+              kinds[i].advance(limits[i], state.s, ats[i])
+              if kinds[i][action] then
+                local own, its = kinds[i][action](limits[i], state.s, ats[i], permit)
+                if own and its < ends then units, ends = own, its end
+              end
+            end
+            return units, ends
+          end
+        end
+      elseif n <= 73 then
+        if n <= 70 then
+          if n <= 68 then
+            F[68] = function(wait) -- waitNumber
+              return wait == 2 ^ 1024 and -1 or wait
+            end
+          elseif n <= 69 then
+            F[69] = function(levels, position) -- addLevels
+              if not policyOf[position].isWatched then return levels end
+              local state = F[36](position) -- peekState
+              F[10](state, 0) -- peek
+              levels = levels or {}
+              for i, limit in ipairs(state.limits) do
+                local at, kind = state.policy.ats[i], state.policy.kinds[i]
+                local since, used = kind.period and state.s[at] or 0, kind.consumed(limit, state.s, at)
+                F[37](state, function(instant, held, node) -- heldOf
+                  if node == '        ' and instant >= since then used = used - held end
+                end)
+                levels[#levels + 1] = math.max(used, 0)
+              end
+              return levels
+            end
+          else
+            F[70] = function(levels) -- pushLevels
+              F[11]('!') -- push
+              for _2, level in ipairs(levels) do
+                F[11](level) -- push
+              end
+            end
+          end
+        elseif n <= 71 then
+          F[71] = function(number) -- readOldest
+            local value = number and values[number]
+            if not value or #value < 24 then return nil end
+            local since, headStart, ends = unpackNumbers('<ddd', value)
+            if ends > now and ends <= now + 10000000 + 250000 then return string.sub(value, 25), since, headStart, ends end
+          end
+        elseif n <= 72 then
+          F[72] = function(waiter, part) -- yieldFor
+            local id, since, headStart, ends = F[71](waiter[2 * part + 2]) -- readOldest
+            if not id or id == waiter[1] or since + headStart >= now - waiter[2] then return 0 end
+            return math.min(math.max(ends - 250000 - now, 5000), 100000)
+          end
+        else
+          F[73] = function(waiter, isAllowed) -- recordWaiter
+            for at = 4, #waiter, 2 do
+              local number, keepUs, own = waiter[at], waiter[at + 1], now - waiter[2]
+              local id, since = F[71](number) -- readOldest
+              if isAllowed and id == waiter[1] then
+                values[number] = false
+                call('DEL', KEYS[number])
+              elseif not isAllowed and keepUs > 0 and (not id or id == waiter[1] or own < since) then
+                values[number] = pack('<ddd', own, waiter[3], now + keepUs + 250000) .. waiter[1]
+                call('SET', KEYS[number], values[number], 'PX', string.format('%d', (keepUs + 250000) / 1000 + 1000))
               end
             end
           end
         end
-      else
-        if n <= 67 then
-          if n <= 60 then
-            if n <= 57 then
-              if n <= 55 then
-                F[55] = function(limit, s, at, units, used) -- overdraw
-                  F[33](limit, s, at, units) -- takeBucket
-                  s[at + 1] = s[at + 1] + math.max(used - limit.capacity, 0) * limit.units
-                end
-              else
-                if n <= 56 then
-                  F[56] = function(_, s, at, units) -- chargeCount
-                    s[at + 1] = math.max(s[at + 1], math.min(s[at + 1] + units, MAX_COUNT))
-                  end
-                else
-                  F[57] = function(_, s, at, units, takenAt) -- giveCount
-                    if takenAt >= s[at] then s[at + 1] = math.max(s[at + 1] - units, 0) end
-                  end
-                end
-              end
+      elseif n <= 76 then
+        if n <= 74 then
+          F[74] = function(state) -- readUnusual
+            local policy, value, position = state.policy, state.value, F[109](state) -- readExtras
+            if not position then return nil end
+            local offset = position + #policy.rules + 1
+            local after = offset + 8 * policy.width
+            if #value < after - 1 or string.sub(value, position, offset - 1) ~= policy.rules .. '|' then
+              state.s, after = F[96](state, position) -- carryOver
             else
-              if n <= 58 then
-                F[58] = function(_, s, at, units) -- takeCount
-                  s[at + 1] = s[at + 1] + units
-                end
-              else
-                if n <= 59 then
-                  F[59] = function(_, s, at) -- countOf
-                    return s[at + 1]
-                  end
-                else
-                  F[60] = function(common) -- commonEnd
-                    return common[3] + common.fillUs * 2 + 86400000000
-                  end
-                end
-              end
+              state.s = F[6](policy.width, value, offset) -- readNumbers
             end
-          else
-            if n <= 63 then
-              if n <= 61 then
-                F[61] = function(policy, position) -- readCommon
-                  local limit, tag, value = policy.limits[1], string.match(KEYS[position], '^[^}]*'), values[position]
-                  commons = commons or {}
-                  if not commons[tag] then
-                    local common = value and #value == 40 and F[6](5, value, 1, '<ddddd') -- readNumbers
-                    common, value = common or { 0, 0, 0, 0, 0 }, common and value or string.rep('\0', 40)
-                    common.key, common.value, common.ahead = KEYS[position], value, 0
-                    common.fillUs = limit.capacity * limit.period / limit.units
-                    common.before, commons[tag] = common[3] > 0 and F[60](common) or 0, common -- commonEnd
-                  end
-                  limit.common, policy.common = commons[tag], commons[tag]
+            if state.s and after <= #value then F[20](state, after) end -- loadLedger
+            return state.s
+          end
+        elseif n <= 75 then
+          F[75] = function(first, last, delays) -- joinUnits
+            local waits, blocks = {}, {}
+            local nameAt = function(i)
+              return string.match(F[4](list[i]).key, '({[^}]*})[^}]*$') -- stateOf
+            end
+            for i = first, last, 3 do
+              local name = nameAt(i)
+              delays[i] = delays[i] or { wait = 0 }
+              waits[name] = math.max(waits[name] or 0, delays[i].wait)
+              blocks[name] = math.max(blocks[name] or 0, F[113](F[4](list[i]))) -- blockedFor, stateOf
+            end
+            for i = first, last, 3 do
+              local state, delay, isShadow = F[4](list[i]), delays[i], list[i + 2] -- stateOf
+              local wait, blockedUs, blockUs = waits[nameAt(i)], blocks[nameAt(i)], state.policy.blockUs
+              if wait > 0 and (isShadow or blockUs > 0) then
+                if blockUs > 0 and blockedUs == 0 and wait < 2 ^ 1024 then
+                  F[114](state, blockUs) -- block
+                  blockedUs = blockUs
                 end
-              else
-                if n <= 62 then
-                  F[62] = function(common, s) -- publish
-                    common[1], common[2], common[3], common[4], common[5] = s[1], s[2], s[3], s[4], s[5]
-                  end
-                else
-                  F[63] = function() -- writeCommons
-                    for _, common in pairs(commons) do
-                      local value = pack('<ddddd', unpack(common))
-                      if value ~= common.value then F[9](common.key, value, math.max(F[60](common), common[5], now), common.before) end -- write, commonEnd
-                    end
-                  end
-                end
-              end
-            else
-              if n <= 65 then
-                if n <= 64 then
-                  F[64] = function(key) -- drop
-                    if call('EXISTS', key) == 1 then call('DEL', key) end
-                  end
-                else
-                  F[65] = function(limit, kind, s, at, units) -- ownUnits
-                    if not (limit.soft and limit.isBucket) then return units end
-                    return math.min(units, math.max(limit.capacity - kind.consumed(limit, s, at), 0))
-                  end
-                end
-              else
-                if n <= 66 then
-                  F[66] = function(state, units, storesChoice) -- charge
-                    if storesChoice and state.policy.hasCounts then F[116](state) end -- choose
-                    local s, kinds, ats = state.s, state.policy.kinds, state.policy.ats
-                    for i, limit in ipairs(state.limits) do
-                      kinds[i].advance(limit, s, ats[i])
-                      kinds[i].charge(limit, s, ats[i], F[65](limit, kinds[i], s, ats[i], units)) -- ownUnits
-                    end
-                    if state.policy.common then F[62](state.policy.common, s) end -- publish
-                  end
-                else
-                  F[67] = function(state, units, takenAt, marks, lacking) -- giveBack
-                    local ledger = state.ledger and F[21](state) -- ledgerOf
-                    if ledger and takenAt <= ledger.resetAt then return false end
-                    local limits, s, kinds, ats = state.limits, state.s, state.policy.kinds, state.policy.ats
-                    for i = 1, #limits do
-                      local limit, kind, at = limits[i], kinds[i], ats[i]
-                      local own, mark = lacking and units - lacking[i] or units, marks and marks[i]
-                      kind.advance(limit, s, at)
-                      if own > 0 and ledger and limit.isBucket then
-                        local refunds, full = ledger.refunds and ledger.refunds[i], s[at] > now and s[at] or now
-                        local last = refunds and F[117](refunds, full) or full -- positionOf
-                        local size = kind.give(limit, s, at, own, mark and (refunds and F[119](refunds, mark) or mark) or takenAt) -- instantOf
-                        local isLast = mark == last and limit.whole > 0 and not (refunds and refunds.list[1])
-                        if size > 0 and not isLast then
-                          ledger.refunds = ledger.refunds or F[123](state, '') -- readRefunds
-                          F[121](ledger.refunds[i], mark or last - size, size) -- addRefund
-                        end
-                      elseif own > 0 then
-                        kind.give(limit, s, at, own, mark or takenAt)
-                      end
-                    end
-                    if state.policy.common then F[62](state.policy.common, s) end -- publish
-                    return true
-                  end
-                end
+                delay.wait, delay.blockedUs = math.max(isShadow and wait or delay.wait, blockedUs), blockedUs
               end
             end
           end
         else
-          if n <= 73 then
-            if n <= 70 then
-              if n <= 68 then
-                F[68] = function(state, action, permit) -- onPermit
-                  local units, ends, limits, kinds, ats = nil, (2 ^ 1024), state.limits, state.policy.kinds, state.policy.ats
-                  for i = 1, #limits do
-                    kinds[i].advance(limits[i], state.s, ats[i])
-                    if kinds[i][action] then
-                      local own, its = kinds[i][action](limits[i], state.s, ats[i], permit)
-                      if own and its < ends then units, ends = own, its end
-                    end
-                  end
-                  return units, ends
-                end
-              else
-                if n <= 69 then
-                  F[69] = function(wait) -- waitNumber
-                    return wait == (2 ^ 1024) and -1 or wait
-                  end
-                else
-                  F[70] = function(levels, position) -- addLevels
-                    if not policyOf[position].isWatched then return levels end
-                    local state = F[36](position) -- peekState
-                    F[10](state, 0) -- peek
-                    levels = levels or {}
-                    for i, limit in ipairs(state.limits) do
-                      local at, kind = state.policy.ats[i], state.policy.kinds[i]
-                      local since, used = kind.period and state.s[at] or 0, kind.consumed(limit, state.s, at)
-                      F[38](state, function(instant, held, node) -- heldOf
-                        if node == ('        ') and instant >= since then used = used - held end
-                      end)
-                      levels[#levels + 1] = math.max(used, 0)
-                    end
-                    return levels
-                  end
-                end
-              end
-            else
-              if n <= 71 then
-                F[71] = function(levels) -- pushLevels
-                  F[11]('!') -- push
-                  for _, level in ipairs(levels) do F[11](level) end -- push
-                end
-              else
-                if n <= 72 then
-                  F[72] = function(number) -- readOldest
-                    local value = number and values[number]
-                    if not value or #value < 24 then return nil end
-                    local since, headStart, ends = unpackNumbers('<ddd', value)
-                    if ends > now and ends <= now + (10000000) + (250000) then return string.sub(value, 25), since, headStart, ends end
-                  end
-                else
-                  F[73] = function(waiter, part) -- yieldFor
-                    local id, since, headStart, ends = F[72](waiter[2 * part + 2]) -- readOldest
-                    if not id or id == waiter[1] or since + headStart >= now - waiter[2] then return 0 end
-                    return math.min(math.max(ends - (250000) - now, 5000), 100000)
-                  end
-                end
-              end
+          F[76] = function(i) -- takeShare
+            local position, cost = list[i], list[i + 1]
+            local policy, value = policyOf[position], values[position]
+            local header, s = policy.header, nil
+            local isRead = states[position] or peeked[position]
+            if policy.common and policy.blockUs == 0 and cost > 0 and not list[i + 2] and not isRead then
+              local isUsual = value and #value == policy.length and find(value, header, 1, true) == 1
+              s = isUsual and F[6](10, value, #header + 1, policy.format) or not value and { 0, 0, 0, 0, 0, 0, 0, 0, 0, 0 } -- readNumbers
             end
-          else
-            if n <= 76 then
-              if n <= 74 then
-                F[74] = function(waiter, isAllowed) -- recordWaiter
-                  for at = 4, #waiter, 2 do
-                    local number, keepUs, own = waiter[at], waiter[at + 1], now - waiter[2]
-                    local id, since = F[72](number) -- readOldest
-                    if isAllowed and id == waiter[1] then
-                      values[number] = false
-                      call('DEL', KEYS[number])
-                    elseif not isAllowed and keepUs > 0 and (not id or id == waiter[1] or own < since) then
-                      values[number] = pack('<ddd', own, waiter[3], now + keepUs + (250000)) .. waiter[1]
-                      call('SET', KEYS[number], values[number], 'PX', string.format('%d', (keepUs + (250000)) / 1000 + (1000)))
-                    end
-                  end
-                end
-              else
-                if n <= 75 then
-                  F[75] = function(state) -- readUnusual
-                    local policy, value, position = state.policy, state.value, F[110](state) -- readExtras
-                    if not position then return nil end
-                    local offset = position + #policy.rules + 1
-                    local after = offset + 8 * policy.width
-                    if #value < after - 1 or string.sub(value, position, offset - 1) ~= policy.rules .. '|' then
-                      state.s, after = F[97](state, position) -- carryOver
-                    else
-                      state.s = F[6](policy.width, value, offset) -- readNumbers
-                    end
-                    if state.s and after <= #value then F[20](state, after) end -- loadLedger
-                    return state.s
-                  end
-                else
-                  F[76] = function(first, last, delays) -- joinUnits
-                    local waits, blocks = {}, {}
-                    local function nameAt(i) return string.match(F[4](list[i]).key, '({[^}]*})[^}]*$') end -- stateOf
-                    for i = first, last, 3 do
-                      local name = nameAt(i)
-                      delays[i] = delays[i] or { wait = 0 }
-                      waits[name] = math.max(waits[name] or 0, delays[i].wait)
-                      blocks[name] = math.max(blocks[name] or 0, F[114](F[4](list[i]))) -- blockedFor, stateOf
-                    end
-                    for i = first, last, 3 do
-                      local state, delay, isShadow = F[4](list[i]), delays[i], list[i + 2] -- stateOf
-                      local wait, blockedUs, blockUs = waits[nameAt(i)], blocks[nameAt(i)], state.policy.blockUs
-                      if wait > 0 and (isShadow or blockUs > 0) then
-                        if blockUs > 0 and blockedUs == 0 and wait < (2 ^ 1024) then
-                          F[115](state, blockUs) -- block
-                          blockedUs = blockUs
-                        end
-                        delay.wait, delay.blockedUs = math.max(isShadow and wait or delay.wait, blockedUs), blockedUs
-                      end
-                    end
-                  end
-                end
-              end
+            if not s then return F[13](i, i) end -- take
+            local kind, limit, before = policy.kinds[1], policy.limits[1], s[10]
+            kind.advance(limit, s)
+            local wait = kind.wait(limit, s, 1, cost)
+            local units = wait == 0 and kind.take(limit, s, 1, cost) and { [1] = cost, isCovered = true }
+            F[61](policy.common, s) -- publish
+            F[11](wait == 0 and 1 or 0) -- push
+            F[12]({ policy = policy, s = s }, wait == 0 and 1 or 0, wait, wait > 0 and { wait }, units, nil, 0) -- append
+            values[position] = (value or s[10] > now) and pack('<c0dddddddddd', header, 0, 0, 0, 0, 0, unpack(s, 6))
+            if values[position] ~= value then F[9](KEYS[position], values[position], s[10] > now and s[10] or now, before) end -- write
+          end
+        end
+      elseif n <= 78 then
+        if n <= 77 then
+          F[77] = function(first, last) -- takeOrCharge
+            local start = filled
+            local longest, delays = F[13](first, last) -- take
+            for i = first, delays and last or 0, 3 do
+              local isLeft = longest > 0 or delays[i] and delays[i].wait > 0
+              if isLeft and list[i + 1] > 0 then F[65](F[4](list[i]), list[i + 1], true) end -- charge, stateOf
+            end
+            if longest == 0 then return end
+            for n2 = start + 1, filled do
+              reply[n2] = nil
+            end
+            filled = start
+            F[35](0, first, last, true) -- answerStanding
+          end
+        else
+          F[78] = function(text) -- readLeaseRequest
+            requests = requests or {}
+            local request = requests[text]
+            if not request then
+              local node, want, least, most, spare, keepUs, held, waiting, smallest = string.match(text, '^l(........)(%d+),(%d+),(-?%d+),([^,]+),(%d+),(%d+),(%d+),(%d+)$')
+              if not node then return nil end
+              request = { node = node, want = tonumber(want), least = tonumber(least), most = tonumber(most), spare = tonumber(spare), keepUs = tonumber(keepUs), held = tonumber(held), waiting = tonumber(waiting), smallest = tonumber(smallest) }
+              requests[text] = request
+            end
+            return request
+          end
+        end
+      elseif n <= 79 then
+        F[79] = function(value, first, last, request) -- otherHolds
+          local total, others, count, kept, from = request.want, 0, 0, '', first
+          for at = first, last, 40 do
+            local instant, units, own, ends, name = unpackNumbers('<ddddc8', value, at)
+            local isKept = name ~= request.node and ends > now and units >= 0 and units < 2 ^ 53 and own >= 0 and own < 2 ^ 53
+            if isKept and count < 127 then
+              others, count = others + own, count + 1
+              if instant <= now and now - instant < 1000000 then total = total + units end
             else
-              if n <= 78 then
-                if n <= 77 then
-                  F[77] = function(i) -- takeShare
-                    local position, cost = list[i], list[i + 1]
-                    local policy, value = policyOf[position], values[position]
-                    local header, s = policy.header, nil
-                    local isRead = states[position] or peeked[position]
-                    if policy.common and policy.blockUs == 0 and cost > 0 and not list[i + 2] and not isRead then
-                      local isUsual = value and #value == policy.length and find(value, header, 1, true) == 1
-                      s = isUsual and F[6](10, value, #header + 1, policy.format) or not value and { 0, 0, 0, 0, 0, 0, 0, 0, 0, 0 } -- readNumbers
-                    end
-                    if not s then return F[13](i, i) end -- take
-                    local kind, limit, before = policy.kinds[1], policy.limits[1], s[10]
-                    kind.advance(limit, s)
-                    local wait = kind.wait(limit, s, 1, cost)
-                    local units = wait == 0 and kind.take(limit, s, 1, cost) and { [1] = cost, isCovered = true }
-                    F[62](policy.common, s) -- publish
-                    F[11](wait == 0 and 1 or 0) -- push
-                    F[12]({ policy = policy, s = s }, wait == 0 and (1) or 0, wait, wait > 0 and { wait }, units, nil, 0) -- append
-                    values[position] = (value or s[10] > now) and pack('<c0dddddddddd', header, 0, 0, 0, 0, 0, unpack(s, 6))
-                    if values[position] ~= value then F[9](KEYS[position], values[position], s[10] > now and s[10] or now, before) end -- write
-                  end
-                else
-                  F[78] = function(first, last) -- takeOrCharge
-                    local start = filled
-                    local longest, delays = F[13](first, last) -- take
-                    for i = first, delays and last or 0, 3 do
-                      local isLeft = longest > 0 or delays[i] and delays[i].wait > 0
-                      if isLeft and list[i + 1] > 0 then F[66](F[4](list[i]), list[i + 1], true) end -- charge, stateOf
-                    end
-                    if longest == 0 then return end
-                    for n = start + 1, filled do reply[n] = nil end
-                    filled = start
-                    F[35](0, first, last, true) -- answerStanding
-                  end
-                end
-              else
-                if n <= 79 then
-                  F[79] = function(text) -- readLeaseRequest
-                    requests = requests or {}
-                    local request = requests[text]
-                    if not request then
-                      local node, want, least, most, spare, keepUs, held, waiting, smallest =
-                      string.match(text, '^l(........)(%d+),(%d+),(-?%d+),([^,]+),(%d+),(%d+),(%d+),(%d+)$')
-                      if not node then return nil end
-                      request = {
-                        node = node, want = tonumber(want), least = tonumber(least), most = tonumber(most), spare = tonumber(spare),
-                        keepUs = tonumber(keepUs), held = tonumber(held), waiting = tonumber(waiting), smallest = tonumber(smallest),
-                      }
-                      requests[text] = request
-                    end
-                    return request
-                  end
-                else
-                  F[80] = function(value, first, last, request) -- otherHolds
-                    local total, others, count, kept, from = request.want, 0, 0, '', first
-                    for at = first, last, (40) do
-                      local instant, units, own, ends, name = unpackNumbers(('<ddddc8'), value, at)
-                      local isKept = name ~= request.node and ends > now and units >= 0 and units < (2 ^ 53) and own >= 0 and own < (2 ^ 53)
-                      if isKept and count < (128) - 1 then
-                        others, count = others + own, count + 1
-                        if instant <= now and now - instant < (1000000) then total = total + units end
-                      else
-                        if from < at then kept = kept .. string.sub(value, from, at - 1) end
-                        from = at + (40)
-                      end
-                    end
-                    if from < last then kept = kept .. string.sub(value, from, last) end
-                    return total, others, kept
-                  end
-                end
-              end
+              if from < at then kept = kept .. string.sub(value, from, at - 1) end
+              from = at + 40
             end
           end
+          if from < last then kept = kept .. string.sub(value, from, last) end
+          return total, others, kept
+        end
+      else
+        F[80] = function(room, request, demand) -- grantOf
+          local want, least, most = request.want, request.least, request.most
+          if want == 0 or room <= 0 or room < request.smallest then return 0 end
+          local granted = room > demand and want + math.floor(request.spare * (room - demand)) or math.floor(room * want / demand)
+          if most >= 0 and granted > most and granted > want then granted = most > want and most or want end
+          if granted < least and room >= least then granted = least end
+          return granted < request.smallest and request.smallest or granted
         end
       end
-    else
-      if n <= 106 then
-        if n <= 93 then
-          if n <= 86 then
-            if n <= 83 then
-              if n <= 81 then
-                F[81] = function(room, request, demand) -- grantOf
-                  local want, least, most = request.want, request.least, request.most
-                  if want == 0 or room <= 0 or room < request.smallest then return 0 end
-                  local granted = room > demand and want + math.floor(request.spare * (room - demand)) or math.floor(room * want / demand)
-                  if most >= 0 and granted > most and granted > want then granted = most > want and most or want end
-                  if granted < least and room >= least then granted = least end
-                  return granted < request.smallest and request.smallest or granted
-                end
-              else
-                if n <= 82 then
-                  F[82] = function(request, granted) -- holdOf
-                    local units = request.held + granted
-                    if units == 0 and request.want == 0 then return '', 0 end
-                    local last = now + (units > 0 and request.keepUs > (1000000) and request.keepUs or (1000000))
-                    if units >= request.waiting then units = units - request.waiting end
-                    return pack(('<ddddc8'), now, request.want, units, last, request.node), last
-                  end
-                else
-                  F[83] = function(status, instant, units, ends) -- pushLongStatus
-                    F[11](status) -- push
-                    F[11](instant) -- push
-                    F[11](units or 0) -- push
-                    F[11](units and ends - now or 0) -- push
-                  end
-                end
+    elseif n <= 105 then
+      if n <= 92 then
+        if n <= 86 then
+          if n <= 83 then
+            if n <= 81 then
+              F[81] = function(request, granted) -- holdOf
+                local units = request.held + granted
+                if units == 0 and request.want == 0 then return '', 0 end
+                local last = now + (units > 0 and request.keepUs > 1000000 and request.keepUs or 1000000)
+                if units >= request.waiting then units = units - request.waiting end
+                return pack('<ddddc8', now, request.want, units, last, request.node), last
+              end
+            elseif n <= 82 then
+              F[82] = function(status, instant, units, ends) -- pushLongStatus
+                F[11](status) -- push
+                F[11](instant) -- push
+                F[11](units or 0) -- push
+                F[11](units and ends - now or 0) -- push
               end
             else
-              if n <= 84 then
-                F[84] = function(number, first, last, permit, asked, hash) -- repeatAnswer
-                  local status, recordEnds, _, at, from, to, ownAsked, ownHash = F[31](number) -- readRecord
-                  if not status then return false end
-                  if ownAsked ~= asked then
-                    F[11](2) -- push
-                    return true
-                  end
-                  local isOver, position, units, ends = status == 'U', from, nil, (2 ^ 1024)
-                  for i = first, last, 3 do
-                    if position >= to then break end
-                    local after, _, _, _, flags = F[28](number, position) -- readPart
-                    position = after
-                    if permit ~= '' and flags % (2 * (4)) >= (4) and policyOf[list[i]].hasPermits then
-                      local own, its = F[68](F[4](list[i]), 'find', permit) -- onPermit, stateOf
-                      if not own then isOver = true elseif its < ends then units, ends = own, its end
-                    end
-                  end
-                  local isAllowed = not isOver and status ~= 'D'
-                  if isOver or ownHash ~= hash then
-                    F[83](isAllowed and 4 or 3, isAllowed and at or recordEnds, isAllowed and units, ends) -- pushLongStatus
-                    F[35](nil, first, last, string.sub(asked, 1, 1) ~= '-') -- answerStanding
-                    return true
-                  end
-                  F[83](isAllowed and 7 or 6, at, units, ends) -- pushLongStatus
-                  while from < to do
-                    local after, _, _, _, _, numbers = F[28](number, from) -- readPart
-                    for offset = numbers, after - 8, 8 do F[11]((unpackNumbers('<d', values[number], offset))) end -- push
-                    from = after
-                  end
+              F[83] = function(number, first, last, permit, asked, hash) -- repeatAnswer
+                local status, recordEnds, _2, at, from, to, ownAsked, ownHash = F[31](number) -- readRecord
+                if not status then return false end
+                if ownAsked ~= asked then
+                  F[11](2) -- push
                   return true
                 end
-              else
-                if n <= 85 then
-                  F[85] = function(first, last, permit) -- answerHeld
-                    local units, ends = nil, (2 ^ 1024)
-                    for i = first, last, 3 do
-                      local own, its = nil, nil
-                      if policyOf[list[i]].hasPermits then own, its = F[68](F[4](list[i]), 'find', permit) end -- onPermit, stateOf
-                      if own and its < ends then units, ends = own, its end
-                    end
-                    if not units then return false end
-                    F[83](5, now, units, ends) -- pushLongStatus
-                    F[35](nil, first, last) -- answerStanding
-                    return true
-                  end
-                else
-                  F[86] = function(count) -- endOf
-                    local limit = count.limit
-                    return limit.kind and math.max(F[3](limit.kind).unusedFrom(limit, count.s, 1), now) or now -- kindOf
+                local isOver, position, units, ends = status == 'U', from, nil, 2 ^ 1024
+                for i = first, last, 3 do
+                  if position >= to then break end
+                  local after, _3, _4, _5, flags = F[28](number, position) -- readPart
+                  position = after
+                  if permit ~= '' and flags % 8 >= 4 and policyOf[list[i]].hasPermits then
+                    local own, its = F[67](F[4](list[i]), 'find', permit) -- onPermit, stateOf
+                    if not own then
+                      isOver = true
+                    elseif its < ends then units, ends = own, its end
                   end
                 end
+                local isAllowed = not isOver and status ~= 'D'
+                if isOver or ownHash ~= hash then
+                  F[82](isAllowed and 4 or 3, isAllowed and at or recordEnds, isAllowed and units, ends) -- pushLongStatus
+                  F[35](nil, first, last, string.sub(asked, 1, 1) ~= '-') -- answerStanding
+                  return true
+                end
+                F[82](isAllowed and 7 or 6, at, units, ends) -- pushLongStatus
+                while from < to do
+                  local after, _3, _4, _5, _6, numbers = F[28](number, from) -- readPart
+                  for offset = numbers, after - 8, 8 do
+                    F[11]((unpackNumbers('<d', values[number], offset))) -- push
+                  end
+                  from = after
+                end
+                return true
               end
             end
+          elseif n <= 84 then
+            F[84] = function(first, last, permit) -- answerHeld
+              local units, ends = nil, 2 ^ 1024
+              for i = first, last, 3 do
+                local own, its = nil, nil
+                if policyOf[list[i]].hasPermits then own, its = F[67](F[4](list[i]), 'find', permit) end -- onPermit, stateOf
+                if own and its < ends then units, ends = own, its end
+              end
+              if not units then return false end
+              F[82](5, now, units, ends) -- pushLongStatus
+              F[35](nil, first, last) -- answerStanding
+              return true
+            end
+          elseif n <= 85 then
+            F[85] = function(count) -- endOf
+              local limit = count.limit
+              return limit.kind and math.max(F[3](limit.kind).unusedFrom(limit, count.s, 1), now) or now -- kindOf
+            end
           else
-            if n <= 89 then
-              if n <= 87 then
-                F[87] = function(count) -- usedOf
-                  local limit, s = count.limit, { unpack(count.s) }
-                  if limit.kind == 'sl' then return now - s[2] < limit.window and s[1] or 0 end
-                  if limit.kind == 'cc' or not limit.kind then return 0 end
-                  if limit.kind == 'cw' then return (now < s[3] and s[2] - s[5] or 0) + (now < s[6] and s[5] or 0) end
-                  F[3](limit.kind).advance(limit, s, 1) -- kindOf
-                  return F[3](limit.kind).consumed(limit, s, 1) -- kindOf
-                end
-              else
-                if n <= 88 then
-                  F[88] = function(merged) -- mergedUnits
-                    local units, from, ends = unpack(merged)
-                    if now >= ends then return 0 end
-                    return now <= from and units or math.ceil(units * ((ends - now) / (ends - from)))
-                  end
-                else
-                  F[89] = function(limit, s, at, used) -- raise
-                    if used == 0 or limit.kind == 'cc' then return end
-                    local kind = F[3](limit.kind) -- kindOf
-                    kind.advance(limit, s, at)
-                    local missing = used - kind.consumed(limit, s, at)
-                    if missing <= 0 then return end
-                    if limit.kind ~= 'tb' then return kind.take(limit, s, at, missing) end
-                    used, s[at] = math.min(used, F[54](limit)), 0 -- unitsMax
-                    F[55](limit, s, at, used, used) -- overdraw
-                  end
-                end
-              end
-            else
-              if n <= 91 then
-                if n <= 90 then
-                  F[90] = function(way, limit, old, isSamePosition) -- continues
-                    if way == 1 then return limit.name and limit.name == old.name end
-                    if way == 4 then return isSamePosition and not (limit.name and old.name) end
-                    return (way == 3 or isSamePosition) and not limit.name and not old.name and limit.rule == old.rule
-                  end
-                else
-                  F[91] = function(present, limits) -- continuedCounts
-                    local from, isUsed = {}, {}
-                    for way = 1, 4 do
-                      for i = 1, #limits do
-                        for n = 1, from[i] and 0 or #present do
-                          if not isUsed[n] and F[90](way, limits[i], present[n].limit, i == n) then -- continues
-                            from[i], isUsed[n] = present[n], true
-                            break
-                          end
-                        end
-                      end
-                    end
-                    return from
-                  end
-                end
-              else
-                if n <= 92 then
-                  F[92] = function(limit) -- withoutStart
-                    return (string.gsub(limit.rule, '^6c[wp],(%l+),[^,]*', '%1'))
-                  end
-                else
-                  F[93] = function(old, limit) -- isMoved
-                    return old.rule ~= limit.rule and F[92](old) == F[92](limit) -- withoutStart, withoutStart
-                  end
-                end
-              end
+            F[86] = function(count) -- usedOf
+              local limit, s = count.limit, { unpack(count.s) }
+              if limit.kind == 'sl' then return now - s[2] < limit.window and s[1] or 0 end
+              if limit.kind == 'cc' or not limit.kind then return 0 end
+              if limit.kind == 'cw' then return (now < s[3] and s[2] - s[5] or 0) + (now < s[6] and s[5] or 0) end
+              F[3](limit.kind).advance(limit, s, 1) -- kindOf
+              return F[3](limit.kind).consumed(limit, s, 1) -- kindOf
             end
           end
-        else
-          if n <= 99 then
-            if n <= 96 then
-              if n <= 94 then
-                F[94] = function(limit, other, own) -- isCopied
-                  if not other or F[92](other.limit) ~= F[92](limit) then return false end -- withoutStart, withoutStart
-                  if F[93](other.limit, limit) and F[86](other) <= now then return false end -- isMoved, endOf
-                  return not own or (limit.kind == 'cc' and other.s[1] > own.s[1])
-                end
-              else
-                if n <= 95 then
-                  F[95] = function(limit, from) -- copyEntries
-                    if from == limit.entries then return end
-                    if limit.skip then
-                      limit.entries, limit.skip = from or limit.entries, from and 0 or (2 ^ 31)
-                      return
-                    end
-                    local list = not from and {} or limit.kind == 'sl' and call('LRANGE', from, 0, -1)
-                    or call('ZRANGE', from, 0, -1, 'WITHSCORES')
-                    F[64](limit.entries) -- drop
-                    limit.renewed = true
-                    if limit.kind == 'sl' then
-                      for n = 1, #list, 1000 do call('RPUSH', limit.entries, unpack(list, n, math.min(n + 999, #list))) end
-                    else
-                      for n = 1, #list, 2 do call('ZADD', limit.entries, list[n + 1], list[n]) end
-                    end
-                  end
-                else
-                  F[96] = function(extras, absent, merged) -- setAbsent
-                    local function rankOf(count) return count.limit.kind == 'cc' and (2 ^ 53) or F[86](count) end -- endOf
-                    while #absent > (16) do
-                      local first = 1
-                      for i = 2, #absent do
-                        if rankOf(absent[i]) < rankOf(absent[first]) then first = i end
-                      end
-                      local count = table.remove(absent, first)
-                      local from = count.limit.kind == 'tb' and now or F[86](count) -- endOf
-                      merged = { math.max(F[88](merged), F[87](count)), math.max(merged[2], from), math.max(merged[3], F[86](count)) } -- mergedUnits, usedOf, endOf
-                    end
-                    extras.absent, extras.merged, extras.absentUntil = absent, merged, merged[3]
-                    for _, count in ipairs(absent) do extras.absentUntil = math.max(extras.absentUntil, F[86](count)) end -- endOf
-                  end
-                end
-              end
-            else
-              if n <= 97 then
-                F[97] = function(state, position) -- carryOver
-                  local counts, after = F[111](state.value, position, state.key) -- readCounts
-                  if not counts or #counts == 0 then return nil end
-                  F[132](state.policy) -- nameLimits
-                  local limits, s, isInForce, present = state.limits, {}, {}, #counts
-                  local continued = F[91](counts, limits) -- continuedCounts
-                  local absent, merged = F[112](state) -- absentOf
-                  for _, count in ipairs(absent) do
-                    if F[86](count) > now then counts[#counts + 1] = count end -- endOf
-                  end
-                  for i, limit in ipairs(limits) do
-                    local id, at, placed, own, named, isPresent = F[131](limits, i), #s + 1, continued[i], nil, nil, false -- countId
-                    local moved
-                    for n, count in ipairs(counts) do
-                      if count.id == id then own, isPresent = count, n <= present end
-                      if not named and limit.name and count.limit.name == limit.name then named = count end
-                      moved = moved or count.limit.name == limit.name and F[93](count.limit, limit) and F[86](count) > now and count -- isMoved, endOf
-                    end
-                    local copied = F[94](limit, placed, own) and placed or F[94](limit, named, own) and named or own or moved -- isCopied, isCopied
-                    local used = own and 0 or F[88](merged) -- mergedUnits
-                    for n = 1, state.policy.kinds[i].width do s[at + n - 1] = copied and copied.s[n] or 0 end
-                    if copied and F[93](copied.limit, limit) then -- isMoved
-                      F[3]('cw').advance(limit, s, at) -- kindOf
-                      F[3]('cw').move(limit, s, at) -- kindOf
-                      if copied.limit.name == limit.name then copied.isReplaced = true end
-                    end
-                    if limit.entries then F[95](limit, copied and copied.limit.entries) end -- copyEntries
-                    if placed and placed ~= copied then used = math.max(used, F[87](placed)) end -- usedOf
-                    if named and named ~= copied then used = math.max(used, F[87](named)) end -- usedOf
-                    if not isPresent then F[89](limit, s, at, used) end -- raise
-                    isInForce[id] = true
-                  end
-                  absent = {}
-                  for _, count in ipairs(counts) do
-                    if not isInForce[count.id] and not count.isReplaced and F[86](count) > now then absent[#absent + 1] = count end -- endOf
-                  end
-                  F[96](state.extras, absent, merged) -- setAbsent
-                  return s, after
-                end
-              else
-                if n <= 98 then
-                  F[98] = function(rules) -- layoutOf
-                    local counts = F[111](rules .. '|' .. string.rep('\0', 8 * 64), 1, '') -- readCounts
-                    local layout = { counts = counts, limits = {}, marks = {}, width = 0 }
-                    for i, count in ipairs(counts or {}) do
-                      local limit = count.limit
-                      count.index, layout.limits[i] = i, limit
-                      layout.marks[i] = layout.width + 1 + (limit.kind and F[3](limit.kind).mark or 0) -- kindOf
-                      layout.width = layout.width + limit.width
-                    end
-                    return counts and layout
-                  end
-                else
-                  F[99] = function(layout, policy, cost, marks, lacking) -- carryReceipt
-                    F[132](policy) -- nameLimits
-                    local limits = policy.limits
-                    local continued, newMarks, newLacking = F[91](layout.counts, limits), {}, {} -- continuedCounts
-                    for i, limit in ipairs(limits) do
-                      local from = continued[i]
-                      from = from and F[92](from.limit) == F[92](limit) and from -- withoutStart, withoutStart
-                      newMarks[i] = from and marks[from.index] or 0
-                      if newMarks[i] > 0 and F[93](from.limit, limit) then newMarks[i] = -newMarks[i] end -- isMoved
-                      newLacking[i] = not from and cost or lacking and lacking[from.index] or 0
-                    end
-                    return newMarks, newLacking
-                  end
-                end
-              end
+        elseif n <= 89 then
+          if n <= 87 then
+            F[87] = function(merged) -- mergedUnits
+              local units, from, ends = unpack(merged)
+              if now >= ends then return 0 end
+              return now <= from and units or math.ceil(units * ((ends - now) / (ends - from)))
+            end
+          elseif n <= 88 then
+            F[88] = function(limit, s, at, used) -- raise
+              if used == 0 or limit.kind == 'cc' then return end
+              local kind = F[3](limit.kind) -- kindOf
+              kind.advance(limit, s, at)
+              local missing = used - kind.consumed(limit, s, at)
+              if missing <= 0 then return end
+              if limit.kind ~= 'tb' then return kind.take(limit, s, at, missing) end
+              used, s[at] = math.min(used, F[53](limit)), 0 -- unitsMax
+              F[54](limit, s, at, used, used) -- overdraw
             end
           else
-            if n <= 102 then
-              if n <= 100 then
-                F[100] = function(state, held, withChoice) -- pushReplyPrefix
-                  local chosen = withChoice and state.policy.choice == '' and state.extras.choice or ''
-                  if chosen == '' and held == 0 and F[114](state) == 0 then return end -- blockedFor
-                  F[11](string.format('!%.0f %.0f ', F[114](state), held) .. chosen) -- push, blockedFor
-                end
-              else
-                if n <= 101 then
-                  F[101] = function(position, costs) -- checkAny
-                    for _, cost in ipairs(type(costs) == 'table' and costs or { costs == true and 1 or costs }) do
-                      local state = (cost > 0 and F[4] or F[36])(position) -- stateOf, peekState
-                      local s, ats, levels = state.s, state.policy.ats, state.policy.isWatched and F[70](nil, position) -- addLevels
-                      local isTaken = F[10](state, cost) == 0 and cost >= 0 -- peek
-                      F[100](state, not isTaken and state.ledger and F[38](state) or 0) -- pushReplyPrefix, heldOf
-                      if isTaken then F[15](state, cost) end -- takeFrom
-                      for i, limit in ipairs(state.limits) do
-                        F[11](2 * (s[ats[i]] - now) + (isTaken and i == 1 and 1 or 0)) -- push
-                        for at = ats[i] + 1, limit.part ~= 0 and ats[i] + state.policy.kinds[i].width - 1 or 0 do F[11](s[at]) end -- push
-                      end
-                      if levels then F[71](F[70](levels, position)) end -- pushLevels, addLevels
-                    end
-                  end
-                else
-                  F[102] = function(i, _, takenAt, marks, lacking, undone, deniedUs, hold, number, ttlUs, asked, hash) -- give
-                    local status, ends = F[31](undone) -- readRecord
-                    if status then F[29](undone, 'U', math.min(ends, now + deniedUs)) end -- changeRecord
-                    if number and F[84](number, i, i, '', asked, hash) then return end -- repeatAnswer
-                    local state, from = F[4](list[i]), filled + 2 -- stateOf
-                    local done = F[67](state, list[i + 1], takenAt < 0 and (2 ^ 1024) or takenAt, marks, lacking) -- giveBack
-                    if done and hold then F[22](state, hold[1], takenAt + hold[2], hold[2], -list[i + 1]) end -- changeHold
-                    F[35](done and 1 or 0, i, i) -- answerStanding
-                    local parts = number and F[16](state.key, state.policy.rules, 0, from) -- partText
-                    if number then F[17](number, done and 'A' or 'D', ttlUs, asked, hash, parts) end -- writeRecord
-                  end
-                end
-              end
-            else
-              if n <= 104 then
-                if n <= 103 then
-                  F[103] = function(state, text, returned) -- lease
-                    local request, limits = F[79](text), state.limits -- readLeaseRequest
-                    for _, back in ipairs(returned or {}) do
-                      if now - back[2] <= request.keepUs or not state.policy.hasBucket then F[67](state, unpack(back)) end -- giveBack
-                    end
-                    local room, kinds, ats = F[114](state) > 0 and 0 or (2 ^ 1024), state.policy.kinds, state.policy.ats -- blockedFor
-                    for i = 1, #limits do
-                      kinds[i].advance(limits[i], state.s, ats[i])
-                      room = math.min(room, limits[i].capacity - kinds[i].consumed(limits[i], state.s, ats[i]))
-                    end
-                    local ledger = F[21](state) -- ledgerOf
-                    local demand, held, holds = F[80](ledger.holds, 1, #ledger.holds, request) -- otherHolds
-                    local granted = F[81](room, request, demand) -- grantOf
-                    local hold, ends = F[82](request, granted) -- holdOf
-                    ledger.holds, ledger.ends = holds .. hold, math.max(ledger.ends, ends)
-                    local refunds = granted > 0 and ledger.refunds
-                    if granted > 0 then F[15](state, granted) end -- takeFrom
-                    F[100](state, 0) -- pushReplyPrefix
-                    F[11](2 * granted + (refunds and 1 or 0)) -- push
-                    F[11](held) -- push
-                    for i = 1, #limits do
-                      F[11](state.s[ats[i]] - now) -- push
-                      for at = ats[i] + 1, ats[i] + kinds[i].width - 1 do F[11](state.s[at]) end -- push
-                    end
-                    for i = 1, refunds and #limits or 0 do
-                      local first = state.s[ats[i]]
-                      F[11](limits[i].isBucket and F[118](refunds[i], first) - first or 0) -- push, positionTaken
-                    end
-                  end
-                else
-                  F[104] = function(i) -- reset
-                    local ledger = F[21](F[4](list[i])) -- ledgerOf, stateOf
-                    ledger.resetAt, ledger.holds, ledger.ends = now, '', math.max(ledger.ends, now + (86400000000))
-                    values[list[i]], states[list[i]] = false, nil
-                    F[4](list[i]).ledger = ledger -- stateOf
-                    call('DEL', KEYS[list[i]])
-                    F[35](1, i, i) -- answerStanding
-                  end
-                end
-              else
-                if n <= 105 then
-                  F[105] = function(i, _, ...) -- leaseListed
-                    F[103](F[4](list[i]), ...) -- lease, stateOf
-                  end
-                else
-                  F[106] = function(i, _, us) -- blockKey
-                    F[115](F[4](list[i]), us) -- block, stateOf
-                    F[35](1, i, i) -- answerStanding
+            F[89] = function(way, limit, old, isSamePosition) -- continues
+              if way == 1 then return limit.name and limit.name == old.name end
+              if way == 4 then return isSamePosition and not (limit.name and old.name) end
+              return (way == 3 or isSamePosition) and not limit.name and not old.name and limit.rule == old.rule
+            end
+          end
+        elseif n <= 90 then
+          F[90] = function(present, limits) -- continuedCounts
+            local from, isUsed = {}, {}
+            for way = 1, 4 do
+              for i = 1, #limits do
+                for n2 = 1, from[i] and 0 or #present do
+                  if not isUsed[n2] and F[89](way, limits[i], present[n2].limit, i == n2) then -- continues
+                    from[i], isUsed[n2] = present[n2], true
+                    break
                   end
                 end
               end
             end
+            return from
+          end
+        elseif n <= 91 then
+          F[91] = function(limit) -- withoutStart
+            return (string.gsub(limit.rule, '^6c[wp],(%l+),[^,]*', '%1'))
+          end
+        else
+          F[92] = function(old, limit) -- isMoved
+            return old.rule ~= limit.rule and F[91](old) == F[91](limit) -- withoutStart, withoutStart
           end
         end
-      else
-        if n <= 119 then
-          if n <= 112 then
-            if n <= 109 then
-              if n <= 107 then
-                F[107] = function(i) -- peekKey
-                  F[35](0, i, i, true) -- answerStanding
-                end
-              else
-                if n <= 108 then
-                  F[108] = function(i) -- readUsage
-                    F[100](F[36](list[i]), 0, true) -- pushReplyPrefix, peekState
-                    F[35](1, i, i) -- answerStanding
-                    F[11](0) -- push
-                    local count = filled
-                    F[38](F[36](list[i]), function(at, held) -- heldOf, peekState
-                      F[11](at) -- push
-                      F[11](held) -- push
-                    end)
-                    reply[count] = (filled - count) / 2
-                    local _, waits = F[10](F[36](list[i]), 1) -- peek, peekState
-                    for n = 1, #policyOf[list[i]].limits do F[11](waits and waits[n] ~= (2 ^ 1024) and waits[n] or 0) end -- push
-                  end
-                else
-                  F[109] = function(state) -- ownExtras
-                    if state.extras.isShared then
-                      state.extras = { choice = state.extras.choice, blockedUntil = 0, blockUs = 0, absentUntil = 0, text = '' }
-                    end
-                    return state.extras
-                  end
-                end
+      elseif n <= 98 then
+        if n <= 95 then
+          if n <= 93 then
+            F[93] = function(limit, other, own) -- isCopied
+              if not other or F[91](other.limit) ~= F[91](limit) then return false end -- withoutStart, withoutStart
+              if F[92](other.limit, limit) and F[85](other) <= now then return false end -- isMoved, endOf
+              return not own or limit.kind == 'cc' and other.s[1] > own.s[1]
+            end
+          elseif n <= 94 then
+            F[94] = function(limit, from) -- copyEntries
+              if from == limit.entries then return end
+              if limit.skip then
+                limit.entries, limit.skip = from or limit.entries, from and 0 or 2 ^ 31
+                return
               end
-            else
-              if n <= 110 then
-                F[110] = function(state) -- readExtras
-                  local value, position = state.value, 1
-                  if string.sub(value, 1, 1) == '!' then
-                    local head = #value > (33) and F[6](4, value, 2) -- readNumbers
-                    if not head or head[4] % 1 ~= 0 or head[4] > #value then return nil end
-                    local extras = F[109](state) -- ownExtras
-                    position = (33) + 1 + head[4]
-                    if head[1] > now then extras.blockedUntil, extras.blockUs = math.min(head[1], now + head[2]), head[2] end
-                    if head[3] > now then extras.absentUntil, extras.text = head[3], string.sub(value, (33) + 1, position - 1) end
-                  end
-                  local choice, after = string.match(value, '^([^@|]+)@()', position)
-                  if choice then F[109](state).choice = choice end -- ownExtras
-                  return after or position
+              local list2 = not from and {} or limit.kind == 'sl' and call('LRANGE', from, 0, -1) or call('ZRANGE', from, 0, -1, 'WITHSCORES')
+              F[63](limit.entries) -- drop
+              limit.renewed = true
+              if limit.kind == 'sl' then
+                for n2 = 1, #list2, 1000 do
+                  call('RPUSH', limit.entries, unpack(list2, n2, math.min(n2 + 999, #list2)))
                 end
               else
-                if n <= 111 then
-                  F[111] = function(text, position, key) -- readCounts
-                    local ids, at = string.match(text, '^([%w,;/_+.=#-]*)|()', position)
-                    if not ids then return nil end
-                    local counts, limits = {}, {}
-                    for id in string.gmatch(ids, '[^;]+') do
-                      local rule = string.match(id, '^(.*)#%d$')
-                      local limit, i = F[130](rule or id), #counts + 1 -- limitOf
-                      local s = limit and i <= 64 and #text >= at - 1 + 8 * limit.width and F[6](limit.width, text, at) -- readNumbers
-                      if not s then return nil end
-                      limits[i], at = limit, at + 8 * limit.width
-                      counts[i] = { id = rule and id or F[131](limits, i), limit = limit, s = s } -- countId
-                      if limit.kind == 'sl' or limit.kind == 'cc' then limit.entries = key .. ':' .. counts[i].id end
-                    end
-                    return counts, at
-                  end
-                else
-                  F[112] = function(state) -- absentOf
-                    local extras = F[109](state) -- ownExtras
-                    if not extras.absent then
-                      extras.merged = #extras.text > 24 and F[6](3, extras.text, 1) or { 0, 0, 0 } -- readNumbers
-                      extras.absent = F[111](extras.text, 25, state.key) or {} -- readCounts
-                    end
-                    return extras.absent, extras.merged
-                  end
+                for n2 = 1, #list2, 2 do
+                  call('ZADD', limit.entries, list2[n2 + 1], list2[n2])
                 end
               end
             end
           else
-            if n <= 115 then
-              if n <= 113 then
-                F[113] = function(state) -- headOf
-                  local extras, policy = state.extras, state.policy
-                  local ends = extras.blockedUntil > extras.absentUntil and extras.blockedUntil or extras.absentUntil
-                  if ends == 0 and extras.choice == policy.choice then return policy.header, 0 end
-                  local head, text = (extras.choice == '' and '' or extras.choice .. '@') .. policy.rules .. '|', extras.text
-                  if extras.absent and extras.absentUntil > 0 then
-                    local ids, numbers = {}, ''
-                    for i, count in ipairs(extras.absent) do
-                      ids[i], numbers = count.id, numbers .. pack('<' .. string.rep('d', #count.s), unpack(count.s))
-                    end
-                    text = pack('<ddd', unpack(extras.merged)) .. table.concat(ids, ';') .. '|' .. numbers
-                  end
-                  if ends > 0 then
-                    head = '!' .. pack('<dddd', extras.blockedUntil, extras.blockUs, extras.absentUntil, #text) .. text .. head
-                  end
-                  return head, ends
+            F[95] = function(extras, absent, merged) -- setAbsent
+              local rankOf = function(count)
+                return count.limit.kind == 'cc' and 2 ^ 53 or F[85](count) -- endOf
+              end
+              while #absent > 16 do
+                local first = 1
+                for i = 2, #absent do
+                  if rankOf(absent[i]) < rankOf(absent[first]) then first = i end
                 end
-              else
-                if n <= 114 then
-                  F[114] = function(state) -- blockedFor
-                    local left = state.extras.blockedUntil - now
-                    return left > 0 and left or 0
-                  end
-                else
-                  F[115] = function(state, us) -- block
-                    local extras = F[109](state) -- ownExtras
-                    if now + us > extras.blockedUntil then extras.blockedUntil, extras.blockUs = now + us, us end
-                  end
+                local count = table.remove(absent, first)
+                local from = count.limit.kind == 'tb' and now or F[85](count) -- endOf
+                merged = { math.max(F[87](merged), F[86](count)), math.max(merged[2], from), math.max(merged[3], F[85](count)) } -- mergedUnits, usedOf, endOf
+              end
+              extras.absent, extras.merged, extras.absentUntil = absent, merged, merged[3]
+              for _2, count in ipairs(absent) do
+                extras.absentUntil = math.max(extras.absentUntil, F[85](count)) -- endOf
+              end
+            end
+          end
+        elseif n <= 96 then
+          F[96] = function(state, position) -- carryOver
+            local counts, after = F[110](state.value, position, state.key) -- readCounts
+            if not counts or #counts == 0 then return nil end
+            F[131](state.policy) -- nameLimits
+            local limits, s, isInForce, present = state.limits, {}, {}, #counts
+            local continued = F[90](counts, limits) -- continuedCounts
+            local absent, merged = F[111](state) -- absentOf
+            for _2, count in ipairs(absent) do
+              if F[85](count) > now then counts[#counts + 1] = count end -- endOf
+            end
+            for i, limit in ipairs(limits) do
+              local id, at, placed, own, named, isPresent = F[130](limits, i), #s + 1, continued[i], nil, nil, false -- countId
+              local moved
+              for n2, count in ipairs(counts) do
+                if count.id == id then own, isPresent = count, n2 <= present end
+                if not named and limit.name and count.limit.name == limit.name then named = count end
+                moved = moved or count.limit.name == limit.name and F[92](count.limit, limit) and F[85](count) > now and count -- isMoved, endOf
+              end
+              local copied = F[93](limit, placed, own) and placed or F[93](limit, named, own) and named or own or moved -- isCopied, isCopied
+              local used = own and 0 or F[87](merged) -- mergedUnits
+              for n2 = 1, state.policy.kinds[i].width do
+                s[at + n2 - 1] = copied and copied.s[n2] or 0
+              end
+              if copied and F[92](copied.limit, limit) then -- isMoved
+                F[3]('cw').advance(limit, s, at) -- kindOf
+                F[3]('cw').move(limit, s, at) -- kindOf
+                if copied.limit.name == limit.name then copied.isReplaced = true end
+              end
+              if limit.entries then F[94](limit, copied and copied.limit.entries) end -- copyEntries
+              if placed and placed ~= copied then used = math.max(used, F[86](placed)) end -- usedOf
+              if named and named ~= copied then used = math.max(used, F[86](named)) end -- usedOf
+              if not isPresent then F[88](limit, s, at, used) end -- raise
+              isInForce[id] = true
+            end
+            absent = {}
+            for _2, count in ipairs(counts) do
+              if not isInForce[count.id] and not count.isReplaced and F[85](count) > now then absent[#absent + 1] = count end -- endOf
+            end
+            F[95](state.extras, absent, merged) -- setAbsent
+            return s, after
+          end
+        elseif n <= 97 then
+          F[97] = function(rules) -- layoutOf
+            local counts = F[110](rules .. '|' .. string.rep('\000', 512), 1, '') -- readCounts
+            local layout = { counts = counts, limits = {}, marks = {}, width = 0 }
+            for i, count in ipairs(counts or {}) do
+              local limit = count.limit
+              count.index, layout.limits[i] = i, limit
+              layout.marks[i] = layout.width + 1 + (limit.kind and F[3](limit.kind).mark or 0) -- kindOf
+              layout.width = layout.width + limit.width
+            end
+            return counts and layout
+          end
+        else
+          F[98] = function(layout, policy, cost, marks, lacking) -- carryReceipt
+            F[131](policy) -- nameLimits
+            local limits = policy.limits
+            local continued, newMarks, newLacking = F[90](layout.counts, limits), {}, {} -- continuedCounts
+            for i, limit in ipairs(limits) do
+              local from = continued[i]
+              from = from and F[91](from.limit) == F[91](limit) and from -- withoutStart, withoutStart
+              newMarks[i] = from and marks[from.index] or 0
+              if newMarks[i] > 0 and F[92](from.limit, limit) then newMarks[i] = -newMarks[i] end -- isMoved
+              newLacking[i] = not from and cost or lacking and lacking[from.index] or 0
+            end
+            return newMarks, newLacking
+          end
+        end
+      elseif n <= 101 then
+        if n <= 99 then
+          F[99] = function(state, held, withChoice) -- pushReplyPrefix
+            local chosen = withChoice and state.policy.choice == '' and state.extras.choice or ''
+            if chosen == '' and held == 0 and F[113](state) == 0 then return end -- blockedFor
+            F[11](string.format('!%.0f %.0f ', F[113](state), held) .. chosen) -- push, blockedFor
+          end
+        elseif n <= 100 then
+          F[100] = function(position, costs) -- checkAny
+            for _2, cost in ipairs(type(costs) == 'table' and costs or { costs == true and 1 or costs }) do
+              local state = (cost > 0 and F[4] or F[36])(position) -- stateOf, peekState
+              local s, ats, levels = state.s, state.policy.ats, state.policy.isWatched and F[69](nil, position) -- addLevels
+              local isTaken = F[10](state, cost) == 0 and cost >= 0 -- peek
+              F[99](state, not isTaken and state.ledger and F[37](state) or 0) -- pushReplyPrefix, heldOf
+              if isTaken then F[15](state, cost) end -- takeFrom
+              for i, limit in ipairs(state.limits) do
+                F[11](2 * (s[ats[i]] - now) + (isTaken and i == 1 and 1 or 0)) -- push
+                for at = ats[i] + 1, limit.part ~= 0 and ats[i] + state.policy.kinds[i].width - 1 or 0 do
+                  F[11](s[at]) -- push
                 end
               end
-            else
-              if n <= 117 then
-                if n <= 116 then
-                  F[116] = function(state) -- choose
-                    if state.extras.isShared then state.extras = state.policy.extras else state.extras.choice = state.policy.choice end
-                  end
-                else
-                  F[117] = function(refunds, instant) -- positionOf
-                    local total = refunds.passed
-                    for i = 2, #refunds.list, 2 do total = total + refunds.list[i] end
-                    return instant + total
-                  end
-                end
-              else
-                if n <= 118 then
-                  F[118] = function(refunds, instant) -- positionTaken
-                    local position, last = F[117](refunds, instant), refunds.list[#refunds.list - 1] -- positionOf
-                    if last and last > position then refunds.passed, refunds.list = F[117](refunds, 0), {} end -- positionOf
-                    return position
-                  end
-                else
-                  F[119] = function(refunds, position) -- instantOf
-                    local instant, list = position - refunds.passed, refunds.list
-                    for i = 1, #list, 2 do
-                      if list[i] > position then break end
-                      instant = instant - list[i + 1]
-                    end
-                    return instant
-                  end
-                end
-              end
+              if levels then F[70](F[69](levels, position)) end -- pushLevels, addLevels
             end
           end
         else
-          if n <= 125 then
-            if n <= 122 then
-              if n <= 120 then
-                F[120] = function(list, index) -- removeRefund
-                  table.remove(list, index)
-                  return table.remove(list, index)
-                end
-              else
-                if n <= 121 then
-                  F[121] = function(refunds, position, size) -- addRefund
-                    local list, index = refunds.list, 1
-                    while list[index] and list[index] <= position do index = index + 2 end
-                    table.insert(list, index, position)
-                    table.insert(list, index + 1, size)
-                    while list[1] and list[1] - refunds.passed - list[2] <= now do
-                      refunds.passed = refunds.passed + F[120](list, 1) -- removeRefund
-                    end
-                    if #list <= 2 * (64) then return end
-                    local nearest = 3
-                    for i = 5, #list, 2 do
-                      if list[i] - list[i - 2] < list[nearest] - list[nearest - 2] then nearest = i end
-                    end
-                    list[nearest - 1] = list[nearest - 1] + F[120](list, nearest) -- removeRefund
-                  end
-                else
-                  F[122] = function(policy) -- idOf
-                    policy.id = policy.id or string.sub(redis.sha1hex(policy.rules), 1, 8)
-                    return policy.id
-                  end
-                end
+          F[101] = function(i, _2, takenAt, marks, lacking, undone, deniedUs, hold, number, ttlUs, asked, hash) -- give
+            local status, ends = F[31](undone) -- readRecord
+            if status then F[29](undone, 'U', math.min(ends, now + deniedUs)) end -- changeRecord
+            if number and F[83](number, i, i, '', asked, hash) then return end -- repeatAnswer
+            local state, from = F[4](list[i]), filled + 2 -- stateOf
+            local done = F[66](state, list[i + 1], takenAt < 0 and 2 ^ 1024 or takenAt, marks, lacking) -- giveBack
+            if done and hold then F[22](state, hold[1], takenAt + hold[2], hold[2], -list[i + 1]) end -- changeHold
+            F[35](done and 1 or 0, i, i) -- answerStanding
+            local parts = number and F[16](state.key, state.policy.rules, 0, from) -- partText
+            if number then F[17](number, done and 'A' or 'D', ttlUs, asked, hash, parts) end -- writeRecord
+          end
+        end
+      elseif n <= 103 then
+        if n <= 102 then
+          F[102] = function(state, text, returned) -- lease
+            local request, limits = F[78](text), state.limits -- readLeaseRequest
+            for _2, back in ipairs(returned or {}) do
+              if now - back[2] <= request.keepUs or not state.policy.hasBucket then F[66](state, unpack(back)) end -- giveBack
+            end
+            local room, kinds, ats = F[113](state) > 0 and 0 or 2 ^ 1024, state.policy.kinds, state.policy.ats -- blockedFor
+            for i = 1, #limits do
+              kinds[i].advance(limits[i], state.s, ats[i])
+              room = math.min(room, limits[i].capacity - kinds[i].consumed(limits[i], state.s, ats[i]))
+            end
+            local ledger = F[21](state) -- ledgerOf
+            local demand, held, holds = F[79](ledger.holds, 1, #ledger.holds, request) -- otherHolds
+            local granted = F[80](room, request, demand) -- grantOf
+            local hold, ends = F[81](request, granted) -- holdOf
+            ledger.holds, ledger.ends = holds .. hold, math.max(ledger.ends, ends)
+            local refunds = granted > 0 and ledger.refunds
+            if granted > 0 then F[15](state, granted) end -- takeFrom
+            F[99](state, 0) -- pushReplyPrefix
+            F[11](2 * granted + (refunds and 1 or 0)) -- push
+            F[11](held) -- push
+            for i = 1, #limits do
+              F[11](state.s[ats[i]] - now) -- push
+              for at = ats[i] + 1, ats[i] + kinds[i].width - 1 do
+                F[11](state.s[at]) -- push
               end
-            else
-              if n <= 123 then
-                F[123] = function(state, value) -- readRefunds
-                  local width = (#value - 8) / 8
-                  local numbers, all, n, most = width > 0 and F[6](width, value, 9) or {}, {}, 1, 0 -- readNumbers
-                  while numbers[n + 1] and numbers[n + 1] % 1 == 0 and n + 1 + 2 * numbers[n + 1] <= width do
-                    local last = n + 1 + 2 * numbers[n + 1]
-                    local refunds = { passed = numbers[n], list = { unpack(numbers, n + 2, last) } }
-                    all[#all + 1], n, most = refunds, last + 1, math.max(most, F[117](refunds, 0)) -- positionOf
-                  end
-                  if #all == #state.limits and string.sub(value, 1, 8) == F[122](state.policy) then return all end -- idOf
-                  all = {}
-                  for i = 1, #state.limits do all[i] = { passed = most, list = {} } end
-                  return all
-                end
-              else
-                if n <= 124 then
-                  F[124] = function(all, policy) -- refundsText
-                    local text, isAny = '', false
-                    for i = 1, #all do
-                      local passed, list = all[i].passed, all[i].list
-                      isAny = isAny or passed > 0 or #list > 0
-                      text = text .. pack('<dd' .. string.rep('d', #list), passed, #list / 2, unpack(list))
-                    end
-                    return isAny and F[122](policy) .. text or '' -- idOf
-                  end
-                else
-                  F[125] = function(state, action, permit) -- onAnyPermit
-                    local isHeld = state.policy.hasPermits and F[68](state, action, permit) ~= nil -- onPermit
-                    for _, count in ipairs(state.extras.absentUntil > now and F[112](state) or {}) do -- absentOf
-                      local isDone, units = pcall(function()
-                        if count.limit.kind ~= 'cc' then return nil end
-                        if action ~= 'find' then F[3]('cc').advance(count.limit, count.s, 1) end -- kindOf
-                        return F[3]('cc')[action](count.limit, count.s, 1, permit) -- kindOf
-                      end)
-                      if isDone and units then isHeld = true end
-                    end
-                    return isHeld
-                  end
-                end
+            end
+            for i = 1, refunds and #limits or 0 do
+              local first = state.s[ats[i]]
+              F[11](limits[i].isBucket and F[117](refunds[i], first) - first or 0) -- push, positionTaken
+            end
+          end
+        else
+          F[103] = function(i) -- reset
+            local ledger = F[21](F[4](list[i])) -- ledgerOf, stateOf
+            ledger.resetAt, ledger.holds, ledger.ends = now, '', math.max(ledger.ends, now + 86400000000)
+            values[list[i]], states[list[i]] = false, nil
+            F[4](list[i]).ledger = ledger -- stateOf
+            call('DEL', KEYS[list[i]])
+            F[35](1, i, i) -- answerStanding
+          end
+        end
+      elseif n <= 104 then
+        F[104] = function(i, _2, ...) -- leaseListed
+          F[102](F[4](list[i]), ...) -- lease, stateOf
+        end
+      else
+        F[105] = function(i, _2, us) -- blockKey
+          F[114](F[4](list[i]), us) -- block, stateOf
+          F[35](1, i, i) -- answerStanding
+        end
+      end
+    elseif n <= 118 then
+      if n <= 111 then
+        if n <= 108 then
+          if n <= 106 then
+            F[106] = function(i) -- peekKey
+              F[35](0, i, i, true) -- answerStanding
+            end
+          elseif n <= 107 then
+            F[107] = function(i) -- readUsage
+              F[99](F[36](list[i]), 0, true) -- pushReplyPrefix, peekState
+              F[35](1, i, i) -- answerStanding
+              F[11](0) -- push
+              local count = filled
+              F[37](F[36](list[i]), function(at, held) -- heldOf, peekState
+                F[11](at) -- push
+                F[11](held) -- push
+              end)
+              reply[count] = (filled - count) / 2
+              local _2, waits = F[10](F[36](list[i]), 1) -- peek, peekState
+              for n2 = 1, #policyOf[list[i]].limits do
+                F[11](waits and waits[n2] ~= 2 ^ 1024 and waits[n2] or 0) -- push
               end
             end
           else
-            if n <= 128 then
-              if n <= 126 then
-                F[126] = function(state) -- isCurrent
-                  if state.extras ~= state.policy.extras then return false end
-                  local limits, s, ats = state.policy.limits, state.s, state.policy.ats
-                  for i = 1, #limits do
-                    local limit, at = limits[i], ats[i]
-                    if limit.suffix and (limit.kind ~= 'cc' or now >= s[at + 1] or s[at + 2] > now + s[at + 3]) then return false end
-                  end
-                  return true
-                end
-              else
-                if n <= 127 then
-                  F[127] = function(first, last, permit, hasOnlyPermits) -- extend
-                    local held, isFound, isLost, isWhole = {}, false, false, hasOnlyPermits
-                    for i = first, last, 3 do
-                      held[i] = F[125](F[36](list[i]), 'find', permit) and F[68](F[4](list[i]), 'extend', permit) or nil -- onAnyPermit, peekState, onPermit, stateOf
-                      if not held[i] and list[i + 1] > 0 then isWhole = false end
-                    end
-                    local function extendPart(i, _, _, ttlUs, _, _, flags)
-                      if policyOf[list[i]].hasBucket then F[18](F[4](list[i]), ttlUs) end -- keepRefunds, stateOf
-                      if flags % (2 * (4)) >= (4) and policyOf[list[i]].hasPermits and not held[i] then isLost = true end
-                    end
-                    for i = first, last, 3 do
-                      local status, ttlUs = F[25](list[i + 2], first, last, extendPart, true) -- eachReserved
-                      if status then isFound = true end
-                      if status == 'S' then isLost = true elseif status then F[29](list[i + 2], 'A', now + ttlUs) end -- changeRecord
-                    end
-                    local done = not isLost and (isFound or isWhole and next(held))
-                    F[35](done and 1 or 0, first, last) -- answerStanding
-                  end
-                else
-                  F[128] = function(number) -- isRuleNumber
-                    return number > 0 and number < (2 ^ 53)
-                  end
-                end
-              end
-            else
-              if n <= 130 then
-                if n <= 129 then
-                  F[129] = function(limit, text) -- named
-                    local equals = find(text, '=', 1, true)
-                    limit.name, limit.rule = equals and string.sub(text, 1, equals - 1), equals and string.sub(text, equals + 1) or text
-                    return limit
-                  end
-                else
-                  F[130] = function(text) -- limitOf
-                    local rule = string.match(text, '^[^=]*=(.*)$') or text
-                    local kind, first, second = string.match(rule, '^(%l%l),(%d+),(%d+)$')
-                    if not kind then kind, first = string.match(rule, '^(%l%l),(%d+)$') end
-                    first, second = tonumber(first), tonumber(second)
-                    local limit
-                    if kind == 'tb' or kind == 'lb' then
-                      limit = second and F[128](first) and F[128](second) and F[3]('tb').create(0, first, second) -- isRuleNumber, isRuleNumber, kindOf
-                    elseif kind == 'fw' and second == 1 or (kind == 'fw' or kind == 'sw' or kind == 'sl') and not second then
-                      limit = F[128](first) and F[3](kind).create(0, first, second) -- isRuleNumber, kindOf
-                    elseif find(rule, '^6c[wp],%l+,[%w/_+-]+$') then
-                      limit = F[3]('cw').create(0, 0, 0, 0, find(rule, '^6cp')) -- kindOf
-                    elseif rule == 'cc' then limit = F[3]('cc').create(0) -- kindOf
-                    elseif rule == '10fs' then limit = { kind = 'fs' }
-                    elseif find(rule, '^%d%d?%l') then limit, reply.hasSkipped = { width = tonumber(string.match(rule, '^%d+')) }, true
-                    end
-                    if limit and limit.kind then limit.width = F[3](limit.kind).width end -- kindOf
-                    return limit and F[129](limit, text) -- named
-                  end
-                end
-              else
-                if n <= 131 then
-                  F[131] = function(limits, i) -- countId
-                    local limit, same = limits[i], 1
-                    if limit.name then return limit.name .. '=' .. limit.rule end
-                    for n = 1, i - 1 do
-                      if not limits[n].name and limits[n].rule == limit.rule then same = same + 1 end
-                    end
-                    return same > 1 and limit.rule .. '#' .. same or limit.rule
-                  end
-                else
-                  F[132] = function(policy) -- nameLimits
-                    local nextText = not policy.limits[1].rule and string.gmatch(policy.rules, '[^;]+')
-                    for i = 1, nextText and #policy.limits or 0 do F[129](policy.limits[i], nextText()) end -- named
-                  end
-                end
-              end
+            F[108] = function(state) -- ownExtras
+              if state.extras.isShared then state.extras = { choice = state.extras.choice, blockedUntil = 0, blockUs = 0, absentUntil = 0, text = '' } end
+              return state.extras
             end
           end
+        elseif n <= 109 then
+          F[109] = function(state) -- readExtras
+            local value, position = state.value, 1
+            if string.sub(value, 1, 1) == '!' then
+              local head = #value > 33 and F[6](4, value, 2) -- readNumbers
+              if not head or head[4] % 1 ~= 0 or head[4] > #value then return nil end
+              local extras = F[108](state) -- ownExtras
+              position = 34 + head[4]
+              if head[1] > now then extras.blockedUntil, extras.blockUs = math.min(head[1], now + head[2]), head[2] end
+              if head[3] > now then extras.absentUntil, extras.text = head[3], string.sub(value, 34, position - 1) end
+            end
+            local choice, after = string.match(value, '^([^@|]+)@()', position)
+            if choice then F[108](state).choice = choice end -- ownExtras
+            return after or position
+          end
+        elseif n <= 110 then
+          F[110] = function(text, position, key) -- readCounts
+            local ids, at = string.match(text, '^([%w,;/_+.=#-]*)|()', position)
+            if not ids then return nil end
+            local counts, limits = {}, {}
+            for id in string.gmatch(ids, '[^;]+') do
+              local rule = string.match(id, '^(.*)#%d$')
+              local limit, i = F[129](rule or id), #counts + 1 -- limitOf
+              local s = limit and i <= 64 and #text >= at - 1 + 8 * limit.width and F[6](limit.width, text, at) -- readNumbers
+              if not s then return nil end
+              limits[i], at = limit, at + 8 * limit.width
+              counts[i] = { id = rule and id or F[130](limits, i), limit = limit, s = s } -- countId
+              if limit.kind == 'sl' or limit.kind == 'cc' then limit.entries = key .. ':' .. counts[i].id end
+            end
+            return counts, at
+          end
+        else
+          F[111] = function(state) -- absentOf
+            local extras = F[108](state) -- ownExtras
+            if not extras.absent then
+              extras.merged = #extras.text > 24 and F[6](3, extras.text, 1) or { 0, 0, 0 } -- readNumbers
+              extras.absent = F[110](extras.text, 25, state.key) or {} -- readCounts
+            end
+            return extras.absent, extras.merged
+          end
+        end
+      elseif n <= 114 then
+        if n <= 112 then
+          F[112] = function(state) -- headOf
+            local extras, policy = state.extras, state.policy
+            local ends = extras.blockedUntil > extras.absentUntil and extras.blockedUntil or extras.absentUntil
+            if ends == 0 and extras.choice == policy.choice then return policy.header, 0 end
+            local head, text = (extras.choice == '' and '' or extras.choice .. '@') .. policy.rules .. '|', extras.text
+            if extras.absent and extras.absentUntil > 0 then
+              local ids, numbers = {}, ''
+              for i, count in ipairs(extras.absent) do
+                ids[i], numbers = count.id, numbers .. pack('<' .. string.rep('d', #count.s), unpack(count.s))
+              end
+              text = pack('<ddd', unpack(extras.merged)) .. table.concat(ids, ';') .. '|' .. numbers
+            end
+            if ends > 0 then head = '!' .. pack('<dddd', extras.blockedUntil, extras.blockUs, extras.absentUntil, #text) .. text .. head end
+            return head, ends
+          end
+        elseif n <= 113 then
+          F[113] = function(state) -- blockedFor
+            local left = state.extras.blockedUntil - now
+            return left > 0 and left or 0
+          end
+        else
+          F[114] = function(state, us) -- block
+            local extras = F[108](state) -- ownExtras
+            if now + us > extras.blockedUntil then extras.blockedUntil, extras.blockUs = now + us, us end
+          end
+        end
+      elseif n <= 116 then
+        if n <= 115 then
+          F[115] = function(state) -- choose
+            if state.extras.isShared then
+              state.extras = state.policy.extras
+            else
+              state.extras.choice = state.policy.choice
+            end
+          end
+        else
+          F[116] = function(refunds, instant) -- positionOf
+            local total = refunds.passed
+            for i = 2, #refunds.list, 2 do
+              total = total + refunds.list[i]
+            end
+            return instant + total
+          end
+        end
+      elseif n <= 117 then
+        F[117] = function(refunds, instant) -- positionTaken
+          local position, last = F[116](refunds, instant), refunds.list[#refunds.list - 1] -- positionOf
+          if last and last > position then refunds.passed, refunds.list = F[116](refunds, 0), {} end -- positionOf
+          return position
+        end
+      else
+        F[118] = function(refunds, position) -- instantOf
+          local instant, list2 = position - refunds.passed, refunds.list
+          for i = 1, #list2, 2 do
+            if list2[i] > position then break end
+            instant = instant - list2[i + 1]
+          end
+          return instant
+        end
+      end
+    elseif n <= 124 then
+      if n <= 121 then
+        if n <= 119 then
+          F[119] = function(list2, index) -- removeRefund
+            table.remove(list2, index)
+            return table.remove(list2, index)
+          end
+        elseif n <= 120 then
+          F[120] = function(refunds, position, size) -- addRefund
+            local list2, index = refunds.list, 1
+            while list2[index] and list2[index] <= position do
+              index = index + 2
+            end
+            table.insert(list2, index, position)
+            table.insert(list2, index + 1, size)
+            while list2[1] and list2[1] - refunds.passed - list2[2] <= now do
+              refunds.passed = refunds.passed + F[119](list2, 1) -- removeRefund
+            end
+            if #list2 <= 128 then return end
+            local nearest = 3
+            for i = 5, #list2, 2 do
+              if list2[i] - list2[i - 2] < list2[nearest] - list2[nearest - 2] then nearest = i end
+            end
+            list2[nearest - 1] = list2[nearest - 1] + F[119](list2, nearest) -- removeRefund
+          end
+        else
+          F[121] = function(policy) -- idOf
+            policy.id = policy.id or string.sub(redis.sha1hex(policy.rules), 1, 8)
+            return policy.id
+          end
+        end
+      elseif n <= 122 then
+        F[122] = function(state, value) -- readRefunds
+          local width = (#value - 8) / 8
+          local numbers, all, n2, most = width > 0 and F[6](width, value, 9) or {}, {}, 1, 0 -- readNumbers
+          while numbers[n2 + 1] and numbers[n2 + 1] % 1 == 0 and n2 + 1 + 2 * numbers[n2 + 1] <= width do
+            local last = n2 + 1 + 2 * numbers[n2 + 1]
+            local refunds = { passed = numbers[n2], list = { unpack(numbers, n2 + 2, last) } }
+            all[#all + 1], n2, most = refunds, last + 1, math.max(most, F[116](refunds, 0)) -- positionOf
+          end
+          if #all == #state.limits and string.sub(value, 1, 8) == F[121](state.policy) then return all end -- idOf
+          all = {}
+          for i = 1, #state.limits do
+            all[i] = { passed = most, list = {} }
+          end
+          return all
+        end
+      elseif n <= 123 then
+        F[123] = function(all, policy) -- refundsText
+          local text, isAny = '', false
+          for i = 1, #all do
+            local passed, list2 = all[i].passed, all[i].list
+            isAny = isAny or passed > 0 or #list2 > 0
+            text = text .. pack('<dd' .. string.rep('d', #list2), passed, #list2 / 2, unpack(list2))
+          end
+          return isAny and F[121](policy) .. text or '' -- idOf
+        end
+      else
+        F[124] = function(state, action, permit) -- onAnyPermit
+          local isHeld = state.policy.hasPermits and F[67](state, action, permit) ~= nil -- onPermit
+          for _2, count in ipairs(state.extras.absentUntil > now and F[111](state) or {}) do -- absentOf
+            local isDone, units = pcall(function()
+              if count.limit.kind ~= 'cc' then return nil end
+              if action ~= 'find' then F[3]('cc').advance(count.limit, count.s, 1) end -- kindOf
+              return F[3]('cc')[action](count.limit, count.s, 1, permit) -- kindOf
+            end)
+            if isDone and units then isHeld = true end
+          end
+          return isHeld
+        end
+      end
+    elseif n <= 127 then
+      if n <= 125 then
+        F[125] = function(state) -- isCurrent
+          if state.extras ~= state.policy.extras then return false end
+          local limits, s, ats = state.policy.limits, state.s, state.policy.ats
+          for i = 1, #limits do
+            local limit, at = limits[i], ats[i]
+            if limit.suffix and (limit.kind ~= 'cc' or now >= s[at + 1] or s[at + 2] > now + s[at + 3]) then return false end
+          end
+          return true
+        end
+      elseif n <= 126 then
+        F[126] = function(first, last, permit, hasOnlyPermits) -- extend
+          local held, isFound, isLost, isWhole = {}, false, false, hasOnlyPermits
+          for i = first, last, 3 do
+            held[i] = F[124](F[36](list[i]), 'find', permit) and F[67](F[4](list[i]), 'extend', permit) or nil -- onAnyPermit, peekState, onPermit, stateOf
+            if not held[i] and list[i + 1] > 0 then isWhole = false end
+          end
+          local extendPart = function(i, _2, _3, ttlUs, _4, _5, flags)
+            if policyOf[list[i]].hasBucket then F[18](F[4](list[i]), ttlUs) end -- keepRefunds, stateOf
+            if flags % 8 >= 4 and policyOf[list[i]].hasPermits and not held[i] then isLost = true end
+          end
+          for i = first, last, 3 do
+            local status, ttlUs = F[25](list[i + 2], first, last, extendPart, true) -- eachReserved
+            if status then isFound = true end
+            if status == 'S' then
+              isLost = true
+            elseif status then F[29](list[i + 2], 'A', now + ttlUs) end -- changeRecord
+          end
+          local done = not isLost and (isFound or isWhole and next(held))
+          F[35](done and 1 or 0, first, last) -- answerStanding
+        end
+      else
+        F[127] = function(number) -- isRuleNumber
+          return number > 0 and number < 2 ^ 53
+        end
+      end
+    elseif n <= 129 then
+      if n <= 128 then
+        F[128] = function(limit, text) -- named
+          local equals = find(text, '=', 1, true)
+          limit.name, limit.rule = equals and string.sub(text, 1, equals - 1), equals and string.sub(text, equals + 1) or text
+          return limit
+        end
+      else
+        F[129] = function(text) -- limitOf
+          local rule = string.match(text, '^[^=]*=(.*)$') or text
+          local kind, first, second = string.match(rule, '^(%l%l),(%d+),(%d+)$')
+          if not kind then kind, first = string.match(rule, '^(%l%l),(%d+)$') end
+          first, second = tonumber(first), tonumber(second)
+          local limit
+          if kind == 'tb' or kind == 'lb' then
+            limit = second and F[127](first) and F[127](second) and F[3]('tb').create(0, first, second) -- isRuleNumber, isRuleNumber, kindOf
+          elseif kind == 'fw' and second == 1 or (kind == 'fw' or kind == 'sw' or kind == 'sl') and not second then
+            limit = F[127](first) and F[3](kind).create(0, first, second) -- isRuleNumber, kindOf
+          elseif find(rule, '^6c[wp],%l+,[%w/_+-]+$') then
+            limit = F[3]('cw').create(0, 0, 0, 0, find(rule, '^6cp')) -- kindOf
+          elseif rule == 'cc' then
+            limit = F[3]('cc').create(0) -- kindOf
+          elseif rule == '10fs' then
+            limit = { kind = 'fs' }
+          elseif find(rule, '^%d%d?%l') then limit, reply.hasSkipped = { width = tonumber(string.match(rule, '^%d+')) }, true end
+          if limit and limit.kind then limit.width = F[3](limit.kind).width end -- kindOf
+          return limit and F[128](limit, text) -- named
+        end
+      end
+    elseif n <= 130 then
+      F[130] = function(limits, i) -- countId
+        local limit, same = limits[i], 1
+        if limit.name then return limit.name .. '=' .. limit.rule end
+        for n2 = 1, i - 1 do
+          if not limits[n2].name and limits[n2].rule == limit.rule then same = same + 1 end
+        end
+        return same > 1 and limit.rule .. '#' .. same or limit.rule
+      end
+    else
+      F[131] = function(policy) -- nameLimits
+        local nextText = not policy.limits[1].rule and string.gmatch(policy.rules, '[^;]+')
+        for i = 1, nextText and #policy.limits or 0 do
+          F[128](policy.limits[i], nextText()) -- named
         end
       end
     end
     return F[n]
   end })
-  MAX_COUNT = 4e15
-  knownKinds = { tb = nil }
-  NO_EXTRAS = { choice = '', blockedUntil = 0, absentUntil = 0, isShared = true }
-  policyOf = { nil }
-  states, peeked = { nil }, {}
   local runCommands = F[1] -- runCommands
   runCommands()
-elseif mayPack and filled < (7000) then
-  return pack(string.rep('<d', filled), unpack(reply, 1, filled))
-end
+elseif mayPack and filled < 7000 then return pack(string.rep('<d', filled), unpack(reply, 1, filled)) end
 return reply
 
 -- Written by `npm run lua`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script 3a7355adf2c3af067dab5c7db674955f7d6e7583 and "user_script:12", see line 12.
+-- If an error of Redis names the script c6549e84af6f7a82d57f1cf1ccdef8de39a4a840 and "user_script:12", see line 12.

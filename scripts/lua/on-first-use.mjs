@@ -1,101 +1,97 @@
-// Links files so that each of their functions is defined on first use. A call of the Redis script needs a quarter of
+// Links the second stage so that each function is defined on first use. A call of the Redis script needs a quarter of
 // them, and to define all would take most of its time.
 //
 // The functions become the elements of a table `F`, whose metatable defines a missing one. That also spares Lua 5.1 a
 // search: a function that captures a variable of the running function looks through all variables captured before.
 
-import { functionsOf, namesIn, replaceNames, withoutFunctions } from "./module.mjs";
-
-/** Lua rejects a function that captures more variables. */
-const MAX_VARIABLES = 60;
-
-/** A call that needs one function of a group needs most of them. To define them together takes half the time. */
-const GROUPS = [
-  "runCommands readPolicy kindOf stateOf readState readNumbers unusedFrom writeState write peek push append",
-  "take peekAll takeFrom",
-  "partText writeRecord keepRefunds latestStart",
-  "loadLedger ledgerOf changeHold withHold",
-  "settle eachReserved settlePart release readPart changeRecord receiptOf readRecord",
-  "tokenBucket takeBucket consumedOfBucket",
-  "answerStanding peekState",
-].map(namesIn);
-
-/** Each slot in `F` costs every call 50 instructions. So `F` grows only if a call needs a function of these files. */
-const RARE = /(changed-limits|rules|extras|refunds|leases|commands|reservations|answers)\.lua$/;
+import {
+  assign,
+  binary,
+  branch,
+  callGlobal,
+  index,
+  literal,
+  local,
+  NIL,
+  nameOf,
+  reject,
+  substitute,
+  usedIn,
+  walk,
+} from "./tree.mjs";
 
 /**
- * Returns the code of `modules`, with a variable for the function `entry`.
- * @param earlier the modules that are linked already, without their functions.
+ * Returns the statements of the second stage.
+ * @param statements those of its files, without their constants and functions.
+ * @param entry the statement that declares its entry points.
+ * @param functions the definitions of all functions, by variable.
+ * @param usage `groups` of names that are defined together, and the `rareFiles`, for which `F` has no room at first.
  */
-export function defineOnFirstUse(modules, earlier, entry) {
-  const exported = earlier
-    .flatMap(functionsOf)
-    .filter(({ module, name }) => module.outputs.includes(name));
-  const all = [...exported, ...modules.flatMap(functionsOf)];
-  const single = all.filter(({ name }) => !GROUPS.flat().includes(name));
-  const rare = single.filter(({ module }) => RARE.test(module.path));
-  const usual = single.filter((one) => !rare.includes(one));
-  const groups = [
-    ...GROUPS.map((names) => names.map((name) => all.find((one) => one.name === name))),
-    ...[...usual, ...rare].map((one) => [one]),
-  ];
-  const functions = groups.flat();
-  const elements = new Map(
-    functions.map(({ name }, index) => [name, `F[${index + 1}]--[[${name}]]`]),
+export function defineOnFirstUse(statements, entry, functions, usage) {
+  checkDeclarations(statements, functions);
+  const needed = usedIn(entry);
+  for (const variable of needed)
+    for (const used of usedIn(functions.get(variable) ?? [])) needed.add(used);
+  const all = [...functions.keys()].filter((variable) => needed.has(variable));
+  const together = usage.groups.map((names) => names.flatMap((name) => functionsNamed(name, all)));
+  const single = all.filter((variable) => !together.flat().includes(variable));
+  const rare = single.filter(({ at }) =>
+    usage.rareFiles.some((name) => at.includes(`/${name}.lua:`)),
   );
-  const visibleIn = ({ inputs, locals }) => {
-    return new Map(
-      [...elements].filter(([name]) => inputs.includes(name) || locals.includes(name)),
-    );
-  };
-  const textOf = ({ module, parameters, body }) => {
-    return replaceNames(`function(${parameters})\n${body}\nend`, visibleIn(module));
-  };
-  const definitions = groups.map((group) => ({
-    last: functions.indexOf(group.at(-1)) + 1,
-    code: group.map((one) => `${elements.get(one.name)} = ${textOf(one)}`).join("\n"),
-  }));
-  const variables = [];
-  const assignments = modules.flatMap((module) => {
-    return statementsOf(module).flatMap(([, names, value]) => {
-      variables.push(...namesIn(names));
-      return value === undefined ? [] : `${names} = ${replaceNames(value, visibleIn(module))}`;
-    });
+  const usual = single.filter((variable) => !rare.includes(variable));
+  const groups = [...together, ...[...usual, ...rare].map((variable) => [variable])];
+
+  const [table, self, number] = ["F", "_", "n"].map((name) => ({ ...entry.variables[0], name }));
+  const elements = new Map(
+    groups
+      .flat()
+      .map((variable, at) => [
+        variable,
+        { ...index(nameOf(table), literal(at + 1)), label: variable.name },
+      ]),
+  );
+
+  /** Returns a binary search for the group of function `n`. */
+  function search(part) {
+    if (part.length <= 1)
+      return part.flat().map((variable) => assign([nameOf(variable)], [functions.get(variable)]));
+    const [low, high] = [part.slice(0, part.length >> 1), part.slice(part.length >> 1)];
+    const last = elements.get(low.flat().at(-1)).key;
+    return [branch(binary(nameOf(number), "<=", last), search(low), search(high))];
+  }
+
+  const result = { type: "return", values: [index(nameOf(table), nameOf(number))] };
+  const define = { type: "function", variables: [self, number], body: [...search(groups), result] };
+  const field = { type: "field", key: literal("__index"), right: define };
+  const setUp = [
+    local([table], [{ type: "table", values: Array(all.length - rare.length).fill(NIL) }]),
+    callGlobal("setmetatable", nameOf(table), { type: "table", values: [field] }),
+  ];
+  return substitute([...statements, ...setUp, entry], elements);
+}
+
+function functionsNamed(name, all) {
+  const found = all.filter((variable) => variable.name === name);
+  if (found.length > 0) return found;
+  reject({ at: "scripts/lua/sources.mjs" }, `the second stage has no ${name}`, "Update its group");
+}
+
+/** The files have no order, so they must not act when they are loaded. */
+function checkDeclarations(statements, functions) {
+  for (const statement of statements) {
+    if (statement.type !== "local")
+      reject(
+        statement,
+        "a file of the second stage has only declarations",
+        "Use `local`, or move this into a function",
+      );
+  }
+  walk(statements, (node) => {
+    if (functions.has(node.variable))
+      reject(
+        node,
+        `${node.variable.name} is not defined yet`,
+        "Use it in a `local function` that is never assigned",
+      );
   });
-  const captured = new Set([...variables, ...modules.flatMap(({ inputs }) => inputs)]);
-  if (
-    [...captured].filter((name) => !elements.has(name) && /[a-z]/.test(name)).length >=
-    MAX_VARIABLES
-  )
-    throw new Error(`the Lua files share more than ${MAX_VARIABLES} variables`);
-  return [
-    `local ${variables.join(", ")}`,
-    `local F = { ${functions.slice(rare.length).map(() => "nil")} }`,
-    "setmetatable(F, { __index = function(_, n)",
-    search(definitions, 0, definitions.length),
-    "return F[n]\nend })",
-    ...assignments,
-    `local ${entry} = ${elements.get(entry)}`,
-  ].join("\n");
-}
-
-/** Returns the declarations of a module's variables: [line, names, value]. */
-function statementsOf(module) {
-  return withoutFunctions(module)
-    .split("\n")
-    .filter((line) => line !== "")
-    .map((line) => {
-      const found = /^local ([\w, ]+?)(?: = (.+))?$/.exec(line);
-      if (found === null)
-        throw new Error(`${module.path}: neither a function nor a variable: ${line}`);
-      return found;
-    });
-}
-
-/** Returns a binary search for the definition of function `n`. */
-function search(definitions, from, to) {
-  if (to - from === 1) return definitions[from].code;
-  const middle = (from + to) >> 1;
-  const [low, high] = [search(definitions, from, middle), search(definitions, middle, to)];
-  return `if n <= ${definitions[middle - 1].last} then\n${low}\nelse\n${high}\nend`;
 }

@@ -8,4 +8,4 @@ globals:
   struct: { any: true }
   link: { args: [{ type: string }] }
   linkOthers: { args: [] }
-  forPlainKind: { args: [{ type: string }, { type: function }] }
+  plainLimit: { args: [{ type: table }, { type: number }, { type: table }] }

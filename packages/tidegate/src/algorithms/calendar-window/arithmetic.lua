@@ -8,7 +8,6 @@ local function calendarWindow()
     width = 6,
     arity = 5,
     period = 1,
-    isPlain = true,
     -- It receives the boundaries of one window or of two adjacent ones. One of them contains now.
     create = function(capacity, start, finish, following, keepsPrevious)
       if following and now >= finish then start, finish = finish, following end

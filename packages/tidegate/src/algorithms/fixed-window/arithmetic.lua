@@ -7,7 +7,6 @@ local function fixedWindow()
     width = 2,
     arity = 3,
     period = 1,
-    isPlain = true,
     -- `grid` is 1 if a key's first request starts its window.
     create = function(capacity, window, grid)
       if not grid then grid = window end

@@ -11,7 +11,6 @@ local function slidingWindow()
   return {
     width = 3,
     arity = 2,
-    isPlain = true,
     create = function(capacity, window) return { kind = 'sw', capacity = capacity, window = window } end,
     advance = function(limit, s, at)
       local window = limit.window

@@ -43,7 +43,6 @@ local function tokenBucket()
   return {
     width = 2,
     arity = 3,
-    isPlain = true,
     create = function(capacity, period, units)
       local part, whole = 0, period
       if units then part, whole = period % units, (period - period % units) / units else units = 1 end

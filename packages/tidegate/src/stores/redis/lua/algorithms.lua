@@ -15,10 +15,8 @@
 --   find, release, extend(limit, s, at, id)   only of permits: return the units and the end of one; nil if not held
 --   mark                                  offset of the number that identifies units just taken; 0 if left out
 --   period                                1 if the first number of the state is the start of a period
---   isPlain                               whether plain-checks.lua decides it
--- The linker pastes a plain kind's `create`, `advance`, `wait`, `take`, `consumed` and `unusedFrom` into
--- plain-checks.lua. So these call no function of ours, and return from no loop. Each field of its limit is a variable
--- of the same name in `create`.
+-- plain-checks.lua lists the plain kinds. The linker inlines their `create`, `advance`, `wait`, `take`, `consumed` and
+-- `unusedFrom` there, so these follow the rules for the first stage in scripts/lua/README.md.
 
 local tokenBucket, fixedWindow, slidingWindow, calendarWindow, slidingLog, concurrency, fairShare = ...
 

@@ -6,6 +6,9 @@ local now, reply, filled, sub, list, NEVER, policyOf, states, stateOf, peekState
 -- A part takes three slots in the list: for the part at index i, list[i] is the position of its key in KEYS, and
 -- list[i + 1] its cost. The functions below receive the indexes of the first and the last part of a command.
 
+-- For `hasCosts` of answerStanding().
+local AT_THEIR_COSTS = true
+
 local function push(number)
   filled = filled + 1
   reply[filled] = number
@@ -76,4 +79,4 @@ local function answerHeld(first, last, permit)
   return true
 end
 
-return push, answerStanding, repeatAnswer, answerHeld
+return push, answerStanding, repeatAnswer, answerHeld, AT_THEIR_COSTS

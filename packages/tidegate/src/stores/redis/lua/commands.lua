@@ -5,10 +5,12 @@ local now, max, min, call, given, list, nextKey, nextCommand, policyOf, readPoli
   FIRST_POLICY, grantOf, holdOf, changeHold, heldOf, reply, NEVER, blockedFor, block, positionTaken, ledgerOf, states,
   stateOf, writeState, peekState, peek, takeFrom, giveBack, commons, readCommon, writeCommons, readRecord,
   partText, writeRecord, changeRecord, filled, push, answerStanding, repeatAnswer, take, takeShare, takeOrCharge,
-  settle, extend, addLevels, pushLevels, values = ...
+  settle, extend, addLevels, pushLevels, values, AT_THEIR_COSTS = ...
 
 -- Longest life of a record: one day, in microseconds.
 local RECORD_US = 86400000000
+-- For `withChoice` of pushReplyPrefix().
+local WITH_CHOICE = true
 
 -- Appends the reply prefix for an answer, if it needs one; see main.lua.
 local function pushReplyPrefix(state, held, withChoice)
@@ -98,11 +100,11 @@ local function blockKey(i, _, us)
 end
 
 local function peekKey(i)
-  answerStanding(0, i, i, true)
+  answerStanding(0, i, i, AT_THEIR_COSTS)
 end
 
 local function readUsage(i)
-  pushReplyPrefix(peekState(list[i]), 0, true)
+  pushReplyPrefix(peekState(list[i]), 0, WITH_CHOICE)
   answerStanding(1, i, i)
   push(0)
   local count = filled

@@ -5,6 +5,8 @@ local max, min, now, reply, filled, NEVER, blockedFor, choose, positionOf, posit
 
 -- Flags of the answer for a part. stores/part-answer.ts documents its numbers.
 local TAKEN, DETAILS, HAS_PERMIT, HAS_HOLD = 1, 2, 4, 8
+-- For `storesChoice` of charge().
+local STORE_CHOICE = true
 
 -- Advances a key to now. Returns the longest wait of its block and its hard limits, and the waits above 0 by limit; nil
 -- if there are none.
@@ -133,4 +135,5 @@ local function append(state, flags, wait, waits, units, refunds, blockedUs)
   return held > 0
 end
 
-return TAKEN, DETAILS, HAS_PERMIT, HAS_HOLD, peek, takeFrom, charge, giveBack, keepRefunds, onPermit, append
+return TAKEN, DETAILS, HAS_PERMIT, HAS_HOLD, peek, takeFrom, charge, giveBack, keepRefunds, onPermit, append,
+  STORE_CHOICE

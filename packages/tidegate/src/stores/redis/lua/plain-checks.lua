@@ -3,15 +3,22 @@
 
 local pack, unpackNumbers, find, LARGEST, NEVER, now, given, list, values, reply, filled, write, HOLD_SIZE,
   FIRST_POLICY, readLeaseRequest, otherHolds, grantOf, holdOf, readHolds, withHold, partText, writeRecord, TAKEN,
-  HAS_HOLD = ...
+  HAS_HOLD, tokenBucket, slidingWindow, fixedWindow, calendarWindow = ...
 
--- Brings the limits of the policy at given[from] to now, and takes the cost from each that allows it, if `isTaking`.
--- Appends their numbers to the reply, in the form for checks if `isCheck`. Returns the new value; whether all limits
--- allow; and the instants from which the key is as if unused, before and after. The new value is nil if the old one has
--- a block, another choice or other limits, or if it is malformed. With `isLease`, the reply has the form for leases,
--- and the new value no ledger. Also returns the units that were left (for a lease), the position of the old ledger,
--- and the start of the newest period (with `isHeld`).
-local function decideKey(from, value, cost, isTaking, isCheck, isLease, isHeld)
+-- The forms of a limit's numbers in the reply, see main.lua.
+local CHECK, LEASE, PART = 'check', 'lease', 'part'
+
+-- Brings the limits of the policy at given[from] to now, and appends their numbers to the reply. The linker turns the
+-- fields of `mode` into variables, so the table costs nothing:
+--   form      of the numbers. With LEASE, the new value has no ledger
+--   isTaking  whether to take the cost from each limit that allows it
+--   isHeld    whether the units belong to a reservation
+-- Returns the new value; whether all limits allow; and the instants from which the key is as if unused, before and
+-- after. The new value is nil if the old one has a block, another choice or other limits, or if it is malformed. Also
+-- returns the units that were left (for a lease), the position of the old ledger, and the start of the newest period
+-- (with `isHeld`).
+local function decideKey(from, value, cost, mode)
+  local isCheck, isLease, isTaking, isHeld = mode.form == CHECK, mode.form == LEASE, mode.isTaking, mode.isHeld
   -- Each limit has several values, so a single one at the end is "watch".
   local new, at, last = given[from + 1], from + 2, from + given[from] - 1
   local size, offset, isAllowed, old, later = value and #value, #new + 1, true, 0, now
@@ -20,54 +27,56 @@ local function decideKey(from, value, cost, isTaking, isCheck, isLease, isHeld)
   if isHeld then since = 0 end
   if value and find(value, new, 1, true) ~= 1 then new = nil end
   while new do
-    forPlainKind(given[at], function(kind)
-      local limit = kind.create(unpack(given, at + 1))
-      local s = { 0, 0, 0, 0, 0, 0 }
-      if value then
-        if size < offset + (8 * kind.width - 1) then new = nil return end
-        s = { unpackNumbers('<' .. kind.format, value, offset) }
-        offset = offset + 8 * kind.width
-        if not (s[1] >= 0 and s[1] < LARGEST and s[2] >= 0 and s[2] < LARGEST) then new = nil return end
-        if kind.width > 2 and not (s[3] >= 0 and s[3] < LARGEST) then new = nil return end
-        if kind.width == 6 and not (s[4] >= 0 and s[4] < LARGEST and s[5] >= 0 and s[5] < LARGEST and s[6] >= 0
-          and s[6] < LARGEST) then new = nil return end
-        local ends = kind.unusedFrom(limit, s, 1)
-        if ends > old then old = ends end
-      end
-      kind.advance(limit, s, 1)
-      if kind.period == 1 and isHeld and s[1] > since then since = s[1] end
-      if isLease and not isTaking then
-        local used = kind.consumed(limit, s, 1)
-        if limit.capacity - used < room then room = limit.capacity - used end
-      end
-      local us = kind.wait(limit, s, 1, cost)
-      if us > 0 then isAllowed = false elseif isTaking then
-        kind.take(limit, s, 1, cost)
-      end
+    -- The linker repeats the rest of this loop for each kind. The most frequent one comes first.
+    local kind, limit = plainLimit(given, at, {
+      tb = tokenBucket, lb = tokenBucket, sw = slidingWindow, fw = fixedWindow, cw = calendarWindow,
+    })
+    local format = string.rep('d', kind.width)
+    local s = { 0, 0, 0, 0, 0, 0 }
+    if value then
+      if size < offset + (8 * kind.width - 1) then new = nil break end
+      s[1], s[2], s[3], s[4], s[5], s[6] = unpackNumbers('<' .. format, value, offset)
+      offset = offset + 8 * kind.width
+      if not (s[1] >= 0 and s[1] < LARGEST and s[2] >= 0 and s[2] < LARGEST) then new = nil break end
+      if kind.width > 2 and not (s[3] >= 0 and s[3] < LARGEST) then new = nil break end
+      if kind.width == 6 and not (s[4] >= 0 and s[4] < LARGEST and s[5] >= 0 and s[5] < LARGEST and s[6] >= 0
+        and s[6] < LARGEST) then new = nil break end
       local ends = kind.unusedFrom(limit, s, 1)
-      if ends > later then later = ends end
-      filled, at = filled + 1, at + (1 + kind.arity)
-      if isCheck then reply[filled] = 2 * (s[1] - now) end
-      if not isCheck then reply[filled] = isLease and s[1] - now or s[1] end
-      if not (isCheck and limit.part == 0) then
-        reply[filled + 1], filled = s[2], filled + (kind.width - 1)
-        if kind.width == 3 then reply[filled] = s[3] end
-        if kind.width == 6 then
-          -- To leave out three zeros saves 2,000 instructions.
-          if isCheck and s[4] == 0 and s[5] == 0 then
-            filled = filled - 3
-            reply[filled] = -s[3]
-          else
-            reply[filled - 3], reply[filled - 2], reply[filled - 1], reply[filled] = s[3], s[4], s[5], s[6]
-          end
+      if ends > old then old = ends end
+    end
+    kind.advance(limit, s, 1)
+    if kind.period == 1 and isHeld and s[1] > since then since = s[1] end
+    if isLease and not isTaking then
+      local used = kind.consumed(limit, s, 1)
+      if limit.capacity - used < room then room = limit.capacity - used end
+    end
+    local us = kind.wait(limit, s, 1, cost)
+    if us > 0 then isAllowed = false elseif isTaking then
+      kind.take(limit, s, 1, cost)
+    end
+    local ends = kind.unusedFrom(limit, s, 1)
+    if ends > later then later = ends end
+    filled, at = filled + 1, at + (1 + kind.arity)
+    if isCheck then reply[filled] = 2 * (s[1] - now) end
+    if not isCheck then reply[filled] = isLease and s[1] - now or s[1] end
+    if not (isCheck and limit.part == 0) then
+      reply[filled + 1], filled = s[2], filled + (kind.width - 1)
+      if kind.width == 3 then reply[filled] = s[3] end
+      if kind.width == 6 then
+        -- To leave out three zeros saves 2,000 instructions.
+        if isCheck and s[4] == 0 and s[5] == 0 then
+          filled = filled - 3
+          reply[filled] = -s[3]
+        else
+          reply[filled - 3], reply[filled - 2], reply[filled - 1], reply[filled] = s[3], s[4], s[5], s[6]
         end
       end
-      -- Each pack copies and hashes the whole value. To keep two numbers for the next one saves 2,000 instructions.
-      if kept1 then new, kept1 = pack('<c0dd' .. kind.format, new, kept1, kept2, unpack(s)), nil
-      elseif kind.width == 2 and at < last then kept1, kept2 = s[1], s[2]
-      else new = pack('<c0' .. kind.format, new, unpack(s)) end
-      if at >= last then return end
-    end)
+    end
+    -- Each pack copies and hashes the whole value. To keep two numbers for the next one saves 2,000 instructions.
+    if kept1 then new, kept1 = pack('<c0dd' .. format, new, kept1, kept2, unpack(s, 1, kind.width)), nil
+    elseif kind.width == 2 and at < last then kept1, kept2 = s[1], s[2]
+    else new = pack('<c0' .. format, new, unpack(s, 1, kind.width)) end
+    if at >= last then break end
   end
   if not isLease and value and size >= offset and new then
     -- A ledger stays as it is. It begins with its end, see ledger.lua.
@@ -87,7 +96,7 @@ local function checkKey(from, position, costs)
   local value, isTaking, begin, before, unused = stored, cost > 0, filled, nil, nil
   while true do
     local start = filled
-    local new, isAllowed, old, later, _, offset = decideKey(from, value, cost, isTaking, true, false, false)
+    local new, isAllowed, old, later, _, offset = decideKey(from, value, cost, { form = CHECK, isTaking = isTaking })
     -- Holds follow the first 24 bytes of a ledger.
     if not new or value and #value >= offset + 24
       and (not isAllowed or cost < 0 or given[from + given[from] - 1] == 'watch') then
@@ -115,7 +124,7 @@ local function leaseKey(from, position, text)
   local value, start = values[position], filled
   local request = readLeaseRequest(text)
   filled, reply[start + 1], reply[start + 2] = start + 2, 0, 0
-  local new, _, before, unused, room, offset = decideKey(from, value, 0, false, false, true, false)
+  local new, _, before, unused, room, offset = decideKey(from, value, 0, { form = LEASE, isTaking = false })
   local ends, resetAt, first, last = readHolds(value, offset)
   if not (new and ends) then filled = start return false end
   if ends > before then before = ends end
@@ -124,7 +133,7 @@ local function leaseKey(from, position, text)
   local granted = grantOf(room, request, demand)
   if granted > 0 then
     filled = start + 2
-    local taken, isAllowed, _, later = decideKey(from, value, granted, true, false, true, false)
+    local taken, isAllowed, _, later = decideKey(from, value, granted, { form = LEASE, isTaking = true })
     if not isAllowed then filled = start return false end
     new, unused, reply[start + 1] = taken, later, 2 * granted
   end
@@ -149,7 +158,8 @@ local function takeParts(first, last, starts, number)
     filled = filled + 1
     reply[filled] = 1
     local from, value, cost, flags = starts[list[i]], values[list[i]], list[i + 1], filled
-    local new, isAllowed, old, later, _, offset, since = decideKey(from, value, cost, true, false, false, number)
+    local new, isAllowed, old, later, _, offset, since =
+      decideKey(from, value, cost, { form = PART, isTaking = true, isHeld = number })
     if number and new and isAllowed then
       local ends, resetAt, begin, finish = readHolds(value, offset)
       if not ends then filled = start break end

@@ -4,6 +4,9 @@ local now, list, kindOf, absentOf, layoutOf, carryReceipt, policyOf, states, sta
   charge, giveBack, keepRefunds, onPermit, readRecord, changeRecord, readPart, receiptOf, answerStanding, HAS_HOLD,
   changeHold, unpackNumbers, values = ...
 
+-- For `isExtended` of eachReserved().
+local EXTEND_HOLDS = true
+
 -- Calls work(index of the same part in the command, number, instant, ttl, rules, cost, flags, position of the answer)
 -- for the parts that an open record took. Their holds end, or with `isExtended` move to the new end of the record.
 -- Returns its letter and its ttl; nil if it took nothing or was undone.
@@ -117,7 +120,7 @@ local function extend(first, last, permit, hasOnlyPermits)
     if flags % (2 * HAS_PERMIT) >= HAS_PERMIT and policyOf[list[i]].hasPermits and not held[i] then isLost = true end
   end
   for i = first, last, 3 do
-    local status, ttlUs = eachReserved(list[i + 2], first, last, extendPart, true)
+    local status, ttlUs = eachReserved(list[i + 2], first, last, extendPart, EXTEND_HOLDS)
     if status then isFound = true end
     if status == 'S' then isLost = true elseif status then changeRecord(list[i + 2], 'A', now + ttlUs) end
   end

@@ -33,6 +33,9 @@ local function readUnusual(state)
   return state.s
 end
 
+-- For `isPeek` of readState().
+local TO_PEEK, TO_CHANGE = true, false
+
 -- Reads the state of a key. A missing or foreign value counts as never used.
 local function readState(position, isPeek)
   local policy, key, value = policyOf[position], KEYS[position], values[position]
@@ -67,7 +70,7 @@ end
 
 -- Returns the state of a key, to change it. It is read on first use: a repeated request may need none.
 local function stateOf(position)
-  local state = states[position] or readState(position, false)
+  local state = states[position] or readState(position, TO_CHANGE)
   states[position] = state
   return state
 end
@@ -75,7 +78,7 @@ end
 -- Returns the state of a key for a peek. It may be advanced: either it is never written, or an earlier command has
 -- changed it at this instant.
 local function peekState(position)
-  local state = states[position] or peeked[position] or readState(position, true)
+  local state = states[position] or peeked[position] or readState(position, TO_PEEK)
   -- A log or permits would skip their ended entries twice.
   if not state.policy.hasEntries then peeked[position] = state end
   return state

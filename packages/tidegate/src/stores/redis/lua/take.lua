@@ -3,7 +3,7 @@
 local now, reply, filled, pack, find, ceil, max, min, list, values, write, NEVER, readNumbers, blockedFor, block,
   policyOf, states, peeked, stateOf, TAKEN, HAS_PERMIT, peek, takeFrom, charge, keepRefunds, append, commons, publish,
   partText, writeRecord, push, answerStanding, repeatAnswer, answerHeld, yieldFor, recordWaiter, HAS_HOLD, changeHold,
-  latestStart = ...
+  latestStart, AT_THEIR_COSTS, STORE_CHOICE = ...
 
 -- Longest life of the record of a denial, in microseconds. Twin of decision.ts, which says why.
 local DENIAL_US = 10000000
@@ -130,12 +130,12 @@ local function takeOrCharge(first, last)
   local longest, delays = take(first, last)
   for i = first, delays and last or 0, 3 do
     local isLeft = longest > 0 or delays[i] and delays[i].wait > 0
-    if isLeft and list[i + 1] > 0 then charge(stateOf(list[i]), list[i + 1], true) end
+    if isLeft and list[i + 1] > 0 then charge(stateOf(list[i]), list[i + 1], STORE_CHOICE) end
   end
   if longest == 0 then return end
   for n = start + 1, filled do reply[n] = nil end
   filled = start
-  answerStanding(0, first, last, true)
+  answerStanding(0, first, last, AT_THEIR_COSTS)
 end
 
 return take, takeShare, takeOrCharge

@@ -1,0 +1,178 @@
+// Reads Lua 5.1 with luaparse, and returns the tree of tree.mjs, in which each name is resolved to its variable.
+
+import luaparse from "luaparse";
+import { assign, binary, branch, index, literal, local, reject } from "./tree.mjs";
+
+/** Functions that exist only for the linker. */
+export const DIRECTIVES = ["link", "linkOthers", "plainLimit"];
+export const GLOBALS = [
+  ..."ARGV KEYS bit cjson cmsgpack math redis string struct table".split(" "),
+  ..."assert error getmetatable ipairs next pairs pcall rawequal rawget rawset".split(" "),
+  ..."select setmetatable tonumber tostring type unpack xpcall".split(" "),
+  ...DIRECTIVES,
+];
+const OPTIONS = { luaVersion: "5.1", locations: true, ranges: true };
+
+/** Returns the statements of a file. */
+export function parse(path, text) {
+  // Lua's strings are bytes.
+  const source = Buffer.from(text).toString("latin1");
+  let chunk;
+  try {
+    chunk = luaparse.parse(source, OPTIONS);
+  } catch (error) {
+    if (error.line === undefined) throw error;
+    reject({ at: `${path}:${error.line}` }, error.message, "Write Lua 5.1, as Redis runs it");
+  }
+  return new Reader(path, source, chunk.comments).block(chunk.body);
+}
+
+/** Has a method for each type of luaparse's nodes. */
+class Reader {
+  scope = new Map();
+
+  constructor(path, source, comments) {
+    this.path = path;
+    this.source = source;
+    this.commentEnds = new Map(comments.map(({ range }) => range));
+  }
+
+  at = (node) => `${this.path}:${node.loc.start.line}`;
+  read = (node) => ({ ...this[node.type](node), at: this.at(node) });
+  block = (statements) => this.scoped([], statements).body;
+
+  declare = (node) => {
+    const variable = { name: node.name, at: this.at(node) };
+    this.scope.set(node.name, variable);
+    return variable;
+  };
+
+  scoped(names, statements, hiddenName) {
+    const outer = this.scope;
+    this.scope = new Map(outer);
+    const variables = names.map(this.declare);
+    this.scope.delete(hiddenName);
+    const body = statements.map(this.read);
+    this.scope = outer;
+    return { variables, body };
+  }
+
+  /** luaparse drops the parentheses of `(f())`. So look for a ")" after the list that does not end its `call`. */
+  list(nodes, call) {
+    const values = nodes.map(this.read);
+    if (!["call", "vararg"].includes(values.at(-1)?.type)) return values;
+    let next = nodes.at(-1).range[1];
+    while (this.commentEnds.has(next) || this.source[next]?.trim() === "")
+      next = this.commentEnds.get(next) ?? next + 1;
+    values.at(-1).isOpen = this.source[next] !== ")" || next + 1 === call?.range[1];
+    return values;
+  }
+
+  target = (node) => {
+    const target = this.read(node);
+    const { type, name } = target.base ?? target;
+    if (type === "global")
+      reject(target, `this changes the global ${name}`, "Use a local variable");
+    return target;
+  };
+
+  Identifier(node) {
+    const { name } = node;
+    if (this.scope.has(name)) return { type: "name", variable: this.scope.get(name) };
+    if (GLOBALS.includes(name)) return { type: "global", name };
+    const remedy = "Declare it with `local`, or add it to the inputs of the file";
+    reject({ at: this.at(node) }, `${name} is an unknown global`, remedy);
+  }
+
+  NilLiteral = ({ value }) => literal(value);
+  BooleanLiteral = this.NilLiteral;
+  NumericLiteral = this.NilLiteral;
+  VarargLiteral = () => ({ type: "vararg" });
+  UnaryExpression = ({ operator, argument }) => ({
+    type: "unary",
+    operator,
+    right: this.read(argument),
+  });
+  BinaryExpression = (node) => binary(this.read(node.left), node.operator, this.read(node.right));
+  LogicalExpression = this.BinaryExpression;
+  IndexExpression = (node) => index(this.read(node.base), this.read(node.index));
+  MemberExpression = (node) => index(this.read(node.base), literal(node.identifier.name));
+  TableCallExpression = (node) => this.CallExpression({ ...node, arguments: [node.arguments] });
+  StringCallExpression = (node) => this.CallExpression({ ...node, arguments: [node.argument] });
+
+  /** Each string is decoded alone, because luaparse would take a decoded 'end' for the keyword. */
+  StringLiteral({ raw }) {
+    // Lua reads each kind of line break as "\n".
+    const code = `_ = ${raw.replaceAll(/\r\n?|\n\r?/g, "\n")}`;
+    const { body } = luaparse.parse(code, { ...OPTIONS, encodingMode: "pseudo-latin1" });
+    return literal(body[0].init[0].value);
+  }
+
+  CallExpression(node) {
+    const method = node.base.indexer === ":" ? node.base.identifier.name : undefined;
+    const base = this.read(method ? node.base.base : node.base);
+    return { type: "call", base, method, values: this.list(node.arguments, node) };
+  }
+
+  TableKey = ({ key, value }) => ({ type: "field", key: this.read(key), right: this.read(value) });
+  TableKeyString = ({ key, value }) => ({
+    type: "field",
+    key: literal(key.name),
+    right: this.read(value),
+  });
+  TableConstructorExpression = ({ fields }) => ({
+    type: "table",
+    values: this.list(fields.map((field) => (field.key ? field : field.value))),
+  });
+
+  FunctionDeclaration({ identifier, isLocal, parameters, body, loc }) {
+    const variable = isLocal && this.declare(identifier);
+    const names = parameters.filter(({ type }) => type === "Identifier");
+    const hasVarargs = names.length < parameters.length;
+    if (identifier?.indexer === ":") names.unshift({ name: "self", loc });
+    // With `...`, Lua 5.1 declares a variable `arg`, which hides any other.
+    const scoped = this.scoped(names, body, hasVarargs && "arg");
+    const definition = { type: "function", hasVarargs, ...scoped, at: this.at({ loc }) };
+    if (isLocal) return local([variable], [definition]);
+    return identifier ? assign([this.target(identifier)], [definition]) : definition;
+  }
+
+  LocalStatement({ variables, init }) {
+    const values = this.list(init);
+    return local(variables.map(this.declare), values);
+  }
+
+  AssignmentStatement = (node) => assign(node.variables.map(this.target), this.list(node.init));
+  CallStatement = ({ expression }) => ({ type: "run", values: [this.read(expression)] });
+  ReturnStatement = (node) => ({ type: "return", values: this.list(node.arguments) });
+  BreakStatement = () => ({ type: "break" });
+  DoStatement = ({ body }) => ({ type: "do", body: this.block(body) });
+  WhileStatement = ({ condition, body }) => ({
+    type: "while",
+    test: this.read(condition),
+    body: this.block(body),
+  });
+
+  IfStatement({ clauses: [{ condition, body }, ...clauses] }) {
+    const [next] = clauses;
+    const rest = next?.condition ? [{ ...next, type: "IfStatement", clauses }] : next?.body;
+    return branch(this.read(condition), this.block(body), this.block(rest ?? []));
+  }
+
+  /** `until` becomes the last statement of the body, because it can use the body's variables. */
+  RepeatStatement = (node) => ({
+    type: "repeat",
+    body: this.block([...node.body, { ...node, type: "Until" }]),
+  });
+  Until = ({ condition }) => ({ type: "until", values: [this.read(condition)] });
+
+  ForNumericStatement({ variable, start, end, step, body }) {
+    const values = [start, end, step].filter(Boolean).map(this.read);
+    return { type: "for", operator: "=", values, ...this.scoped([variable], body) };
+  }
+
+  ForGenericStatement({ variables, iterators, body }) {
+    const values = this.list(iterators);
+    return { type: "for", operator: "in", values, ...this.scoped(variables, body) };
+  }
+}
