@@ -1,0 +1,162 @@
+// Redis returns the same for a Lua program as written, and as the linker rewrites it for either stage.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { fc } from "tidegate-test-support/fast-check";
+import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { sized } from "tidegate-test-support/size";
+
+const { link } = await import(new URL("../../../scripts/lua/link.mjs", import.meta.url).href);
+
+/** Declarations at the top level of a file, and the statements that use them. */
+type Program = readonly [declarations: string, statements: string];
+
+const PROGRAMS: Record<string, Program> = {
+  "comments and semicolons": [
+    "local function f(--[[ a, ]] x) if x then return 1 -- it fits\n end; --[==[\nreturn 3 ]] ]==] return 2; end;",
+    "local a = f(KEYS); local b = f(\n); return a, b",
+  ],
+  "strings with code": [
+    String.raw`local function f(x) if x then return 'end', "x -- f(x)", '\0001\'\\\x41é', ')' end end`,
+    "local a, b, c, d = f(1) return a, b, c, d, [[\r\n  return x\r\n]], 'a\\\nb', #{ '}', type '=' }",
+  ],
+  "hidden and captured names": [
+    "local n = #KEYS local function f(a, b) local x = a .. n do local a = b .. x x = a end return x, type(a) end",
+    "local n, a, b, type = n + 1, n + 2, n + 3, n + 4 local x, x2 = f(b, a) local x = f(x, n) return x, x2, type",
+  ],
+  "assigned parameters": [
+    "local function f(x, y) x = x or y y = 0 return x end",
+    "local a, b = KEYS[1], #KEYS + 5 local c = f(a, b) return a, b, c",
+  ],
+  "an argument that the function changes": [
+    "local n = 1 local function g() n = n + 1 end local function f(x) local y = x g() return y + n end",
+    "local a = f(n) return a, n",
+  ],
+  "arguments with effects, also unused and surplus ones": [
+    "local t, pop = { 1, 2, 3, 4, 5, 6 }, table.remove local function f(a, _, c) return c .. a .. a, pop(t) end",
+    "local a = f(pop(t), pop(t), pop(t), pop(t)) return a, #t",
+  ],
+  "precedence and numbers": [
+    "local N, Z = -2, 0 local function f(x) return x * 3, x ^ 2, -x, 1 - (x - 1) end",
+    "local a, b, c, d = f(N - 1) return a, b, c, d, (2 ^ 3) ^ 2, 2 ^ N, N % 3, 1 / -Z, 1 / Z, 0x10, 1e21, 1 .. 2",
+  ],
+  "too many and too few results": [
+    "local function f(x) if x == 1 then return elseif x == 2 then return unpack({ 7, 8, 9 }) end end",
+    "local s = '' for i = 1, 3 do local _, b = f(i) s = s .. tostring(b) end local c, d = (f(2)) return s, c, d",
+  ],
+  "parentheses that keep one value": [
+    "local t = { 1, 2 } local function f(_, b) return b end",
+    "local a = f((unpack(t) --[[ ( ]] )) local b = f(unpack(t) --[[)]]) return a, b, #{ (unpack(t)) }, 1 and unpack(t)",
+  ],
+  "keys and methods named like a parameter": [
+    "local function f(len) return { len = len, [len] = len:len(), ['end'] = 1 } end",
+    "local t = f('ab'); ('x'):len() return t.len, t.ab, t['end']",
+  ],
+  "tables that are shared, or have unknown keys": [
+    "local function f(s, at) s[at+1] = s[at] end",
+    `local a = { 1 } local b = { 2 } local c = { 3, [1] = 4 } local d = { a } f(a, 1) f(b, #KEYS + 1) f(c, 1)
+     local e = { 5 } f(e, 1) return d[1][2], b[2], c[2], unpack(e, 1, 3)`,
+  ],
+  "loops around a call and in a function": [
+    "local function f(x) while true do x = x + 1 if true then break end x = 0 end if x > 2 then return x end end",
+    "local n = 0 repeat local old = n local a = f(n) n = n + 1 until a and old > 3 return n",
+  ],
+};
+
+const SECOND_STAGE: Record<string, Program> = {
+  "varargs and recursion": [
+    "local function f(n, ...) if n == 0 then return select('#', ...), (...) end return f(n - 1, n, ...) end",
+    "local function g(n) for i = 1, n do return i + g(n - 1) end return 0 end return g(3), f(3)",
+  ],
+  "closures, methods and assigned functions": [
+    "local F, n = {}, 1 local function f() return 1 end",
+    `local a = 1 local b = a function F:add() a = a + n return self == F end function f() return 2 end
+     return F:add(), a, b, f()`,
+  ],
+};
+
+const PLAIN_LIMIT = `local function plainLimit(given, at, kinds)
+  local kind = kinds[given[at]]()
+  return kind, (kind.create(unpack(given, at + 1, at + kind.arity)))
+end`;
+const KINDS = `
+  local function one() return { arity = 2, create = function(a, b) return { b = b or a } end, add = 1 } end
+  local function two() return { arity = 1, create = function(a) if a then return { b = -a } end end } end
+  local given, at, s = { 'x', 1, false, 'z', 2, 'y', 3, 4 }, 1, ''
+  while true do
+    local kind, limit = plainLimit(given, at, { x = one, y = one, z = two })
+    s, at = s .. limit.b + (kind.add or 0) .. tostring(limit.c), at + 1 + kind.arity
+    if at > #given then break end
+  end
+  return s`;
+
+/** Fills each gap of a template with a random text. */
+function lua(parts: TemplateStringsArray, ...gaps: fc.Arbitrary<unknown>[]) {
+  return fc.tuple(...gaps).map((texts) => String.raw(parts, ...texts));
+}
+
+/** Few names, so that they often collide. Every variable is a number. */
+function randomBlock(callee: string) {
+  const name = fc.constantFrom("a", "b", "c");
+  const place = fc.oneof(name, name, fc.constantFrom("t.a", "t[1]"));
+  const digit = fc.constantFrom("1", "2", "3");
+  const operator = fc.constantFrom("+", "-", "and", "or");
+  const sum = lua`${digit} ${operator} (${place} ${operator} ${place})`;
+  const x = fc.oneof(place, place, digit, sum, fc.constant("redis.call('INCR', 'n')"));
+  const simple = fc.oneof(
+    lua`local ${name}, ${name} = ${x}, ${x}`,
+    lua`local t = { a = ${x}, ${x} }`,
+    lua`${place}, ${place} = ${x}, ${x}`,
+    lua`local ${name}, ${name} = ${fc.constant(callee)}(${x}, ${x}, t)`,
+    lua`if ${x} > ${x} + 2 then out = out .. ${x} end`,
+  );
+  const statement = fc.oneof(
+    { arbitrary: simple, weight: 4 },
+    lua`if ${x} < ${x} then ${simple} return ${x}, ${x}, out else ${simple} end`,
+    lua`for ${name} = 1, 2 do ${simple} ${simple} end`,
+  );
+  return lua`${statement} ${statement} ${statement} ${statement} return ${x}, ${x}, out, a, b, c`;
+}
+
+const randomProgram = fc.tuple(
+  lua`local a, b, c, t, out = redis.call('DEL', 'n') * 0, 5, 6, { 7, a = 8 }, ''
+    local function swap(a, b) return b, a end
+    local function g(b, c, t) ${randomBlock("swap")} end
+    local function f(a, b) ${randomBlock("g")} end`,
+  randomBlock("f"),
+);
+
+const firstStage = (code: string): string => link({ "main.lua": code }, "main.lua").text;
+
+function secondStage([declarations, statements]: Program): string {
+  const files = {
+    "main.lua": "local run = linkOthers() return run()",
+    "other.lua": `${declarations}\nlocal function run() ${statements} end return run`,
+  };
+  return link(files, "main.lua").text;
+}
+
+test("linking keeps the meaning", { skip: withoutRedis }, async (t) => {
+  const redis = await startRedis();
+  t.after(() => redis.stop());
+  const show =
+    "local t = { ... } for i = 1, select('#', ...) do t[i] = type(t[i]) .. tostring(t[i]) end return t";
+  const run = (code: string) =>
+    redis.client.eval(`return (function(...) ${show} end)((function() ${code} end)())`, 0);
+  const assertSame = async (written: string, linked: string) =>
+    assert.deepEqual(await run(linked), await run(written));
+  const inSecondStage = (program: Program) => assertSame(program.join("\n"), secondStage(program));
+  async function inBothStages(program: Program) {
+    await assertSame(program.join("\n"), firstStage(program.join("\n")));
+    await inSecondStage(program);
+  }
+
+  for (const [name, program] of Object.entries(PROGRAMS))
+    await t.test(name, () => inBothStages(program));
+  for (const [name, program] of Object.entries(SECOND_STAGE))
+    await t.test(name, () => inSecondStage(program));
+  await t.test("plain limits", () => assertSame(PLAIN_LIMIT + KINDS, firstStage(KINDS)));
+  await t.test("random programs", () =>
+    fc.assert(fc.asyncProperty(randomProgram, inBothStages), { numRuns: sized(2_000, 50) }),
+  );
+});
