@@ -41,7 +41,7 @@ export function addCounts(limit: CompiledLimit, state: State, other: State): voi
 
 /** Permits belong to their reservations, and the numbers of a fair share to its common bucket. */
 export function isAddable({ algorithm }: CompiledLimit): boolean {
-  return algorithm !== "concurrency" && algorithm !== "adaptive" && algorithm !== "fair-share";
+  return algorithm !== "concurrency" && algorithm !== "fair-share";
 }
 
 /** Returns the entries of a sliding log, the oldest first. */

@@ -1,6 +1,5 @@
 // The list of all algorithms. The library, the service, the client and the dashboard have no other.
 
-import { ADAPTIVE, ADAPTIVE_WORDS, type AdaptiveOptions } from "./adaptive/definition.ts";
 import type { AlgorithmTraits } from "./algorithm.ts";
 import { BURST, BURST_WORDS, type BurstOptions } from "./burst/definition.ts";
 import {
@@ -42,7 +41,6 @@ export type Limit =
   | ({ readonly algorithm: "calendar-window" } & CalendarWindowOptions)
   | ({ readonly algorithm: "fair-share" } & FairShareOptions)
   | ({ readonly algorithm: "concurrency" } & ConcurrencyOptions)
-  | ({ readonly algorithm: "adaptive"; readonly unit?: undefined } & AdaptiveOptions)
   | ({ readonly algorithm: "burst" } & BurstOptions);
 
 /** Algorithms, by their names in configuration and on the wire. A burst is two token buckets. */
@@ -57,7 +55,6 @@ export const DEFINITIONS = {
   "calendar-window": CALENDAR_WINDOW,
   "fair-share": FAIR_SHARE,
   concurrency: CONCURRENCY,
-  adaptive: ADAPTIVE,
   burst: BURST,
 } satisfies Record<Limit["algorithm"], unknown>;
 
@@ -70,7 +67,6 @@ export const WORDS = {
   "calendar-window": CALENDAR_WINDOW_WORDS,
   "fair-share": FAIR_SHARE_WORDS,
   concurrency: CONCURRENCY_WORDS,
-  adaptive: ADAPTIVE_WORDS,
   burst: BURST_WORDS,
 } satisfies Record<Limit["algorithm"], unknown>;
 

@@ -1,14 +1,6 @@
 // Operations on one limit of any algorithm. They work on numbers only, without a clock or I/O.
 
 import {
-  type AdaptiveLimit,
-  advanceAdaptive,
-  followClockAdaptive,
-  limitAdaptive,
-  remainingAdaptive,
-  waitAdaptive,
-} from "./adaptive/arithmetic.ts";
-import {
   advanceCalendarWindow,
   type CalendarWindowLimit,
   giveCalendarWindow,
@@ -81,12 +73,11 @@ export type CompiledLimit =
   | LeakyBucketLimit
   | CalendarWindowLimit
   | FairShareLimit
-  | AdaptiveLimit
   | ConcurrencyLimit;
 
 /** Whether the units of a limit are permits. */
 export function isPermits({ algorithm }: { readonly algorithm: string }): boolean {
-  return algorithm === "concurrency" || algorithm === "adaptive";
+  return algorithm === "concurrency";
 }
 
 /** Whether the state has entries beside its numbers: a log, or permits. */
@@ -125,9 +116,6 @@ export function advance(limit: CompiledLimit, state: State): void {
     case "concurrency":
       advanceConcurrency(state);
       break;
-    case "adaptive":
-      advanceAdaptive(state);
-      break;
   }
 }
 
@@ -149,8 +137,6 @@ export function waitFor(limit: CompiledLimit, state: State, cost: number): numbe
       return waitSlidingLog(limit, state, cost);
     case "concurrency":
       return waitConcurrency(limit, state, cost);
-    case "adaptive":
-      return waitAdaptive(limit, state, cost);
   }
 }
 
@@ -177,9 +163,6 @@ export function take(limit: CompiledLimit, state: State, cost: number, permit = 
       break;
     case "concurrency":
       if (permit !== "") takeConcurrency(limit, state, cost, permit);
-      break;
-    case "adaptive":
-      if (permit !== "") takeConcurrency(limit, state, cost, permit, state.now);
       break;
   }
   return false;
@@ -264,19 +247,12 @@ export function consumed(limit: CompiledLimit, state: State): number {
       return countOf(state);
     case "sliding-log":
     case "concurrency":
-    case "adaptive":
       return state.numbers[state.at]!;
   }
 }
 
-/** Returns the size of a limit at `now`. That of an adaptive limit depends on the priority, which is in the cost. */
-export function sizeOf(limit: CompiledLimit, state: State, cost: number): number {
-  return limit.algorithm === "adaptive" ? limitAdaptive(limit, state, cost) : limit.limit;
-}
-
 /** Returns the units available at `now`. */
-export function remainingOf(limit: CompiledLimit, state: State, cost = 0): number {
-  if (limit.algorithm === "adaptive") return remainingAdaptive(limit, state, cost);
+export function remainingOf(limit: CompiledLimit, state: State): number {
   return Math.max(limit.limit - consumed(limit, state), 0);
 }
 
@@ -302,7 +278,6 @@ export function resetAfterUs(limit: CompiledLimit, state: State): number {
     case "sliding-log":
       return resetAfterSlidingLog(limit, state);
     case "concurrency":
-    case "adaptive":
       return resetAfterConcurrency(state);
   }
 }
@@ -314,7 +289,6 @@ export function resetAfterUs(limit: CompiledLimit, state: State): number {
 export function lasting(limit: CompiledLimit, state: State): number {
   switch (limit.algorithm) {
     case "concurrency":
-    case "adaptive":
       return 0;
     case "calendar-window":
       return lastingCalendarWindow(state);
@@ -367,10 +341,6 @@ export function followClock(limit: CompiledLimit, state: State, step: ClockStep)
       break;
     case "fair-share":
       followClockFairShare(state, us);
-      break;
-    case "adaptive":
-      followClockConcurrency(state, us);
-      followClockAdaptive(state, us);
       break;
     case "sliding-log":
       followClockSlidingLog(state, us);

@@ -38,8 +38,6 @@ export function compileLimits(
   for (const [index, limit] of limits.entries()) {
     compiled.push(...within(pathOf(field, index), () => compileLimit(limit)));
   }
-  if (compiled.filter(({ algorithm }) => algorithm === "adaptive").length > 1)
-    throw invalid({ path: pathOf(field), expected: "a list with one adaptive limit at most" });
   if (compiled.length <= MAX_LIMITS) return compiled;
   const got = `${compiled.length} of them, because a burst counts as two`;
   throw invalid({ path: pathOf(field), expected, got });

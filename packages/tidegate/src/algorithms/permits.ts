@@ -6,10 +6,6 @@ import { type Linked, LinkedList } from "./linked-list.ts";
 export interface PermitHeld {
   readonly units: number;
   readonly expiresAt: number;
-  /** When its work begins, if an adaptive limit measures that; otherwise 0. */
-  startsAt: number;
-  /** If an adaptive limit fell during its work: the end of that decrease; otherwise 0. */
-  lowest: number;
 }
 
 export interface LinkedPermit extends PermitHeld, Linked<LinkedPermit> {
@@ -32,8 +28,8 @@ export class Permits {
   }
 
   /** Adds a permit, which must not be held yet. */
-  add(id: string, units: number, expiresAt: number, startsAt = 0): void {
-    const held = { id, units, expiresAt, startsAt, lowest: 0, before: undefined, after: undefined };
+  add(id: string, units: number, expiresAt: number): void {
+    const held = { id, units, expiresAt, before: undefined, after: undefined };
     this.held.set(id, held);
     this.#link(held);
   }
@@ -78,16 +74,13 @@ export class Permits {
 
   /** Moves every expiry by `us`. */
   followClock(us: number): void {
-    for (const held of this.held.values()) {
-      held.expiresAt += us;
-      held.startsAt &&= held.startsAt + us;
-    }
+    for (const held of this.held.values()) held.expiresAt += us;
   }
 
   copy(): Permits {
     const copy = new Permits();
     for (let held = this.list.first; held !== undefined; held = held.after) {
-      copy.add(held.id, held.units, held.expiresAt, held.startsAt);
+      copy.add(held.id, held.units, held.expiresAt);
     }
     return copy;
   }

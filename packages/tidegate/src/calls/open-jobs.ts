@@ -1,6 +1,5 @@
 // The calls of schedule() that have not returned: keeps and settles their reservations, and drains them for close().
 
-import type { WorkOutcome } from "../algorithms/adaptive/arithmetic.ts";
 import { TidegateError } from "../errors.ts";
 import type { Held, Limiter, Requests, Reservation, ScheduleOptions } from "../limiter.ts";
 import type { Warning } from "../ports/telemetry.ts";
@@ -88,7 +87,7 @@ export class OpenJobs {
    * Settles a reservation, unless its work or drain() has done that. A job that never started has used nothing.
    * A failure must not hide the result of the work.
    */
-  async settle(reservation: Reservation, outcome: WorkOutcome = "other"): Promise<void> {
+  async settle(reservation: Reservation): Promise<void> {
     const kept = this.#kept.get(reservation.id);
     if (kept === undefined) return;
     this.#kept.delete(reservation.id);
@@ -96,8 +95,7 @@ export class OpenJobs {
     kept.stop();
     const isHeld = reservation.permitTtlMs > 0 || reservation.ttlMs > 0;
     const used = kept.job.hasStarted ? undefined : 0;
-    if (isOpen && isHeld)
-      await this.#calls.settle(reservation, used, { outcome }).catch(() => undefined);
+    if (isOpen && isHeld) await this.#calls.settle(reservation, used).catch(() => undefined);
   }
 
   /** Cancels the jobs that have not started, and waits for the others. Returns undefined if there are no jobs. */

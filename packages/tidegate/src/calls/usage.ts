@@ -39,8 +39,7 @@ export async function usageOfKey(asked: PartList): Promise<KeyUsage> {
     limits: fixed?.limit ? [] : inOrderOf(limits, usages),
     blocked,
     ...(blocked && Number.isFinite(until) && { blockedUntil: dateOf(until) }),
-    // An adaptive limit is always counted in memory.
-    source: readings.find(({ source }) => source !== "local")?.source ?? "local",
+    source: readings[0]?.source ?? "local",
   };
 }
 
@@ -59,26 +58,19 @@ export async function rememberedChoice(
 
 async function readKey(list: PartList): Promise<KeyReading> {
   const resolved = list.requests[0]!;
-  const { request, entry } = resolved;
+  const { request } = resolved;
   const readings = await readParts(resolved.parts);
   const asAsked = { list, readings };
   if (request.plan !== undefined || request.limits !== undefined) return asAsked;
 
-  // Adaptive limits are counted in the memory of this node, and not in the policy's store.
-  const isInStore = ({ part }: PartReading) => part.store === entry.store;
-  const remembered = await readUnderChoice(list, readings.filter(isInStore));
+  const remembered = await readUnderChoice(list, readings);
   if (remembered !== undefined) return remembered;
-  if (readings.filter(isInStore).some(isInUse)) return asAsked;
+  if (readings.some(isInUse)) return asAsked;
 
   // A plan may count only in units that the policy's own limits lack.
   list.addOtherUnits(resolved);
   const others = await readParts(list.parts.slice(readings.length));
-  // This node misses the charges and resets of other nodes, and keeps the choice of a call that the store denied. So
-  // the choice in its memory counts only if the store has none of the chosen limits.
-  const inMemory = [...readings, ...others].filter(
-    (reading) => !isInStore(reading) && isOnlyAdaptive(list, reading.chosen),
-  );
-  return (await readUnderChoice(list, [...others.filter(isInStore), ...inMemory])) ?? asAsked;
+  return (await readUnderChoice(list, others)) ?? asAsked;
 }
 
 /** Reads the key again, under the first choice whose part still has a count. */
@@ -122,9 +114,4 @@ function isInUse({ limits }: PartReading): boolean {
 
 function hasCount(reading: PartReading): boolean {
   return isInUse(reading) || reading.limits.some(({ previous }) => previous);
-}
-
-function isOnlyAdaptive({ requests }: PartList, choice: string): boolean {
-  const { plan, limits = requests[0]!.entry.plans.get(plan!)?.chosen.limits } = readChoice(choice);
-  return limits?.every(({ algorithm }) => algorithm === "adaptive") === true;
 }

@@ -1,6 +1,6 @@
 // Decision, the result of a check. A denial is a value, not an error.
 
-import { consumed, remainingOf, resetAfterUs, sizeOf, waitFor } from "../algorithms/dispatch.ts";
+import { consumed, remainingOf, resetAfterUs, waitFor } from "../algorithms/dispatch.ts";
 import { HELD_RETRY_US, takesBack } from "../algorithms/holds.ts";
 import { delayLeakyBucket } from "../algorithms/leaky-bucket/arithmetic.ts";
 import { mapLimits, type State, stateOfLimit } from "../algorithms/state.ts";
@@ -56,7 +56,7 @@ export interface Decision {
   readonly key: string;
   /** Name of that limit: the one with the longest wait or, if none denied, the fewest remaining units. */
   readonly limitName: string;
-  /** Its capacity, count or permits, in units. For an adaptive limit: the requests that it now allows in flight. */
+  /** Its capacity, count or permits, in units. */
   readonly limit: number;
   /** Units still available after this decision. */
   readonly remaining: number;
@@ -221,11 +221,8 @@ function createWhole(policy: Policy, key: string, state: State, verdict: KeyWait
   let remaining = Number.POSITIVE_INFINITY;
   let nearLimit = blockedUs > 0;
   for (let index = 0; index < limits.length; index += 1) {
-    const limit = limits[index]!;
-    const limitState = stateOfLimit(limits, state, index);
-    const left = remainingOf(limit, limitState, cost);
-    if (left <= nearRemaining[index]! * (sizeOf(limit, limitState, cost) / limit.limit))
-      nearLimit = true;
+    const left = remainingOf(limits[index]!, stateOfLimit(limits, state, index));
+    if (left <= nearRemaining[index]!) nearLimit = true;
     if (left < remaining) {
       remaining = left;
       bound = index;
@@ -239,7 +236,7 @@ function createWhole(policy: Policy, key: string, state: State, verdict: KeyWait
       return { ...createBlocked(policy.name, key, retryMs, leftMs, policy.shadow), source };
     }
     bound = Math.max(bound, 0);
-    remaining = remainingOf(limits[bound]!, stateOfLimit(limits, state, bound), cost);
+    remaining = remainingOf(limits[bound]!, stateOfLimit(limits, state, bound));
   }
   const limit = limits[bound]!;
   const boundState = stateOfLimit(limits, state, bound);
@@ -249,7 +246,7 @@ function createWhole(policy: Policy, key: string, state: State, verdict: KeyWait
     policy: policy.name,
     key,
     limitName: policy.limitNames[bound]!,
-    limit: sizeOf(limit, boundState, cost),
+    limit: limit.limit,
     remaining,
     retryAfterMs: allowed ? 0 : wait === Number.POSITIVE_INFINITY ? null : Math.ceil(wait / 1_000),
     resetAfterMs: Math.ceil(resetAfterUs(limit, boundState) / 1_000),
@@ -265,13 +262,13 @@ function createWhole(policy: Policy, key: string, state: State, verdict: KeyWait
 /**
  * Adds the numbers of every limit to the decision of a peek.
  */
-export function withLimits(decision: Decision, policy: Policy, key: State, cost = 0): Decision {
+export function withLimits(decision: Decision, policy: Policy, key: State): Decision {
   const limits = mapLimits(policy.limits, key, (limit, state): LimitStatus => {
-    const remaining = remainingOf(limit, state, cost);
+    const remaining = remainingOf(limit, state);
     const resetAfterMs = Math.ceil(resetAfterUs(limit, state) / 1_000);
     return {
       name: policy.limitNames[state.index]!,
-      limit: sizeOf(limit, state, cost),
+      limit: limit.limit,
       remaining,
       resetAfterMs,
     };

@@ -11,7 +11,7 @@ export interface LimitDescription {
   readonly algorithm: AlgorithmName;
   /** Absent if the limit has none. */
   readonly unit?: string;
-  /** Capacity, count or permits, in units. For a leaky bucket: its queue plus one. For an adaptive limit: `max`. */
+  /** Capacity, count or permits, in units. For a leaky bucket: its queue plus one. */
   readonly limit: number;
   /**
    * Length of the window, time to refill an empty bucket, or ttl of a permit, in milliseconds, rounded up. For a

@@ -1,12 +1,10 @@
 // The usage of a key: its spent and its held units, by limit.
 
-import { HIGH } from "../algorithms/adaptive/arithmetic.ts";
 import {
   consumed,
   isPermits,
   remainingOf,
   resetAfterUs,
-  sizeOf,
   windowEnd,
 } from "../algorithms/dispatch.ts";
 import { heldOf, type KeyHold, startOf, takesBack } from "../algorithms/holds.ts";
@@ -55,8 +53,6 @@ export function usageOf(
     const taken = consumed(limit, state);
     const start = startOf(limit, state);
     const onHold = takesBack(limit) ? Math.min(heldOf(holds, key.now, start), taken) : 0;
-    // The state of an adaptive limit weighs its permits of high priority.
-    const permits = (taken % HIGH) + Math.floor(taken / HIGH);
     const used = isPermits(limit) ? 0 : taken - onHold;
     const waitUs = waits[state.index]!;
     const isUsedUp = used >= limit.limit && waitUs > 0 && Number.isFinite(waitUs);
@@ -65,9 +61,9 @@ export function usageOf(
     return {
       name: limitNames[state.index]!,
       ...(unit && { unit }),
-      limit: sizeOf(limit, state, 0),
+      limit: limit.limit,
       used,
-      held: isPermits(limit) ? permits : onHold,
+      held: isPermits(limit) ? taken : onHold,
       remaining: remainingOf(limit, state),
       ...(isUsedUp && { availableAt: dateOf(key.now + waitUs) }),
       ...(used > 0 && { resetAt: dateOf(key.now + resetAfterUs(limit, state)) }),

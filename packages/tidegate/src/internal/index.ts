@@ -1,9 +1,7 @@
 // The entry point "tidegate/internal": the parts of the library that Tidegate's other packages use. It is no public
 // API, and may change in any release.
 
-export type { Adaptation } from "../algorithms/adaptive/arithmetic.ts";
 export type { CompiledLimit } from "../algorithms/dispatch.ts";
-export { validateSettleOptions } from "../calls/adapting.ts";
 export { abortable } from "../calls/call-context.ts";
 export { type Joinable, joinableOf } from "../calls/joinable.ts";
 export type { PolicyEditor, PolicyEntries } from "../calls/policy-entries.ts";
@@ -38,7 +36,6 @@ export {
   validateCost,
   validateId,
   validateKey,
-  validatePriority,
   validateRequest,
   validateRequests,
   withoutId,

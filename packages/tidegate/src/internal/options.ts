@@ -1,7 +1,6 @@
 // The entry point "tidegate/internal/options": the checks of the library, for programs that read options from
 // elsewhere, such as a file. Errors name the path of the option, its value and the remedy.
 
-export { OUTCOMES } from "../algorithms/adaptive/outcomes.ts";
 export type { AlgorithmTraits } from "../algorithms/algorithm.ts";
 export { hasTrait } from "../algorithms/algorithms.ts";
 export { compileLimits, MAX_LIMITS, validateLimit } from "../algorithms/limits.ts";

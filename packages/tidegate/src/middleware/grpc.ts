@@ -7,7 +7,6 @@ import {
   type ServerInterceptor,
   status,
 } from "@grpc/grpc-js";
-import { outcomeOfError } from "../algorithms/adaptive/outcomes.ts";
 import type { Decision } from "../decisions/decision.ts";
 import { optionError } from "../options/options.ts";
 import { sharedByCopies } from "../platform/shared-by-copies.ts";
@@ -81,21 +80,11 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
       HEADER_OPTIONS,
     ),
   );
-  return ({ path, requestStream, responseStream }, transport) => {
+  return ({ path }, transport) => {
     const decide = guardOf(path);
     if (decide === undefined) return new ServerInterceptingCall(transport);
     const exchange = new ManualExchange<CallOutcome>();
     let call: GrpcCall | undefined;
-    let received: (() => void) | undefined;
-    // The handler reads the messages, so they arrive after the decision. A stream in both directions may never end.
-    exchange.onceReceived = (listener) => {
-      received = listener;
-      return !(requestStream && responseStream);
-    };
-    const onReceiveHalfClose = (next: () => void) => {
-      received?.();
-      next();
-    };
     const onReceiveMetadata = async (metadata: Metadata, next: (metadata: Metadata) => void) => {
       call = calls.get(metadata) ?? { path, metadata, peer: transport.getPeer() };
       calls.set(metadata, call);
@@ -108,23 +97,14 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
         intercepted.sendStatus({ ...answer, metadata: trailers });
       }
     };
-    // The caller chooses its deadline, so a call that exceeds it counts only by its latency.
     const onCancel = () => exchange.end({ sent: false, code: status.CANCELLED });
     const intercepted = new ServerInterceptingCall(transport, {
-      start: (next) => next({ onReceiveMetadata, onReceiveHalfClose, onCancel }),
-      sendMessage(message, next) {
-        exchange.answered?.();
-        next(message);
-      },
+      start: (next) => next({ onReceiveMetadata, onCancel }),
       sendStatus(result, next) {
         const metadata = result.metadata?.clone() ?? new Metadata();
         for (const [name, value] of Object.entries(headersOf(call ?? {})))
           metadata.set(name, value);
-        const { code, details } = result;
-        exchange.end(
-          { sent: true, code },
-          code === status.OK ? "success" : outcomeOfError({ code, details }),
-        );
+        exchange.end({ sent: true, code: result.code });
         next({ ...result, metadata });
       },
     });

@@ -1,7 +1,6 @@
 // "tidegate/hono": a middleware for Hono, on any runtime.
 
 import type { Context, MiddlewareHandler, Next } from "hono";
-import { outcomeOfError } from "../algorithms/adaptive/outcomes.ts";
 import type { Decision } from "../decisions/decision.ts";
 import { sharedByCopies } from "../platform/shared-by-copies.ts";
 import { type Framework, Guard, headersOf } from "./core/guard.ts";
@@ -82,7 +81,7 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
       c.res = undefined;
       c.res = response;
     } catch (error) {
-      exchange.end({ status: 500, sent: true }, outcomeOfError(error));
+      exchange.end({ status: 500, sent: true });
       // For the response of app.onError.
       for (const [name, value] of Object.entries(headersOf(c))) c.header(name, value);
       throw error;

@@ -1,6 +1,5 @@
 // "tidegate/next": limits route handlers and the proxy (formerly middleware) of Next.js.
 
-import { outcomeOfError } from "../algorithms/adaptive/outcomes.ts";
 import { TidegateError } from "../errors.ts";
 import { requireFunction } from "./core/options.ts";
 import { limitHandler, type RateLimitOptions } from "./core/web-handler.ts";
@@ -28,7 +27,7 @@ export function withRateLimit<Name extends string, Input extends Request, Rest e
       if (!exchange.isWatched || !passesOn(response)) return response;
       throw new TidegateError("INVALID_OPTION", NOT_IN_PROXY, { field: "policy" });
     } catch (error) {
-      exchange.end({ status: statusOf(error), sent: true }, outcomeOfError(error));
+      exchange.end({ status: statusOf(error), sent: true });
       throw error;
     }
   }, options);

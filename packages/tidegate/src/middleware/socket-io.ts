@@ -1,7 +1,6 @@
 // "tidegate/socket.io": limits the connections and the messages of a Socket.IO server.
 
 import type { Event, Socket } from "socket.io";
-import { outcomeOfError } from "../algorithms/adaptive/outcomes.ts";
 import type { Decision } from "../decisions/decision.ts";
 import { type CallGuardOptions, createCallGuard, requireJson } from "./core/call-guard.ts";
 import { forwardedKey } from "./core/client.ts";
@@ -144,8 +143,7 @@ const unrequested = new WeakSet<object>();
 function endOnAcknowledgement(packet: Event, exchange: ManualExchange<SocketIoOutcome>): void {
   const original = typeof packet.at(-1) === "function" ? packet.pop() : undefined;
   const acknowledge = (...answers: unknown[]) => {
-    const { error = answers[0] instanceof Error && answers[0] } = Object(answers[0]);
-    exchange.end({ sent: true, answer: answers[0] }, error ? outcomeOfError(error) : "success");
+    exchange.end({ sent: true, answer: answers[0] });
     original?.(...answers);
   };
   if (original === undefined || unrequested.has(original)) unrequested.add(acknowledge);

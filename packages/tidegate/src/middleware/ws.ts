@@ -2,7 +2,6 @@
 
 import type { IncomingMessage } from "node:http";
 import type { RawData, VerifyClientCallbackAsync, WebSocket } from "ws";
-import { outcomeOfError } from "../algorithms/adaptive/outcomes.ts";
 import type { Decision } from "../decisions/decision.ts";
 import {
   type CallGuardOptions,
@@ -120,7 +119,7 @@ export function limitMessages<Name extends string>(
       await handler(message);
       exchange.end({ sent: true, failed: false });
     } catch (error) {
-      exchange.end({ sent: true, failed: true }, outcomeOfError(error));
+      exchange.end({ sent: true, failed: true });
       await reportError(options, error, message);
     }
   }

@@ -140,8 +140,6 @@ function createAttempt(options: LimitFetchOptions) {
           watch(response.body, { signal, timeoutMs, size: (chunk) => chunk.length, end });
         answered.resolve({ response: body ? withBody(response, body) : response, retryAfterMs });
         if (body) await arrived.promise;
-        // An adaptive limit reads its status.
-        return response;
       } finally {
         sent.end();
       }

@@ -83,7 +83,7 @@ export type KnownRequest<
   readonly limits?: Inferred<Limits> | undefined;
   /** Units to take: a number, or one for each unit. Default 1. */
   readonly cost?: ([Limits] extends [never] ? NamesIn<Names, Policy>["cost"] : Cost) | undefined;
-} & Pick<CheckRequest, "priority">;
+};
 
 /** A value, or a list of such values. */
 export type OneOrMany<T> = T | readonly T[];

@@ -27,14 +27,6 @@ export function createLimitSet(
   { base, plan, choice }: LimitOrigin,
   { limits, names }: NamedLimits,
 ): LimitSet {
-  if (
-    base.settings.blockFor !== undefined &&
-    limits.some(({ algorithm }) => algorithm === "adaptive")
-  ) {
-    const expected =
-      "left out with an adaptive limit: one denial would block the backend for all callers";
-    throw invalid({ path: ["policies", base.name, "blockFor"], expected });
-  }
   const suffixes = limits.map(suffixOf);
   const policies = [...new Set(suffixes)].map((suffix) => {
     const isOwn = (_: unknown, index: number) => suffixes[index] === suffix;

@@ -39,15 +39,7 @@ export interface CheckRequest<Name extends string = string> extends KeyRequest<N
    * cost of 0 takes nothing. Only a blocked key is denied it.
    */
   readonly cost?: Cost | undefined;
-  /** Adaptive limits shed requests with "high" last. Default "normal". */
-  readonly priority?: Priority | undefined;
 }
-
-/**
- * The priority of a request under an adaptive limit.
- * @experimental
- */
-export type Priority = "normal" | "high";
 
 /** One request, or 1 to 256 that are decided as one: if one is denied, nothing is taken from any. */
 export type Requests<Name extends string = string> =
@@ -117,7 +109,7 @@ function noRequest(value: unknown): TidegateError {
   return requestError("request", "an object with policy and key", value);
 }
 
-const FIELDS = ["policy", "key", "cost", "plan", "limits", "priority"];
+const FIELDS = ["policy", "key", "cost", "plan", "limits"];
 
 /** Throws if a request has a misspelt field, or an option of its call. Neither would have an effect. */
 export function rejectOtherFields(request: KeyRequest): void {
@@ -135,7 +127,7 @@ const CALL_OPTIONS = {
   check: ["id", "chargeDenied", "signal"],
   checkEach: ["signal"],
   reserve: ["id", "ttl", "signal"],
-  settle: ["outcome", "latencyMs", "signal"],
+  settle: ["signal"],
   schedule: ["maxWait", "retry", "ttl", "signal"],
 };
 
@@ -201,12 +193,6 @@ export function validateCost(cost: unknown, field: FieldName = "cost"): void {
   else for (const [unit, units] of Object.entries(cost!)) validateUnits(units, pathOf(field, unit));
 }
 
-/** Throws if `priority` is set and invalid. */
-export function validatePriority(priority: unknown): void {
-  if (priority === undefined || priority === "normal" || priority === "high") return;
-  throw requestError("priority", '"normal" or "high"', priority);
-}
-
 /** Returns one request, or a list of them, as a list. Throws if the list is empty or too long. */
 export function listOf<Request>(requests: Request | readonly Request[]): readonly Request[] {
   if (!Array.isArray(requests)) return [requests as Request];
@@ -228,15 +214,8 @@ export function withoutId(request: CheckRequest & { readonly id?: unknown }): Ch
 }
 
 /** Returns only the fields of a request. */
-export function fieldsOf({
-  policy,
-  key,
-  cost,
-  plan,
-  limits,
-  priority,
-}: CheckRequest): CheckRequest {
-  return { policy, key, cost, plan, limits, ...(priority !== undefined && { priority }) };
+export function fieldsOf({ policy, key, cost, plan, limits }: CheckRequest): CheckRequest {
+  return { policy, key, cost, plan, limits };
 }
 
 /** Maximum length of the id of a request, reservation or permit, in UTF-16 code units. */

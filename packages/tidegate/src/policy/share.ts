@@ -9,8 +9,6 @@ import type { Rate } from "../options/rate.ts";
  * parts together allow no more than the limit, or than one unit each if that is more.
  */
 export function partOfLimit(limit: CompiledLimit, weight: number, whole: number): CompiledLimit {
-  // Each node finds its own share of a backend.
-  if (limit.algorithm === "adaptive") return limit;
   const units = Math.max(Math.floor((limit.limit * weight) / whole), 1);
   if (limit.algorithm === "fair-share") {
     const partOf = (rate: Rate) => ({

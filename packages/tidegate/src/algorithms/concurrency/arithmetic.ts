@@ -65,16 +65,15 @@ export function waitConcurrency(limit: ConcurrencyLimit, state: State, cost: num
 
 /** Grants a permit for `cost` units. Call it only if waitConcurrency() returned 0. */
 export function takeConcurrency(
-  limit: LimitBase,
+  limit: ConcurrencyLimit,
   state: State,
   cost: number,
   id: string,
-  startsAt = 0,
 ): void {
   const { numbers, at, now } = state;
   const permits = permitsOf(state);
   const expiresAt = now + limit.windowUs;
-  permits.add(id, cost, expiresAt, startsAt);
+  permits.add(id, cost, expiresAt);
   numbers[at + 1] = numbers[at] === 0 ? expiresAt : Math.min(numbers[at + 1]!, expiresAt);
   numbers[at]! += cost;
   numbers[at + 2] = Math.max(numbers[at + 2]!, expiresAt);

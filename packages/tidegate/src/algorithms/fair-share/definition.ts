@@ -72,10 +72,13 @@ export const FAIR_SHARE = defineAlgorithm({
 
 export const FAIR_SHARE_WORDS: AlgorithmWords<typeof FAIR_SHARE> = {
   options: {
-    capacity: ["Units in the bucket of all keys. Plans and overrides leave it out", 1_000],
-    refill: ["Rate that all keys share. Plans and overrides leave it out", "1000/s"],
-    weight: ["Share of a key in relation to other busy keys; default 1", 4],
-    guaranteed: ["Rate that a key gets before the rest is shared", "100/s"],
+    capacity: [
+      "Experimental. Units in the bucket of all keys. Plans and overrides leave it out",
+      1_000,
+    ],
+    refill: ["Experimental. Rate that all keys share. Plans and overrides leave it out", "1000/s"],
+    weight: ["Experimental. Share of a key in relation to other busy keys; default 1", 4],
+    guaranteed: ["Experimental. Rate that a key gets before the rest is shared", "100/s"],
   },
   describe({ capacity, refill, guaranteed }, { weight }) {
     const bucket =
@@ -92,6 +95,7 @@ export const FAIR_SHARE_WORDS: AlgorithmWords<typeof FAIR_SHARE> = {
  * @throws TidegateError INVALID_OPTION naming the option.
  * @example
  * const policy = { limits: [fairShare({ capacity: 1_000, refill: "100/s" })] };
+ * @experimental
  */
 export function fairShare<Unit extends string = never>(
   options: FairShareOptions<Unit>,

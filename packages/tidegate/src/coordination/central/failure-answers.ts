@@ -40,15 +40,9 @@ export class FailureAnswers {
    * Decides a request by the policy's `onStoreFailure`.
    * @param retryMs milliseconds until the store is asked again; 0 if unknown.
    */
-  decide({ policy, key, cost, priority }: Part, consume: boolean, retryMs: number): Decision {
+  decide({ policy, key, cost }: Part, consume: boolean, retryMs: number): Decision {
     if (!isLocal(policy)) return this.#answer(policy, key, cost, retryMs);
-    const decision = this.#memory.decide(
-      this.#shareOf(policy),
-      key,
-      cost,
-      consume,
-      priority,
-    ) as Decision;
+    const decision = this.#memory.decide(this.#shareOf(policy), key, cost, consume) as Decision;
     return asFallback(decision, isNever(policy, cost) ? null : retryMs);
   }
 

@@ -1,7 +1,5 @@
 // The lifetime of a request. Queues, permits and refunds depend on its end.
 
-import type { WorkOutcome } from "../../algorithms/adaptive/arithmetic.ts";
-
 export interface Exchange {
   /** Whether the client disconnected before the response was sent. */
   abandoned(): boolean;
@@ -10,12 +8,6 @@ export interface Exchange {
    * already. Returns a function that cancels the call.
    */
   onceOver(listener: () => void): () => void;
-  /** Returns true if the client is still sending its request, and then calls `listener` when that is complete. */
-  onceReceived?: ((listener: () => void) => boolean) | undefined;
-  /** Calls `listener` if a response begins that may take long to send. */
-  onceAnswered(listener: () => void): void;
-  /** How the work ended, for adaptive limits. Call it when the exchange is over. */
-  workOutcome(): WorkOutcome;
 }
 
 /** How a request ended. */
@@ -29,10 +21,6 @@ export class ManualExchange<Result extends RequestOutcome = RequestOutcome> impl
   /** Undefined until the exchange is over. */
   outcome: Result | undefined;
   #listeners: Set<() => void> | undefined;
-  #work: WorkOutcome = "other";
-  /** Call it when a response begins. */
-  answered: (() => void) | undefined;
-  onceReceived: Exchange["onceReceived"];
 
   /** Whether a permit, a refund or a slot in a queue waits for the end. */
   get isWatched(): boolean {
@@ -50,23 +38,9 @@ export class ManualExchange<Result extends RequestOutcome = RequestOutcome> impl
     return () => this.#listeners?.delete(listener);
   }
 
-  onceAnswered(listener: () => void): void {
-    const earlier = this.answered;
-    this.answered = () => {
-      this.answered = undefined;
-      earlier?.();
-      listener();
-    };
-  }
-
-  workOutcome(): WorkOutcome {
-    return this.#work;
-  }
-
   /** Only the first call has an effect. */
-  end(outcome: Result, work: WorkOutcome = outcome.sent ? "success" : "other"): void {
+  end(outcome: Result): void {
     if (this.outcome !== undefined) return;
-    this.#work = work;
     this.outcome = outcome;
     for (const listener of this.#listeners ?? []) listener();
     this.#listeners = undefined;

@@ -8,10 +8,10 @@ import { invalid, show } from "../../options/problem.ts";
 import { validateCost } from "../../policy/request.ts";
 import { systemTimer } from "../../runtime/system.ts";
 import { dateAfter } from "../../runtime/system-clock.ts";
-import { createQuestion, hold, isAdaptive, type Question, requestsOf } from "./ask-limiter.ts";
+import { createQuestion, hold, type Question, requestsOf } from "./ask-limiter.ts";
 import { combineDescriptions, combineHeaders } from "./combined-headers.ts";
 import type { Exchange } from "./exchange.ts";
-import { reportAdaptiveKey, reportCountedTwice, reportOnce, watchCreation } from "./misuse.ts";
+import { reportCountedTwice, reportOnce, watchCreation } from "./misuse.ts";
 import {
   type AnyOptions,
   type ByRequest,
@@ -24,7 +24,7 @@ import {
 import { type ByPolicy, isByPolicy, requireByPolicy, valueFor } from "./per-policy.ts";
 import { type RateLimitHeaders, rateLimitHeaders, retryHeaders } from "./rate-limit-headers.ts";
 import { wantsRefund } from "./refund-when.ts";
-import { lastDecision, type MiddlewareCheck, setVisit, type Visit, visitOf } from "./visit.ts";
+import { type MiddlewareCheck, setVisit, type Visit, visitOf } from "./visit.ts";
 
 /** Translates the objects of one framework. */
 export interface Framework<Request, Response> {
@@ -72,7 +72,7 @@ export class Guard<Request extends object, Response> {
     this.#framework = framework;
     this.#options = { ...options };
     this.#watch = watchCreation(this.#settings.warn, framework.fingerprint);
-    const { limiter, policy, key, cost, skip, refundWhen, plan, limits, priority } = options;
+    const { limiter, policy, key, cost, skip, refundWhen, plan, limits } = options;
     if (typeof policy !== "function") {
       requireByPolicy(options, policyList(policy));
       for (const name of policyList(policy)) validatePolicy(options, name);
@@ -84,8 +84,7 @@ export class Guard<Request extends object, Response> {
       !skip &&
       !refundWhen &&
       !plan &&
-      !limits &&
-      !priority;
+      !limits;
     const decide: Decide<Request, Response> =
       isSimple && !limiter.connecting
         ? this.#createFastPath(
@@ -156,11 +155,10 @@ export class Guard<Request extends object, Response> {
     keys: readonly unknown[],
     knownCost?: Later<Cost>,
   ): Promise<GuardResult> {
-    const { cost, plan, limits, priority } = this.#options;
+    const { cost, plan, limits } = this.#options;
     // Both at once, so that no rejection lacks its handler.
     const [given, found] = await Promise.all([knownCost, Promise.all(keys)]);
     const valid = found.map(validateKey);
-    const chosen = typeof priority === "function" ? await priority(request) : priority;
     const questions = policies.map(async (policy, index) => {
       const optional = async <Value>(
         option: Value | null | undefined | ByPolicy<Value | null | undefined, Request>,
@@ -173,7 +171,6 @@ export class Guard<Request extends object, Response> {
         policy,
         key: valid[index]!,
         cost: units,
-        ...(chosen && { priority: chosen }),
         plan: await optional<string>(plan),
         limits: await optional<readonly Limit[]>(limits),
       });
@@ -213,24 +210,11 @@ export class Guard<Request extends object, Response> {
     if (!mayRefund && questions.every(({ isPlain }) => isPlain))
       return limiter.check(requestsOf(questions));
     const exchange = framework.exchange(request, response);
-    const isDenied = () => lastDecision(request)?.allowed === false;
-    this.#requireKeys(questions);
-    if (!mayRefund) return hold(limiter, questions, exchange, { isDenied });
+    if (!mayRefund) return hold(limiter, questions, exchange);
     const wants = () => refundWhen(request, framework.outcome?.(response) ?? response);
     const report = (message: string) =>
       reportOnce(this.#settings.warn, "TIDEGATE_REFUND_WHEN", message);
-    return hold(limiter, questions, exchange, {
-      isDenied,
-      isRefunded: () => wantsRefund(wants, report),
-    });
-  }
-
-  /** Reports an adaptive limit that has the default key. */
-  #requireKeys(questions: readonly Question[]): void {
-    const { key = {} } = this.#options;
-    for (const { description } of typeof key === "function" ? [] : questions)
-      if (isAdaptive(description) && !Object.hasOwn(key, description.name))
-        reportAdaptiveKey(this.#settings.warn, description.name);
+    return hold(limiter, questions, exchange, () => wantsRefund(wants, report));
   }
 
   async #decideLater(

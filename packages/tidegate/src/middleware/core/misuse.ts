@@ -6,7 +6,6 @@ import type { Warning } from "../../runtime/warnings.ts";
 
 /** Codes of the warnings. Each has a row in docs/troubleshooting.md. */
 export type MisuseCode =
-  | "TIDEGATE_ADAPTIVE_KEY"
   | "TIDEGATE_COUNTED_TWICE"
   | "TIDEGATE_CREATED_PER_REQUEST"
   | "TIDEGATE_REFUND_WHEN"
@@ -40,13 +39,6 @@ export function reportCountedTwice(warn: Warn, policy: string): void {
     "The middleware is mounted twice on the path of that request, for instance on the application and on a route: " +
     "remove one of them, or give each its own policy.";
   reportOnce(warn, "TIDEGATE_COUNTED_TWICE", message, policy);
-}
-
-export function reportAdaptiveKey(warn: Warn, policy: string): void {
-  const message =
-    `The policy "${policy}" has an adaptive limit and the default key, so each client gets a limit of its own, ` +
-    'and many clients still overload the backend. Use one key for the whole backend instead: key: () => "backend".';
-  reportOnce(warn, "TIDEGATE_ADAPTIVE_KEY", message, policy);
 }
 
 const IDENTICAL_REQUESTS = 3;

@@ -2,7 +2,6 @@
 
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
-import { outcomeOfStatus } from "../../algorithms/adaptive/outcomes.ts";
 import type { Exchange } from "./exchange.ts";
 import type { RateLimitHeaders } from "./rate-limit-headers.ts";
 
@@ -25,26 +24,6 @@ export function watchExchange(req: IncomingMessage, res: ServerResponse): Exchan
   const isOver = () => res.closed || socket?.destroyed === true;
   return {
     abandoned: () => isOver() && !res.writableFinished,
-    workOutcome: () => (res.writableFinished ? outcomeOfStatus(res.statusCode) : "other"),
-    onceReceived(listener) {
-      // In HTTP/2, even a request without a body is complete only once it was read.
-      if (req.complete !== false || Object(req).stream?.endAfterHeaders) return false;
-      // The event "end" would wait for the application to read the body.
-      const push = req.push.bind(req);
-      req.push = (chunk, encoding) => {
-        if (chunk === null) listener();
-        return push(chunk, encoding);
-      };
-      return true;
-    },
-    onceAnswered(listener) {
-      // Node has no event for it, and calls this method for implicit headers too.
-      const writeHead = res.writeHead.bind(res);
-      res.writeHead = (...head: unknown[]) => {
-        listener();
-        return Reflect.apply(writeHead, res, head);
-      };
-    },
     onceOver(work) {
       if (isOver()) {
         work();

@@ -1,15 +1,9 @@
 // The options of all middlewares. They are checked when a middleware is created, so that mistakes show at start.
 
 import type { Limit } from "../../algorithms/algorithms.ts";
-import type { Cost, Limiter, Priority } from "../../limiter.ts";
+import type { Cost, Limiter } from "../../limiter.ts";
 import { DEFAULT_IPV6_PREFIX, validateIpv6Prefix } from "../../options/client-ip.ts";
-import {
-  MAX_UNITS,
-  optionError,
-  validateNumber,
-  validateOptions,
-  validateWord,
-} from "../../options/options.ts";
+import { MAX_UNITS, optionError, validateNumber, validateOptions } from "../../options/options.ts";
 import { type FieldName, show } from "../../options/problem.ts";
 import { MAX_LIST_REQUESTS, validateCost } from "../../policy/request.ts";
 import { emitWarning, type Warning } from "../../runtime/warnings.ts";
@@ -53,8 +47,6 @@ export interface CommonOptions<Request, Name extends string = string> {
     | null
     | undefined
     | ByPolicy<readonly Limit[] | null | undefined, Request, Name>;
-  /** Adaptive limits shed "high" last. Do not take it from the request unchecked. Default, also for null: "normal". */
-  readonly priority?: ByRequest<Priority | null | undefined, [request: Request]>;
   /** If this returns true, the request is not counted and gets no headers. */
   readonly skip?: (request: Request) => boolean | Promise<boolean>;
   /** Length of the IPv6 prefix that counts as one client, 32 to 128 bits. Default 64. */
@@ -97,17 +89,7 @@ export interface MiddlewareSettings {
 }
 
 const CALLBACKS = ["skip", "onDenied", "refundWhen", "onWarning"];
-const COMMON = [
-  "limiter",
-  "policy",
-  "key",
-  "cost",
-  "plan",
-  "limits",
-  "priority",
-  "ipv6Prefix",
-  ...CALLBACKS,
-];
+const COMMON = ["limiter", "policy", "key", "cost", "plan", "limits", "ipv6Prefix", ...CALLBACKS];
 
 /**
  * Checks all options but `policy`.
@@ -136,8 +118,6 @@ export function validateSettings(
     const expected = `a whole number from 0 to ${MAX_UNITS}, one for each unit, or a function that returns either`;
     throw optionError("cost", expected, cost);
   }
-  if (typeof options.priority !== "function")
-    validateWord("priority", options.priority ?? "normal", ["normal", "high"]);
   for (const field of [...CALLBACKS, "onError", "ip"])
     validateFunction(field, Reflect.get(options, field));
   if (!isTable(key)) validateFunction("key", key);

@@ -1,6 +1,5 @@
 // The standard Request and Response, for "tidegate/fetch", "tidegate/next" and "tidegate/hono".
 
-import { outcomeOfStatus } from "../../algorithms/adaptive/outcomes.ts";
 import type { Decision } from "../../decisions/decision.ts";
 import { IS_NODE, IS_WORKER } from "../../platform/node-module.ts";
 import { systemScheduler, systemTimer } from "../../runtime/system.ts";
@@ -48,13 +47,10 @@ export class WebExchange extends ManualExchange<WebOutcome> {
     this.#context = context;
   }
 
-  override end(
-    outcome: WebOutcome,
-    work = outcome.sent ? outcomeOfStatus(outcome.status) : "other",
-  ): void {
+  override end(outcome: WebOutcome): void {
     if (this.isWatched)
       this.#waitUntil(() => new Promise((resolve) => systemTimer.after(LINGER_MS, resolve)));
-    super.end(outcome, work);
+    super.end(outcome);
   }
 
   /** Listens for a disconnect. Only on demand, because servers create the signal on first use. */
@@ -69,7 +65,6 @@ export class WebExchange extends ManualExchange<WebOutcome> {
   until(response: Response): Response | Promise<Response> {
     if (!this.isWatched) return response;
     this.#status = response.status;
-    this.answered?.();
     // An upgrade cannot be copied. Node may cancel a body when its copy is collected.
     const hasBody = response.status >= 200 && this.#request.method !== "HEAD";
     const body = hasBody ? (IS_NODE ? response : response.clone()).body : null;

@@ -1,6 +1,5 @@
 // Wraps a function from Request to Response, for "tidegate/fetch" and "tidegate/next".
 
-import { outcomeOfError } from "../../algorithms/adaptive/outcomes.ts";
 import type { Decision } from "../../decisions/decision.ts";
 import { sharedByCopies } from "../../platform/shared-by-copies.ts";
 import { headersKey } from "./client.ts";
@@ -77,7 +76,7 @@ export function limitHandler<Input extends Request, Rest extends unknown[]>(
       exchange.end({ status: 101, sent: true });
       return response;
     } catch (error) {
-      exchange.end({ status: 500, sent: true }, outcomeOfError(error));
+      exchange.end({ status: 500, sent: true });
       throw error;
     } finally {
       if (outer === undefined) clients.delete(request);

@@ -117,7 +117,6 @@ export class Budget {
         ended.resolve(ending);
         await scheduled;
       };
-      meter.start();
       const sent = account && this.#pauses.begin(account);
       opened.resolve({
         end,
@@ -138,11 +137,9 @@ export class Budget {
             : amount,
         ),
       );
-      return limiter
-        .settle(reservation, used, meter.outcome(isComplete, failure))
-        .then(({ settled, pending }) => {
-          if (!settled && !pending && reservation.ttlMs > 0) this.#report(new Error(LOST));
-        }, this.#report);
+      return limiter.settle(reservation, used).then(({ settled, pending }) => {
+        if (!settled && !pending && reservation.ttlMs > 0) this.#report(new Error(LOST));
+      }, this.#report);
     };
     const options = signal ? { signal } : {};
     const schedule = async (wanted: CallCost): Promise<Decision> => {

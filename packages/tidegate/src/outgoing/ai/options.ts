@@ -1,6 +1,6 @@
 // The options of all three adapters.
 
-import type { CheckRequest, Limiter, PolicyDescription } from "../../limiter.ts";
+import type { KeyRequest, Limiter, PolicyDescription } from "../../limiter.ts";
 import { type ByRequest, requireFunction } from "../../middleware/core/options.ts";
 import {
   didYouMean,
@@ -24,8 +24,8 @@ export interface ModelCall {
   readonly headers: Headers;
 }
 
-/** A policy and a key that pay for a call, optionally with `plan`, `limits` and `priority`. */
-export type BudgetKey<Name extends string = string> = Omit<CheckRequest<Name>, "cost">;
+/** A policy and a key that pay for a call, optionally with `plan` or `limits`. */
+export type BudgetKey<Name extends string = string> = KeyRequest<Name>;
 
 /** Dollars for a million tokens of each kind. That is also the price of one token in microdollars. */
 export interface Price {

@@ -1,11 +1,8 @@
-// Measures one call: its estimate, and at the end its tokens and its outcome. The server's report is held against the
+// Measures one call: its estimate, and at the end its tokens. The server's report is held against the
 // output that passed through.
 
-import { outcomeOfError } from "../../algorithms/adaptive/outcomes.ts";
-import type { SettleOptions } from "../../limiter.ts";
 import type { MisuseCode } from "../../middleware/core/misuse.ts";
 import { show } from "../../options/problem.ts";
-import { createSystemClock } from "../../runtime/system-clock.ts";
 import { type Failure, isFree, outputIn } from "./denied-call.ts";
 import { mayHideOutput } from "./hidden-output.ts";
 import type { BudgetOptions, ModelCall } from "./options.ts";
@@ -36,7 +33,7 @@ export interface UsageReport {
   /** The server's name of the model. The request may have that of a deployment. */
   readonly model?: unknown;
   /** The error of an error event. */
-  readonly error?: { readonly type?: unknown } | undefined;
+  readonly error?: unknown;
 }
 
 /** The tokens of a call that has ended. */
@@ -53,8 +50,6 @@ export interface CallTokens {
  */
 const MARGIN = 1.5;
 
-const clock = /* @__PURE__ */ createSystemClock();
-
 export class TokenMeter {
   readonly estimate: Tokens & { readonly input: number; readonly output: number };
   #usage: Tokens = {};
@@ -66,9 +61,7 @@ export class TokenMeter {
   readonly #words = new WordCounter();
   #finishReason: unknown;
   #model: unknown;
-  #error: UsageReport["error"];
-  #sentUs = 0;
-  #firstTextMs: number | undefined;
+  #error: unknown;
   readonly #asked: Asked;
   readonly #options: BudgetOptions;
   readonly #count: (text: string) => number;
@@ -80,10 +73,6 @@ export class TokenMeter {
     const output = (asked.bound ?? options.defaultOutputTokens ?? 4_096) * asked.answers;
     const audioOutput = asked.call.body.audio ? output : 0;
     this.estimate = { input: estimateInput(asked.prompt, this.#count), output, audioOutput };
-  }
-
-  start(): void {
-    this.#sentUs = clock.steady();
   }
 
   record(report: UsageReport): void {
@@ -98,21 +87,12 @@ export class TokenMeter {
       this.#isFinal = report.isFinal === true && usage.output !== undefined;
     }
     if (typeof text !== "string" || text === "") return;
-    if (this.#asked.isStream) this.#firstTextMs ??= (clock.steady() - this.#sentUs) / 1_000;
     this.#counted += this.#count(text);
     this.#pieces += 1;
     // Without a stream, llama.cpp repeats the start of the answer that the request has supplied.
     const { messages, input, prompt } = this.#asked.call.body;
     if (this.#asked.isStream || listOf(messages ?? input ?? prompt).at(-1)?.role !== "assistant")
       this.#words.add(report.provenText ?? text);
-  }
-
-  /** For adaptive limits. The length of a stream is no sign of load, so its latency is that of its first text. */
-  outcome(isComplete: boolean, failure: Failure | undefined): SettleOptions {
-    const latencyMs = this.#firstTextMs;
-    if (this.#error?.type === "overloaded_error") return { outcome: "overload", latencyMs };
-    const isSuccess = (this.#isFinal || isComplete) && !this.#error;
-    return { outcome: isSuccess ? "success" : outcomeOfError(failure), latencyMs };
   }
 
   measure(isComplete: boolean, failure: Failure | undefined): CallTokens {

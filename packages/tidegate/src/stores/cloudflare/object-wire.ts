@@ -52,8 +52,8 @@ const UNAVAILABLE = { code: "STORE_UNAVAILABLE", problem: undefined };
 /** The part of a call also has its store and its decision. */
 function withoutCaller(value: object): object {
   if (!("store" in value)) return value;
-  const { policy, key, cost, priority, used, keepUs } = value as unknown as Part;
-  return { policy, key, cost, priority, used, keepUs };
+  const { policy, key, cost, used, keepUs } = value as unknown as Part;
+  return { policy, key, cost, used, keepUs };
 }
 
 /** @throws Error if another version has written the text. */

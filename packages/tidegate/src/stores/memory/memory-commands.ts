@@ -1,7 +1,6 @@
 // Runs all commands besides plain checks and leases, in memory. Twin of redis/lua/commands.lua, take.lua and
 // reservations.lua: a differential test keeps them equal, so change both sides.
 
-import { type AdaptiveLimit, adapt, HIGH } from "../../algorithms/adaptive/arithmetic.ts";
 import { carryReceipt } from "../../algorithms/changed-limits.ts";
 import { extrasOf } from "../../algorithms/extras.ts";
 import { HELD_RETRY_US } from "../../algorithms/holds.ts";
@@ -51,13 +50,12 @@ export class MemoryCommands {
 
   /** Decides a check or a peek, under any policy. */
   decide(part: Part, consume: boolean, now: number): Decision {
-    const parts = [weighed(part)];
-    const { policy, cost } = parts[0]!;
+    const parts = [part];
+    const { policy, cost } = part;
     if (consume && cost > 0) return this.#take({ kind: "take", parts }, now).decision;
-    const answer = this.keys.peek(parts[0]!, cost, now);
+    const answer = this.keys.peek(part, cost, now);
     const { decision } = outcomeOf(parts, [answer], now, "local");
-    const { state } = answer;
-    return consume ? decision : withLimits(decision, policy, state, cost);
+    return consume ? decision : withLimits(decision, policy, answer.state);
   }
 
   /** Keeps recorded answers and receipts valid after the wall clock was changed by `us`. */
@@ -70,10 +68,7 @@ export class MemoryCommands {
   run(command: Exclude<Command, LeaseCommand>, now: number): Outcome {
     switch (command.kind) {
       case "take":
-        return this.#take(
-          command.parts.some(isHigh) ? { ...command, parts: command.parts.map(weighed) } : command,
-          now,
-        );
+        return this.#take(command, now);
       case "give":
         return this.#give(command, now);
       case "settle":
@@ -234,19 +229,16 @@ export class MemoryCommands {
       }
     }
     for (const part of command.parts) {
-      const release = part.policy.isAdaptive ? adapting(part, command) : releasePermit;
-      if (this.keys.changePermit(part, command.id, release, now)) done = true;
+      if (this.keys.changePermit(part, command.id, releasePermit, now)) done = true;
     }
     return done;
   }
 
   #extend(command: HeldCommand, now: number): boolean {
-    const { parts, id, delayUs } = command;
+    const { parts, id } = command;
     const held = new Set(
       parts.filter((part) => this.keys.changePermit(part, id, extendPermit, now)),
     );
-    for (const part of delayUs === undefined ? [] : held)
-      this.keys.findPermit(part, id, now)!.startsAt = now + delayUs!;
     const reserved = this.#findReserved(command, now);
     let done = true;
     for (const reservation of reserved) {
@@ -305,24 +297,6 @@ export class MemoryCommands {
     const answers = parts.map((part) => this.keys.peek(part, 0, now));
     return standingOf(parts, answers, { done, at: now, source: "local" });
   }
-}
-
-function isHigh({ priority }: Part): boolean {
-  return priority === "high";
-}
-
-/** Returns a part with the units that its permit takes in the state of an adaptive limit, see HIGH. */
-function weighed(part: Part): Part {
-  return isHigh(part) ? { ...part, cost: HIGH } : part;
-}
-
-/** Returns a release that first passes the answer of the backend to an adaptive limit. */
-function adapting(part: Part, { answer }: HeldCommand): typeof releasePermit {
-  return (limits, state, id) => {
-    const adaptation = answer && adapt(limits[0] as AdaptiveLimit, state, id, answer);
-    if (adaptation !== undefined) answer!.report(part, adaptation);
-    return releasePermit(limits, state, id);
-  };
 }
 
 function isTaken({ answer }: RecordedPart): boolean {

@@ -59,6 +59,6 @@ export class OldestWaiters {
   }
 }
 
-export function nameOfWaiter({ policy, key, priority = "normal" }: Part): string {
-  return recordName(policy.name, key, priority);
+export function nameOfWaiter({ policy, key }: Part): string {
+  return recordName(policy.name, key, "");
 }

@@ -32,8 +32,6 @@ function wordsOf(limit: CompiledLimit): unknown[] {
       return [...words, limit.timeZone, limit.startsOn, limit.startsAt];
     case "concurrency":
       return [...words, limit.windowUs];
-    case "adaptive":
-      return [...words, limit.windowUs, limit.targetUs, limit.floor];
     case "fair-share": {
       const { units, periodUs } = limit.guaranteed;
       return [...words, limit.units, limit.periodUs, limit.weight, units, periodUs];
@@ -71,8 +69,6 @@ function limitOf([kind, rule = "", most, named, softness, ...more]: string[]): C
     }
     case "concurrency":
       return compile({ ttl: numbers[0] });
-    case "adaptive":
-      return compile({ max: limit, ttl: numbers[0], target: numbers[1], floor: numbers[2] });
     case "fair-share": {
       const rateAt = (at: number) => ({ units: numbers[at], periodUs: numbers[at + 1] });
       const refill = rateAt(0);

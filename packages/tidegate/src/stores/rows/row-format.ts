@@ -57,7 +57,7 @@ export function unpackNumbers(packed: string): Float64Array {
 
 /** By limit. A log has `movedUs`, and then the time and the units of each entry. */
 export type SavedEntries = (number[] | SavedPermit[] | PieceRange | null)[] | null;
-export type SavedPermit = [id: string, units: number, expiresAt: number, startsAt: number];
+export type SavedPermit = [id: string, units: number, expiresAt: number];
 
 /**
  * A part of a long log, as packed numbers, or of many permits. Each has a page of its own, so that no page takes long.

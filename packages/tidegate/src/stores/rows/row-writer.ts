@@ -266,6 +266,6 @@ function listPermits({ list }: Permits): LinkedPermit[] {
   return permits;
 }
 
-function writePermit({ id, units, expiresAt, startsAt }: LinkedPermit): SavedPermit {
-  return [id, units, expiresAt, startsAt];
+function writePermit({ id, units, expiresAt }: LinkedPermit): SavedPermit {
+  return [id, units, expiresAt];
 }

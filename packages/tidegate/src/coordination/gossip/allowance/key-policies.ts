@@ -31,7 +31,7 @@ export function lookUpIn(
       const name = withoutUnit(count);
       const suffix = count.slice(name.length);
       const entry = policies.named(name);
-      if (!entry || !isOwn(entry.store) || entry.units.get(suffix)?.isAdaptive) return undefined;
+      if (!entry || !isOwn(entry.store)) return undefined;
       if (key === undefined) return entry.units.get(suffix);
       const { fixed, limits } = policies.target(entry, { key });
       return fixed === undefined
