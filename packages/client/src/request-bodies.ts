@@ -8,7 +8,6 @@ import {
   validateCost,
   validateId,
   validateKey,
-  validatePriority,
   validateRequest,
   validateRequests,
   withoutId,
@@ -32,10 +31,9 @@ export function keyBody(request: KeyRequest): KeyRequest {
 
 export function checkBody(request: CheckRequest): CheckRequest {
   const { policy, key, plan, limits } = keyBody(request);
-  const { cost, priority } = request;
+  const { cost } = request;
   if (cost !== undefined) validateCost(cost);
-  validatePriority(priority);
-  return { policy, key, cost, plan, limits, priority };
+  return { policy, key, cost, plan, limits };
 }
 
 export function requestsBody(requests: Requests): RequestsBody {

@@ -1,6 +1,6 @@
 // reserve, settle and extend over the network.
 
-import type { Held, Reservation, Settlement, SettleOptions, Used } from "tidegate";
+import type { CallOptions, Held, Reservation, Settlement, Used } from "tidegate";
 import {
   abortable,
   createSystemId,
@@ -8,7 +8,6 @@ import {
   type Reservations,
   validateCallOptions,
   validateCost,
-  validateSettleOptions,
 } from "tidegate/internal";
 import { MAX_RECORD_MS, messageOf } from "tidegate/internal/options";
 import type { Remote, RequestDenials } from "./remote.ts";
@@ -38,8 +37,7 @@ export function createReservations(
         const newId = id === undefined ? createSystemId() : undefined;
         // The caller never receives the new id of a late, lost or aborted reservation, so only this call can end it.
         const end = (held: Held, used?: number) => {
-          if (id === undefined && held.ttlMs !== 0)
-            calls.settle(held, used, { outcome: "other", latencyMs: 0 }).catch(() => undefined);
+          if (id === undefined && held.ttlMs !== 0) calls.settle(held, used).catch(() => undefined);
         };
         const body = { ...withId(asked, id), ttl: durationBody(ttl), ...hints, newId };
         const late = async (granted: Reservation | undefined) => {
@@ -79,16 +77,15 @@ async function settle(
   remote: Remote,
   reservation: Held,
   used: Used,
-  options?: SettleOptions,
+  options?: CallOptions,
 ): Promise<Settlement> {
-  validateSettleOptions(options);
-  const answer = { outcome: options?.outcome, latencyMs: options?.latencyMs };
+  validateCallOptions("settle", options);
   const held = heldBody(reservation);
   // JSON would turn NaN into null, which keeps the estimate.
   for (const cost of [used].flat()) if (cost !== undefined) validateCost(cost, "used");
-  const local = await remote.inFallback((limiter) => limiter.settle(held, used, answer));
+  const local = await remote.inFallback((limiter) => limiter.settle(held, used));
   const post = (used: Used) => {
-    const body = { ...held, used, ...answer };
+    const body = { ...held, used };
     return remote.send<Settlement>({ method: "settle", body }, { held: reservation });
   };
   let attempts = 0;

@@ -30,7 +30,7 @@ export function decideUncounted(
   const decide = (limit: LimitDescription): Decision => {
     const cost = costOf(limit, request.cost);
     // The description may not be that of the request's own limits.
-    const isHard = !limit.soft && limit.algorithm !== "adaptive" && request.limits === undefined;
+    const isHard = !limit.soft && request.limits === undefined;
     const isNever = isHard && cost > limit.limit;
     const isDenied = isOpen ? isNever : cost > 0;
     const allowed = shadow || !isDenied;

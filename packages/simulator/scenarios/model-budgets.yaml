@@ -3,7 +3,7 @@
 name: budgets of tokens for calls of a language model
 duration: 3m
 nodes: { count: 3 }
-backend: { latency: 5s, timeout: 60s }
+backend: { latency: 5s }
 traffic:
   - { name: users, rate: 20, keys: { count: 100 }, cost: { tokens: 4000 }, used: { tokens: 1000 } }
   - { name: agent, rate: 20, keys: [agent], cost: { tokens: 4000 }, used: { tokens: 1000 } }

@@ -5,7 +5,6 @@ export { type LoadLog, loadLog, remarksOn } from "./files/replayed-logs.ts";
 export { listScenarios, loadShippedScenario } from "./files/shipped-scenarios.ts";
 export type { Log, LogFields } from "./logs/read-log.ts";
 export type {
-  BackendReport,
   CheckResult,
   ConfigurationReport,
   FaultReport,

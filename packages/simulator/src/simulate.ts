@@ -130,7 +130,7 @@ class Run {
       skewUs: Math.round((2 * skew.next() - 1) * clockSkewMs * 1_000),
       witness: {
         answered: (answer) => {
-          this.#meter.answered(answer.request, answer.decision, answer.served);
+          this.#meter.answered(answer.request, answer.decision);
           this.#checkers.answered(answer);
         },
         lost: (request) => this.#meter.lost(request),

@@ -2,12 +2,11 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { adaptive, concurrency, fairShare, fixedWindow, tokenBucket } from "tidegate";
+import { concurrency, fairShare, fixedWindow } from "tidegate";
 import {
   type ConfigurationOptions,
   type ConfigurationReport,
   type Scenario,
-  sayReport,
   simulate,
   validateScenario,
 } from "tidegate-simulator";
@@ -169,45 +168,6 @@ test("fair share: shares are within 5 % of exact while a key floods, and a newco
       Math.abs(allowedUnits / fairUnits! - 1) <= 0.05,
       `${name}: ${allowedUnits} of ${fairUnits}`,
     );
-});
-
-/** A backend for 100 requests per second. */
-function loaded(times: number, count: number): Setting {
-  const traffic = [
-    { name: "high", rate: 10, keys: ["backend"], priority: "high" },
-    { name: "normal", rate: 100 * times - 10, keys: ["backend"] },
-  ] as const;
-  return {
-    duration: "30s",
-    count,
-    backend: { workers: 10, latency: "100ms", timeout: "2s" },
-    traffic,
-  };
-}
-
-for (const count of [1, 5]) {
-  test(`adaptive: ${count} nodes keep a backend fast and busy, and allow high priority`, async () => {
-    const policy = { limits: [adaptive({ target: "300ms" })], coordination: "local" } as const;
-    const idle = await run(loaded(0.5, count), policy);
-    assert.ok(idle.allowedUnits >= 0.995 * idle.units, `${idle.allowedUnits} of ${idle.units}`);
-    assert.ok(idle.verdicts.every(({ check }) => check !== "bound"));
-    const { backend, traffic } = await run(loaded(sized(10, 3), count), policy);
-    assert.ok(backend!.goodput! >= 0.9, `${backend!.goodput}`);
-    assert.ok(
-      backend!.latencyMs.p99 <= 3 * idle.backend!.latencyMs.p99,
-      `${backend!.latencyMs.p99}`,
-    );
-    assert.ok(traffic[0]!.allowedUnits >= 0.99 * traffic[0]!.units);
-  });
-}
-
-test("under a limit above its capacity, a backend works for callers who have left", async () => {
-  const limits = [tokenBucket({ capacity: 200, refill: "200/s" })];
-  const report = await simulate(scenarioOf(loaded(3, 1), { limits, coordination: "local" }));
-  const { backend, allowedOverIdeal } = report.configurations[0]!;
-  assert.equal(allowedOverIdeal, 1);
-  assert.ok(backend!.goodput! < 0.1 && backend!.timeouts > 5_000, JSON.stringify(backend));
-  assert.match(sayReport(report), /Backend, p99 +2000 ms\n.*Backend, timeouts +5,\d{3}\n/);
 });
 
 const PLANS = { limits: [perHour(1, "tokens")], plans: { pro: [perHour(2, "tokens")] } };

@@ -244,7 +244,6 @@ test("bursts arrive at once and repeat, and streams start and end", async () => 
   const [bursts, late] = report.traffic;
   assert.deepEqual(bursts, {
     name: "bursts",
-    priority: "normal",
     units: 120,
     allowedUnits: 90,
     idealUnits: 90,

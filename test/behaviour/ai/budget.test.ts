@@ -2,14 +2,7 @@
 
 import assert from "node:assert/strict";
 import { describe, it, type TestContext } from "node:test";
-import {
-  adaptive,
-  createLimiter,
-  fairShare,
-  type Limiter,
-  manualClock,
-  tokenBucket,
-} from "tidegate";
+import { createLimiter, fairShare, type Limiter, manualClock, tokenBucket } from "tidegate";
 import { limitModelFetch } from "tidegate/ai";
 import { eventually } from "tidegate-test-support/eventually";
 import { fc } from "tidegate-test-support/fast-check";
@@ -370,17 +363,4 @@ it("after any mix of endings, no permit stays, and the charge is at least the kn
     assert.deepEqual([used.streams, used.output, reports], [0, output, []]);
   });
   await fc.assert(property, { numRuns: sized(300) });
-});
-
-it("an adaptive limit falls if the provider is overloaded, and takes a priority", async (t) => {
-  const limiter: Limiter = createLimiter<string>({
-    policies: { model: { limits: [adaptive({ target: "1m" })] } },
-    telemetry: { onWarning() {} },
-  });
-  const provider = { policy: "model", key: "main", priority: "high" } as const;
-  const { call, reports } = setUp(t, { limiter, budgets: [], provider });
-  const before = (await limiter.peek(provider)).limit;
-  for (let turn = 0; turn < 100; turn += 1) await call(() => new Response("", { status: 529 }));
-  assert.ok((await limiter.peek(provider)).limit < before);
-  assert.deepEqual(reports, []);
 });

@@ -5,7 +5,7 @@ import { describe, it, type TestContext } from "node:test";
 import Anthropic from "@anthropic-ai/sdk";
 import { APICallError } from "ai";
 import OpenAI from "openai";
-import { createLimiter, type Limiter, manualClock, type SettleOptions } from "tidegate";
+import { createLimiter, type Limiter, manualClock } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
 import { createGateway } from "../../../examples/ai-gateway/gateway.ts";
 import { createModelServer, INPUT } from "../../../examples/ai-gateway/model-server.ts";
@@ -71,12 +71,12 @@ async function setUp(t: TestContext, connect: Connect, isGateway: boolean) {
   const clock = manualClock();
   const real: Limiter = createLimiter<string>({ policies, clock });
   t.after(() => real.close());
-  const settled: (SettleOptions | undefined)[] = [];
+  const settled: string[] = [];
   const seen = { tries: 0, requests: 0, onDenied: () => {} };
   const limiter: Limiter = {
     ...real,
     settle: (held, used, options) =>
-      real.settle(held, used, options).finally(() => settled.push(options)),
+      real.settle(held, used, options).finally(() => settled.push(held.id)),
     async schedule(requests, work, options) {
       seen.tries += 1;
       const result = await real.schedule(requests, work, options);
@@ -125,14 +125,6 @@ for (const [name, connect] of Object.entries(CLIENTS))
           const { client, settled, inUse } = await setUp(t, connect, isGateway);
           await row.run(client(), isAiSdk);
           await eventually(() => assert.equal(settled.length, 1), undefined, 2);
-          const isOverload = ending === "an error event" && name.endsWith("Anthropic");
-          const isWhole = charged === "the usage" || ending === "the body ends early";
-          assert.equal(
-            settled[0]?.outcome,
-            isOverload ? "overload" : isWhole ? "success" : "other",
-          );
-          if (ending.endsWith("stream"))
-            assert.equal(settled[0]?.latencyMs === undefined, ending === "no stream");
           const { calls, streams, tokens, money } = await inUse();
           assert.deepEqual({ calls, streams }, { calls: 1, streams: 0 });
           if (charged === "the usage") assert.deepEqual({ tokens, money }, TRUE_COST);
@@ -172,6 +164,6 @@ for (const [name, connect] of Object.entries(CLIENTS))
           peeks.map(({ retryAfterMs }) => retryAfterMs),
           [30_000, 0, 0],
         );
-        assert.deepEqual([(await inUse()).tokens, settled[0]?.outcome], [0, "overload"]);
+        assert.deepEqual([(await inUse()).tokens, settled.length], [0, 1]);
       });
     });

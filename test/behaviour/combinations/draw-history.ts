@@ -87,8 +87,9 @@ export function drawHistory(seed: number, coordination: CoordinationName): Histo
     hasQueue: !hasBlockFor && random.below(2) === 0,
     hasShadow: random.below(4) === 0,
     hasThrottle: changesRules && random.below(3) > 0,
-    hasAdaptive: random.below(3) === 0,
   };
+  // This draw has no other effect than that the seeds of failed-seeds.json keep their histories.
+  random.below(3);
   const drawer = new Drawer(features);
   const policies = { ...drawer.policies };
   const steps = Array.from({ length: STEPS }, () => ({
@@ -168,10 +169,7 @@ class Drawer {
 
   #ask(kind: "check" | "reserve"): Action {
     const id = oneIn(this.#features, 4) ? { id: `id-${this.#ids++}` } : {};
-    const isHigh = kind === "reserve" && this.#features.hasAdaptive && oneIn(this.#features, 3);
-    const requests = this.#requests().map(
-      (one): Request => (isHigh ? { ...one, priority: "high" } : one),
-    );
+    const requests = this.#requests();
     return { kind, requests, obeys: oneIn(this.#features, 3), ...id };
   }
 

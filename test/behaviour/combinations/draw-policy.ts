@@ -4,7 +4,6 @@
 import type { CoordinationName, Limit, OverrideOptions, PolicyOptions } from "tidegate";
 import type { SeededRandom } from "tidegate-test-support/seeded-random";
 
-export const UNFILLED = 1_000;
 export const KEYS = ["ann", "bob"];
 
 /** The features of one history. Each history has only some, so that the rare meetings are reached too. */
@@ -17,7 +16,6 @@ export interface Features {
   readonly hasBlockFor: boolean;
   readonly hasShadow: boolean;
   readonly hasQueue: boolean;
-  readonly hasAdaptive: boolean;
   /** Whether many requests are calls of CL.THROTTLE. */
   readonly hasThrottle: boolean;
   /** The bucket of a fair share that all policies have. The model then knows only the least use. */
@@ -73,15 +71,7 @@ export function drawLimits(features: Features, policy: string, isOwn = false): L
     const isSoft = !isLeased && name !== "jobs" && name !== "queue" && oneIn(features, 8);
     return { ...create(random.between(2, 6)), name, ...(isSoft && { soft: true }) } as Limit;
   });
-  const shared = features.share === undefined ? limits : withShare(features, limits, isOwn);
-  if (!features.hasAdaptive || features.hasBlockFor || policy === "web" || oneIn(features, 3))
-    return shared;
-  // It cannot move, so the model knows its size. Several nodes each count their own, and never fill it.
-  const size = coordination === "local" ? random.between(1, 3) : UNFILLED;
-  return [
-    ...shared,
-    { algorithm: "adaptive", target: "1s", floor: size, max: size, ttl: "15s", name: "load" },
-  ];
+  return features.share === undefined ? limits : withShare(features, limits, isOwn);
 }
 
 /** Adds a fair share to most lists. Only the policy's own has the bucket, which a reload may resize. */

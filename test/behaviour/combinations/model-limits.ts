@@ -32,34 +32,19 @@ export function msOf(duration: unknown): number {
   return duration === undefined ? 0 : 1_000 * Number.parseInt(String(duration), 10);
 }
 
-/** Stands for the unit of an adaptive limit, which counts a call once. */
-export const CALLS = "~calls";
-
-/** End of the id of an adaptive limit, for the permits of high priority. */
-export const HIGH = " high";
-
-function readLimit(own: Limit, { limits }: PolicyOptions, { priority }: Request): ModelLimit {
+function readLimit(own: Limit, { limits }: PolicyOptions): ModelLimit {
   // Only the policy's own fair share has the bucket. The model does not follow weights.
   const isCommon = own.algorithm === "fair-share";
   const written = isCommon ? limits.find(({ algorithm }) => algorithm === "fair-share") : own;
-  const {
-    limit,
-    capacity,
-    queue,
-    soft,
-    floor: _,
-    max,
-    ...rule
-  } = written as Limit & Record<string, unknown>;
+  const { limit, capacity, queue, soft, ...rule } = written as Limit & Record<string, unknown>;
   const { algorithm, name, unit = "", window, ttl, refill } = rule as Record<string, string>;
-  const isAdaptive = algorithm === "adaptive";
   return {
-    id: JSON.stringify([rule]) + (isAdaptive && priority === "high" ? HIGH : ""),
+    id: JSON.stringify([rule]),
     name,
-    unit: isAdaptive ? CALLS : unit,
-    size: Number(max ?? limit ?? capacity ?? Number(queue) + 1),
+    unit,
+    size: Number(limit ?? capacity ?? Number(queue) + 1),
     isSoft: soft === true,
-    isPermit: algorithm === "concurrency" || isAdaptive,
+    isPermit: algorithm === "concurrency",
     isLog: algorithm === "sliding-log",
     isWindow: algorithm!.endsWith("-window") || algorithm === "sliding-log",
     isQueue: algorithm === "leaky-bucket",
@@ -67,7 +52,7 @@ function readLimit(own: Limit, { limits }: PolicyOptions, { priority }: Request)
     hasGuarantee: "guaranteed" in own,
     endOf(nowMs) {
       if (algorithm === "fixed-window") return nowMs - (nowMs % msOf(window)) + msOf(window);
-      if (algorithm === "sliding-log" || algorithm === "concurrency" || isAdaptive)
+      if (algorithm === "sliding-log" || algorithm === "concurrency")
         return nowMs + msOf(window ?? ttl);
       // The fast bucket occurs only if the model is a lower bound.
       return refill === "1/s" || refill === "1/1s" ? nowMs : FAR_MS;
@@ -94,7 +79,7 @@ export function limitsOf(
   const isShare = ({ algorithm }: Limit) => algorithm === "fair-share";
   const shares = [...kept, ...own].some(isShare) ? [] : policy.limits.filter(isShare);
   const all = [...kept, ...shares, ...own];
-  return { limits: all.map((one) => readLimit(one, policy, request)), override };
+  return { limits: all.map((one) => readLimit(one, policy)), override };
 }
 
 /** Returns the amount that a cost names for a unit. */
@@ -103,5 +88,5 @@ export function amountOf(cost: Cost | undefined, unit: string): number | undefin
 }
 
 export function costOf({ cost = 1 }: Request, unit: string): number {
-  return amountOf(cost, unit) ?? (unit === "" || unit === CALLS ? 1 : 0);
+  return amountOf(cost, unit) ?? (unit === "" ? 1 : 0);
 }

@@ -2,9 +2,7 @@
 
 import assert from "node:assert/strict";
 import type { KeyUsage } from "tidegate";
-import { UNFILLED } from "./draw-policy.ts";
 import type { Target } from "./model.ts";
-import { HIGH } from "./model-limits.ts";
 
 /** @param isExact if false, the limiter may count more than the model. */
 export function judgeUsage(
@@ -14,15 +12,10 @@ export function judgeUsage(
 ): void {
   assert.equal(usage.limits.length, override?.unlimited ? 0 : limits.length, "the limits in use");
   for (const limit of override?.unlimited ? [] : limits) {
-    if (limit.name === undefined || limit.size === UNFILLED) continue;
+    if (limit.name === undefined) continue;
     const { used, held, availableAt } = usage.limits.find(({ name }) => name === limit.name)!;
-    const id = limit.id.replace(HIGH, "");
-    const [normal, high] = [
-      { ...limit, id },
-      { ...limit, id: id + HIGH },
-    ];
-    const taken = key.used(normal, nowMs) + key.used(high, nowMs);
-    const open = key.held(normal, nowMs) + key.held(high, nowMs);
+    const taken = key.used(limit, nowMs);
+    const open = key.held(limit, nowMs);
     const message = `${limit.name} has ${used} used and ${held} held, and in the model ${taken} with ${open} held`;
     assert.ok(
       isExact ? used + held === taken : used + held >= Math.min(taken, limit.size),

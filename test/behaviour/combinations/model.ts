@@ -4,17 +4,8 @@
 import assert from "node:assert/strict";
 import type { Cost, Decision, KeyStatus, PolicyOptions } from "tidegate";
 import type { Policies, Request } from "./draw-history.ts";
-import { UNFILLED } from "./draw-policy.ts";
 import { type Charge, ModelKey } from "./model-key.ts";
-import {
-  amountOf,
-  CALLS,
-  costOf,
-  FAR_MS,
-  limitsOf,
-  type ModelLimit,
-  msOf,
-} from "./model-limits.ts";
+import { amountOf, costOf, FAR_MS, limitsOf, type ModelLimit, msOf } from "./model-limits.ts";
 
 /** The fields of an answer that a frontend shows. */
 export type Answer = Pick<Decision, "allowed"> &
@@ -52,10 +43,7 @@ const DAY_MS = 86_400_000;
 
 const sum = (numbers: number[]) => numbers.reduce((a, b) => a + b, 0);
 const costIn = ({ requests }: Target, unit: string) =>
-  Math.min(
-    sum(requests.map((one) => costOf(one, unit))),
-    unit === CALLS ? 1 : Number.POSITIVE_INFINITY,
-  );
+  sum(requests.map((one) => costOf(one, unit)));
 const isFixed = ({ override }: Target) => Boolean(override?.blocked || override?.unlimited);
 const choiceOf = ({ plan, limits }: Pick<Request, "plan" | "limits">) =>
   plan ?? JSON.stringify(limits?.map((one) => Object.entries(one).sort())) ?? "";
@@ -64,14 +52,11 @@ export class Model {
   readonly policies: Record<string, PolicyOptions>;
   /** If false, the limiter may count more than the model, and only allowed requests are judged. */
   readonly isExact: boolean;
-  readonly #isShared: boolean;
   readonly #now: () => number;
   readonly #keys = new Map<string, ModelKey>();
   readonly #keysOfPolicy: Record<string, ModelKey[]> = { api: [], web: [] };
 
-  /** @param options `isShared`: whether the counts are in a store that nodes share. */
-  constructor(policies: Policies, now: () => number, { isExact = true, isShared = false } = {}) {
-    this.#isShared = isShared;
+  constructor(policies: Policies, now: () => number, { isExact = true } = {}) {
     this.policies = { ...policies };
     this.isExact = isExact;
     this.#now = now;
@@ -237,15 +222,10 @@ export class Model {
       key.blockedUntilMs = this.#now() + msOf(policy.blockFor);
   }
 
-  /** Returns the limits that keep a choice. All nodes must show the same one, and an adaptive limit is on one node. */
-  #withChoice({ limits }: Target): ModelLimit[] {
-    return limits.filter(({ unit }) => !this.#isShared || unit !== CALLS);
-  }
-
   #choose(target: Target, isSure: boolean, holdsPermits: boolean): void {
     const { key, override, requests } = target;
     const choice = override?.plan || override?.only ? "" : choiceOf(requests[0]!);
-    const charged = this.#withChoice(target).filter(({ isPermit }) => holdsPermits || !isPermit);
+    const charged = target.limits.filter(({ isPermit }) => holdsPermits || !isPermit);
     for (const { unit } of charged.filter((limit) => costIn(target, limit.unit) > 0))
       key.choices.set(unit, isSure ? [choice] : [...(key.choices.get(unit) ?? [""]), choice]);
   }
@@ -352,7 +332,6 @@ export class Model {
     const shown = limits!.find(({ name }) => name === limit.name);
     if (limit.name === undefined) return;
     assert.equal(shown?.limit, limit.size, `the size of ${limit.name}`);
-    if (limit.size === UNFILLED) return;
     const left = key.left(limit, this.#now());
     const message = `${limit.name} has ${shown.remaining} units left, and in the model ${left}`;
     assert.ok(this.isExact ? shown.remaining === left : shown.remaining <= left, message);
@@ -369,7 +348,7 @@ export class Model {
     const unitsInUse = (choice: string) =>
       all
         .filter((chosen) => choiceOf(chosen) === choice)
-        .flatMap((chosen) => this.#withChoice(this.targetsOf([chosen])[0]!))
+        .flatMap((chosen) => this.targetsOf([chosen])[0]!.limits)
         .flatMap((limit) => (key.used(limit, this.#now()) > 0 ? [limit.unit] : []));
     const isLive = (unit: string) =>
       key.choices.get(unit)?.every((choice) => unitsInUse(choice).includes(unit));

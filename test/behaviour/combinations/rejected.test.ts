@@ -44,11 +44,10 @@ const REASONS: readonly (readonly [features: string[], circumstances: string[], 
     ],
     [["the call `block`"], ["`gossip`"], "It would hold on one node only. Use an override"],
     [
-      ["`leaky-bucket`", "`concurrency`", "`adaptive`", "an override with permits"],
+      ["`leaky-bucket`", "`concurrency`", "an override with permits"],
       ["forward auth", "Envoy"],
       "A proxy can neither delay a request nor release a permit",
     ],
-    [["`blockFor`"], ["`adaptive`"], "One denial would block the backend for all callers"],
     [["a request's `limits`"], ["a request's `plan`"], "Each is a whole list of limits"],
     [
       ["`chargeDenied`"],

@@ -12,7 +12,6 @@ import {
 } from "./draw-history.ts";
 import { type Answer, type Hold, Model } from "./model.ts";
 import { judgeCrossed } from "./model-crossings.ts";
-import { CALLS } from "./model-limits.ts";
 import { judgeUsage } from "./model-usage.ts";
 import type { Frontend, World, WorldKind } from "./world.ts";
 
@@ -93,8 +92,7 @@ class Runner {
     this.#kind = kind;
     this.#lines = lines;
     this.isExact = history.isExact && ["local", "central"].includes(kind.coordination);
-    const isShared = ["central", "hybrid"].includes(kind.coordination);
-    this.#model = new Model(history.policies, world.nowMs, { isExact: this.isExact, isShared });
+    this.#model = new Model(history.policies, world.nowMs, { isExact: this.isExact });
   }
 
   async run(step: Step): Promise<void> {
@@ -229,9 +227,8 @@ class Runner {
     const open = this.#open.at(-1 - step.back);
     if (open === undefined) return;
     const { ask, held, hold } = open;
-    // With gossip, only the node that decided a call has its id. The same holds for a permit of an adaptive limit.
-    const isAdaptive = hold.taken.some(({ limits }) => limits.some(({ unit }) => unit === CALLS));
-    if (this.#kind.coordination === "gossip" || isAdaptive) this.#frontend = open.frontend;
+    // With gossip, only the node that decided a call has its id.
+    if (this.#kind.coordination === "gossip") this.#frontend = open.frontend;
     const call = { requests: hold.requests, id: held.id };
     if (step.kind === "settle") {
       // The units of a refund may have been those of this call, so its settlement has no certain effect.
@@ -249,10 +246,7 @@ class Runner {
     } else if (step.kind === "extend") {
       const isHeld = await this.#call("extend", call, (extend) => extend(held));
       const expected = this.#model.extend(hold);
-      // A reset on another node leaves that permit.
-      const isOpen = isAdaptive && this.#kind.coordination !== "local" && expected === false;
-      if (this.isExact && expected !== undefined && !isOpen)
-        assert.equal(isHeld, expected, "extend");
+      if (this.isExact && expected !== undefined) assert.equal(isHeld, expected, "extend");
     } else if (ask.kind === "check" && this.#isRecorded(open)) {
       assert.ok((await this.#decide(ask)).allowed, "a repetition got another decision");
     }

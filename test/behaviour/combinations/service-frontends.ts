@@ -70,7 +70,7 @@ function httpFrontend(post: (path: string, body: object) => Promise<never>): Fro
     name: "HTTP",
     check: (requests, options) => post("check", { ...bodyOf(requests), ...options }),
     peek: (request) => post("peek", request),
-    usage: ({ priority: _, ...request }) => post("usage", request).then(({ usages }) => usages[0]),
+    usage: (request) => post("usage", request).then(({ usages }) => usages[0]),
     reserve: (requests, { id, ttl }) =>
       post("reserve", { ...bodyOf(requests), id, ttl: `${ttl}ms` }),
     settle: (held, used) => post("settle", { ...held, used }),

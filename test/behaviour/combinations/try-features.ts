@@ -54,8 +54,6 @@ const FEATURES: Record<string, Feature> = {
   "`sliding-log`": withLimit(LOG),
   "`leaky-bucket`": withLimit(QUEUE),
   "`concurrency`": withLimit(PERMITS),
-  "`adaptive`": withLimit({ algorithm: "adaptive", target: "1s", name: "load" }),
-  "`priority`": { request: { priority: "high" } },
   "`fair-share`": withLimit({
     algorithm: "fair-share",
     capacity: 1_000,
@@ -127,7 +125,7 @@ async function tryCalls(
 ): Promise<Pick<Try, "frontend" | "call" | "isRejected">[]> {
   if (frontend.can?.([requests].flat(), given.id) === false) return [];
   const options = () => ({ ...given, id: given.id && `${given.id}-${ids++}` });
-  const { cost: _, priority: __, ...key } = request;
+  const { cost: _, ...key } = request;
   let held: Held | undefined;
   const calls = {
     check: () => frontend.check!(requests, options()),

@@ -1,6 +1,6 @@
 // Adds the features of a request to a scenario: units, plans, overrides, fair shares, permits and settlements.
 
-import { adaptive, concurrency, fairShare, type Limit, tokenBucket } from "tidegate";
+import { concurrency, fairShare, type Limit, tokenBucket } from "tidegate";
 import { type ConfigurationOptions, type Scenario, validateScenario } from "tidegate-simulator";
 import { chance, type SeededRandom } from "tidegate-test-support/seeded-random";
 
@@ -20,7 +20,6 @@ export function withFeatures(scenario: Scenario, random: SeededRandom): Scenario
       hasBackend ? 0.4 : 0,
       concurrency({ limit: random.between(1, 20), ttl: random.pick([50, 2_000]) }),
     ),
-    ...some(hasBackend ? 0.4 : 0, adaptive({ target: random.pick([20, 200]) })),
   ];
   const [pro, raised] = [{ weight: 4 }, { guaranteed: "5/s" }].map((own) => [
     tokenBucket(bucket()),
@@ -31,10 +30,9 @@ export function withFeatures(scenario: Scenario, random: SeededRandom): Scenario
     cost: { tokens: random.between(1, 20) },
     ...(hasBackend && { used: { tokens: random.between(0, 30) } }),
     ...(chance(random) < 0.3 && { plan: "pro" }),
-    priority: random.pick(["normal", "high"] as const),
   }));
   const overrides = some(0.5, { key: "user:2", limits: raised });
-  const backend = { latency: random.pick([5, 100]), workers: random.pick([2, 50]) };
+  const backend = { latency: random.pick([5, 100]) };
   const next = {
     ...scenario,
     name: `${scenario.name}, with features`,

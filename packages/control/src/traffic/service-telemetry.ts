@@ -4,7 +4,6 @@
 import type { CircuitChange, Cost, Crossing, Decision, Warning } from "tidegate";
 import { isCounted } from "tidegate";
 import type {
-  Adaptation,
   GossipMessage,
   GossipStatus,
   InternalTelemetry,
@@ -74,8 +73,6 @@ export class PolicyCounts {
   /** Lease events, and below them their units. */
   readonly leases = { granted: 0, returned: 0, expired: 0 };
   readonly leaseUnits = { ...this.leases };
-  /** The adaptive limit that received the last answer. */
-  adaptation: Adaptation | undefined;
 
   constructor(facts: PolicyFacts) {
     this.facts = facts;
@@ -249,10 +246,6 @@ export class ServiceTelemetry implements InternalTelemetry {
     policy.counts.quota.denied += denied;
     if (allowed > 0) trafficOf(policy).allow(key, hashOf(key), allowed, allowed);
     if (denied > 0) trafficOf(policy).deny(key, hashOf(key), "(quota)", 1, denied);
-  }
-
-  adapted(policy: string, _key: string, adaptation: Adaptation): void {
-    this.#find(policy).own.adaptation = adaptation;
   }
 
   storeCalled(operation: string, status: "ok" | "error"): void {

@@ -3,7 +3,7 @@
 /**
  * - `check`: check, peek and usage.
  * - `hold`: reserve, settle, extend and refund.
- * - `choose`: `plan`, `limits` and high `priority` in a request, beside the permission of its call.
+ * - `choose`: `plan` and `limits` in a request, beside the permission of its call.
  * - `reset`, `block`: these calls.
  * - `read`: the GET routes of the admin API.
  * - `admin`: the whole admin API.

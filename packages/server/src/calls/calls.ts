@@ -80,7 +80,6 @@ export const CALLS = {
       heldOf(input),
       // A list in JSON has null for undefined.
       Array.isArray(input.used) ? input.used.map((cost) => cost ?? undefined) : input.used,
-      { outcome: input.outcome, latencyMs: input.latencyMs },
     ),
   ),
   extend: call("hold", heldRequest, (limiter, input) => limiter.extend(heldOf(input))),
@@ -142,7 +141,7 @@ function requirePermissions(
   request: CallInput,
 ): void {
   access.require(caller, permission, request.policy);
-  if (request.plan !== undefined || request.limits !== undefined || request.priority === "high")
+  if (request.plan !== undefined || request.limits !== undefined)
     access.require(caller, "choose", request.policy);
 }
 

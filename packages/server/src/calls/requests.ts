@@ -8,7 +8,6 @@ import {
   MAX_LIST_REQUESTS,
   MAX_RECORD_MS,
   MAX_UNITS,
-  OUTCOMES,
 } from "tidegate/internal/options";
 import * as v from "valibot";
 import { about, flag, optionalOf, resource } from "../base/json-schemas.ts";
@@ -29,8 +28,8 @@ export type CallInput = {
 };
 
 /** Returns only the fields of an input's single request. */
-export function singleOf({ policy, key, cost, plan, limits, priority }: CallInput): CheckRequest {
-  return { policy, key: key!, cost, plan, limits, priority };
+export function singleOf({ policy, key, cost, plan, limits }: CallInput): CheckRequest {
+  return { policy, key: key!, cost, plan, limits };
 }
 
 /** A list of at most `maxItems`. */
@@ -100,10 +99,6 @@ export const keyRequest = resource("KeyRequest", {
 export const plainRequest = resource("PlainRequest", {
   ...keyRequest.entries,
   cost: v.optional(cost),
-  priority: optionalOf(
-    v.picklist(["normal", "high"], '"normal" or "high"'),
-    "Adaptive limits shed high priority last. It needs the permission choose",
-  ),
 });
 
 /** The fields of a request in a query string. A cost by unit is JSON. */
@@ -227,18 +222,6 @@ const used = about(
 
 export const settleRequest = resource(
   "SettleRequest",
-  {
-    ...heldRequest.entries,
-    used: v.optional(used),
-    outcome: optionalOf(
-      v.picklist(OUTCOMES, '"success", "overload" or "other"'),
-      "For adaptive limits. overload: a timeout, 429, 503, 504 or 529. other: another error, or the caller left. " +
-        "Default: success, or other if used is 0",
-    ),
-    latencyMs: optionalOf(
-      v.number("a number"),
-      "For adaptive limits: replaces the time that the service measures",
-    ),
-  },
+  { ...heldRequest.entries, used: v.optional(used) },
   HELD,
 );

@@ -116,10 +116,6 @@ function addCheck(program: Command, context: Context, done: (code: number) => vo
       parseCost,
     )
     .option("--plan <plan>", 'plan to use; needs the "choose" permission')
-    .option(
-      "--priority <priority>",
-      'normal or high, for adaptive limits; high needs the "choose" permission',
-    )
     .option("--peek", "show the result without counting the request")
     .option("--url <url>", "URL of the service", "http://127.0.0.1:8080")
     .option("--json", "print the answer as JSON")

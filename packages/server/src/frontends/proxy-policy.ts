@@ -62,6 +62,6 @@ export function proxyProblems(
 }
 
 const SUITED =
-  "a policy without concurrency, adaptive and leaky-bucket limits " +
+  "a policy without concurrency and leaky-bucket limits " +
   "(a proxy can neither release a permit nor delay a request)";
 const NO_GOSSIP = "left out for a policy with gossip (an override can choose a plan)";

@@ -1,7 +1,7 @@
 // The demands of `reusePort`. The kernel gives each connection to any of the services, so all must answer alike.
 
 import type { FieldProblem } from "tidegate/internal/options";
-import { allLimitsOf, type ProposedPolicy } from "tidegate-control";
+import type { ProposedPolicy } from "tidegate-control";
 import type { Feature } from "../config/loading.ts";
 import { needsStore } from "../node/store/store-settings.ts";
 import type { TelemetrySettings } from "../telemetry/telemetry-settings.ts";
@@ -12,10 +12,8 @@ const OWN_PATHS = ["socket", "changes.file"];
 
 /** Returns a problem if the policy counts in one process. */
 export function reusePortProblems({ name, options, coordination }: ProposedPolicy): FieldProblem[] {
-  if (options === undefined) return [];
-  const isAdaptive = allLimitsOf(options).some(({ algorithm }) => algorithm === "adaptive");
-  if (needsStore(coordination) && !isAdaptive) return [];
-  const cause = isAdaptive ? "an adaptive limit" : `coordination ${coordination}`;
+  if (options === undefined || needsStore(coordination)) return [];
+  const cause = `coordination ${coordination}`;
   const wrong = `cannot be true, because the policy ${name} has ${cause}, which counts in one process`;
   const remedy =
     "use Redis with central or hybrid coordination, or serve that policy on other ports";

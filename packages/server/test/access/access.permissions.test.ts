@@ -117,7 +117,7 @@ test("the table has every route and every method", () => {
 
 for (const frontend of ["HTTP", "gRPC"]) {
   for (const [route, [, needed, requestOf]] of Object.entries(CALLS)) {
-    test(`${frontend}: ${route} needs "${needed}", and "choose" for a plan or priority`, async (context) => {
+    test(`${frontend}: ${route} needs "${needed}", and "choose" for a plan or limits`, async (context) => {
       const send = await start(context, frontend);
       const rows = [
         ...PERMISSIONS.map(
@@ -135,7 +135,6 @@ for (const frontend of ["HTTP", "gRPC"]) {
       }
       for (const choice of [
         { plan: "pro" },
-        ...(["reset", "block", "refund", "usage"].includes(route) ? [] : [{ priority: "high" }]),
         ...(route === "status" ? [] : [{ limits: api.limits }]),
       ]) {
         const request = choosing(requestOf("a"), choice);

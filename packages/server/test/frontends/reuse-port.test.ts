@@ -17,7 +17,6 @@ import { createHttpClient } from "../service-support.ts";
 import { adminOf, bucket } from "./admin/support.ts";
 
 const api = { limits: bucket(1_000), timeout: "1s" };
-const adaptive = { algorithm: "adaptive", target: "100ms" };
 
 for (const [settings, message] of [
   [{ store: "memory" }, /reusePort cannot be true, because the policy api has coordination local/],
@@ -26,7 +25,6 @@ for (const [settings, message] of [
     { policies: { api, own: { limits: bucket(1), coordination: "gossip" } } },
     /coordination gossip, which/,
   ],
-  [{ policies: { api, own: { limits: [adaptive] } } }, /own has an adaptive limit/],
   [{ ports: { admin: 0 } }, /ports.admin must be a fixed port/],
   [{ changes: { file: "a.jsonl" } }, /changes.file does not work with reusePort/],
   [{ log: { denials: { file: "a.jsonl" } } }, /log.denials.file does not work with reusePort/],
@@ -151,7 +149,6 @@ test("two services share their data ports", { skip }, async (context) => {
         first.call("PUT", "/policies/own", { definition: own }),
         /400 reusePort/,
       );
-      await assert.rejects(first.override({ key: "a", limits: [adaptive] }), /400 reusePort/);
       write({ own });
       for (const node of nodes) {
         await eventually(() =>

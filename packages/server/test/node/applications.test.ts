@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { describe, type TestContext, test } from "node:test";
-import { adaptive, createLimiter, type LimiterOptions, tokenBucket } from "tidegate";
+import { createLimiter, type LimiterOptions, tokenBucket } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { joinDashboard } from "tidegate-dashboard-agent";
 import { eventually } from "tidegate-test-support/eventually";
@@ -177,7 +177,6 @@ describe("explain", together, () => {
   const UNKNOWN = {
     local: { policies: { api: { ...upTo(5), coordination: "local" } } },
     gossip: { policies: { api: { ...upTo(5), coordination: "gossip" } } },
-    adaptive: { policies: { api: { limits: [adaptive({ target: "100ms" })] } } },
     region: { region: "eu", policies: { api: { ...api, regions } } },
     hashTag: { hasHashTag: true },
     setOverride: { setsOverrides: ["api"] },

@@ -53,7 +53,7 @@ export class BoundCheck {
       .map(({ untilUs }) => startUs + untilUs);
   }
 
-  answered({ request, decision, node, parts, served, decidedUs }: DecidedRequest): void {
+  answered({ request, decision, node, parts, endUs, decidedUs }: DecidedRequest): void {
     const { coordination } = this.#subject.configuration;
     const askedUs = this.#subject.startUs + request.atUs;
     for (const name of parts.map(nameOfPart))
@@ -72,7 +72,7 @@ export class BoundCheck {
       group: "",
       atUs: decidedUs,
       trueUs: decidedUs,
-      endUs: served?.endUs,
+      endUs,
       origin,
     };
     if (coordination === "local") {

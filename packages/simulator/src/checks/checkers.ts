@@ -69,11 +69,8 @@ export class Checkers {
    */
   verdicts(nodes: readonly SimulatedNode[], totals: Totals, remaining: Remaining): CheckResult[] {
     const up = nodes.filter((node) => this.#isUp(node));
-    const hasBound = this.#subject.configuration.limits.some(
-      ({ algorithm }) => algorithm !== "adaptive",
-    );
     const verdicts = [
-      hasBound ? this.#bound.verdict(totals) : undefined,
+      this.#bound.verdict(totals),
       this.#convergence.verdict(),
       checkCounts(this.#subject, this.#bound.allowed, nodes, this.#crashes),
       this.#fairness.verdict(),

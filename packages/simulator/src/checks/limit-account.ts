@@ -85,9 +85,6 @@ function usedOf(
       return logUse(limit.windowUs);
     case "concurrency":
       return permitUse(limit.windowUs);
-    case "adaptive":
-      // It promises no number.
-      return () => 0;
   }
 }
 

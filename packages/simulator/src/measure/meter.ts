@@ -8,7 +8,6 @@ import type {
   Timeline,
   WorstSecond,
 } from "../reports/report.ts";
-import type { Served } from "../world/simulated-backend.ts";
 import { addTo, sum } from "../world/sums.ts";
 import type { SimulatedRequest } from "../world/traffic.ts";
 import type { VirtualTime } from "../world/virtual-time.ts";
@@ -50,18 +49,13 @@ export class Meter {
   readonly #ideal;
   readonly #keys = new Map<string, KeyUnits>();
   readonly #latency = new LatencyHistogram();
-  readonly #backendLatency = new LatencyHistogram();
   readonly #shares: FairShares;
   readonly #sources = new Map<Source, number>();
   readonly #traffic;
   readonly #intervals: Series;
   readonly #seconds: Series;
-  /** By second. */
-  readonly #arrivals = new Map<number, number>();
   #requests = 0;
   #lost = 0;
-  #served = 0;
-  #timeouts = 0;
 
   constructor(subject: Subject, time: VirtualTime) {
     const { durationUs, traffic } = subject.scenario;
@@ -69,9 +63,8 @@ export class Meter {
     this.#time = time;
     this.#ideal = createIdeal(subject, time, (request) => this.#allowedByIdeal(request));
     this.#shares = new FairShares(subject);
-    this.#traffic = traffic.map(({ name, priority = "normal" }) => ({
+    this.#traffic = traffic.map(({ name }) => ({
       name,
-      priority,
       units: 0,
       allowedUnits: 0,
       idealUnits: 0,
@@ -86,7 +79,6 @@ export class Meter {
   arrived(request: SimulatedRequest): void {
     const { atUs, key, units, stream } = request;
     this.#requests += 1;
-    addTo(this.#arrivals, Math.floor(atUs / 1e6), 1);
     this.#countOf(key).waiting += units;
     this.#traffic[stream]!.units += units;
     this.#intervals.add("units", atUs, units);
@@ -105,14 +97,12 @@ export class Meter {
   answered(
     { atUs, key, units, stream }: SimulatedRequest,
     { allowed, source }: Pick<Decision, "allowed" | "source">,
-    served?: Served,
   ): void {
     const nowUs = this.#time.nowUs - this.#subject.startUs;
     const count = this.#countOf(key);
     count.waiting -= units;
     this.#latency.add(nowUs - atUs);
     addTo(this.#sources, source, 1);
-    if (served !== undefined) this.#countServed(served);
     if (allowed) {
       count.allowed += units;
       this.#traffic[stream]!.allowedUnits += units;
@@ -123,13 +113,6 @@ export class Meter {
     }
     // Requests without an answer may still be allowed, so they do not add to the deficit.
     count.missed = Math.max(count.missed, count.ideal - count.allowed - count.waiting);
-  }
-
-  #countServed({ latencyUs, isTimedOut, endUs }: Served): void {
-    const { startUs, scenario } = this.#subject;
-    this.#backendLatency.add(latencyUs);
-    if (isTimedOut) this.#timeouts += 1;
-    else if (endUs <= startUs + scenario.durationUs) this.#served += 1;
   }
 
   /** Counts a request that will never be answered. */
@@ -160,30 +143,11 @@ export class Meter {
       deniedEarlyUnits: sum(Array.from(this.#keys.values(), ({ missed }) => missed)),
       lostRequests: this.#lost,
       latencyMs: this.#latency.report(),
-      ...this.#backend(),
       sources: Object.fromEntries(
         [...this.#sources].sort(([one], [other]) => (one < other ? -1 : 1)),
       ),
       traffic: this.#shares.addTo(this.#traffic),
       timeline: this.#intervals.timeline,
-    };
-  }
-
-  #backend(): Pick<Measured, "backend"> {
-    const { backend } = this.#subject.scenario;
-    if (backend === undefined) return {};
-    const perSecond = (1e6 * (backend.workers ?? 0)) / backend.latencyUs;
-    const possible = sum(
-      Array.from(this.#arrivals.values(), (count) => Math.min(count, perSecond)),
-    );
-    const goodput = possible === 0 ? null : this.#served / possible;
-    return {
-      backend: {
-        served: this.#served,
-        timeouts: this.#timeouts,
-        goodput,
-        latencyMs: this.#backendLatency.report(),
-      },
     };
   }
 

@@ -42,12 +42,6 @@ export function createRows({ configurations, nodes, durationMs }: Report): Repor
   add("Denied too early", (run) => sayShare(run.deniedEarlyUnits, run.units));
   add("Store calls per request", (run) => sayRatio(run.storeCalls, run.requests));
   add("Key updates per request", (run) => sayRatio(run.keyUpdates, run.requests));
-  if (configurations[0]!.backend !== undefined) {
-    add("Backend, goodput", ({ backend }) => backend!.goodput?.toFixed(3) ?? "–", "–");
-    add("Backend, p50", ({ backend }) => sayMs(backend!.latencyMs.p50));
-    add("Backend, p99", ({ backend }) => sayMs(backend!.latencyMs.p99));
-    add("Backend, timeouts", ({ backend }) => sayNumber(backend!.timeouts));
-  }
   const perNode = (count: number) => sayRounded(count / nodes / (durationMs / 1_000));
   add("Messages per node per second", (run) => perNode(run.messages.sent), "0");
   add("Bytes per node per second", (run) => perNode(run.messages.sentBytes), "0");

@@ -1,7 +1,3 @@
-// The sentences that open the HTML page of a report, and each of its charts.
-
-import { sayNumber } from "tidegate/internal/options";
-import { sum } from "../world/sums.ts";
 import { sayCount } from "./counts.ts";
 import type { ConfigurationReport, Report } from "./report.ts";
 
@@ -17,22 +13,13 @@ export function summarizeConfiguration(configuration: ConfigurationReport): stri
   const { storeCalls, requests } = configuration;
   const per100 = Number(((100 * storeCalls) / Math.max(requests, 1)).toPrecision(2));
   const cost = `${counted(per100, "store call")}${per100 === 0 ? "" : " per 100 requests"}`;
-  const allowed = `Compared with an ideal limiter, it allowed ${difference(configuration)}, with ${cost}.`;
-  return configuration.backend?.goodput == null
-    ? allowed
-    : `${allowed} The backend served ${service(configuration)}.`;
+  return `Compared with an ideal limiter, it allowed ${difference(configuration)}, with ${cost}.`;
 }
 
 function conclude(configurations: readonly ConfigurationReport[]): string {
   for (const { name, verdicts } of configurations) {
     const failed = verdicts.find(({ held }) => !held);
     if (failed !== undefined) return `“${name}” failed the check “${failed.check}”`;
-  }
-  if (configurations[0]!.backend?.goodput != null) {
-    const each = configurations.map(
-      (configuration) => `${service(configuration)} behind “${configuration.name}”`,
-    );
-    return `the backend served ${each.join("; ")}`;
   }
   const ranked = configurations.toSorted((a, b) => distance(a) - distance(b));
   const best = ranked[0]!;
@@ -47,18 +34,6 @@ function conclude(configurations: readonly ConfigurationReport[]): string {
   const [cheapest, next] = configurations.toSorted((a, b) => a.storeCalls - b.storeCalls);
   if (cheapest!.storeCalls === next!.storeCalls) return alike;
   return `${alike}, and “${cheapest!.name}” needed the fewest store calls`;
-}
-
-function service({ backend, traffic }: ConfigurationReport): string {
-  const { goodput, latencyMs } = backend!;
-  const p99 = sayNumber(Number(latencyMs.p99.toPrecision(2)));
-  const high = traffic.filter(({ priority }) => priority === "high");
-  const share =
-    sum(high.map(({ allowedUnits }) => allowedUnits)) / sum(high.map(({ units }) => units));
-  const ofHigh = Number.isNaN(share)
-    ? ""
-    : ` (${Math.floor(100 * share)} % of high priority allowed)`;
-  return `${Math.round(100 * goodput!)} % of the possible requests with a p99 of ${p99} ms${ofHigh}`;
 }
 
 /** Relative distance from the total of the ideal, in either direction. */

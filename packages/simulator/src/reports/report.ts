@@ -59,25 +59,12 @@ export interface ConfigurationReport {
   /** With `envoys`: reports and answers of one Envoy in a second, on average. */
   readonly messagesPerEnvoySecond?: number;
   readonly latencyMs: LatencyReport;
-  /** Only if the scenario has a backend. */
-  readonly backend?: BackendReport;
   /** Number of decisions by source. */
   readonly sources: Readonly<Partial<Record<Source, number>>>;
   readonly traffic: readonly StreamReport[];
   readonly timeline: Timeline;
   /** Results of the checks on the coordination's guarantees. */
   readonly verdicts: readonly CheckResult[];
-}
-
-/** The work of the backend on the requests that a configuration allowed. */
-export interface BackendReport {
-  /** Requests that it answered before their timeout, and before the end of the traffic. */
-  readonly served: number;
-  readonly timeouts: number;
-  /** `served` divided by the capacity, or by the requests in seconds with fewer; null without `workers`. */
-  readonly goodput: number | null;
-  /** Its time for a request, with the wait for a worker. A timeout counts with its length. */
-  readonly latencyMs: LatencyReport;
 }
 
 /** The result of one check. */
@@ -138,7 +125,6 @@ export interface LatencyReport {
 /** The results of one stream of requests. */
 export interface StreamReport {
   readonly name: string;
-  readonly priority: "normal" | "high";
   readonly units: number;
   readonly allowedUnits: number;
   readonly idealUnits: number;

@@ -2,7 +2,7 @@
 
 import { createLimiter, type PolicyOptions } from "tidegate";
 import type { GossipOptions } from "tidegate/gossip";
-import { type CompiledLimit, validateGossip } from "tidegate/internal";
+import { validateGossip } from "tidegate/internal";
 import { type CompiledPolicy, hasTrait, type LimitSet } from "tidegate/internal/options";
 import {
   attempt,
@@ -94,7 +94,7 @@ export function completeConfiguration(
     ...new Set([...overrides.entries()].flatMap(({ effect }) => effect?.limits ?? [])),
   ];
   const limits = sets.flatMap(({ limits }) => limits);
-  const traffic = frame.traffic.map((stream) => fitStream(stream, { plans, limits }));
+  const traffic = frame.traffic.map((stream) => fitStream(stream, plans));
   for (const [index, stream] of traffic.entries()) {
     const reportStream: ReportProblem = ({
       remedy = `see the configuration ${name}`,
@@ -147,20 +147,9 @@ function createLimitsOf({ limits, plans, overrides }: CompiledPolicy) {
   };
 }
 
-/** Configurations with and without plans, units or priorities can be compared on the same traffic. */
-function fitStream(
-  stream: CheckedTraffic,
-  {
-    plans,
-    limits,
-  }: { readonly plans: ReadonlyMap<string, unknown>; readonly limits: readonly CompiledLimit[] },
-): CheckedTraffic {
-  const hasPriorities = limits.some(({ algorithm }) => algorithm === "adaptive");
-  return {
-    ...stream,
-    plan: plans.size > 0 ? stream.plan : undefined,
-    priority: hasPriorities ? stream.priority : undefined,
-  };
+/** Configurations with and without plans can be compared on the same traffic. */
+function fitStream(stream: CheckedTraffic, plans: ReadonlyMap<string, unknown>): CheckedTraffic {
+  return plans.size > 0 ? stream : { ...stream, plan: undefined };
 }
 
 /** @throws TidegateError if a limiter rejects the requests of a stream, for example for an unknown plan. */

@@ -86,8 +86,6 @@ export const streamEntries = {
   used: optional(costFrom(0)),
   /** The plan that the requests choose, in each configuration that has plans. */
   plan: optional(nameOf(64)),
-  /** An adaptive limit denies requests with "high" last. Default "normal". */
-  priority: optional(word(["normal", "high"])),
   /** Start of the stream, from the start of the scenario. Default 0. */
   from: optional(instant),
   /** End of the stream, from the start of the scenario. Default: the end of the scenario. */
@@ -109,7 +107,7 @@ export interface CheckedTraffic extends Readonly<ReturnType<typeof completeStrea
 
 /** Checks the stream with this index against the rest of the scenario, and fills in its defaults. */
 export function completeStream(options: TrafficOptions, index: number, frame: ScenarioFrame) {
-  const { burst, requests, speed = 1, cost = 1, used, plan, priority } = options;
+  const { burst, requests, speed = 1, cost = 1, used, plan } = options;
   const fromUs = toUs(options.from ?? 0);
   const untilUs = options.until === undefined ? frame.durationUs : toUs(options.until);
   const path = ["traffic", index];
@@ -134,7 +132,6 @@ export function completeStream(options: TrafficOptions, index: number, frame: Sc
     /** The units of a request in the report. */
     units: unitsOf(cost, used),
     plan,
-    priority,
     replay:
       requests &&
       prepareReplay(requests, { speed, fromUs, untilUs }, (problem) =>

@@ -6,7 +6,7 @@ import { gossip } from "tidegate/gossip";
 import type { GossipStatus, Part, Random } from "tidegate/internal";
 import { costOf, type InternalTelemetry, unitsOf, wrapStore } from "tidegate/internal";
 import { type CheckedConfiguration, POLICY } from "../scenario/configurations.ts";
-import type { Served, SimulatedBackend } from "./simulated-backend.ts";
+import type { SimulatedBackend } from "./simulated-backend.ts";
 import type { SimulatedFile } from "./simulated-file.ts";
 import { type ConnectedStore, connect, type SimulatedStore } from "./simulated-store.ts";
 import { SimulatedTransport } from "./simulated-transport.ts";
@@ -21,8 +21,8 @@ export interface DecidedRequest {
   readonly node: SimulatedNode;
   /** The units that the request takes from each count, and keeps after its settlement. */
   readonly parts: readonly Part[];
-  /** Only for an allowed request in a scenario with a backend. */
-  readonly served: Served | undefined;
+  /** The end of its work. Only for an allowed request in a scenario with a backend. */
+  readonly endUs: number | undefined;
   /** Time of the decision. If the store decided, this is the time at the store, before the answer travelled back. */
   readonly decidedUs: number;
 }
@@ -204,9 +204,9 @@ export class SimulatedNode {
     const connection = this.#connection;
     const asked = requestOf(request);
     const parts = this.#partsOf(request);
-    const answered = (decision: Decision, decidedUs: number, served?: Served) => {
+    const answered = (decision: Decision, decidedUs: number, endUs?: number) => {
       this.#pending.delete(request);
-      witness.answered({ request, decision, node: this, parts, served, decidedUs });
+      witness.answered({ request, decision, node: this, parts, endUs, decidedUs });
     };
     this.#answer = undefined;
     const answer = backend
@@ -222,10 +222,10 @@ export class SimulatedNode {
       if (life <= this.#crashedLife) return;
       const withLimiter = (use: (limiter: Limiter) => void) =>
         this.#run(life, () => use(this.#limiter));
-      const served = decision.allowed
+      const endUs = decision.allowed
         ? backend?.serve(decision as Reservation, request.traffic, withLimiter)
         : undefined;
-      answered(decision, connection?.executedUs() ?? store.time.nowUs, served);
+      answered(decision, connection?.executedUs() ?? store.time.nowUs, endUs);
     });
   }
 

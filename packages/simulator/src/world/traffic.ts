@@ -27,8 +27,8 @@ export function requestOf({
   units,
   traffic,
 }: SimulatedRequest): CheckRequest & { cost: Cost } {
-  const { cost, replay, plan, priority } = traffic;
-  return { policy: POLICY, key, cost: replay === undefined ? cost : units, plan, priority };
+  const { cost, replay, plan } = traffic;
+  return { policy: POLICY, key, cost: replay === undefined ? cost : units, plan };
 }
 
 /** Merges the requests of all streams. */

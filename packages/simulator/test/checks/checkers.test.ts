@@ -219,7 +219,7 @@ function judge(
         node: index,
       },
       parts: [{ policy: configuration.policy, key: "a", cost: units }],
-      served: undefined,
+      endUs: undefined,
       decision,
       node: nodes[index]!,
       decidedUs: START_US + 5_000,

@@ -45,7 +45,6 @@ async function run(
 test("every scenario of the package is valid and has a description", () => {
   const names = listScenarios();
   assert.deepEqual(names, [
-    "adaptive",
     "attacker",
     "envoy-quota",
     "failover",

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { adaptive, concurrency, fixedWindow, type PolicyOptions } from "tidegate";
+import { concurrency, fixedWindow, type PolicyOptions } from "tidegate";
 import { wrapStore } from "tidegate/internal";
 import { scheduleSoon } from "../../src/calls/permit-wait.ts";
 import { createManualClock } from "../support/manual-clock.ts";
@@ -53,13 +53,6 @@ test("a denial by another limit needs one call, or two to start its block", asyn
     assert.equal((await ask()).retryAfterMs, retryAfterMs);
     assert.deepEqual([takes(), told.length], [1 + calls, 2]);
   }
-});
-
-test("an adaptive limit sheds at once", async () => {
-  const { limiter, ask } = create({ limits: [adaptive({ target: "1s", max: 1 })] });
-  const held = await limiter.reserve(request);
-  const [decision] = await Promise.all([ask(), limiter.settle(held)]);
-  assert.equal(decision.allowed, false);
 });
 
 test("in a flood, only as many requests wait as the limit is", async () => {

@@ -67,21 +67,10 @@ export function translator<Options extends FrameworkOptions>(translation: Transl
     if (typeof value !== "object" || Array.isArray(value)) return value;
     return Object.fromEntries(Object.entries(value!).map(([name, one]) => [name, translate(one)]));
   };
-  return ({
-    policy,
-    key,
-    cost,
-    plan,
-    limits,
-    priority,
-    skip,
-    onDenied,
-    refundWhen,
-    ...rest
-  }: GuardOptions) =>
+  return ({ policy, key, cost, plan, limits, skip, onDenied, refundWhen, ...rest }: GuardOptions) =>
     ({
       ...rest,
-      ...(translate({ policy, key, cost, plan, limits, priority, skip }) as object),
+      ...(translate({ policy, key, cost, plan, limits, skip }) as object),
       onDenied: onDenied === "throw" ? async () => fail() : onDenied && translation[onDenied],
       refundWhen:
         refundWhen &&

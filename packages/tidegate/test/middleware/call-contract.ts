@@ -78,15 +78,6 @@ export function testCalls(name: string, serve: ServeCalls): void {
       assert.equal(await remaining(limiter, "api", "2001:db8:1::/48"), 1);
     });
 
-    it("passes the priority and the outcome to an adaptive limit", async (t) => {
-      const { status, limiter, store } = await start(t, { policy: "load", priority: () => "high" });
-      assert.equal(await status(), 200);
-      await store.untilAsked("settle", 1);
-      const limitOf = async (priority: "normal" | "high") =>
-        (await limiter.peek({ policy: "load", key: "nobody", priority })).limit;
-      assert.deepEqual([await limitOf("normal"), await limitOf("high")], [8, 9]);
-    });
-
     it("ignores X-Forwarded-For by default, and warns", async (t) => {
       const codes: string[] = [];
       const { status, limiter } = await start(t, {

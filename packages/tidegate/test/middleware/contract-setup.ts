@@ -3,7 +3,6 @@
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import {
-  adaptive,
   type Cost,
   concurrency,
   createLimiter,
@@ -15,7 +14,6 @@ import {
   leakyBucket,
   memoryStore,
   type PolicyOptions,
-  type Priority,
   type Store,
   tokenBucket,
 } from "tidegate";
@@ -50,7 +48,6 @@ export interface GuardOptions {
   readonly cost?: Cost | ByPolicy<Cost>;
   readonly plan?: string | ByPolicy<string | undefined>;
   readonly limits?: ByPolicy<Limit[] | null>;
-  readonly priority?: (request: SeenRequest) => Later<Priority | null>;
   readonly skip?: (request: SeenRequest) => boolean | Promise<boolean>;
   /** "answer": onDenied answers 418 with the limit's name; "pass": it lets the request go on; "throw": it throws. */
   readonly onDenied?: "answer" | "pass" | "throw";
@@ -113,7 +110,6 @@ const POLICIES: Record<string, PolicyOptions> = {
   },
   mail: { limits: [leakyBucket({ rate: "1/s", queue: 2 })] },
   exports: { limits: [concurrency({ limit: 2, ttl: "30s" })] },
-  load: { limits: [adaptive({ target: "1m" })] },
 };
 
 /** The options of each limiter from createSetup(), for an adapter that serves it over the network. */

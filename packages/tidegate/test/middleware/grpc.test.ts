@@ -101,45 +101,6 @@ testCalls("gRPC", async (t, options, handle) => {
 });
 
 describe("rateLimit on gRPC", () => {
-  for (const [name, limit] of [
-    ["DEADLINE_EXCEEDED", 6],
-    ["RESOURCE_EXHAUSTED", 6],
-    ["UNAVAILABLE", 6],
-    ["NOT_FOUND", 8],
-  ] as const) {
-    it(`moves an adaptive limit to ${limit} after ${name}`, async (t) => {
-      const { limiter, store } = createSetup();
-      const { call } = await start(t, [{ limiter, policy: "load", key: () => "k" }], () =>
-        Promise.reject({ code: status[name], details: "" }),
-      );
-      await call("/Shop/Get").ended;
-      await store.untilAsked("settle", 1);
-      assert.equal((await limiter.peek({ policy: "load", key: "k" })).limit, limit);
-    });
-  }
-
-  for (const [ending, limit] of [
-    ["end", 9],
-    ["cancel", 8],
-  ] as const) {
-    it(`does not take a slow sender for a slow backend, at its ${ending}`, async (t) => {
-      const { limiter, clock, store } = createSetup();
-      const { client, call } = await start(t, [
-        { limiter, policy: "load", key: () => "k", methods: { "/Shop/Health": false } },
-      ]);
-      const upload = client.makeClientStreamRequest("/Shop/Get", encode, String, () => {});
-      upload.write("hello");
-      // The same connection, so the upload has been allowed by then.
-      await call("/Shop/Health").ended;
-      clock.advanceMs(300_000);
-      const now = performance.now.bind(performance);
-      t.mock.method(performance, "now", () => now() + 300_000);
-      upload[ending]();
-      await store.untilAsked("settle", 1);
-      assert.equal((await limiter.peek({ policy: "load", key: "k" })).limit, limit);
-    });
-  }
-
   it("sends the headers of all interceptors as trailers, and exempts a method", async (t) => {
     const common = { limiter: createSetup().limiter, methods: { "/Shop/Health": false as const } };
     const { call } = await start(t, [

@@ -2,7 +2,6 @@
 // a real server over loopback, and depends on nothing but fetch.
 
 import { after, describe } from "node:test";
-import { describeAdaptive } from "./contract-adaptive.ts";
 import { describeAddresses } from "./contract-addresses.ts";
 import { describeAnswers } from "./contract-answers.ts";
 import { describeFaults } from "./contract-faults.ts";
@@ -45,7 +44,6 @@ export function testMiddleware(adapter: MiddlewareAdapter): void {
     describeLists(serve);
     describeQueues(serve);
     describePermits(serve);
-    describeAdaptive(serve);
     describeRefunds(serve);
   });
 }

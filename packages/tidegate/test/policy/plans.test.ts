@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
-  adaptive,
   concurrency,
   fixedWindow,
   type KeyRequest,
@@ -147,8 +146,8 @@ test("wrong plans and limits name their field", async () => {
   });
 });
 
-test("usage shows the same plan on each node, although each has its own adaptive limit", async () => {
-  const load = adaptive({ name: "load", target: "1s" });
+test("usage shows the same plan on each node", async () => {
+  const load = concurrency({ name: "load", limit: 5, ttl: "1m" });
   const plans = { pro: [daily(5_000), load], free: [daily(10), load] };
   const api = { limits: [daily(1_000), load], plans, coordination: "central" } as const;
   for (const plan of [undefined, "free"]) {
@@ -161,32 +160,8 @@ test("usage shows the same plan on each node, although each has its own adaptive
   }
 });
 
-test("usage takes a plan from the adaptive limit of a node only if the plan has no other limit", async () => {
-  const load = adaptive({ name: "load", target: "1s" });
-  const plans = { pro: [burst(1), load], free: [burst(2)], bare: [load] };
-  const api = { limits: [burst(3)], plans, coordination: "central" } as const;
-  const pro = { ...ann, plan: "pro" };
-  const clock = createManualClock();
-  const options = { clock, store: wrapStore(createSharedStore(clock)) };
-  const here = createTestLimiter({ api }, options).limiter;
-  const there = createTestLimiter({ api }, options).limiter;
-  const shown = async () => (await here.usage(ann)).plan;
-  assert.equal((await here.reserve({ ...pro, cost: 2 })).allowed, false);
-  assert.equal(await shown(), undefined, "after a denial");
-  await here.reserve(pro);
-  assert.equal(await shown(), "pro");
-  await there.reset(ann);
-  assert.equal(await shown(), undefined, "after a reset on another node");
-  await there.check({ ...ann, plan: "free" });
-  clock.advanceMs(1_000);
-  assert.notEqual(await shown(), "pro", "after a later charge on another node has expired");
-  await there.reset(ann);
-  await here.reserve({ ...ann, plan: "bare" });
-  assert.equal(await shown(), "bare");
-});
-
-test("a permit of an adaptive limit does not hide the plan of another unit", async () => {
-  const load = adaptive({ name: "load", target: "1s" });
+test("a permit does not hide the plan of another unit", async () => {
+  const load = concurrency({ name: "load", limit: 5, ttl: "1m" });
   const plans = { pro: [{ ...daily(10), unit: "tokens" }, load] };
   const clock = createManualClock();
   const { limiter } = createTestLimiter(

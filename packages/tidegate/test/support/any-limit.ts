@@ -14,7 +14,7 @@ import {
 import { fc } from "tidegate-test-support/fast-check";
 
 /** The algorithms with a fixed size for each key. The others have tests of their own. */
-export type Algorithm = Exclude<AlgorithmName, "adaptive" | "fair-share">;
+export type Algorithm = Exclude<AlgorithmName, "fair-share">;
 
 const unitsArbitrary = fc.oneof(
   { arbitrary: fc.integer({ min: 1, max: 12 }), weight: 6 },

@@ -13,7 +13,6 @@ export interface CheckArguments {
   readonly key: string;
   readonly cost?: Cost;
   readonly plan?: string;
-  readonly priority?: string;
   /** Return the decision without taking units. */
   readonly peek?: boolean;
   readonly url: string;
@@ -25,10 +24,10 @@ export interface CheckArguments {
  * @throws CommandError if the service rejected it or did not respond.
  */
 export async function check(options: CheckArguments, context: Context): Promise<number> {
-  const { policy, key, cost, plan, priority, peek } = options;
+  const { policy, key, cost, plan, peek } = options;
   const response = await askService(context, options.url, peek ? "/v1/peek" : "/v1/check", {
     method: "POST",
-    json: { policy: policy || undefined, key, cost, plan, priority },
+    json: { policy: policy || undefined, key, cost, plan },
   });
   const { ok, body, text } = response;
   if (!ok || !isDecision(body)) throw rejectionError(response);

@@ -2,7 +2,7 @@
 // schema at run time takes several times as long, and loads more slowly than the rest of the service. The proto file is
 // the contract; a property test compares this decoder with it. Each decoder throws WireError for an invalid message.
 
-import type { CheckRequest, Cost, Limit, Priority, WorkOutcome } from "tidegate";
+import type { CheckRequest, Cost, Limit } from "tidegate";
 import { MAX_LIST_REQUESTS, type WaiterHint } from "tidegate/internal/options";
 import {
   type CallInput,
@@ -26,14 +26,11 @@ const COST_BY_UNIT = bytesTag(6);
 const PLAN = bytesTag(7);
 const LIMITS = bytesTag(8);
 const REQUESTS = bytesTag(9);
-const PRIORITY = bytesTag(10);
 const RETRY_AFTER = bytesTag(14);
 const WAITER = bytesTag(15);
 // CheckLimitsRequest, SettleRequest and ExtendRequest, and the entries of a map
 const FIRST = bytesTag(1);
 const USED = bytesTag(2);
-const OUTCOME = bytesTag(3);
-const LATENCY_US = varintTag(4);
 const AMOUNT = varintTag(2);
 // Waiter
 const KEEP_MS = varintTag(3);
@@ -47,7 +44,6 @@ interface RequestFields {
   cost: Cost | undefined;
   plan: string | undefined;
   limits: readonly Limit[] | undefined;
-  priority: Priority | undefined;
   id: string | undefined;
   milliseconds: number | undefined;
   requests: CheckRequest[] | undefined;
@@ -115,12 +111,8 @@ export function decodeHeldRequest(bytes: Buffer) {
   const reader = new WireReader(bytes);
   let held: Partial<RequestFields> = {};
   const used: (Cost | null)[] = [];
-  let outcome = "";
-  let latencyMs: number | undefined;
   reader.readFields((field) => {
     if (field === FIRST) held = readNested(reader, []);
-    if (field === OUTCOME) outcome = reader.string("outcome");
-    if (field === LATENCY_US) latencyMs = reader.int64() / 1_000;
     if (field !== USED) return;
     requireRoom("used", used, MAX_LIST_REQUESTS);
     used.push(readNested(reader, ["used", used.length]).cost ?? null);
@@ -131,8 +123,6 @@ export function decodeHeldRequest(bytes: Buffer) {
     requests,
     ttlMs: milliseconds && readJson(ttlMs, milliseconds, ["ttl_ms"]),
     used: used.length > 1 ? used : (used[0] ?? undefined),
-    outcome: (outcome || undefined) as WorkOutcome | undefined,
-    latencyMs,
   };
 }
 
@@ -144,8 +134,8 @@ export function decodeBatchRequest(bytes: Buffer) {
     if (field !== FIRST) return;
     requireRoom("requests", requests, MAX_BATCH);
     const fields = readNested(reader, ["requests", requests.length]);
-    const { policy, key, cost, plan, limits, priority, id } = fields;
-    requests.push({ policy, key, cost, plan, limits, priority, id });
+    const { policy, key, cost, plan, limits, id } = fields;
+    requests.push({ policy, key, cost, plan, limits, id });
   });
   return { requests };
 }
@@ -171,7 +161,6 @@ function readFields(reader: WireReader, position = TOP): RequestFields {
     cost: undefined,
     plan: undefined,
     limits: undefined,
-    priority: undefined,
     id: undefined,
     milliseconds: undefined,
     requests: undefined,
@@ -185,8 +174,6 @@ function readFields(reader: WireReader, position = TOP): RequestFields {
     else if (field === ID) fields.id = reader.string(`${path}id`);
     else if (field === MILLISECONDS) fields.milliseconds = reader.int64();
     else if (field === PLAN) fields.plan = reader.string(`${path}plan`) || undefined;
-    else if (field === PRIORITY)
-      fields.priority = (reader.string(`${path}priority`) || undefined) as Priority;
     else if (field === LIMITS) json = reader.string(`${path}limits_json`);
     else if (field === COST_BY_UNIT) units = withUnit(reader, path, units);
     else if (field === REQUESTS) fields.requests = withRequest(reader, path, fields.requests);

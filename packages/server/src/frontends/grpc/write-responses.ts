@@ -120,12 +120,11 @@ function writeUsage({ policy, key, plan, limits, blocked, blockedUntil, source }
   writer.string(7, blockedUntil);
 }
 
-function writeRequest({ policy, key, cost, plan, limits, priority }: CheckRequest): void {
+function writeRequest({ policy, key, cost, plan, limits }: CheckRequest): void {
   writer.string(1, policy);
   writer.string(2, key);
   writer.string(7, plan);
   writer.string(8, limits && JSON.stringify(limits));
-  writer.string(10, priority);
   if (typeof cost === "number") writer.presentInt64(3, cost);
   for (const [unit, amount] of typeof cost === "object" ? Object.entries(cost) : []) {
     writer.nested(6, () => {

@@ -36,7 +36,7 @@ export function explainCode(node: ServiceNode, explanation: Explanation): Explan
 function findDoubt(
   { control, configuration }: ServiceNode,
   code: PublishedPolicy,
-  { policy, override, definitions, source }: Explanation,
+  { policy, override, source }: Explanation,
 ): string | undefined {
   const { coordination, definition } = control.policies.byName.get(policy)!;
   // Code cannot lift the block of an operator.
@@ -46,8 +46,6 @@ function findDoubt(
   if (override?.blocked || override?.unlimited) return undefined;
   if (coordination === "local" || coordination === "gossip")
     return `the counts are in the memory of the application (coordination ${coordination})`;
-  if (definitions.some(({ algorithm }) => algorithm === "adaptive"))
-    return "each process has its own adaptive limit";
   if (code.hasHashTag)
     return "only the application can locate the counts, because its store has a hashTag";
   if (definition.regions && code.regions.some((region) => region !== configuration.region))

@@ -21,7 +21,6 @@ import { showCode, showOverride } from "./policy-list.ts";
 import { deniedCost, historyNoteOf, recentDenials } from "./recent-denials.ts";
 
 const BLOCKERS = "by a call to block() or by an earlier denial (blockFor)";
-const ADAPTIVE = " The adaptive limit shown is this node's current limit for normal priority.";
 const OVERSHOOT =
   " Nodes can allow extra units that the store does not count (maxOvershoot), so a node may decide differently.";
 
@@ -54,7 +53,6 @@ export async function explain(
     applied ?? { key: request.key },
     options.limits,
   );
-  const adaptive = limits.filter(({ algorithm }) => algorithm === "adaptive");
   const present = node.limiter
     .describe(
       request.policy,
@@ -63,14 +61,12 @@ export async function explain(
     )
     .limits.slice(0, limits.length)
     .map((limit, index) => ({ ...limit, definition: limits[index]! }));
-  const coordination = adaptive.length < limits.length ? policies.coordinationOf(options) : "local";
+  const coordination = policies.coordinationOf(options);
   const recent = history && recentDenials(history, present);
   const lacksUnits = Boolean(options.maxOvershoot) && ["store", "lease"].includes(decision.source);
   const freshness = isFixed
     ? "The override decides; no count is needed."
-    : freshnessOf(node, decision, coordination) +
-      (lacksUnits ? OVERSHOOT : "") +
-      (adaptive.length > 0 ? ADAPTIVE : "");
+    : freshnessOf(node, decision, coordination) + (lacksUnits ? OVERSHOOT : "");
   const { retryAfterMs, source } = decision;
   const misfit = policies.findMisfit(request.policy, request.key, false);
   const note = misfit === undefined ? "" : ` This key cannot come from ${misfit}.`;

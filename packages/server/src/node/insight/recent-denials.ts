@@ -67,7 +67,5 @@ export function recentDenials(
   const facts = { denied, allowed, limitName, cost, since, summary };
   if (known !== undefined) return { ...facts, remedy: known[1] };
   if (limit === undefined) return { ...facts, remedy: "This limit no longer applies to the key." };
-  if (limit.algorithm === "adaptive")
-    return { ...facts, remedy: "The backend was slower than the target: it needs more capacity." };
   return facts;
 }

@@ -25,7 +25,6 @@ export async function* trafficMetrics(
     help: "When this node last noticed that Redis or its files had lost counts; 0 if it never did.",
     samples: Math.floor((telemetry.loss?.atMs ?? 0) / 1_000),
   };
-  yield* adaptiveMetrics(series);
   const held = new Map<PolicyCounts | undefined, number>();
   for (const [policy, units] of (await lastOf(telemetry.heldUnits(), timers)) ?? []) {
     const counts = telemetry.policies.get(policy)?.counts;
@@ -116,16 +115,6 @@ function* failureMetrics(telemetry: ServiceTelemetry, policies: CountsByLabel): 
         return mode && (isConfigured || value !== 0) ? [{ labels: { policy, mode }, value }] : [];
       });
     }),
-  };
-}
-
-function* adaptiveMetrics(policies: CountsByLabel): Generator<Metric> {
-  yield {
-    name: "rate_limiter_adaptive_limit",
-    help: "Requests that the adaptive limit allows in flight on this node, for the key that was settled last.",
-    samples: Array.from(policies).flatMap(([policy, { adaptation: last }]) =>
-      last ? by("priority", { normal: last.normal, high: last.high }, { policy }) : [],
-    ),
   };
 }
 

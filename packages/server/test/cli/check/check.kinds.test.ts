@@ -23,11 +23,6 @@ const QUESTIONS: readonly (readonly [
     ["peek", { policy: "api", key: "é&=?#%", cost: 2 }],
     `would be allowed, ${LEFT}`,
   ],
-  [
-    [...NAMED, "--peek", "--priority", "normal"],
-    ["peek", { ...A, priority: "normal" }],
-    `would be allowed, ${LEFT}`,
-  ],
   [["", "a", "--peek"], ["peek", { key: "a" }], `would be allowed, ${LEFT}`],
 ];
 

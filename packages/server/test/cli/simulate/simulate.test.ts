@@ -81,7 +81,7 @@ test("a missing scenario is reported with a similar name", async () => {
   const nowhere = await runHere(["simulate", "somewhere.yaml"], {}, directory);
   assert.match(
     nowhere.stderr,
-    /the built-in scenarios are adaptive, attacker, .*, notifications, redis-killed, regions\n$/,
+    /the built-in scenarios are attacker, .*, notifications, redis-killed, regions\n$/,
   );
 });
 

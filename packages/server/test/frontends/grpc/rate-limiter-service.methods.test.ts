@@ -85,28 +85,16 @@ const CALLS: readonly (readonly [
   [
     "Settle",
     { reservation, used: [{ cost: 0 }] },
-    ["settle", { ...HELD, ttlMs: 30_000 }, 0, {}],
+    ["settle", { ...HELD, ttlMs: 30_000 }, 0],
     SETTLED,
   ],
   [
     "Settle",
     { reservation: HELD, used: [{}, { cost_by_unit: { tokens: 0 } }] },
-    ["settle", HELD, [undefined, { tokens: 0 }], {}],
+    ["settle", HELD, [undefined, { tokens: 0 }]],
     SETTLED,
   ],
-  ["Settle", { reservation: HELD }, ["settle", HELD, {}], SETTLED],
-  [
-    "Settle",
-    { reservation: HELD, outcome: "overload", latency_us: 1_500 },
-    ["settle", HELD, { outcome: "overload", latencyMs: 1.5 }],
-    SETTLED,
-  ],
-  [
-    "Reserve",
-    { ...A, priority: "high" },
-    ["reserve", { ...A, priority: "high" }, {}, {}],
-    RESERVED,
-  ],
+  ["Settle", { reservation: HELD }, ["settle", HELD], SETTLED],
   ["Extend", { reservation: HELD }, ["extend", HELD], { extended: true }],
   [
     "Refund",

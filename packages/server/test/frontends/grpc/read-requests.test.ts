@@ -91,7 +91,7 @@ function asked({
 
 const askedAll = (requests: unknown = []) => (requests as Message[]).map(asked);
 
-function askedHeld({ reservation = {}, used = [], outcome, latency_us }: Message): Message {
+function askedHeld({ reservation = {}, used = [] }: Message): Message {
   const { id = "", ttl_ms = undefined, requests = [] } = reservation as Message;
   if (Number(ttl_ms) < 0 || Number(ttl_ms) > 86_400_000)
     throw new RangeError("the message is rejected");
@@ -101,8 +101,6 @@ function askedHeld({ reservation = {}, used = [], outcome, latency_us }: Message
     ttlMs: ttl_ms,
     requests: askedAll(requests),
     used: costs.length > 1 ? costs : (costs[0] ?? undefined),
-    outcome: outcome || undefined,
-    latencyMs: latency_us === undefined ? undefined : Number(latency_us) / 1_000,
   });
 }
 
@@ -236,15 +234,6 @@ test("an empty policy equals a missing one", () => {
   assert.deepEqual(decodeBatchRequest(encode("CheckLimitsRequest", { requests })), {
     value: { requests },
   });
-});
-
-test("the outcome and the latency of a settlement are read like protobufjs", () => {
-  fc.assert(
-    fc.property(record({ outcome: text(9), latency_us: int64 }), (message) => {
-      const answer = decodeHeldRequest(encode("SettleRequest", message));
-      assert.deepEqual(answer, { value: askedHeld(message) });
-    }),
-  );
 });
 
 test("GetStatus ignores the id", () => {

@@ -61,8 +61,6 @@ function sendEvents(telemetry: InternalTelemetry): void {
   const trial = decisionWith({ policy: "trial", shadow: true });
   telemetry.onDecision!(trial, 1);
   telemetry.onDecision!(decisionWith({ shadow: true, parts: [decisionWith(), trial] }), 1);
-  const adaptation = { normal: 7, high: 9, targetMs: 1, unloadedMs: undefined, isStarved: false };
-  telemetry.adapted!("api", "ada", adaptation);
   for (const status of ["ok", "ok", "error"] as const) telemetry.storeCalled!("evalsha", status);
   telemetry.count!("memory_evictions", "api");
   telemetry.count!("memory_overflow", "trial");
@@ -111,7 +109,7 @@ test("the same events give the same names, types, labels and values as in the se
   // A series that only one of them has must be 0.
   for (const [name, value] of ownSeries) assert.equal(value, serviceSeries.get(name) ?? 0, name);
   const types = [...own.matchAll(/^# TYPE (\w+) \w+$/gm)];
-  assert.equal(types.length, 22);
+  assert.equal(types.length, 21);
   for (const [line, name] of types) {
     assert.ok(service.includes(line.replace(/_(bucket|sum|count) gauge/, " histogram")), line);
     for (const [series, value] of serviceSeries)

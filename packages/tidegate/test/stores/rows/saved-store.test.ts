@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
-  adaptive,
   type Clock,
   calendarWindow,
   concurrency,
@@ -103,7 +102,7 @@ test("the text of limits gives the same limits again, also those of a region", (
     calendarWindow({ limit: 9, per: "day", startsAt: "14:30:05", keepPrevious: true }),
     calendarWindow({ limit: 9, per: "year", startsOn: "04-01", timeZone: "America/Sao_Paulo" }),
     calendarWindow({ limit: 9, per: "day" }),
-    adaptive({ target: "60ms" }),
+    concurrency({ limit: 1, ttl: "10s" }),
   ];
   const policy = createPolicy("api", { limits });
   for (const own of [policy.limits, shareOfPolicy(policy, 3).limits])
@@ -180,8 +179,8 @@ for (const from of ["changes", "snapshot"] as const) {
     assert.ok(!keys.some((key) => take(key).allowed));
   });
 
-  test(`an adaptive limit keeps its permits: ${from}`, async () => {
-    const limits = [adaptive({ target: "60ms", max: 1 })];
+  test(`a concurrency limit keeps its permits: ${from}`, async () => {
+    const limits = [concurrency({ limit: 1, ttl: "10s" })];
     const { restarting, limiter } = open({ clock: manualClock() }, limits);
     const reserve = () => limiter.reserve({ policy: "api", key: "backend" });
     const held = await reserve();

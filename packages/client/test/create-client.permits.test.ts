@@ -1,0 +1,36 @@
+// With `local`, only the node that granted a permit has it.
+
+import assert from "node:assert/strict";
+import { createServer, request } from "node:http";
+import { test } from "node:test";
+import { concurrency } from "tidegate";
+import { listen } from "../../tidegate/test/middleware/adapter.ts";
+import { connect, serve } from "./support.ts";
+
+const policies = {
+  load: { limits: [concurrency({ limit: 8, ttl: "10m" })] },
+};
+const job = { policy: "load", key: "backend" };
+
+test("extends and settles at the endpoint that granted the permit", async (t) => {
+  const [first, second] = [await serve(t, { policies }), await serve(t, { policies })];
+  let rejects = false;
+  const proxy = await listen(
+    createServer((req, res) => {
+      if (rejects)
+        return void res.writeHead(503).end('{"type":"urn:problem-type:tidegate:overloaded"}');
+      const { method, headers } = req;
+      req.pipe(request(first.url + req.url, { method, headers }, (answer) => answer.pipe(res)));
+    }),
+  );
+  t.after(proxy.close);
+  const client = connect(t, { url: [proxy.url, second.url] });
+  await client.ping();
+  rejects = true;
+  const held = await client.reserve(job);
+  rejects = false;
+  assert.equal((await client.peek(job)).remaining, 8, "the first endpoint answers again");
+  assert.equal(await client.extend(held), true);
+  assert.equal((await client.settle(held)).settled, true);
+  assert.equal((await connect(t, { url: second.url }).peek(job)).remaining, 8);
+});
