@@ -20,7 +20,7 @@ policies:
     onStoreFailure: deny
     limits: [{ name: tokens, algorithm: token-bucket, capacity: 100, refill: 1/d, unit: tokens }]
   load:
-    limits: [{ name: load, algorithm: adaptive, target: 1m }]
+    limits: [{ name: load, algorithm: concurrency, limit: 10, ttl: 10m }]
   user: *two
   month:
     thresholds: { month: [80%] }
@@ -577,20 +577,14 @@ cases:
     - { get: { path: /fail }, eventually: true, expect: { status: 500 } }
     - { get: {}, eventually: true, expect: { status: 200 } }
 
-  a user who exceeds an inner limit does not lower an adaptive limit for all:
+  a request that an inner limit denies releases its outer permit:
     - open: { url: [counted] }
     - serve: { policy: load, inner: user }
     - { check: { policy: user, key: 127.0.0.1 }, expect: { remaining: 1 } }
     - { get: {}, expect: { status: 200 } }
-    - { sent: { method: settle }, eventually: true, expect: { outcome: success } }
+    - { sent: { method: settle }, eventually: true }
     - { get: {}, expect: { status: 429 } }
-    - { sent: { method: settle }, eventually: true, expect: { outcome: other } }
-
-  status 529 is overload:
-    - open: { url: [counted] }
-    - serve: { policy: load }
-    - { get: { path: /busy }, expect: { status: 529 } }
-    - { sent: { method: settle }, eventually: true, expect: { outcome: overload } }
+    - { check: { policy: load, key: 127.0.0.1 }, eventually: true, expect: { remaining: 10 } }
 
   a middleware gives a caller with an unknown plan the policy's own limits:
     - open: {}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -17,29 +16,12 @@ import (
 	"tidegate/internal/testservice"
 )
 
-// apiError has the form of the errors of OpenAI's and Anthropic's clients.
-type apiError struct{ StatusCode int }
-
-func (e *apiError) Error() string { return http.StatusText(e.StatusCode) }
-
-func TestRunSettlesWithTheOutcomeOfItsError(t *testing.T) {
+func TestRunSettlesAndReturnsTheErrorOfItsWork(t *testing.T) {
 	service, ctx := testservice.Start(t), t.Context()
-	silent, _ := net.Listen("tcp", "127.0.0.1:0")
-	defer silent.Close()
-	_, timeout := (&http.Client{Timeout: time.Millisecond}).Get("http://" + silent.Addr().String())
-	for err, outcome := range map[error]tidegate.Outcome{
-		nil:                                   tidegate.Success,
-		io.EOF:                                tidegate.Other,
-		context.Canceled:                      tidegate.Other,
-		&apiError{400}:                        tidegate.Other,
-		fmt.Errorf("ask: %w", &apiError{529}): tidegate.Overload,
-		context.DeadlineExceeded:              tidegate.Overload,
-		errors.Join(io.EOF, timeout):          tidegate.Overload,
-		timeout:                               tidegate.Overload,
-	} {
+	for _, err := range []error{nil, io.EOF} {
 		turn, _ := service.Client.Schedule(ctx, time.Minute, tidegate.Request{Policy: "jobs", Key: t.Name()})
 		testservice.Equal(t, turn.Run(ctx, func() error { return err }), err)
-		testservice.Equal(t, service.NextOutcome(), outcome)
+		service.AwaitSettlement(t)
 	}
 }
 
@@ -51,7 +33,7 @@ func TestRunReleasesAfterAPanicAndRunsNothingAfterADenial(t *testing.T) {
 	testservice.Equal(t, errors.Is(second.Run(ctx, nil), tidegate.ErrDenied), true)
 	defer func() {
 		testservice.Equal(t, recover(), "failed")
-		testservice.Equal(t, service.NextOutcome(), tidegate.Other)
+		service.AwaitSettlement(t)
 	}()
 	first.Run(ctx, func() error { panic("failed") })
 }
@@ -141,7 +123,7 @@ func TestAWrongSettlementThatIsSentAgainStillReleasesItsPermit(t *testing.T) {
 	request := tidegate.Request{Policy: "jobs", Key: rand.Text()}
 	reservation, _ := service.Client.Reserve(ctx, request)
 	service.BeforeNextAnswer(func() { panic(http.ErrAbortHandler) })
-	receipt, _ := reservation.Settle(tidegate.Settlement{Outcome: "misspelt"})
+	receipt, _ := reservation.Settle(tidegate.Settlement{UsedEach: []tidegate.Cost{tidegate.Units(1), tidegate.Units(1)}})
 	testservice.Equal(t, receipt.Pending, true)
 	service.Client.Close(ctx)
 	decision, _ := service.Client.Check(ctx, request)

@@ -61,25 +61,6 @@ func TestBinaryKeysStayDifferent(t *testing.T) {
 	}
 }
 
-func TestTheLatencyEndsWhenTheResponseBegins(t *testing.T) {
-	service := testservice.Start(t)
-	options := tidegate.MiddlewareOptions{Policy: "jobs", Key: func(*http.Request) string { return rand.Text() }}
-	for _, begin := range []func(http.ResponseWriter){
-		func(w http.ResponseWriter) { io.WriteString(w, "begun") },
-		func(w http.ResponseWriter) { w.Write([]byte("begun")) },
-		func(w http.ResponseWriter) { http.NewResponseController(w).Flush() },
-	} {
-		started, begun := time.Now(), time.Duration(0)
-		service.Client.Middleware(options)(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			begin(w)
-			begun = time.Since(started)
-			time.Sleep(begun)
-		})).ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("GET", "/", nil))
-		testservice.Equal(t, service.NextOutcome(), tidegate.Success)
-		testservice.Equal(t, service.LatencyMs > 0 && service.LatencyMs <= begun.Seconds()*1000, true)
-	}
-}
-
 func TestWrongOptionsAreNamed(t *testing.T) {
 	urls := []string{"http://127.0.0.1:8080"}
 	for name, options := range map[string]tidegate.Options{
@@ -112,7 +93,7 @@ func TestACallerThatLeavesIsNoFailureAndKeepsNoPermit(t *testing.T) {
 		service.BeforeNextAnswer(cancel)
 		_, err := service.Client.Reserve(ctx, request)
 		testservice.Equal(t, err, context.Canceled)
-		testservice.Equal(t, service.NextOutcome(), tidegate.Other)
+		service.AwaitSettlement(t)
 	}
 	decision, _ := service.Client.Check(t.Context(), request)
 	testservice.Equal(t, fmt.Sprint(decision.Allowed, " ", decision.Source), "true local")
@@ -147,25 +128,24 @@ func TestALostAnswerOnAReusedConnectionIsChargedOnce(t *testing.T) {
 	testservice.Equal(t, next.Remaining, 1)
 }
 
-func TestMiddlewareSettlesWithTheOutcome(t *testing.T) {
+func TestMiddlewareSettlesHoweverTheResponseEnds(t *testing.T) {
 	service := testservice.Start(t)
 	limit := service.Client.Middleware(tidegate.MiddlewareOptions{
 		Policy: "jobs",
 		Key:    func(*http.Request) string { return t.Name() },
 	})
 	for _, one := range []struct {
-		outcome tidegate.Outcome
-		body    string
-		handle  func(http.ResponseWriter)
+		body   string
+		handle func(http.ResponseWriter)
 	}{
-		{tidegate.Other, "", func(http.ResponseWriter) { panic("failed") }},
-		{tidegate.Other, "", func(w http.ResponseWriter) { w.WriteHeader(404) }},
-		{tidegate.Overload, "", func(w http.ResponseWriter) { w.WriteHeader(103); w.WriteHeader(503) }},
-		{tidegate.Success, "<nil>", func(w http.ResponseWriter) {
+		{"", func(http.ResponseWriter) { panic("failed") }},
+		{"", func(w http.ResponseWriter) { w.WriteHeader(404) }},
+		{"", func(w http.ResponseWriter) { w.WriteHeader(103); w.WriteHeader(503) }},
+		{"<nil>", func(w http.ResponseWriter) {
 			w.(http.Flusher).Flush()
 			fmt.Fprint(w, http.NewResponseController(w).SetWriteDeadline(time.Time{}))
 		}},
-		{tidegate.Success, "hijacked", func(w http.ResponseWriter) {
+		{"hijacked", func(w http.ResponseWriter) {
 			connection, _, _ := http.NewResponseController(w).Hijack()
 			fmt.Fprint(connection, "HTTP/1.1 200 OK\r\nContent-Length: 8\r\n\r\nhijacked")
 			t.Cleanup(func() { connection.Close() })
@@ -180,7 +160,7 @@ func TestMiddlewareSettlesWithTheOutcome(t *testing.T) {
 			body, _ = io.ReadAll(response.Body)
 		}
 		testservice.Equal(t, string(body), one.body)
-		testservice.Equal(t, service.NextOutcome(), one.outcome)
+		service.AwaitSettlement(t)
 		server.Close()
 	}
 }

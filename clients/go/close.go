@@ -17,7 +17,7 @@ func (c *Client) Close(ctx context.Context) {
 	}
 	for reservation := range c.running.Range {
 		c.remote.warn("Jobs were still running when Close timed out, so their permits were released. Allow more time.")
-		_, _ = reservation.(*Reservation).Settle(Settlement{Outcome: Other})
+		_, _ = reservation.(*Reservation).Settle(Settlement{})
 	}
 	c.remote.pending.send(true)
 	c.remote.transport.CloseIdleConnections()

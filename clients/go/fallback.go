@@ -45,7 +45,7 @@ type limit struct {
 	Soft                  bool
 }
 
-func (l limit) hasPermits() bool { return l.Algorithm == "concurrency" || l.Algorithm == "adaptive" }
+func (l limit) hasPermits() bool { return l.Algorithm == "concurrency" }
 
 func (c *catalog) policyFor(request Request) string {
 	if c.Limits[request.Policy] == nil {

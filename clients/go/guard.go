@@ -5,7 +5,6 @@ import (
 	"context"
 	"net/http"
 	"strings"
-	"sync/atomic"
 )
 
 // A Guard has the options of a middleware whose requests have the type R. Only Policy is required. Its methods are for
@@ -45,10 +44,10 @@ type Peer struct {
 }
 
 // Serve decides a request, and waits for its turn in a leaky bucket. Then it calls respond, also for a denial, and
-// extends the permits meanwhile. It settles with the result, also after a panic. After an error it does not call
+// extends the permits meanwhile. It settles afterwards, also after a panic. After an error it does not call
 // respond. It logs a mistake.
 func (g Guard[R]) Serve(
-	ctx context.Context, client *Client, r R, peer Peer, respond func(context.Context, Decision) Settlement,
+	ctx context.Context, client *Client, r R, peer Peer, respond func(context.Context, Decision),
 ) error {
 	if g.Skip != nil && g.Skip(r) {
 		respond(ctx, Decision{Allowed: true})
@@ -64,24 +63,13 @@ func (g Guard[R]) Serve(
 	if err := reservation.awaitStart(ctx); err != nil {
 		return err
 	}
-	// All limits of a request share this: the denial of an inner one is no sign of overload.
-	isDenied, ok := ctx.Value(deniedKey{}).(*atomic.Bool)
-	if !ok {
-		isDenied = new(atomic.Bool)
-		ctx = context.WithValue(ctx, deniedKey{}, isDenied)
-	}
-	isDenied.Store(!reservation.Allowed)
-	end := Settlement{Outcome: Other}
 	defer func() {
-		if isDenied.Load() {
-			end.Outcome = Other
-		}
-		if _, err := reservation.Settle(end); err != nil {
+		if _, err := reservation.Settle(Settlement{}); err != nil {
 			client.remote.Logger.ErrorContext(ctx, "A permit was not released.", "policy", g.Policy, "error", err)
 		}
 	}()
 	defer reservation.keep()()
-	end = respond(context.WithValue(ctx, decisionKey{}, reservation.Decision), reservation.Decision)
+	respond(context.WithValue(ctx, decisionKey{}, reservation.Decision), reservation.Decision)
 	return nil
 }
 
@@ -118,10 +106,7 @@ func optional[R, T any](option func(R) T, r R) (value T) {
 	return value
 }
 
-type (
-	decisionKey struct{}
-	deniedKey   struct{}
-)
+type decisionKey struct{}
 
 // FromContext returns the decision of the innermost middleware or interceptor that has counted the request.
 func FromContext(ctx context.Context) (Decision, bool) {

@@ -27,9 +27,7 @@ type hold struct {
 
 type settleBody struct {
 	hold
-	Used      any     `json:"used,omitempty"`
-	Outcome   Outcome `json:"outcome,omitempty"`
-	LatencyMs float64 `json:"latencyMs,omitempty"`
+	Used any `json:"used,omitempty"`
 }
 
 // held is a reservation that the service has granted.
@@ -52,7 +50,7 @@ func (h *held) extend() (isHeld bool, err error) {
 }
 
 func (h *held) settle(settlement Settlement) (Receipt, error) {
-	h.Used, h.Outcome, h.LatencyMs = settlement.Used, settlement.Outcome, milliseconds(settlement.Latency)
+	h.Used = settlement.Used
 	if settlement.UsedEach != nil {
 		h.Used = settlement.UsedEach
 	}

@@ -9,7 +9,6 @@ import (
 	"regexp"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/felixge/httpsnoop"
 )
@@ -27,12 +26,13 @@ func (c *Client) Middleware(options MiddlewareOptions) func(http.Handler) http.H
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			peer := Peer{r.RemoteAddr, r.Header.Values("X-Forwarded-For")}
-			err := options.Serve(r.Context(), c, r, peer, func(ctx context.Context, decision Decision) Settlement {
+			err := options.Serve(r.Context(), c, r, peer, func(ctx context.Context, decision Decision) {
 				if decision.Allowed {
-					return respond(ctx, w, r, decision.Headers, next)
+					respond(ctx, w, r, decision.Headers, next)
+					return
 				}
 				w.Header().Set("Cache-Control", "no-store")
-				return respond(ctx, w, r, decision.Headers, options.Denied)
+				respond(ctx, w, r, decision.Headers, options.Denied)
 			})
 			if err != nil && r.Context().Err() != nil {
 				http.Error(w, "The request ended before it was allowed.", http.StatusServiceUnavailable)
@@ -45,19 +45,16 @@ func (c *Client) Middleware(options MiddlewareOptions) func(http.Handler) http.H
 
 func respond(
 	ctx context.Context, w http.ResponseWriter, r *http.Request, headers map[string]string, next http.Handler,
-) Settlement {
+) {
 	inner := r.WithContext(ctx)
 	defer copyBack(r, inner)
 	for name, value := range headers {
 		w.Header().Add(name, value)
 	}
 	var once sync.Once
-	var end Settlement
-	started, hadInterim := time.Now(), false
-	// The latency ends when the response begins, or a slow reader would lower an adaptive limit.
-	begin := func(status int) {
+	hadInterim := false
+	begin := func() {
 		once.Do(func() {
-			end = Settlement{Outcome: outcomeOfStatus(status), Latency: time.Since(started)}
 			copyBack(r, inner)
 			for name, value := range headers {
 				// A ReverseProxy clears all headers after an interim response, such as 100 Continue.
@@ -69,15 +66,12 @@ func respond(
 	}
 	next.ServeHTTP(watch(w, func(status int) {
 		if status >= http.StatusOK || status == http.StatusSwitchingProtocols {
-			begin(status)
+			begin()
 		} else {
 			hadInterim = true
 		}
 	}), inner)
-	if begin(http.StatusOK); end.Outcome == Success && ctx.Err() != nil {
-		end.Outcome = Other
-	}
-	return end
+	begin()
 }
 
 // watch calls before with a status, before anything is written. Its writer has the same optional interfaces as w.
@@ -126,14 +120,4 @@ func update[T comparable](field *T, value T) {
 	if *field != value {
 		*field = value
 	}
-}
-
-func outcomeOfStatus(status int) Outcome {
-	switch {
-	case slices.Contains(overloadStatuses, status):
-		return Overload
-	case status >= http.StatusBadRequest:
-		return Other
-	}
-	return Success
 }

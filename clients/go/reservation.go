@@ -4,60 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
-	"reflect"
 	"slices"
 	"sync"
 	"time"
 )
 
-// An Outcome is the end of the work, for an adaptive limit.
-type Outcome string
-
-// The outcomes. Overload lowers an adaptive limit.
-const (
-	Success  Outcome = "success"
-	Overload Outcome = "overload"
-	Other    Outcome = "other"
-)
-
-var overloadStatuses = []int{http.StatusTooManyRequests, http.StatusServiceUnavailable, http.StatusGatewayTimeout, 529}
-
-// OutcomeOf returns Overload for a timeout, and for an error whose field StatusCode is 429, 503, 504 or 529, as in the
-// clients of OpenAI and Anthropic.
-func OutcomeOf(err error) Outcome {
-	if err == nil {
-		return Success
-	}
-	if isOverload(err) {
-		return Overload
-	}
-	return Other
-}
-
-func isOverload(err error) bool {
-	if timeout, ok := err.(interface{ Timeout() bool }); ok && timeout.Timeout() {
-		return true
-	}
-	if value := reflect.Indirect(reflect.ValueOf(err)); value.Kind() == reflect.Struct {
-		field, _ := value.Type().FieldByName("StatusCode")
-		status, err := value.FieldByIndexErr(field.Index)
-		if err == nil && status.CanInt() && slices.Contains(overloadStatuses, int(status.Int())) {
-			return true
-		}
-	}
-	if joined, ok := err.(interface{ Unwrap() []error }); ok {
-		return slices.ContainsFunc(joined.Unwrap(), isOverload)
-	}
-	return err != nil && isOverload(errors.Unwrap(err))
-}
-
 // A Settlement ends a reservation. All fields are optional.
 type Settlement struct {
 	Used     Cost   // replaces the estimate
 	UsedEach []Cost // for a list, in place of Used: one for each request. Nil keeps its estimate
-	Outcome  Outcome
-	Latency  time.Duration // for an adaptive limit; default: the time since the reservation
 }
 
 // A Receipt is the result of a settlement.
@@ -85,8 +40,8 @@ type Reservation struct {
 	holder  holder // nil if nothing is held
 }
 
-// Run calls work, and extends the reservation meanwhile. Then it settles with the [OutcomeOf] its error, also after a
-// panic, unless work has settled. It waits for Delay first. For a denial it returns [ErrDenied] at once.
+// Run calls work, and extends the reservation meanwhile. Then it settles, also after a panic, unless work has settled.
+// It waits for Delay first. For a denial it returns [ErrDenied] at once.
 func (r *Reservation) Run(ctx context.Context, work func() error) error {
 	if !r.Allowed {
 		return fmt.Errorf("%w: %s", ErrDenied, r.Denial.Detail)
@@ -98,15 +53,9 @@ func (r *Reservation) Run(ctx context.Context, work func() error) error {
 	if err := r.awaitStart(ctx); err != nil {
 		return err
 	}
-	end := Settlement{Outcome: Other}
-	defer func() { _, _ = r.Settle(end) }()
+	defer func() { _, _ = r.Settle(Settlement{}) }()
 	defer r.keep()()
-	err := work()
-	// A remote caller may have chosen the deadline of ctx, so its end must not lower an adaptive limit.
-	if ctx.Err() == nil {
-		end.Outcome = OutcomeOf(err)
-	}
-	return err
+	return work()
 }
 
 // Settle corrects the cost and releases the permits. A second call is harmless. It has no context, because the work of
@@ -181,7 +130,7 @@ func (r *Reservation) awaitStart(ctx context.Context) error {
 
 // abandon returns the cost and the permits of a request whose work has not begun.
 func (r *Reservation) abandon() {
-	_, _ = r.Settle(Settlement{Used: Units(0), Outcome: Other})
+	_, _ = r.Settle(Settlement{Used: Units(0)})
 }
 
 func sleep(ctx context.Context, pause time.Duration, wake <-chan struct{}) error {

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
-	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -32,7 +31,7 @@ func UnaryServerInterceptor(client *tidegate.Client, options Options) grpc.Unary
 	mustBeValid(options)
 	return func(ctx context.Context, request any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 		var response any
-		err := intercept(ctx, client, options, func(ctx context.Context, _ func() time.Duration) (err error) {
+		err := intercept(ctx, client, options, func(ctx context.Context) (err error) {
 			response, err = next(ctx, request)
 			return err
 		})
@@ -45,8 +44,8 @@ func UnaryServerInterceptor(client *tidegate.Client, options Options) grpc.Unary
 func StreamServerInterceptor(client *tidegate.Client, options Options) grpc.StreamServerInterceptor {
 	mustBeValid(options)
 	return func(server any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, next grpc.StreamHandler) error {
-		return intercept(stream.Context(), client, options, func(ctx context.Context, latency func() time.Duration) error {
-			return next(server, allowedStream{stream, ctx, latency})
+		return intercept(stream.Context(), client, options, func(ctx context.Context) error {
+			return next(server, allowedStream{stream, ctx})
 		})
 	}
 }
@@ -59,39 +58,27 @@ func mustBeValid(options Options) {
 
 type allowedStream struct {
 	grpc.ServerStream
-	ctx     context.Context
-	latency func() time.Duration // its first call ends the measurement
+	ctx context.Context
 }
 
 func (s allowedStream) Context() context.Context { return s.ctx }
 
-// SendMsg ends the latency at the first message, or a long stream would lower an adaptive limit.
-func (s allowedStream) SendMsg(message any) error {
-	s.latency()
-	return s.ServerStream.SendMsg(message)
-}
-
-type handler func(ctx context.Context, latency func() time.Duration) error
-
-func intercept(ctx context.Context, client *tidegate.Client, options Options, next handler) error {
+func intercept(ctx context.Context, client *tidegate.Client, options Options, next func(context.Context) error) error {
 	origin := tidegate.Peer{ForwardedFor: metadata.ValueFromIncomingContext(ctx, "x-forwarded-for")}
 	if p, ok := peer.FromContext(ctx); ok {
 		origin.Address = fmt.Sprint(p.Addr)
 	}
 	var result error
-	respond := func(ctx context.Context, decision tidegate.Decision) tidegate.Settlement {
-		started := time.Now()
-		latency := sync.OnceValue(func() time.Duration { return time.Since(started) })
+	respond := func(ctx context.Context, decision tidegate.Decision) {
 		_ = grpc.SetTrailer(ctx, metadata.New(decision.Headers))
 		switch {
 		case decision.Allowed:
-			result = next(ctx, latency)
+			result = next(ctx)
 		case decision.Denial.Status == http.StatusTooManyRequests:
 			result = deny(ctx, codes.ResourceExhausted, decision.Denial.Detail, decision.RetryAfter)
 		default:
 			result = deny(ctx, codes.Unavailable, decision.Denial.Detail, decision.RetryAfter)
 		}
-		return tidegate.Settlement{Outcome: outcomeOf(ctx, result), Latency: latency()}
 	}
 	switch err := options.Serve(ctx, client, ctx, origin, respond); {
 	case err == nil:
@@ -111,22 +98,4 @@ func deny(ctx context.Context, code codes.Code, detail string, wait time.Duratio
 	}
 	_ = grpc.SetTrailer(ctx, metadata.Pairs("grpc-retry-pushback-ms", strconv.FormatInt(ms, 10)))
 	return status.Error(code, detail)
-}
-
-func outcomeOf(ctx context.Context, err error) tidegate.Outcome {
-	// The caller chooses its deadline, so a call that exceeds it must not lower an adaptive limit.
-	if deadline, ok := ctx.Deadline(); ctx.Err() != nil || ok && time.Until(deadline) <= 0 {
-		return tidegate.Other
-	}
-	end, ok := status.FromError(err)
-	if !ok {
-		end = status.FromContextError(err)
-	}
-	switch end.Code() {
-	case codes.OK:
-		return tidegate.Success
-	case codes.DeadlineExceeded, codes.ResourceExhausted, codes.Unavailable:
-		return tidegate.Overload
-	}
-	return tidegate.Other
 }

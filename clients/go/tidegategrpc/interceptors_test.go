@@ -131,14 +131,10 @@ func TestACallHoldsItsPermitUntilItEnds(t *testing.T) {
 	testservice.Equal(t, status.Code(err), codes.ResourceExhausted)
 	testservice.Equal(t, len(second.Trailer()[pushback]), 1)
 	cancel()
-	testservice.Equal(t, service.NextOutcome(), tidegate.Other)
-	for code, outcome := range map[codes.Code]tidegate.Outcome{
-		codes.OK:          tidegate.Success,
-		codes.NotFound:    tidegate.Other,
-		codes.Unavailable: tidegate.Overload,
-	} {
+	service.AwaitSettlement(t)
+	for _, code := range []codes.Code{codes.OK, codes.NotFound} {
 		_, err := client.Check(t.Context(), &health.HealthCheckRequest{Service: strconv.Itoa(int(code))})
 		testservice.Equal(t, status.Code(err), code)
-		testservice.Equal(t, service.NextOutcome(), outcome)
+		service.AwaitSettlement(t)
 	}
 }

@@ -177,7 +177,6 @@ class Driver(logging.Handler):
             app.wsgi_app = wsgi.RateLimitMiddleware(app.wsgi_app, client=self.client, **one)
         app.add_url_rule("/", "key", lambda: flask.request.environ["tidegate.rate_limit"].key)
         app.add_url_rule("/fail", "fail", lambda: 1 / 0)
-        app.add_url_rule("/busy", "busy", lambda: ("Busy", 529))
         app.add_url_rule("/hold", "hold", self.hold)
         waitress.serve(app, sockets=[listener], clear_untrusted_proxy_headers=False, _quiet=True)
 
@@ -194,10 +193,6 @@ class Driver(logging.Handler):
         @app.get("/", response_class=PlainTextResponse)
         def key(decision: Annotated[Decision, limit]):
             return decision.key
-
-        @app.get("/busy")
-        def busy():
-            raise fastapi.HTTPException(529, "Busy")
 
         app.get("/fail")(lambda: 1 / 0)
         app.get("/hold")(lambda: StreamingResponse(self.hold()))

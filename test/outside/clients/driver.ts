@@ -91,7 +91,6 @@ const STEPS: Record<string, (fields: any) => Promise<unknown>> = {
     app.use(rateLimit({ limiter: client, plan: plan && (() => plan), ...options }));
     if (inner) app.use(rateLimit({ limiter: client, policy: inner }));
     app.get("/", (req, res) => void res.send(req.rateLimit?.key));
-    app.get("/busy", (_req, res) => void res.sendStatus(529));
     app.get("/fail", () => Promise.reject(new Error("failed")));
     app.get("/hold", (_req, res) => {
       held = res;

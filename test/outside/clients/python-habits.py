@@ -12,7 +12,7 @@ from unittest import mock
 from fastapi import Depends, FastAPI, Request
 from flask import Flask, session
 from tidegate_client import AsyncClient, Client, TidegateError, asgi, wsgi
-from tidegate_client import _client, _connections, _guard, _keeper
+from tidegate_client import _client, _connections, _keeper
 from tidegate_client._remote import OverloadError, queued
 from tidegate_client.fastapi import DeniedError, rate_limit, send_denial
 from tidegate_client.flask import limit_requests
@@ -50,7 +50,7 @@ class Calls(unittest.TestCase):
         with self.client.reserve("jobs", "a") as reservation:
             self.assertTrue(reservation)
             self.assertFalse(self.client.check("jobs", "a"))
-        for wrong in {"used": -1}, {"outcome": "misspelt"}:
+        for wrong in {"used": -1}, {"used": [1, 1]}:
             with self.assertRaises(TidegateError), self.client.reserve("jobs", "a") as reservation:
                 self.assertTrue(reservation)
                 self.client.settle(reservation, **wrong)
@@ -261,30 +261,6 @@ class Tasks(unittest.IsolatedAsyncioTestCase):
             async with asyncio.timeout(30):
                 while not await self.client.check("jobs", key):
                     pass
-
-    async def test_the_latency_ends_when_the_response_begins(self):
-        now = [0]
-
-        async def asgi_app(_scope, _receive, send):
-            now[0] += 2
-            await send({"type": "http.response.start", "status": 200})
-            now[0] += 60
-            await send({"type": "http.response.body", "body": b"1"})
-
-        def wsgi_app(_environ, start):
-            now[0] += 2
-            start("200 OK", [])
-            now[0] += 60
-            return []
-
-        options = {"policy": "jobs", "key": lambda _: "slow reader"}
-        with mock.patch.object(_guard, "time", monotonic=lambda: now[0]):
-            remote = self.client._sync._own.remote
-            with mock.patch.object(remote, "call", wraps=remote.call) as call:
-                await post(asgi.RateLimitMiddleware(asgi_app, client=self.client, **options), "/", None)
-                self.assertEqual(call.call_args.args[1]["latencyMs"], 2000)
-                wsgi.RateLimitMiddleware(wsgi_app, client=self.client._sync, **options)({}, mock.Mock()).close()
-                self.assertEqual((call.call_count, call.call_args.args[1]["latencyMs"]), (4, 2000))
 
     async def test_functions_may_be_async(self):
         def returning(value):

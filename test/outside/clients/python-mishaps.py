@@ -31,7 +31,7 @@ class Mishaps(unittest.TestCase):
             limits = [{"algorithm": "fixed-window", "limit": value, "window": "1m"}]
             self.assertRaisesRegex(TidegateError, "finite numbers", client.check, "api", "json", limits=limits)
         with client.reserve("jobs", "json") as reservation:
-            self.assertRaises(TidegateError, client.settle, reservation, latency=math.nan)
+            self.assertRaises(TidegateError, client.settle, reservation, used=math.nan)
         decision = client.check("jobs", "json")
         self.assertEqual((decision.allowed, decision.source), (True, "local"))
 
@@ -75,7 +75,7 @@ class Mishaps(unittest.TestCase):
         own = Client(URL, timeout=20)
         with own.reserve("jobs", "wrong") as reservation:
             with mock.patch.object(own._own.remote, "_post", side_effect=OSError("cut")):
-                self.assertTrue(own.settle(reservation, outcome="misspelt").pending)
+                self.assertTrue(own.settle(reservation, used=[1, 1]).pending)
         wait_for_permit("wrong")
 
     def test_the_end_of_the_process_sends_a_pending_settlement(self):

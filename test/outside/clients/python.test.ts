@@ -67,9 +67,6 @@ describe("the Python client", { concurrency: 2 }, () => {
   test("leaves the features of Flask and Django alone", () =>
     run("test/outside/clients", "python-frameworks.py"));
 
-  test("takes a timeout or status 529 of OpenAI's client for overload", () =>
-    run("test/outside/clients", "python-overload.py", process.env.TIDEGATE_TEST_MODEL_CLIENTS!));
-
   test("shares one limit among the workers that gunicorn forks", async (t) => {
     const address = `127.0.0.1:${await freePort()}`;
     // Each request ends its worker, so the next one meets a new fork.

@@ -158,7 +158,7 @@ describe("with a Prometheus", () => {
   });
 });
 
-/** The limits of Compose, one policy that gossips, an adaptive one and a quota, so that every panel has data. */
+/** The limits of Compose, one policy that gossips and a quota, so that every panel has data. */
 function limits(redisUrl: string, peersPort: number, peers: readonly number[]): string {
   const settings = parse(read("deploy/compose/tidegate.yaml"));
   settings.store = redisUrl;
@@ -176,25 +176,19 @@ function limits(redisUrl: string, peersPort: number, peers: readonly number[]): 
   };
   settings.policies.mail = { ...settings.policies.search, coordination: "gossip" };
   delete settings.policies.mail.onStoreFailure;
-  settings.policies.load = { limits: [{ algorithm: "adaptive", target: "1s" }] };
   settings.envoy = { ...settings.envoy, quotas: [{ domain: "edge", policy: "api" }] };
   return stringify(settings);
 }
 
-/** Sends each service a check of each policy, and a settlement for the adaptive one. */
+/** Sends each service a check of each policy. */
 async function sendChecks(services: readonly TidegateProcess[]): Promise<void> {
   const policies = ["api", "login", "search", "mail"];
   for (const { httpPort } of services) {
-    const post = async (call: string, body: object) => {
-      const response = await fetch(`http://127.0.0.1:${httpPort}/v1/${call}`, {
-        method: "POST",
-        headers: { "content-type": "application/json" },
-        body: JSON.stringify(body),
-      });
-      assert.equal(response.status, 200, await response.text());
-    };
-    await post("check-each", { requests: policies.map((policy) => ({ policy, key: "user:1" })) });
-    for (const call of ["reserve", "settle"])
-      await post(call, { policy: "load", key: "backend", id: "work" });
+    const response = await fetch(`http://127.0.0.1:${httpPort}/v1/check-each`, {
+      method: "POST",
+      headers: { "content-type": "application/json" },
+      body: JSON.stringify({ requests: policies.map((policy) => ({ policy, key: "user:1" })) }),
+    });
+    assert.equal(response.status, 200, await response.text());
   }
 }

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import type { TestContext } from "node:test";
-import { adaptive, createLimiter, tokenBucket } from "tidegate";
+import { createLimiter, tokenBucket } from "tidegate";
 import { gossip, httpTransport } from "tidegate/gossip";
 import { type OpenTelemetryMeter, openTelemetry } from "tidegate/opentelemetry";
 import { redisStore } from "tidegate/redis";
@@ -35,7 +35,7 @@ async function start(t: TestContext, { meter, url }: Application): Promise<() =>
       central: { limits, timeout: "1s" },
       hybrid: { limits, timeout: "1s", coordination: "hybrid" },
       gossip: { limits, coordination: "gossip" },
-      load: { limits: [adaptive({ target: "1s" })], coordination: "local" },
+      local: { limits, coordination: "local" },
     },
   });
   const client = createClient({
@@ -48,7 +48,7 @@ async function start(t: TestContext, { meter, url }: Application): Promise<() =>
   return async () => {
     for (const policy of ["central", "hybrid", "gossip"] as const)
       await limiter.check({ policy, key: "ada" });
-    await limiter.schedule({ policy: "load", key: "ada" }, async () => undefined);
+    await limiter.schedule({ policy: "local", key: "ada" }, async () => undefined);
     await client.check({ policy: "remote", key: "ada" });
   };
 }

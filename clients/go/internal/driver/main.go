@@ -215,7 +215,6 @@ func serve(s step) int {
 	routes.HandleFunc("/fail", func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusInternalServerError)
 	})
-	routes.HandleFunc("/busy", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(529) })
 	routes.HandleFunc("/hold", func(w http.ResponseWriter, _ *http.Request) {
 		must(0, http.NewResponseController(w).Flush())
 		<-release

@@ -18,11 +18,10 @@ import (
 // Service is the proxy, with a client that calls it.
 type Service struct {
 	*httptest.Server
-	Client    *tidegate.Client
-	LatencyMs float64      // of the last settlement; read it after NextOutcome
-	Log       bytes.Buffer // of the client
-	hooks     chan func()
-	outcomes  chan tidegate.Outcome
+	Client  *tidegate.Client
+	Log     bytes.Buffer // of the client
+	hooks   chan func()
+	settled chan struct{}
 }
 
 // Start starts the proxy for the time of a test.
@@ -31,7 +30,7 @@ func Start(t *testing.T) *Service {
 	if url == "" {
 		t.Fatal("no service: run npm run test:outside -- test/outside/clients/go.test.ts")
 	}
-	s := &Service{hooks: make(chan func(), 1), outcomes: make(chan tidegate.Outcome, 100)}
+	s := &Service{hooks: make(chan func(), 1), settled: make(chan struct{}, 100)}
 	s.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		response, err := http.Post(url+r.URL.Path, "application/json", bytes.NewReader(body))
@@ -44,17 +43,12 @@ func Start(t *testing.T) *Service {
 			hook()
 		default:
 		}
-		var batch struct {
-			Calls []struct {
-				Body struct {
-					Outcome   tidegate.Outcome
-					LatencyMs float64
-				}
+		var batch struct{ Calls []struct{ Method string } }
+		if json.Unmarshal(body, &batch) == nil && len(batch.Calls) == 1 && batch.Calls[0].Method == "settle" {
+			select {
+			case s.settled <- struct{}{}:
+			default:
 			}
-		}
-		if json.Unmarshal(body, &batch) == nil && len(batch.Calls) == 1 && batch.Calls[0].Body.Outcome != "" {
-			s.LatencyMs = batch.Calls[0].Body.LatencyMs
-			s.outcomes <- batch.Calls[0].Body.Outcome
 		}
 		_, _ = io.Copy(w, response.Body)
 	}))
@@ -72,13 +66,13 @@ func Start(t *testing.T) *Service {
 // BeforeNextAnswer runs hook once, after the service has carried out the next call.
 func (s *Service) BeforeNextAnswer(hook func()) { s.hooks <- hook }
 
-// NextOutcome waits until the service has carried out a settlement with an outcome.
-func (s *Service) NextOutcome() tidegate.Outcome {
+// AwaitSettlement waits until the service has carried out the next settlement.
+func (s *Service) AwaitSettlement(t *testing.T) {
+	t.Helper()
 	select {
-	case outcome := <-s.outcomes:
-		return outcome
+	case <-s.settled:
 	case <-time.After(time.Minute):
-		return "no settlement"
+		t.Fatal("no settlement")
 	}
 }
 

@@ -11,8 +11,8 @@ from ssl import SSLContext
 from typing import Any, Concatenate, ParamSpec, TypeVar, Unpack
 
 from ._batches import abandon, decide_in_batch
-from ._client import UNUSED, Client, Requests, advance, duration, outcome_of
-from ._decision import Cost, Decision, Fields, Json, OnFailure, Outcome, Settlement, TidegateError, body_of, present
+from ._client import Client, Requests, advance, duration
+from ._decision import Cost, Decision, Fields, Json, OnFailure, Settlement, TidegateError, body_of, present
 from ._remote import queued
 
 P = ParamSpec("P")
@@ -34,7 +34,7 @@ async def hold(client: Client, take: Callable[[], T], cancelled: Callable[[], ob
 
     def undo(done: Future[T]) -> None:
         if not done.cancelled() and not done.exception() and isinstance(result := done.result(), Decision):
-            client._settle_later(result, UNUSED)
+            client._settle_later(result, used=0)
         cancelled()
 
     future = submit(client, take)
@@ -110,21 +110,14 @@ class AsyncClient:
     block = awaitable(Client.block)
     ping = awaitable(Client.ping)
 
-    async def settle(
-        self,
-        reservation: Decision,
-        used: Cost | list[Cost | None] | None = None,
-        *,
-        outcome: Outcome | None = None,
-        latency: float | None = None,
-    ) -> Settlement:
+    async def settle(self, reservation: Decision, used: Cost | list[Cost | None] | None = None) -> Settlement:
         """See Client.settle()."""
         earlier = reservation._settling.copy()
 
         def settle() -> Settlement:
             # The end of a block must not overtake the settlement of a task that was cancelled.
             wait(earlier)
-            return self._sync.settle(reservation, used, outcome=outcome, latency=latency)
+            return self._sync.settle(reservation, used)
 
         reservation._settling.append(future := submit(self._sync, settle, is_urgent=True))
         return await asyncio.shield(asyncio.wrap_future(future))
@@ -162,7 +155,7 @@ class AsyncClient:
                     loop.call_soon_threadsafe(woken.set)
 
             steps = self._sync._find_turn(
-                body, max_wait, wake=wake, abandon=lambda turn: self._sync._settle_later(turn, UNUSED)
+                body, max_wait, wake=wake, abandon=lambda turn: self._sync._settle_later(turn, used=0)
             )
             # The first step joins the queue. It runs here, because threads would change the order.
             next(steps)
@@ -196,14 +189,14 @@ class AsyncClient:
         except GeneratorExit:
             # The garbage collector may end a task while this thread has the lock of the executors, so use none.
             def release(_: object = None) -> None:
-                self._sync._settle_later(reservation, {"outcome": "other"})
+                self._sync._settle_later(reservation)
 
             if reservation._settling:
                 reservation._settling[-1].add_done_callback(release)
             else:
                 release()
             raise
-        except BaseException as error:
-            await self.settle(reservation, outcome=outcome_of(error))
+        except BaseException:
+            await self.settle(reservation)
             raise
         await self.settle(reservation)

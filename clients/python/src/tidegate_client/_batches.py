@@ -5,7 +5,7 @@ import time
 from dataclasses import dataclass
 from functools import partial
 
-from ._client import UNUSED, Client
+from ._client import Client
 from ._decision import Decision, Json, TidegateError
 from ._remote import MAX_BYTES, MAX_IN_FLIGHT, encode_call, queued, require_result
 
@@ -90,4 +90,4 @@ def deliver(client: Client, calls: list[Call], results: list[Decision | Exceptio
 def abandon(client: Client, result: Decision | BaseException) -> None:
     """Releases the permits of a cancelled task. A call in a batch has some only if the catalog did not show them."""
     if isinstance(result, Decision):
-        client._settle_later(result, UNUSED)
+        client._settle_later(result, used=0)

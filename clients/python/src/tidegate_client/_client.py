@@ -22,7 +22,6 @@ from ._decision import (
     Fields,
     Json,
     OnFailure,
-    Outcome,
     Settlement,
     TidegateError,
     UnavailableError,
@@ -44,8 +43,6 @@ from ._wait_queues import Waiter, WaitQueues
 Requests = str | Sequence[CheckRequest]
 """The name of a policy, or a list of requests that is decided as one."""
 
-HTTP_OVERLOAD = 429, 503, 504, 529
-UNUSED = {"used": 0, "outcome": "other"}
 MAX_SLEEP_SECONDS = 0.25
 CLOSE_POLL_SECONDS = 0.01
 CUT_SHORT = "Jobs were still running when close() timed out, so their permits were released. Raise the timeout."
@@ -143,7 +140,7 @@ class Client:
 
         def abandon(turn: Decision) -> None:
             # Not in the background: a forked worker that is terminated waits for no thread, and skips atexit.
-            self.settle(turn, 0, outcome="other")
+            self.settle(turn, 0)
 
         def wait() -> Decision:
             # Unlike an Event, it is safe if a signal handler calls close().
@@ -160,18 +157,8 @@ class Client:
 
         return run()
 
-    def settle(
-        self,
-        reservation: Decision,
-        used: Cost | list[Cost | None] | None = None,
-        *,
-        outcome: Outcome | None = None,
-        latency: float | None = None,
-    ) -> Settlement:
-        """Replaces the estimate by `used`, and releases the permits. For a list, `used` may have one cost for each.
-
-        `outcome` and `latency` are for an adaptive limit. The default latency is the time since the reservation.
-        """
+    def settle(self, reservation: Decision, used: Cost | list[Cost | None] | None = None) -> Settlement:
+        """Replaces the estimate by `used`, and releases the permits. For a list, `used` may have one cost for each."""
         for cost in used if isinstance(used, list) else [used]:
             validate_cost("used", cost or 0)
         try:
@@ -182,9 +169,7 @@ class Client:
             held(used)
             return Settlement(settled=True)
         try:
-            return self._own.keeper.settle(
-                held, present(used=used, outcome=outcome, latencyMs=latency and latency * 1000)
-            )
+            return self._own.keeper.settle(held, present(used=used))
         except TidegateError:
             # The end of the with block can still release the permits.
             reservation._held.append(held)
@@ -238,7 +223,7 @@ class Client:
         for job in jobs:
             if job.turn:
                 own.keeper.warn(CUT_SHORT)
-                self.settle(job.turn, outcome="other")
+                self.settle(job.turn)
         own.keeper.close()
         own.remote.close()
 
@@ -306,21 +291,19 @@ class Client:
         limits = plans.get(body.get("plan", ""))
         return limits is None or any(map(has_permits, limits))
 
-    def _settle_later(self, decision: Decision, fields: Json) -> None:
+    def _settle_later(self, decision: Decision, used: int | None = None) -> None:
         """Makes no call, and waits for nothing."""
         with suppress(IndexError):
             held = decision._held.pop()
-            held(fields.get("used")) if callable(held) else self._own.keeper.hand_over(held, fields)
+            held(used) if callable(held) else self._own.keeper.hand_over(held, present(used=used))
 
     @contextmanager
     def _holding(self, take: Callable[[], Decision]) -> Iterator[Decision]:
         reservation = take()
         try:
             yield reservation
-        except BaseException as error:
-            self.settle(reservation, outcome=outcome_of(error))
-            raise
-        self.settle(reservation)
+        finally:
+            self.settle(reservation)
 
     def _find_turn(
         self, body: Json, max_wait: float, *, wake: Callable[[], object], abandon: Callable[[Decision], object]
@@ -363,20 +346,3 @@ def advance(steps: Steps) -> float | Decision | None:
 
 def duration(seconds: float | str | None) -> str | None:
     return seconds if seconds is None or isinstance(seconds, str) else f"{max(round(seconds * 1000), 0)}ms"
-
-
-def outcome_of(end: BaseException | int) -> Outcome:
-    """Tells an adaptive limit how work has ended: by an HTTP status, or by an error or one of its causes."""
-    if isinstance(end, int):
-        return "overload" if end in HTTP_OVERLOAD else "success" if end < 400 else "other"
-    error: BaseException | None = end
-    for _ in range(4):
-        # The timeouts of OpenAI's client, httpx and requests are no TimeoutError.
-        is_timeout = any("Timeout" in kind.__name__ for kind in type(error).__mro__)
-        sources = error, getattr(error, "response", None)
-        if is_timeout or any(
-            getattr(one, name, 0) in HTTP_OVERLOAD for one in sources for name in ("status_code", "status")
-        ):
-            return "overload"
-        error = getattr(error, "__cause__", None)
-    return "other"

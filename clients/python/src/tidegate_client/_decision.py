@@ -7,7 +7,6 @@ from typing import Any, Literal, Required, TypedDict
 
 Cost = int | dict[str, int]
 """Units for every limit, or an amount for each unit, such as {"tokens": 1200}."""
-Outcome = Literal["success", "overload", "other"]
 OnFailure = Literal["allow", "deny", "local"]
 Json = dict[str, Any]
 

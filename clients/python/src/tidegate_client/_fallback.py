@@ -146,7 +146,7 @@ def amount_of(cost: Cost, limit: Json) -> int:
 
 
 def has_permits(limit: Json) -> bool:
-    return limit["algorithm"] in ("concurrency", "adaptive")
+    return bool(limit["algorithm"] == "concurrency")
 
 
 def retry_advice(wait: float) -> str:

@@ -1,16 +1,15 @@
 """The part of a middleware that is the same for each framework."""
 
 import json
-import time
 import weakref
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from inspect import isawaitable, iscoroutinefunction
 from typing import Any, Generic, Required, TypedDict, TypeVar
 
 from ._address import address_key
-from ._client import Client, outcome_of
-from ._decision import Cost, Decision, Json, Limits, Outcome, body_of, present
+from ._client import Client
+from ._decision import Cost, Decision, Json, Limits, body_of
 from ._fallback import retry_advice
 
 T = TypeVar("T")
@@ -106,21 +105,12 @@ class Visit:
 
     client: Client
     decision: Decision
-    outcome: Outcome = "other"
-    latency: float | None = None
-    since: float = field(default_factory=lambda: time.monotonic())
-
-    def respond(self, status: int, last: Decision | None) -> None:
-        """Call it when the response begins. The denial of an inner limit, `last`, is no sign of overload."""
-        self.outcome = outcome_of(status) if last else "other"
-        self.latency = max(0, time.monotonic() - (self.since + self.decision.delay))
 
     def end(self) -> None:
-        self.client.settle(self.decision, outcome=self.outcome, latency=self.latency)
+        self.client.settle(self.decision)
 
     def end_later(self) -> None:
-        fields = present(outcome=self.outcome, latencyMs=self.latency and self.latency * 1000)
-        self.client._settle_later(self.decision, fields)
+        self.client._settle_later(self.decision)
 
     def end_with(self, response: object) -> None:
         """A response that nobody closes, as in a test, must not keep its permit for ever."""

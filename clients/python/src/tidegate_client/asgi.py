@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable, MutableMapping
 from typing import Any, Unpack
 
 from ._async_client import AsyncClient, guard_request
-from ._guard import Guard, Options, Visit, denial_of, validate_client
+from ._guard import Guard, Options, denial_of, validate_client
 
 __all__ = ["RateLimitMiddleware"]
 
@@ -26,19 +26,15 @@ class RateLimitMiddleware:
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] != "http" or not (call := await self._guard.async_body(scope, *addresses_of(scope))):
             return await self._app(scope, receive, send)
-        client = self._client._sync
-        decision = await guard_request(client, call)
-        state = scope.setdefault("state", {})
-        state["rate_limit"] = decision
+        decision = await guard_request(self._client._sync, call)
+        scope.setdefault("state", {})["rate_limit"] = decision
         if not decision.allowed:
             status, headers, body = denial_of(decision, dict(scope["headers"]).get(b"accept", b"").decode("latin-1"))
             await send({"type": "http.response.start", "status": status, "headers": encoded(headers)})
             return await send({"type": "http.response.body", "body": body})
-        visit = Visit(client, decision)
 
         async def send_with_headers(message: Message) -> None:
             if message["type"] == "http.response.start":
-                visit.respond(message["status"], state.get("rate_limit"))
                 message = {**message, "headers": [*message.get("headers", ()), *encoded(decision.headers)]}
             await send(message)
 
@@ -47,7 +43,7 @@ class RateLimitMiddleware:
             await self._app(scope, receive, send_with_headers)
         finally:
             if decision._held:
-                await self._client.settle(decision, outcome=visit.outcome, latency=visit.latency)
+                await self._client.settle(decision)
 
 
 def addresses_of(scope: Scope) -> tuple[str, str]:

@@ -84,7 +84,6 @@ def finish(visit: Visit, request: HttpRequest, response: HttpResponse) -> HttpRe
     for name, value in visit.decision.headers.items():
         response[name] = f"{response[name]}, {value}" if name in response else value
     if visit.decision._held:
-        visit.respond(response.status_code, request.rate_limit)
         # Django closes the request with the last response. This response may be replaced, or pickled by a cache.
         closers = ExitStack()
         closers.callback(visit.end)

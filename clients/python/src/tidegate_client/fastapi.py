@@ -8,7 +8,6 @@ from fastapi import HTTPException, Request, Response
 from fastapi.requests import HTTPConnection
 
 from ._async_client import AsyncClient, guard_request
-from ._client import outcome_of
 from ._decision import Decision
 from ._guard import Guard, Options, denial_of, validate_client
 from .asgi import addresses_of
@@ -50,16 +49,11 @@ def rate_limit(
             raise DeniedError(decision)
         for name, value in decision.headers.items():
             response.headers.append(name, value)
-        end: BaseException | int = 200
         try:
             await asyncio.sleep(decision.delay)
             yield decision
-        except BaseException as error:
-            end = error
-            raise
         finally:
             if decision._held:
-                # The denial of a later limit is no sign of overload.
-                await client.settle(decision, outcome="other" if isinstance(end, DeniedError) else outcome_of(end))
+                await client.settle(decision)
 
     return dependency

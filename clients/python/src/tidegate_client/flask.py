@@ -40,7 +40,6 @@ def limit_requests(app: Flask | Blueprint, client: Client, **options: Unpack[Opt
         def finish(response: Response) -> Response:
             g.tidegate_visits = [one for one in g.tidegate_visits if one is not visit]
             response.headers.extend(decision.headers)
-            visit.respond(response.status_code, g.rate_limit)
             if response.direct_passthrough:
                 # Flask gives a file to the server, and drops its response.
                 response.response = ending(cast(Iterable[bytes], response.response), visit, request.environ)

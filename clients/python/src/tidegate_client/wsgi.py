@@ -34,7 +34,6 @@ class RateLimitMiddleware:
         visit = Visit(self._client, decision)
 
         def start(line: str, headers: list[tuple[str, str]], exc_info: Any = None) -> Callable[[bytes], object]:
-            visit.respond(int(line[:3]), environ.get("tidegate.rate_limit"))
             return start_response(line, [*headers, *decision.headers.items()], exc_info)
 
         try:
