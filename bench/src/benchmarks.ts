@@ -1,6 +1,5 @@
 // The list of all benchmarks.
 
-import { adaptiveBenchmark } from "./adaptive/benchmark.ts";
 import { algorithmsBenchmark, callsBenchmark } from "./algorithms/benchmark.ts";
 import { sizeBenchmark } from "./algorithms/size.ts";
 import { batchingBenchmark } from "./batching/benchmark.ts";
@@ -55,7 +54,6 @@ export const WHOLE_RUN: readonly Benchmark[] = [
 
 /** These run only by name, and write to pages in docs/measurements. */
 export const LONG_SCENARIOS: readonly Benchmark[] = [
-  adaptiveBenchmark,
   longTailBenchmark,
   rareKeysBenchmark,
   fairShareBenchmark,
