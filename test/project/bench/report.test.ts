@@ -117,7 +117,7 @@ test("finds the source files of a checkout's entry points by its package.json", 
     const url = entryPointOf(ROOT, subpath);
     assert.equal(url, import.meta.resolve(`tidegate${subpath.slice(1)}`));
   }
-  for (const folder of ["client", "quota", "schema", "server", "simulator"])
+  for (const folder of ["client", "envoy-quota", "schema", "server", "simulator"])
     assert.equal(entryPointOf(ROOT, ".", folder), import.meta.resolve(`tidegate-${folder}`));
   assert.throws(() => entryPointOf(ROOT, "./none"), /has no entry point "\.\/none"/);
   assert.throws(() => entryPointOf(`${ROOT}/test`, "."), { code: "ENOENT" });
