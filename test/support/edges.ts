@@ -2,13 +2,13 @@
 // and to the cost that just fits. Independent random numbers hardly ever hit them.
 
 import type { Decision } from "tidegate";
-import type { StoreProtocol } from "tidegate/internal";
 import { MAX_UNITS } from "../../packages/tidegate/src/options/options.ts";
 import type { Policy } from "../../packages/tidegate/src/policy/policy.ts";
 import type { ManualClock } from "../../packages/tidegate/test/support/manual-clock.ts";
 import type { Aims } from "./aims.ts";
 import { fc } from "./fast-check.ts";
 import type { Act, History, Step } from "./histories.ts";
+import type { StoreProtocol } from "./stores.ts";
 
 /** The times for which the steps keep leases, ids and reservations, and the times of their blocks. */
 const RECORD_SPANS_US = [4e6, 5e6, 10e6, 10e6, 60e6, 1e3, 1e4, 1e5, 1e6];

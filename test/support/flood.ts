@@ -3,9 +3,10 @@
 
 import assert from "node:assert/strict";
 import type { ManualClock } from "tidegate";
-import { InMemory, type StoreProtocol, shareStore } from "tidegate/internal";
+import { InMemory } from "tidegate/internal";
 import { createManualClock } from "../../packages/tidegate/test/support/manual-clock.ts";
 import { createManualTimer, settled } from "../../packages/tidegate/test/support/manual-timer.ts";
+import { asShared, type StandIn } from "./stores.ts";
 
 /** Calls that the store answers in a millisecond. */
 const CAPACITY = 20;
@@ -33,7 +34,7 @@ export function createPacedStore({ slots = 1 } = {}) {
     new Promise<Answer>((resolve) =>
       isPaced ? calls.push(() => resolve(work())) : resolve(work()),
     );
-  const store: StoreProtocol = {
+  const store: StandIn = {
     decide: (...check) => later(() => ({ ...memory.decide(...check), source: "store" as const })),
     run: (command) => later(() => memory.run(command)),
     split: (parts) => (slots === 1 ? [parts] : parts.map((part) => [part])),
@@ -47,7 +48,7 @@ export function createPacedStore({ slots = 1 } = {}) {
     detach() {},
   };
   return {
-    store: shareStore(store),
+    store: asShared(store),
     clock,
     timer,
     calls,

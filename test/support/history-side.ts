@@ -5,18 +5,13 @@ import { type CheckRequest, createLimiter, type Decision, type Limiter } from "t
 import { wrapStore } from "tidegate/internal";
 import { createPolicy, type Policy } from "../../packages/tidegate/src/policy/policy.ts";
 import { withoutUnit } from "../../packages/tidegate/src/ports/parts.ts";
-import type {
-  Command,
-  LeaseBack,
-  Outcome,
-  Part,
-  StoreProtocol,
-} from "../../packages/tidegate/src/ports/store.ts";
+import type { Command, LeaseBack, Outcome, Part } from "../../packages/tidegate/src/ports/store.ts";
 import { bareStore } from "../../packages/tidegate/test/support/bare-store.ts";
 import type { ManualClock } from "../../packages/tidegate/test/support/manual-clock.ts";
 import { withChoice } from "../../packages/tidegate/test/support/with-choice.ts";
 import type { History, Step } from "./histories.ts";
 import { optionsOf } from "./histories.ts";
+import type { StoreProtocol } from "./stores.ts";
 
 /** A group of checks under one id. */
 interface Whole {

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { type Decision, tokenBucket } from "tidegate";
-import { InMemory, type StoreProtocol } from "tidegate/internal";
+import { InMemory } from "tidegate/internal";
 import { createPolicy } from "../../packages/tidegate/src/policy/policy.ts";
 import type { Command, Outcome, Part } from "../../packages/tidegate/src/ports/store.ts";
 import {
@@ -15,6 +15,7 @@ import type { History, Step } from "./histories.ts";
 import { listCommand, Side } from "./history-side.ts";
 import { openManualRedis, setRedisClock } from "./manual-redis.ts";
 import type { RedisServer } from "./redis-server.ts";
+import type { StoreProtocol } from "./stores.ts";
 
 /** An operation that runs on both sides. */
 export type Ask = (side: Side) => Promise<unknown>;

@@ -15,7 +15,12 @@ test("an extended timeout of 1 s lasts 30 s", (t) => {
   t.after(extendTimeouts());
   const turns: (() => void)[] = [];
   const scheduler = { afterTick: (work: () => void) => void turns.push(work) };
-  const timing = { clock: manualClock(), timer: systemTimer, scheduler, store: {} };
+  const timing = {
+    clock: manualClock(),
+    timer: systemTimer,
+    scheduler,
+    store: { connecting: () => undefined },
+  };
   new Timeout(1_000, timing).add({ giveUp() {} });
   turns[0]!();
   assert.equal(totalMs, 30_000);

@@ -169,7 +169,7 @@ export class Batches {
 
   #post(endpoint: Endpoint, batch: OpenBatch, timeoutMs: number): Promise<BatchReply> {
     const { mirror, timing } = this.#context;
-    const timeout = new Timeout(timeoutMs, { ...timing, store: {} });
+    const timeout = new Timeout(timeoutMs, { ...timing, store: { connecting: () => undefined } });
     const reply = endpoint.post(batch.calls, mirror.version);
     reply.catch((error) => error instanceof RejectedError || BATCHES.late(batch, { answers: [] }));
     return new PendingCall(timeout, BATCHES, batch).wait(reply);

@@ -36,6 +36,8 @@ export class Endpoint {
       ping: async () => void (await this.post([])),
       isServerless: !IS_PROCESS,
       restsWhenIdle: IS_PROCESS,
+      busyAnswers: 0,
+      connecting: () => undefined,
     };
     const options = { ...timing, random: systemRandom, store, telemetry };
     this.circuit = new Circuit(url, settings.timeoutMs, options);

@@ -44,7 +44,10 @@ export class QueuedCalls {
     });
     const store = { connecting: () => batches.connecting() };
     this.#timeout = new Timeout(timeoutMs, { ...timing, store });
-    this.#backstop = new Timeout(2 * (timeoutMs + CONNECT_MS), { ...timing, store: {} });
+    this.#backstop = new Timeout(2 * (timeoutMs + CONNECT_MS), {
+      ...timing,
+      store: { connecting: () => undefined },
+    });
   }
 
   /** Number of calls that were answered at full load. */

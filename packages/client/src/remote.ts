@@ -35,6 +35,9 @@ import { listIn, type RequestsBody } from "./request-bodies.ts";
 import { createTiming, IS_PROCESS } from "./runtime/platform.ts";
 import { RETRY_MS } from "./uncounted.ts";
 
+/** A field of a reservation: the endpoint that granted it, unless that is the first. A copy keeps it; JSON does not. */
+const ORIGIN = Symbol("origin");
+
 /** A call of the method with this name. */
 export interface RemoteCall {
   readonly method: keyof Limiter;
@@ -63,8 +66,6 @@ export class Remote {
   readonly #batches: Batches;
   readonly #calls: QueuedCalls;
   readonly #clock = createSystemClock();
-  /** By result: the endpoint that returned it, unless that is the first. */
-  readonly #origins = new WeakMap<object, string>();
   #refreshAtUs = 0;
   #closing: Promise<void> | undefined;
 
@@ -111,7 +112,7 @@ export class Remote {
       late && (({ result, problem }: BatchAnswer) => problem || late(result as Result));
     let answer: BatchAnswer;
     try {
-      const url = held && this.#origins.get(held);
+      const url = held && Reflect.get(held, ORIGIN);
       answer = await this.#calls.send({
         call,
         requests,
@@ -137,7 +138,7 @@ export class Remote {
     this.mirror.remember(requests, answer);
     if (this.telemetry.onThreshold !== undefined)
       for (const result of [answer.result].flat()) reportCrossed(this.telemetry, Object(result));
-    if (answer.url && call.method === "reserve") this.#origins.set(answer.result!, answer.url);
+    if (answer.url && call.method === "reserve") Reflect.set(answer.result!, ORIGIN, answer.url);
     const { parts } = Object(answer.result) as { parts?: (Decision | null | undefined)[] };
     // JSON has null for undefined.
     for (const [index, part] of parts?.entries() ?? []) parts![index] = part ?? undefined;

@@ -8,6 +8,9 @@ import { createClient } from "tidegate-client";
 const request = { policy: "api", key: "a" };
 const work = () => assert.fail("the work ran");
 
+const NO_POINTS =
+  'unknown field "points" of the request; expected one of policy, key, cost, plan, limits';
+
 const MISTAKES: [call: (limiter: Limiter) => Promise<unknown>, message: string][] = [
   [
     (limiter) => limiter.checkEach([request], { id: "a" } as never),
@@ -53,6 +56,32 @@ const MISTAKES: [call: (limiter: Limiter) => Promise<unknown>, message: string][
     (limiter) => limiter.reset({ ...request, limit: [] } as never),
     'unknown field "limit" of the request; did you mean "limits"?',
   ],
+  [(limiter) => limiter.check({ ...request, points: 5 } as never), NO_POINTS],
+  [async (limiter) => limiter.checkNow({ ...request, points: 5 } as never), NO_POINTS],
+  [
+    (limiter) => limiter.refund(request, 5 as never),
+    "options must be an object with id, signal, got 5",
+  ],
+  [
+    (limiter) => limiter.peek(request, { cost: 5 } as never),
+    'unknown option "cost" of peek; expected one of signal',
+  ],
+  [
+    (limiter) => limiter.usage(request, { plan: "pro" } as never),
+    'unknown option "plan" of usage; expected one of signal',
+  ],
+  [
+    (limiter) => limiter.reset(request, { all: true } as never),
+    'unknown option "all" of reset; expected one of signal',
+  ],
+  [
+    (limiter) => limiter.block(request, "1m", { id: "a" } as never),
+    'unknown option "id" of block; expected one of signal',
+  ],
+  [
+    (limiter) => limiter.extend({ ...request, id: "a" }, { ttl: "1m" } as never),
+    'unknown option "ttl" of extend; expected one of signal',
+  ],
 ];
 
 const LIMITERS: Record<string, () => Limiter> = {
@@ -71,12 +100,14 @@ for (const [name, create] of Object.entries(LIMITERS)) {
   });
 }
 
-test("an override does not change how a plain check treats other fields", async () => {
+test("a check with an unknown field takes nothing, with or without an override", async () => {
   const limits = [fixedWindow({ limit: 9, window: "1h" })];
   const api = { limits, overrides: [{ key: "b", blocked: true }] };
   const limiter = createLimiter<string>({ policies: { api } });
-  const wider = { ...request, name: "Ada" };
-  assert.ok((await limiter.check(wider)).allowed && limiter.checkNow(wider)!.allowed);
-  assert.equal((await limiter.peek({ ...request, cost: 0 })).remaining, 7);
+  for (const key of [request.key, "b"]) {
+    const wider = { ...request, key, points: 5 };
+    await assert.rejects(limiter.check(wider), { message: NO_POINTS });
+  }
+  assert.equal((await limiter.peek({ ...request, cost: 0 })).remaining, 9);
   await limiter.close();
 });

@@ -2,7 +2,7 @@
 // in flight finish before it stops.
 
 import type { Clock } from "tidegate";
-import type { StoreProtocol, Timer } from "tidegate/internal";
+import type { AnyStore, Timer } from "tidegate/internal";
 import { createQueue, type Logger, systemTimers, type Timers, within } from "tidegate-control/base";
 import { Access } from "./access/access.ts";
 import { watchCertificates } from "./access/certificates.ts";
@@ -47,7 +47,7 @@ export interface ServicePorts {
   readonly logger?: Logger;
   readonly timers?: Timers;
   /** Replaces the store of the configuration. */
-  readonly store?: StoreProtocol;
+  readonly store?: AnyStore;
   /** The clock of the limiter. */
   readonly clock?: Clock;
   /** The timer of the limiter. */

@@ -14,9 +14,10 @@ import {
   slidingWindow,
   tokenBucket,
 } from "tidegate";
-import { type StoreProtocol, wrapStore } from "tidegate/internal";
+import { wrapStore } from "tidegate/internal";
 import { fc } from "tidegate-test-support/fast-check";
 import { onlyLong, sized } from "tidegate-test-support/size";
+import { asShared, type SharedTestStore } from "tidegate-test-support/stores";
 import { stringify } from "yaml";
 import { accepted, load, problemsOf } from "./config/support.ts";
 
@@ -266,17 +267,16 @@ test("reading never throws, whatever the bytes", async () => {
   );
 });
 
-function sharedStore(): StoreProtocol {
+function sharedStore(): SharedTestStore {
   const unused = () => {
     throw new Error("never asked");
   };
-  return {
-    open: () => () => sharedStore(),
+  return asShared({
     decide: unused,
     run: unused,
     split: unused,
     ping: unused,
     attach() {},
     detach() {},
-  };
+  });
 }

@@ -7,7 +7,8 @@ import type { TestContext } from "node:test";
 import { fileURLToPath } from "node:url";
 import { Client, credentials, Metadata, type ServiceError } from "@grpc/grpc-js";
 import { type Decision, fixedWindow, tokenBucket } from "tidegate";
-import { type Policy, type StoreProtocol, shareStore } from "tidegate/internal";
+import type { Policy } from "tidegate/internal";
+import { asShared, type SharedTestStore, type StandIn } from "tidegate-test-support/stores";
 import type { Logger } from "../../control/src/base/logger.ts";
 import { systemTimers, type Timers } from "../../control/src/base/timers.ts";
 import { type Configuration, createConfiguration } from "../src/configuration.ts";
@@ -204,7 +205,9 @@ export function decisionWith(fields: Partial<Decision> = {}): Decision {
 }
 
 /** A shared store whose results the test sets. */
-export interface ManualStore extends StoreProtocol {
+export type ManualStore = SharedTestStore & Controls;
+
+interface Controls {
   /** Decisions that wait, oldest first. */
   readonly waiting: {
     readonly key: string;
@@ -218,7 +221,7 @@ export interface ManualStore extends StoreProtocol {
 
 export function createManualStore(): ManualStore {
   const waiting: ManualStore["waiting"] = [];
-  return shareStore({
+  return asShared<StandIn & Controls>({
     waiting,
     pingAnswer: undefined,
     released: 0,
@@ -239,7 +242,7 @@ export function createManualStore(): ManualStore {
     detach() {
       this.released += 1;
     },
-  } as ManualStore);
+  });
 }
 
 function decisionOf(policy: Policy, key: string, cost: number): Decision {

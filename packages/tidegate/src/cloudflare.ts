@@ -1,6 +1,6 @@
 // The entry point "tidegate/cloudflare": one limit for all isolates of a Worker, in Durable Objects.
 
-import { createTelemetryOf, shareStore } from "./coordination/share-store.ts";
+import { shareStore } from "./coordination/share-store.ts";
 import { optionError, positiveInteger, validateOptions } from "./options/options.ts";
 import { invalid } from "./options/problem.ts";
 import { type Store, wrapStore } from "./ports/handles.ts";
@@ -35,7 +35,7 @@ export interface DurableObjectStoreOptions {
 }
 
 /** The object may be on another continent. A flood can make it time out, and must not be allowed for that. */
-const DEFAULTS = { timeoutMs: 500, onStoreFailure: "local" } as const;
+const DEFAULTS = { timeout: 500, onStoreFailure: "local" } as const;
 
 const MESSAGES = {
   back: "The Durable Objects are available again: limits are enforced.",
@@ -64,21 +64,22 @@ export function durableObjectStore(options: DurableObjectStoreOptions): Store {
   if (typeof waitUntil !== "function")
     throw optionError("waitUntil", 'the waitUntil function from "cloudflare:workers"', waitUntil);
   positiveInteger("objects", objects, 10_000);
-  const store = shareStore(
-    new InObjects(objects, (object, body) => {
-      const text = post(binding, object, body);
-      waitUntil(text.catch(() => undefined));
-      return text;
-    }),
-  );
-  const { open: openShared } = store;
+  const remote = new InObjects(objects, (object, body) => {
+    const text = post(binding, object, body);
+    waitUntil(text.catch(() => undefined));
+    return text;
+  });
+  const shared = shareStore(remote, {
+    defaults: DEFAULTS,
+    messages: MESSAGES,
+    createLeaseHolder: () => remote.nextLeaseHolder(),
+  });
   function open(context: StoreContext) {
     const timer = new WorkerTimer(context.timer, context.clock, waitUntil);
-    const storeOf = openShared({ ...context, timer, scheduler: microtaskScheduler });
+    const storeOf = shared.open({ ...context, timer, scheduler: microtaskScheduler });
     return (name: "central" | "hybrid") => timer.drive(storeOf(name), name === "hybrid");
   }
-  const telemetryOf = createTelemetryOf(MESSAGES);
-  return wrapStore(Object.assign(store, { open, telemetryOf, ...DEFAULTS }), options);
+  return wrapStore({ ...shared, open }, options);
 }
 
 async function post(binding: ObjectBinding, name: string, body: string): Promise<string> {

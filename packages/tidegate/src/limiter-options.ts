@@ -3,6 +3,7 @@ import type { Clock } from "./ports/clock.ts";
 import type { Gossip, Store } from "./ports/handles.ts";
 import type { Random } from "./ports/random.ts";
 import type { Scheduler } from "./ports/scheduler.ts";
+import type { PolicyStore } from "./ports/store.ts";
 import type { Telemetry } from "./ports/telemetry.ts";
 import type { Timer } from "./ports/timer.ts";
 
@@ -58,6 +59,10 @@ export interface LimiterOptions<Name extends string = string> {
   readonly internal?: {
     /** With 0, "hybrid" leases units at the first request of a key. */
     readonly rareRequests?: number | undefined;
+    /** Keeps this limiter out of the count of nodes, by which the others divide their limits. */
+    readonly onlyWatches?: boolean | undefined;
+    /** Decides the policies of "central" in place of a shared store, as in the fallback of the client. */
+    readonly central?: PolicyStore | undefined;
     /** For schedule(), pending settlements, timeouts and probes. */
     readonly timer?: Timer | undefined;
     /** Runs work at the end of a tick of the event loop, to batch its calls. */

@@ -1,11 +1,10 @@
 // The entry point "tidegate/postgres": one limit for all processes that use a PostgreSQL.
 
-import { createTelemetryOf, shareStore } from "./coordination/share-store.ts";
+import { shareStore } from "./coordination/share-store.ts";
 import { optionError, validateOptions } from "./options/options.ts";
 import { invalid } from "./options/problem.ts";
 import { IS_WORKER } from "./platform/node-module.ts";
 import { type Store, wrapStore } from "./ports/handles.ts";
-import type { StoreProtocol } from "./ports/store.ts";
 import { InPostgres } from "./stores/sql/in-postgres.ts";
 import { PostgresTable } from "./stores/sql/postgres-statements.ts";
 import { InRows } from "./stores/sql/sql-store.ts";
@@ -41,10 +40,8 @@ const MESSAGES = {
 export function postgresStore(options: PostgresStoreOptions): Store {
   const database = new InPostgres(configOf(options), validateTable(options.table));
   // The application's own queries can make its database unavailable. With "allow", a flood would keep it that way.
-  const store = Object.assign(shareStore<StoreProtocol>(new InRows(database)), {
-    onStoreFailure: "local" as const,
-  });
-  store.telemetryOf = createTelemetryOf(MESSAGES);
+  const defaults = { timeout: database.timeoutMs, onStoreFailure: "local" } as const;
+  const store = shareStore(new InRows(database), { defaults, messages: MESSAGES });
   return wrapStore(store, { ...options.config, ...options });
 }
 

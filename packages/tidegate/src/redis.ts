@@ -8,7 +8,7 @@ import { IS_WORKER } from "./platform/node-module.ts";
 import { type Store, wrapStore } from "./ports/handles.ts";
 import type { Random } from "./ports/random.ts";
 import type { Scheduler } from "./ports/scheduler.ts";
-import type { StoreLink } from "./ports/store.ts";
+import type { StoreLink } from "./ports/shared-store.ts";
 import { microtaskScheduler, systemScheduler, systemTimer } from "./runtime/system.ts";
 import { createSystemClock, watchPauses } from "./runtime/system-clock.ts";
 import { adaptSend, type RedisSend } from "./stores/redis/any-client.ts";
@@ -133,10 +133,10 @@ export function redisStore(options: RedisStoreOptions): Store {
   const checked = { ...options, prefix, maxBatch };
   let store = connect(checked);
   // Its own connection closes with the last limiter. A later limiter, as in the next test, gets a new one.
-  const shared = shareStore(store, () => {
+  const current = () => {
     if (store.closed) store = connect(checked);
     return store;
-  });
+  };
   const link: StoreLink = {
     prefix,
     hasHashTag: hashTag !== undefined,
@@ -146,7 +146,8 @@ export function redisStore(options: RedisStoreOptions): Store {
       return () => store.detach(telemetry);
     },
   };
-  return wrapStore(store.isServerless ? shared : Object.assign(shared, { link }), options);
+  const shared = shareStore(store, { current, link: store.isServerless ? undefined : link });
+  return wrapStore(shared, options);
 }
 
 function connect(options: RedisStoreOptions & { prefix: string; maxBatch: number }): InRedis {

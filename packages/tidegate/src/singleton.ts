@@ -34,11 +34,11 @@ export function singletonOf(
   );
   const fixed = fixedOptions(first);
   const update: UpdateSingleton = (options) => {
-    if (options.store !== undefined) {
+    const store = options.store && unwrapStore(options.store);
+    if (store?.isShared) {
       // Closes the connection of the new store, unless a limiter uses it.
-      const store = unwrapStore(options.store);
-      store.attach(undefined);
-      void store.detach(undefined);
+      store.remote.attach(undefined);
+      void store.remote.detach(undefined);
     }
     if (!Object.keys(options.policies).some((policy) => written.has(policy))) {
       const message = `All policies of the singleton "${name}" were replaced. Two limiters need different names.`;

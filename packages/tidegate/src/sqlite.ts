@@ -2,10 +2,9 @@
 
 import { existsSync, statSync } from "node:fs";
 import { resolve } from "node:path";
-import { createTelemetryOf, shareStore } from "./coordination/share-store.ts";
+import { shareStore } from "./coordination/share-store.ts";
 import { optionError, validateOptions } from "./options/options.ts";
 import { type Store, wrapStore } from "./ports/handles.ts";
-import type { StoreProtocol } from "./ports/store.ts";
 import { createWallClock } from "./runtime/system-clock.ts";
 import { InSqlite } from "./stores/sql/in-sqlite.ts";
 import { InRows } from "./stores/sql/sql-store.ts";
@@ -47,7 +46,8 @@ export function sqliteStore(options: SqliteStoreOptions): Store {
       `Limits are not enforced as configured: ${path} is unavailable (${reason}). Meanwhile, each policy follows ` +
       "its onStoreFailure setting; the default allows all requests.",
   };
-  const store = shareStore<StoreProtocol>(new InRows(new InSqlite(path, createWallClock())));
-  store.telemetryOf = createTelemetryOf(messages);
+  const database = new InSqlite(path, createWallClock());
+  const defaults = { timeout: database.timeoutMs };
+  const store = shareStore(new InRows(database), { defaults, messages });
   return wrapStore(store, options);
 }

@@ -3,10 +3,10 @@
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { test } from "node:test";
-import { unwrapStore } from "tidegate/internal";
 import { sqliteStore } from "tidegate/sqlite";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { onlyLong, sized } from "tidegate-test-support/size";
+import { protocolOf } from "tidegate-test-support/stores";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import {
   equalsMemory,
@@ -22,7 +22,7 @@ extendTimeouts();
 storeContract(
   "SQLite",
   async () => ({
-    createStore: () => unwrapStore(sqliteStore({ directory: folder })),
+    createStore: () => protocolOf(sqliteStore({ directory: folder })),
     close: async () => {},
   }),
   { skip: false },

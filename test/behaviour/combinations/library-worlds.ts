@@ -2,10 +2,11 @@
 
 import { type CoordinationName, createLimiter, manualClock } from "tidegate";
 import { gossip, type Transport } from "tidegate/gossip";
-import { type StoreProtocol, shareStore, wrapStore } from "tidegate/internal";
+import { wrapStore } from "tidegate/internal";
 import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
 import type { RedisServer } from "tidegate-test-support/redis-server";
 import { chance, createSeededRandom } from "tidegate-test-support/seeded-random";
+import { asShared, type TestStore } from "tidegate-test-support/stores";
 import type { RowDatabase } from "../../../packages/tidegate/src/stores/sql/row-database.ts";
 import { InRows } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
 import type { ManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
@@ -19,7 +20,7 @@ import type { World, WorldKind } from "./world.ts";
 
 /** A store, and a function that waits until it has answered every call. */
 interface Backend extends Pick<World, "loseSettlement" | "countWrites"> {
-  readonly store: StoreProtocol | undefined;
+  readonly store: TestStore | undefined;
   readonly idle: () => Promise<void>;
 }
 
@@ -58,7 +59,7 @@ export function inRedis(server: () => RedisServer) {
     };
     // The ping that opens a connection writes a key of its own, and must not count as the write of a peek.
     await send(() => redis.connecting());
-    const store = shareStore<StoreProtocol>({
+    const store = asShared({
       decide: (policy, key, cost, consume) => send(() => redis.decide(policy, key, cost, consume)),
       run: (command) => send(() => redis.run(command)),
       split: (parts) => [parts],
@@ -96,7 +97,7 @@ export function inDatabase(open: (clock: ManualClock) => Promise<RowDatabase>) {
   return async (clock: ManualClock): Promise<Backend> => {
     const database = await open(clock);
     let [inFlight, writes] = [Promise.resolve(), 0];
-    const store = shareStore(
+    const store = asShared(
       new InRows({
         name: database.name,
         timeoutMs: database.timeoutMs,

@@ -4,16 +4,12 @@ import assert from "node:assert/strict";
 import type { TestContext } from "node:test";
 import { createLimiter, manualClock } from "tidegate";
 import { gossip } from "tidegate/gossip";
-import {
-  type InternalTelemetry,
-  type StoreProtocol,
-  shareStore,
-  wrapStore,
-} from "tidegate/internal";
+import { type InternalTelemetry, wrapStore } from "tidegate/internal";
 import { eventually } from "tidegate-test-support/eventually";
 import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
 import { createObjectStorage } from "tidegate-test-support/object-storage";
 import { type RedisServer, startRedis } from "tidegate-test-support/redis-server";
+import { asShared, type StoreProtocol } from "tidegate-test-support/stores";
 import { readMessage } from "../../../packages/tidegate/src/coordination/gossip/wire/read-message.ts";
 import { answerCalls } from "../../../packages/tidegate/src/stores/cloudflare/counts-object.ts";
 import { InObjects } from "../../../packages/tidegate/src/stores/cloudflare/in-objects.ts";
@@ -42,7 +38,7 @@ export function limiterOn(store: StoreProtocol) {
     telemetry: { onWarning() {} },
     coordination: "central",
   } as const;
-  return createLimiter({ ...options, store: wrapStore(shareStore(store)), policies: POLICIES });
+  return createLimiter({ ...options, store: wrapStore(asShared(store)), policies: POLICIES });
 }
 
 /** By key: the command that writes it, and its arguments in Base64. */

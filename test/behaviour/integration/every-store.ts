@@ -5,12 +5,9 @@ import type { Decision, Limit, PolicyOptions } from "tidegate";
 import { InMemory } from "tidegate/internal";
 import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import type { StoreProtocol } from "tidegate-test-support/stores";
 import { createPolicy, type Policy } from "../../../packages/tidegate/src/policy/policy.ts";
-import type {
-  Command,
-  Outcome,
-  StoreProtocol,
-} from "../../../packages/tidegate/src/ports/store.ts";
+import type { Command, Outcome } from "../../../packages/tidegate/src/ports/store.ts";
 import { createServerClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
 
 /** The key "k" of an empty store. Each test starts at midnight. */

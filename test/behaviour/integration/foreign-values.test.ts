@@ -13,11 +13,11 @@ import {
   slidingWindow,
   tokenBucket,
 } from "tidegate";
-import type { StoreProtocol } from "tidegate/internal";
 import { fc } from "tidegate-test-support/fast-check";
 import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { sized } from "tidegate-test-support/size";
+import type { StoreProtocol } from "tidegate-test-support/stores";
 import { createPolicy, type Policy } from "../../../packages/tidegate/src/policy/policy.ts";
 import { recordKey } from "../../../packages/tidegate/src/stores/redis/key.ts";
 import { createManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";

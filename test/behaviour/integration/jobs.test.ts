@@ -12,8 +12,8 @@ import {
   type Reservation,
   type Warning,
 } from "tidegate";
-import { unwrapStore } from "tidegate/internal";
 import { eventually } from "tidegate-test-support/eventually";
+import { protocolOf } from "tidegate-test-support/stores";
 import { connect, serve, upTo } from "../../../packages/client/test/support.ts";
 import { PERMISSIONS } from "../../../packages/server/src/access/caller.ts";
 import { hashToken } from "../../../packages/server/src/access/token.ts";
@@ -44,7 +44,7 @@ async function open(t: TestContext, kind: string) {
       await limiter.peek(UNITS).then(() => new Promise(setImmediate));
   });
   const service =
-    kind === "client" && (await serve(t, { policies, access }, { store: unwrapStore(store) }));
+    kind === "client" && (await serve(t, { policies, access }, { store: protocolOf(store) }));
   const create = (singleton: string): Limiter => {
     if (service)
       return connect(t, { url: service.url, token, telemetry, internal: { timer, clock } });

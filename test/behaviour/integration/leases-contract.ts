@@ -4,8 +4,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fixedWindow, type Limit, tokenBucket } from "tidegate";
-import type { StoreProtocol } from "tidegate/internal";
 import { eventually } from "tidegate-test-support/eventually";
+import type { StoreProtocol } from "tidegate-test-support/stores";
 import { createPolicy, type Policy } from "../../../packages/tidegate/src/policy/policy.ts";
 import type {
   LeaseBack,

@@ -3,10 +3,11 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { tokenBucket } from "tidegate";
-import { type Command, InMemory, type StoreProtocol } from "tidegate/internal";
+import { type Command, InMemory } from "tidegate/internal";
 import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { onlyLong } from "tidegate-test-support/size";
+import type { StoreProtocol } from "tidegate-test-support/stores";
 import { createPolicy } from "../../../packages/tidegate/src/policy/policy.ts";
 import { createManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
 

@@ -8,7 +8,7 @@ import { describe, test } from "node:test";
 import { Redis } from "ioredis";
 import { createClientPool, createSentinel } from "redis";
 import { createLimiter, fixedWindow, type Limiter } from "tidegate";
-import { type InternalTelemetry, unwrapStore, wrapStore } from "tidegate/internal";
+import { type InternalTelemetry, wrapStore } from "tidegate/internal";
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
@@ -19,6 +19,7 @@ import {
   withoutRedis,
 } from "tidegate-test-support/redis-server";
 import { onlyLong } from "tidegate-test-support/size";
+import { protocolOf } from "tidegate-test-support/stores";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts";
 import { heapUsed } from "../../../packages/tidegate/test/support/heap-used.ts";
@@ -32,7 +33,7 @@ const policies = { api: { limits, timeout: "1s" } };
 const TIMEOUT_MS = 2_500;
 
 const open = (store: RedisStoreOptions): Limiter =>
-  createLimiter({ store: wrapStore(bareStore(unwrapStore(redisStore(store)))), policies });
+  createLimiter({ store: wrapStore(bareStore(protocolOf(redisStore(store)))), policies });
 
 /** Asserts that `work` rejects with STORE_UNAVAILABLE and this message within `withinMs`. */
 async function rejectsWithin(work: Promise<unknown>, message: RegExp, withinMs = TIMEOUT_MS) {

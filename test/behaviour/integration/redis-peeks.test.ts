@@ -3,11 +3,10 @@
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { concurrency, slidingLog, tokenBucket } from "tidegate";
-import type { StoreProtocol } from "tidegate/internal";
-import { unwrapStore } from "tidegate/internal";
 import { redisStore } from "tidegate/redis";
 import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { protocolOf, type StoreProtocol } from "tidegate-test-support/stores";
 import { createServerClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
 import { ALGORITHMS } from "../traps/worlds.ts";
 import { partOf, policyOf } from "./every-store.ts";
@@ -66,7 +65,7 @@ describe("peeks in Redis", { skip: withoutRedis }, () => {
   });
 
   test("a key and its log live as long as an absent limit, and as a block", async (context) => {
-    const store = unwrapStore(redisStore({ url: server.url, prefix: "life" }));
+    const store = protocolOf(redisStore({ url: server.url, prefix: "life" }));
     store.attach(undefined);
     context.after(() => store.detach(undefined));
     await store.ping();

@@ -7,7 +7,7 @@ import { writeFileSync } from "node:fs";
 import { after, before, describe, test } from "node:test";
 import { Cluster } from "ioredis";
 import { createLimiter, fixedWindow, type Limiter, tokenBucket } from "tidegate";
-import { type InternalTelemetry, unwrapStore, wrapStore } from "tidegate/internal";
+import { type InternalTelemetry, wrapStore } from "tidegate/internal";
 import { redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
@@ -19,6 +19,7 @@ import {
   startRedisCluster,
   withoutRedis,
 } from "tidegate-test-support/redis-server";
+import { protocolOf } from "tidegate-test-support/stores";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
 import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts";
@@ -49,7 +50,7 @@ describe("Redis store", { skip: withoutRedis }, () => {
     resetTimeouts = extendTimeouts();
     server = await startRedis();
     limiter = createLimiter({
-      store: wrapStore(bareStore(unwrapStore(redisStore({ url: server.url })))),
+      store: wrapStore(bareStore(protocolOf(redisStore({ url: server.url })))),
       policies,
       telemetry: {
         storeCalled: (operation, status) => operations.push(`${operation} ${status}`),
@@ -192,7 +193,7 @@ describe("Redis store", { skip: withoutRedis }, () => {
 
 test("a limiter starts without its Redis", { skip: withoutRedis }, async () => {
   const limiter = createLimiter({
-    store: wrapStore(bareStore(unwrapStore(redisStore({ url: "redis://127.0.0.1:1" })))),
+    store: wrapStore(bareStore(protocolOf(redisStore({ url: "redis://127.0.0.1:1" })))),
     policies,
   });
   await assert.rejects(limiter.check({ policy: "api", key: "a" }), {
@@ -219,7 +220,7 @@ describe("Redis Cluster", { skip: withoutRedis }, () => {
 
   test("keys spread over the nodes, and a moved slot keeps its counts", async () => {
     const limiter = createLimiter({
-      store: wrapStore(bareStore(unwrapStore(redisStore({ url: cluster.url })))),
+      store: wrapStore(bareStore(protocolOf(redisStore({ url: cluster.url })))),
       policies,
     });
     const keys = Array.from({ length: 60 }, (_, index) => `k${index}`);
@@ -239,7 +240,7 @@ describe("Redis Cluster", { skip: withoutRedis }, () => {
     const client = new Cluster(cluster.nodes.map(({ port }) => ({ host: "127.0.0.1", port })));
     t.after(() => client.disconnect());
     const limiter = createLimiter({
-      store: wrapStore(bareStore(unwrapStore(redisStore({ client })))),
+      store: wrapStore(bareStore(protocolOf(redisStore({ client })))),
       policies,
     });
     const requests = Array.from({ length: 18 }, (_, key) => ({ policy: "api", key: `w${key}` }));
@@ -256,7 +257,7 @@ describe("Redis Cluster", { skip: withoutRedis }, () => {
 
   test("an id used by another request in one slot is rejected, and other slots are refunded", async () => {
     const limiter = createLimiter({
-      store: wrapStore(bareStore(unwrapStore(redisStore({ url: cluster.url })))),
+      store: wrapStore(bareStore(protocolOf(redisStore({ url: cluster.url })))),
       policies,
     });
     const request = (key: string) => ({ policy: "api", key, cost: 40 });
@@ -313,7 +314,7 @@ test("Sentinels lead to the master", { skip: withoutRedis }, async () => {
   const sentinel = await startRedis({ first: [configuration, "--sentinel"] });
   const url = `redis+sentinel://127.0.0.1:${sentinel.port}/main`;
   const limiter = createLimiter({
-    store: wrapStore(bareStore(unwrapStore(redisStore({ url })))),
+    store: wrapStore(bareStore(protocolOf(redisStore({ url })))),
     policies,
   });
   const decision = await eventually(() => limiter.check({ policy: "api", key: "a" }));

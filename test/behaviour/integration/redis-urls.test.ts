@@ -5,12 +5,13 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { createLimiter, fixedWindow } from "tidegate";
-import { unwrapStore, wrapStore } from "tidegate/internal";
+import { wrapStore } from "tidegate/internal";
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { patient } from "tidegate-test-support/patient";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { protocolOf } from "tidegate-test-support/stores";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { startTidegate } from "tidegate-test-support/tidegate-process";
 import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts";
@@ -21,7 +22,7 @@ const policies = patient({ api: { limits: [fixedWindow({ limit: 100, window: "36
 async function count(options: RedisStoreOptions): Promise<string> {
   const key = `key-${JSON.stringify(options.url)}`;
   const limiter = createLimiter({
-    store: wrapStore(bareStore(unwrapStore(redisStore(options)))),
+    store: wrapStore(bareStore(protocolOf(redisStore(options)))),
     policies,
   });
   try {
@@ -70,7 +71,7 @@ describe("Redis URLs", { skip: withoutRedis }, () => {
       await count({ url: `${address}?sentinelPassword=guard` });
       assert.equal((await master.client.keys("tidegate:v2:*")).length, 1);
       const limiter = createLimiter({
-        store: wrapStore(bareStore(unwrapStore(redisStore({ url: address })))),
+        store: wrapStore(bareStore(protocolOf(redisStore({ url: address })))),
         policies,
       });
       await assert.rejects(limiter.check({ policy: "api", key: "a" }), /sentinelPassword.*NOAUTH/);
@@ -125,7 +126,7 @@ test("Redis has a certificate of its own authority, and demands one", {
       [{ ca }, /certificate required|no connection/],
     ] as const;
     for (const [tls, reason] of rejected) {
-      const store = bareStore(unwrapStore(redisStore({ url: `rediss://127.0.0.1:${port}`, tls })));
+      const store = bareStore(protocolOf(redisStore({ url: `rediss://127.0.0.1:${port}`, tls })));
       const limiter = createLimiter({ store: wrapStore(store), policies });
       await assert.rejects(limiter.check({ policy: "api", key: "a" }), reason);
       if ("cert" in tls) await assert.rejects(async () => store.ping(), /redis\.tls/);

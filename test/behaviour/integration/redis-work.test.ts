@@ -12,11 +12,12 @@ import {
   slidingLog,
   tokenBucket,
 } from "tidegate";
-import { type InternalTelemetry, unwrapStore, wrapStore } from "tidegate/internal";
+import { type InternalTelemetry, wrapStore } from "tidegate/internal";
 import { redisStore } from "tidegate/redis";
 import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
 import { extendTimeouts, patient } from "tidegate-test-support/patient";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { protocolOf } from "tidegate-test-support/stores";
 import { createPolicy } from "../../../packages/tidegate/src/policy/policy.ts";
 import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts";
 import { createManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
@@ -47,7 +48,7 @@ describe("work in Redis", { skip: withoutRedis }, () => {
   before(async () => {
     server = await startRedis();
     limiter = createLimiter({
-      store: wrapStore(bareStore(unwrapStore(redisStore({ url: server.url })))),
+      store: wrapStore(bareStore(protocolOf(redisStore({ url: server.url })))),
       policies: patient(policies),
       telemetry: {
         storeCalled: (operation, status) => operations.push(`${operation} ${status}`),

@@ -8,8 +8,8 @@ import { fc } from "tidegate-test-support/fast-check";
 import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { sized } from "tidegate-test-support/size";
+import type { StoreProtocol } from "tidegate-test-support/stores";
 import { createPolicy, type Policy } from "../../../packages/tidegate/src/policy/policy.ts";
-import type { StoreProtocol } from "../../../packages/tidegate/src/ports/store.ts";
 import { createKeyNames } from "../../../packages/tidegate/src/stores/redis/key.ts";
 import { SCRIPT } from "../../../packages/tidegate/src/stores/redis/script.ts";
 

@@ -3,11 +3,11 @@
 import { Cluster, Redis } from "ioredis";
 import { createClient, createCluster } from "redis";
 import { memoryStore } from "tidegate";
-import { unwrapStore } from "tidegate/internal";
 import { type RedisClient, redisStore } from "tidegate/redis";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
 import { onlyLong } from "tidegate-test-support/size";
+import { protocolOf } from "tidegate-test-support/stores";
 import { type StoreUnderTest, storeContract } from "./store-contract.ts";
 
 const options = { skip: withoutRedis };
@@ -19,7 +19,7 @@ storeContract(
   "memory",
   async () => {
     const store = memoryStore();
-    return { createStore: () => unwrapStore(store), close: async () => {} };
+    return { createStore: () => protocolOf(store), close: async () => {} };
   },
   { skip: false },
 );
@@ -87,7 +87,7 @@ function onServer(accessTo: (url: string) => Access | Promise<Access>) {
     const server = await startRedis();
     const access = await accessTo(server.url);
     return {
-      createStore: () => unwrapStore(createStoreFor(access)),
+      createStore: () => protocolOf(createStoreFor(access)),
       async close() {
         if ("close" in access) access.close();
         await server.stop();
@@ -104,7 +104,7 @@ function onCluster(accessTo: (url: string, ports: number[]) => Access | Promise<
       cluster.nodes.map(({ port }) => port),
     );
     return {
-      createStore: () => unwrapStore(createStoreFor(access)),
+      createStore: () => protocolOf(createStoreFor(access)),
       async close() {
         if ("close" in access) access.close();
         await cluster.stop();

@@ -12,9 +12,10 @@ import {
   slidingWindow,
   tokenBucket,
 } from "tidegate";
-import { type StoreProtocol, wrapStore } from "tidegate/internal";
+import { wrapStore } from "tidegate/internal";
 import { eventually } from "tidegate-test-support/eventually";
 import { patient } from "tidegate-test-support/patient";
+import type { TestStore } from "tidegate-test-support/stores";
 import { countedKey } from "../../../packages/tidegate/src/policy/counted-key.ts";
 import { callsContract } from "./calls-contract.ts";
 import { AGES } from "./contract-policies.ts";
@@ -24,7 +25,7 @@ import { thresholdsContract } from "./thresholds-contract.ts";
 
 /** The resources of a suite. `createStore` opens one more store on the same counts. */
 export interface StoreUnderTest {
-  createStore(): StoreProtocol;
+  createStore(): TestStore;
   close(): Promise<void>;
 }
 
@@ -57,7 +58,7 @@ export function storeContract(
   describe(`store contract: ${name}`, options, () => {
     let under: StoreUnderTest;
     let limiters: Limiter[] = [];
-    const stores: StoreProtocol[] = [];
+    const stores: TestStore[] = [];
     let runs = 0;
     suites += 1;
     const suite = suites;

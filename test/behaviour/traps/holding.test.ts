@@ -4,11 +4,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { concurrency, createLimiter, fixedWindow, type Settlement, TidegateError } from "tidegate";
-import { unwrapStore, wrapStore } from "tidegate/internal";
+import { wrapStore } from "tidegate/internal";
 import { redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
 import { patient } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { protocolOf } from "tidegate-test-support/stores";
 import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts";
 import { splitId } from "../../../packages/tidegate/test/support/split-id.ts";
 import { ALGORITHMS, inEveryWorld } from "./worlds.ts";
@@ -22,7 +23,7 @@ test("trap 14: while Redis hangs, calls for units and permits end by themselves 
 }, async () => {
   const server = await startRedis();
   const limiter = createLimiter({
-    store: wrapStore(bareStore(unwrapStore(redisStore({ url: server.url })))),
+    store: wrapStore(bareStore(protocolOf(redisStore({ url: server.url })))),
     policies: patient({
       api: { limits: [fixedWindow({ limit: 100, window: "36500d" })], idTtl: "1h" },
       job: { limits: [concurrency({ limit: 5, ttl: "1h" })] },

@@ -21,6 +21,7 @@ import {
 } from "tidegate-test-support/redis-server";
 import { startWatched } from "tidegate-test-support/sentinel";
 import { onlyLong } from "tidegate-test-support/size";
+import type { SharedTestStore } from "tidegate-test-support/stores";
 import { parseRedisUrl } from "../../../packages/tidegate/src/options/redis-url.ts";
 import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
 import { followSentinels } from "../../../packages/tidegate/src/stores/redis/sentinels.ts";
@@ -108,7 +109,7 @@ describe("a connection that Redis has closed", { skip: withoutRedis }, () => {
     context.after(() => server.stop());
     assert.equal((await limiter.check(request)).source, "store");
     await Promise.all([once(client, "reconnecting"), closeOthers(server)]);
-    assert.equal(unwrapStore(store).connecting!(), undefined);
+    assert.equal((unwrapStore(store) as SharedTestStore).remote.connecting(), undefined);
   });
 
   test("checks wait for one attempt of an application's Cluster", async (context) => {
@@ -124,7 +125,9 @@ describe("a connection that Redis has closed", { skip: withoutRedis }, () => {
     context.after(() => limiter.close().then(() => client.disconnect()));
     assert.equal((await limiter.check(request)).source, "store");
     const lost = new Promise((resolve) => client.once("reconnecting", resolve));
-    const waited = lost.then(() => unwrapStore(store).connecting!()).then(() => attempts);
+    const waited = lost
+      .then(() => (unwrapStore(store) as SharedTestStore).remote.connecting())
+      .then(() => attempts);
     await cluster.stop();
     assert.equal(await waited, 2);
   });

@@ -15,9 +15,10 @@ import {
   TidegateError,
   tokenBucket,
 } from "tidegate";
-import { InMemory, type StoreProtocol, shareStore, wrapStore } from "tidegate/internal";
+import { InMemory, wrapStore } from "tidegate/internal";
 import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { asShared, type StoreProtocol, type TestStore } from "tidegate-test-support/stores";
 import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts";
 import {
   createServerClock,
@@ -55,7 +56,7 @@ export function inEveryWorld(name: string, tests: (world: World) => void): void 
     after(() => server.stop());
     const stores = () => {
       opened += 1;
-      return openManualRedis(server, clock, `world${opened}`);
+      return bareStore(openManualRedis(server, clock, `world${opened}`));
     };
     tests(worldOf(clock, stores, async () => void (await setRedisClock(server, clock.now()))));
   });
@@ -63,11 +64,11 @@ export function inEveryWorld(name: string, tests: (world: World) => void): void 
 
 function worldOf(
   clock: ManualClock,
-  createStore: () => StoreProtocol,
+  createStore: () => TestStore,
   moved: () => Promise<void>,
 ): World {
   const timer = { after: () => () => {} };
-  const open = (store: StoreProtocol, policies: Readonly<Record<string, PolicyOptions>>) => {
+  const open = (store: TestStore, policies: Readonly<Record<string, PolicyOptions>>) => {
     return createLimiter({ store: wrapStore(store), clock, internal: { timer }, policies });
   };
   return {
@@ -91,7 +92,7 @@ function loseAnswers(store: StoreProtocol, isLost: () => boolean): StoreProtocol
     if (lost) throw new TidegateError("STORE_UNAVAILABLE", "Redis gave no answer: lost on the way");
     return value;
   };
-  return shareStore({
+  return asShared({
     decide: (...args) => lossy(Promise.resolve(store.decide(...args))),
     run: (work) => lossy(store.run(work)),
     split: (parts) => store.split(parts),

@@ -7,7 +7,6 @@ import { createRequire } from "node:module";
 import { join } from "node:path";
 import { after, before, type TestContext, test } from "node:test";
 import { createLimiter, type Decision, tokenBucket } from "tidegate";
-import { unwrapStore } from "tidegate/internal";
 import { redisStore } from "tidegate/redis";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
 import { eventually } from "tidegate-test-support/eventually";
@@ -18,6 +17,7 @@ import {
   startRedis,
   startRedisCluster,
 } from "tidegate-test-support/redis-server";
+import { protocolOf } from "tidegate-test-support/stores";
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
 import { storeContract } from "../../behaviour/integration/store-contract.ts";
 import { BUN, bin, env, install, project, run, serve, serveWorker, WORKERD } from "./project.ts";
@@ -280,7 +280,7 @@ test("the timeout of GLIDE, and that of a request to Upstash, are reported as th
   await glideServers.turn("mute");
   const store = redisStore({ send: (name, args) => glide.customCommand([name, ...args]) });
   await eventually(() =>
-    assert.rejects(async () => unwrapStore(store).ping(), /Redis gave no answer: timed out/),
+    assert.rejects(async () => protocolOf(store).ping(), /Redis gave no answer: timed out/),
   );
 
   const { port, turn } = await startServers(t, "rest");
@@ -294,7 +294,7 @@ test("the timeout of GLIDE, and that of a request to Upstash, are reported as th
     token: TOKEN,
   });
   await assert.rejects(
-    async () => unwrapStore(redisStore({ client })).ping(),
+    async () => protocolOf(redisStore({ client })).ping(),
     /no answer within 1000 ms/,
   );
 });
@@ -307,7 +307,7 @@ storeContract(
     const glide = await load("@valkey/valkey-glide").GlideClient.createClient(options);
     return {
       createStore: () =>
-        unwrapStore(redisStore({ send: (name, args) => glide.customCommand([name, ...args]) })),
+        protocolOf(redisStore({ send: (name, args) => glide.customCommand([name, ...args]) })),
       close: async () => glide.close() ?? stop(),
     };
   },
@@ -322,7 +322,7 @@ storeContract(
     const { Redis } = load("@upstash/redis");
     const client = new Redis({ url: `http://127.0.0.1:${port}`, token: TOKEN });
     return {
-      createStore: () => unwrapStore(redisStore({ client })),
+      createStore: () => protocolOf(redisStore({ client })),
       close: async () => stop() ?? redis.stop(),
     };
   },

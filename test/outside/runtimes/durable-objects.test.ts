@@ -7,11 +7,11 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import type { Clock, Decision } from "tidegate";
 import { durableObjectStore, type ObjectBinding } from "tidegate/cloudflare";
-import { unwrapStore } from "tidegate/internal";
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { SEED } from "tidegate-test-support/seed";
 import { isRelease } from "tidegate-test-support/size";
+import { protocolOf } from "tidegate-test-support/stores";
 import { InObjects } from "../../../packages/tidegate/src/stores/cloudflare/in-objects.ts";
 import { libraryWorld, untilIdle } from "../../behaviour/combinations/library-worlds.ts";
 import { findFault } from "../../behaviour/combinations/run-history.ts";
@@ -157,7 +157,7 @@ const getByName = (name: string) => ({
   },
 });
 const createStore = () =>
-  unwrapStore(durableObjectStore({ binding: { getByName }, waitUntil() {}, objects: 4 }));
+  protocolOf(durableObjectStore({ binding: { getByName }, waitUntil() {}, objects: 4 }));
 storeContract("Durable Objects", async () => ({ createStore, close: async () => {} }), {
   skip: false,
 });
@@ -201,7 +201,7 @@ for (const coordination of ["central", "hybrid"] as const) {
         getByName: (name) => ({ fetch: (_url, init) => post(name, init) }),
       };
       return {
-        store: unwrapStore(durableObjectStore({ binding, waitUntil() {}, objects: 4 })),
+        store: protocolOf(durableObjectStore({ binding, waitUntil() {}, objects: 4 })),
         idle,
       };
     });

@@ -3,12 +3,12 @@
 
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
-import { unwrapStore } from "tidegate/internal";
 import { postgresSchema, postgresStore } from "tidegate/postgres";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { startPgBouncer, startPostgres } from "tidegate-test-support/postgres-server";
 import { SEED } from "tidegate-test-support/seed";
 import { isRelease } from "tidegate-test-support/size";
+import { protocolOf } from "tidegate-test-support/stores";
 import { InPostgres } from "../../../packages/tidegate/src/stores/sql/in-postgres.ts";
 import { inDatabase, libraryWorld } from "../../behaviour/combinations/library-worlds.ts";
 import { findFault } from "../../behaviour/combinations/run-history.ts";
@@ -45,7 +45,7 @@ for (const [name, url] of Object.entries({
   // The contract keeps more stores open than the server has connections.
   const stores = Array.from({ length: 8 }, () => postgresStore({ url, table: "public.order" }));
   let created = 0;
-  const createStore = () => unwrapStore(stores[created++ % stores.length]!);
+  const createStore = () => protocolOf(stores[created++ % stores.length]!);
   const open = async () => ({ createStore, close: async () => {} });
   storeContract(`PostgreSQL ${name}`, open, { skip: false });
 }

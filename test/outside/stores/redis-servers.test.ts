@@ -13,12 +13,12 @@ import {
   tokenBucket,
   type Warning,
 } from "tidegate";
-import { unwrapStore } from "tidegate/internal";
 import { connectRedis } from "tidegate/internal/redis";
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts, patient } from "tidegate-test-support/patient";
 import { type RedisServer, startRedis } from "tidegate-test-support/redis-server";
+import { protocolOf, type SharedTestStore } from "tidegate-test-support/stores";
 import { systemTimers } from "../../../packages/control/src/base/timers.ts";
 import { ThroughRedis } from "../../../packages/control/src/cluster/through-redis.ts";
 import { startNode } from "../../../packages/server/test/frontends/admin/support.ts";
@@ -135,11 +135,11 @@ async function assertShared(context: TestContext, url: string): Promise<void> {
     assert.equal((await one.status()).nodes.length, 2);
   });
   await Promise.all([one.service.drain(), other.service.drain()]);
-  const store = unwrapStore(redisStore({ url, prefix: `nodes${prefixes}` }));
+  const store = protocolOf(redisStore({ url, prefix: `nodes${prefixes}` })) as SharedTestStore;
   store.attach(undefined);
   context.after(() => store.detach(undefined));
-  await store.announce!("one", 60_000);
-  assert.equal(await store.announce!("other", 60_000), 2);
+  await store.announce("one", 60_000);
+  assert.equal(await store.announce("other", 60_000), 2);
 }
 
 for (const [name, bin] of STORES) {

@@ -8,7 +8,7 @@ import {
   type Limiter,
   memoryStore,
 } from "tidegate";
-import type { StoreProtocol, Timer } from "tidegate/internal";
+import type { AnyStore, Timer } from "tidegate/internal";
 import { reasonOf, redactRedisUrl } from "tidegate/internal/options";
 import { unwrapStore, wrapStore } from "tidegate/internal/service";
 import {
@@ -32,7 +32,7 @@ import { createMemoryLog } from "./traffic/memory-log.ts";
 
 export interface NodeSurroundings extends Surroundings {
   /** Replaces the store of the configuration. */
-  readonly store?: StoreProtocol | undefined;
+  readonly store?: AnyStore | undefined;
   readonly clock?: Clock | undefined;
   readonly timer?: Timer | undefined;
   /** Whether the node decides no requests, as in `tidegate dashboard`. */
@@ -73,7 +73,7 @@ export async function openLimiter(
   const { store, name: storeName } = around.store
     ? { store: around.store, name: "the store" }
     : await openStore(configuration, saved?.store, around);
-  const isShared = store?.open !== undefined;
+  const { isShared } = store;
   // Loaded on demand, so that a service without gossip starts sooner.
   const gossip =
     configuration.peers &&
@@ -86,7 +86,7 @@ export async function openLimiter(
   });
   // A single server has one circuit, shown as closed from the start. The nodes of a Cluster are unknown before the
   // first call.
-  if (isShared && store?.nodeOf === undefined) circuits.expect("");
+  if (isShared && !store.remote.isCluster) circuits.expect("");
   const overload = new Overload(logger, metrics);
   budget.shedCounts = overload.shedCounts;
   const defaultCoordination = configuration.coordination ?? (isShared ? "central" : "local");
@@ -106,9 +106,10 @@ export async function openLimiter(
     around,
   );
   const joined = gossip?.whenJoined(() => limiter.ping()) ?? Promise.resolve();
+  const counts = isShared ? store.remote : store;
   const storeWatch: StoreWatch = watchStore({
     // The ping of the limiter also waits for the peers.
-    ping: async () => (gossip?.hasJoined === false ? store?.ping() : limiter.ping()),
+    ping: async () => (gossip?.hasJoined === false ? counts.ping() : limiter.ping()),
     timers,
     changed(state, cause) {
       if (state === "reachable") logger.info({ store: state }, "the store is available");
@@ -139,9 +140,9 @@ export async function openLimiter(
 /** Without `saved`, a store in memory has no files. The section `redis` has options of `redisStore`. */
 async function openStore(
   { store: url, redis, maxMemory }: NodeSettings,
-  saved: StoreProtocol | undefined,
-  { clock, onlyWatches }: NodeSurroundings,
-): Promise<{ store: StoreProtocol; name: string }> {
+  saved: AnyStore | undefined,
+  { clock }: NodeSurroundings,
+): Promise<{ store: AnyStore; name: string }> {
   if (url === "memory")
     return {
       store: saved ?? unwrapStore(memoryStore({ maxBytes: maxMemory, ...(clock && { clock }) })),
@@ -149,8 +150,6 @@ async function openStore(
     };
   const { redisStore } = await import("tidegate/redis");
   const store = unwrapStore(redisStore({ ...redis, url }));
-  // Each node that announces itself takes a share of the limits while Redis is down.
-  if (onlyWatches) Object.assign(store, { announce: undefined });
   return { store, name: redactRedisUrl(url) };
 }
 
@@ -161,7 +160,7 @@ async function createOrClose(
     sharedClock,
     ...parts
   }: Pick<WatchedLimiter, "telemetry" | "gossip" | "sharedClock"> & Pick<NodeSurroundings, "store">,
-  { clock, timer }: NodeSurroundings,
+  { clock, timer, onlyWatches }: NodeSurroundings,
 ): Promise<Limiter> {
   const { coordination, defaultPolicy, expectedNodes, region } = configuration;
   // The overrides follow before a frontend opens, and are compiled only then. But peers may send counts at once.
@@ -178,7 +177,7 @@ async function createOrClose(
   ]);
   // A limiter needs a policy at its start, and those of xDS come later.
   const isEmpty = policies.length === 0;
-  const hasOwnBound = parts.store && !parts.store.open && !parts.gossip;
+  const hasOwnBound = parts.store && !parts.store.isShared && !parts.gossip;
   try {
     const limiter = createLimiter<string>({
       policies: isEmpty ? { none: { limits: [PLACEHOLDER] } } : Object.fromEntries(policies),
@@ -190,7 +189,7 @@ async function createOrClose(
       store: parts.store && wrapStore(parts.store),
       telemetry: parts.telemetry,
       clock,
-      internal: { timer, clockOffsetMs: () => sharedClock.offsetMs },
+      internal: { timer, onlyWatches, clockOffsetMs: () => sharedClock.offsetMs },
       gossip: parts.gossip?.gossip,
     });
     if (isEmpty) limiter.deletePolicy("none");

@@ -4,7 +4,7 @@ import type { Decision, Limiter, Reservation } from "tidegate";
 import { createLimiter } from "tidegate";
 import { gossip } from "tidegate/gossip";
 import type { GossipStatus, Part, Random } from "tidegate/internal";
-import { costOf, type InternalTelemetry, unitsOf, wrapStore } from "tidegate/internal";
+import { costOf, type InternalTelemetry, shareStore, unitsOf, wrapStore } from "tidegate/internal";
 import { type CheckedConfiguration, POLICY } from "../scenario/configurations.ts";
 import type { SimulatedBackend } from "./simulated-backend.ts";
 import type { SimulatedFile } from "./simulated-file.ts";
@@ -263,7 +263,7 @@ export class SimulatedNode {
     return createLimiter({
       policies: { [POLICY]: policy },
       region,
-      store: this.#connection && wrapStore(this.#connection),
+      store: this.#connection && wrapStore(shareStore(this.#connection)),
       expectedNodes: isShared ? sharing : undefined,
       gossip: file?.attach(unsaved!) ?? unsaved,
       clock: {

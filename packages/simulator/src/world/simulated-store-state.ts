@@ -1,12 +1,12 @@
 // The data of a simulated store: the library's memory store, and the limiters that have announced themselves.
 
-import { InMemory, type MemoryStore } from "tidegate/internal";
+import { InMemory } from "tidegate/internal";
 import { createSeededRandom } from "./seeded-random.ts";
 import type { VirtualTime } from "./virtual-time.ts";
 
 /** The state of a store or of one of its replicas. */
 export class SimulatedStoreState {
-  readonly memory: MemoryStore;
+  readonly memory: InMemory;
   readonly #time: VirtualTime;
   readonly #limiters = new Map<string, number>();
 

@@ -3,8 +3,8 @@
 
 import type { Decision } from "tidegate";
 import { TidegateError } from "tidegate";
-import type { Command, Outcome, Part, Policy, StoreProtocol } from "tidegate/internal";
-import { EARLIEST_US, nameOfPart, shareStore } from "tidegate/internal";
+import type { Command, Outcome, Part, Policy, RemoteStore } from "tidegate/internal";
+import { nameOfPart } from "tidegate/internal";
 import type { SimulatedNetwork } from "./simulated-network.ts";
 import { SimulatedStoreState } from "./simulated-store-state.ts";
 import { addTo } from "./sums.ts";
@@ -166,7 +166,7 @@ interface StoreBatch {
 }
 
 /** A node's connection to the store. */
-export interface ConnectedStore extends StoreProtocol {
+export interface ConnectedStore extends RemoteStore {
   /** Time at which the store executed the call that it answered last. */
   executedUs(): number;
 }
@@ -183,7 +183,14 @@ export function connect(
   const connection = new SimulatedConnection(store, node, run);
   const call = <T>(operation: (state: SimulatedStoreState) => T) =>
     connection.call(() => store.do(operation));
-  return shareStore({
+  return {
+    isServerless: false,
+    isCluster: false,
+    restsWhenIdle: false,
+    busyAnswers: 0,
+    connecting: () => undefined,
+    nodeOf: () => "",
+    use() {},
     executedUs: () => connection.executedUs,
     decide: (policy, key, cost, consume) => {
       const decide = ({ memory }: SimulatedStoreState) => memory.decide(policy, key, cost, consume);
@@ -206,7 +213,7 @@ export function connect(
     announce: (limiter, ttlMs) => connection.call(() => store.announce(limiter, ttlMs)),
     attach() {},
     detach() {},
-  });
+  };
 }
 
 /** Returns the units that an operation debited: the cost of a request, or a new lease. */
@@ -327,9 +334,7 @@ class SimulatedConnection {
 }
 
 function fromStore(decision: Decision): Decision {
-  const copy = { ...decision, source: "store" } as const;
-  if (EARLIEST_US.has(decision)) EARLIEST_US.set(copy, EARLIEST_US.get(decision)!);
-  return copy;
+  return { ...decision, source: "store" };
 }
 
 function runAll(callbacks: readonly (() => void)[]): void {

@@ -27,13 +27,13 @@ const MAX_ABSENT = 16;
  */
 export function carryOver(
   before: readonly CompiledLimit[],
-  key: State,
+  keyState: State,
   after: readonly CompiledLimit[],
   isPeek = false,
 ): State {
-  const { now } = key;
-  const extras = advanceExtras(extrasOf(key), now);
-  const present = countsOf(before, key);
+  const { now } = keyState;
+  const extras = advanceExtras(extrasOf(keyState), now);
+  const present = countsOf(before, keyState);
   const counts = [...present, ...extras.absent.filter((count) => endOf(count) > now)];
   const continued = continuedLimits(before, after);
   const ids = idsOf(after);
@@ -119,9 +119,9 @@ function withoutStart({ rule }: CompiledLimit): string {
   return rule.replace(/^6c[wp],(\w+),[^,]*/, "$1");
 }
 
-export function countsOf(limits: readonly CompiledLimit[], key: State): LimitCount[] {
+export function countsOf(limits: readonly CompiledLimit[], keyState: State): LimitCount[] {
   const ids = idsOf(limits);
-  return mapLimits(limits, key, (limit, { numbers, at, entries, index }) => ({
+  return mapLimits(limits, keyState, (limit, { numbers, at, entries, index }) => ({
     id: ids[index]!,
     limit,
     numbers: numbers.slice(at, at + limit.width),

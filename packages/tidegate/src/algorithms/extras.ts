@@ -55,9 +55,9 @@ export function extrasOf({ extras }: State): KeyExtras {
 }
 
 /** Returns the microseconds until a key's block ends; 0 if it is not blocked. */
-export function blockedFor(key: State): number {
-  const { blockedUntil, blockUs } = extrasOf(key);
-  return blockUs === 0 ? 0 : Math.min(Math.max(blockedUntil - key.now, 0), blockUs);
+export function blockedFor(keyState: State): number {
+  const { blockedUntil, blockUs } = extrasOf(keyState);
+  return blockUs === 0 ? 0 : Math.min(Math.max(blockedUntil - keyState.now, 0), blockUs);
 }
 
 /**

@@ -66,6 +66,6 @@ export function startOf({ algorithm }: CompiledLimit, { numbers, at }: State): n
 }
 
 /** Returns the start of a key's newest period, or 0. Units taken since then are in the same period of each limit. */
-export function latestStart(limits: readonly CompiledLimit[], key: State): number {
-  return Math.max(...mapLimits(limits, key, (limit, state) => startOf(limit, state) ?? 0));
+export function latestStart(limits: readonly CompiledLimit[], keyState: State): number {
+  return Math.max(...mapLimits(limits, keyState, (limit, state) => startOf(limit, state) ?? 0));
 }

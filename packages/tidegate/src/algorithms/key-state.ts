@@ -37,18 +37,18 @@ export function freshEntries(limits: readonly CompiledLimit[]): State["entries"]
 }
 
 /** Returns a copy of a key's state for a peek: `peek` may advance it, and the key stays as it is. */
-export function viewOf(limits: readonly CompiledLimit[], key: State): State {
+export function viewOf(limits: readonly CompiledLimit[], keyState: State): State {
   const width = widthOf(limits);
   const entries =
-    key.entries &&
-    mapLimits(limits, key, (limit, state) => {
+    keyState.entries &&
+    mapLimits(limits, keyState, (limit, state) => {
       if (isPermits(limit)) return viewOfPermits(state);
-      return (key.entries![state.index] as EntryLog | undefined)?.view();
+      return (keyState.entries![state.index] as EntryLog | undefined)?.view();
     });
-  const view = briefState(width, key.now, entries);
+  const view = briefState(width, keyState.now, entries);
   for (let index = 0; index < width; index += 1)
-    view.numbers[view.at + index] = key.numbers[key.at + index]!;
-  return key.extras === undefined ? view : { ...view, extras: key.extras };
+    view.numbers[view.at + index] = keyState.numbers[keyState.at + index]!;
+  return keyState.extras === undefined ? view : { ...view, extras: keyState.extras };
 }
 
 /** The units that a request took from each limit, so that exactly these can be given back. */
@@ -60,6 +60,8 @@ export interface Receipt {
   readonly marks: readonly number[];
   /** Only if a reservation holds the units: the `at` of its hold. */
   readonly holdAt?: number | undefined;
+  /** Whether the local fallback took the units, so that they must go back there. */
+  readonly isFallback?: boolean;
 }
 
 /**
@@ -68,7 +70,7 @@ export interface Receipt {
  */
 export function takeFrom(
   limits: readonly CompiledLimit[],
-  key: State,
+  keyState: State,
   { cost, permit }: { readonly cost: number; readonly permit?: string },
   refunds?: readonly Refunds[],
 ): Receipt {
@@ -76,7 +78,7 @@ export function takeFrom(
   const marks = new Array<number>(limits.length);
   for (let index = 0; index < limits.length; index += 1) {
     const limit = limits[index]!;
-    const state = stateOfLimit(limits, key, index);
+    const state = stateOfLimit(limits, keyState, index);
     units[index] = ownUnits(limit, state, cost);
     if (limit.soft) charge(limit, state, units[index]!);
     const isCovered = !limit.soft && cost > 0 && take(limit, state, cost, permit);
@@ -108,11 +110,11 @@ export interface Returned {
 /** @param refunds by limit, the record of all units given back while receipts can be used. This call adds to it. */
 export function giveBack(
   limits: readonly CompiledLimit[],
-  key: State,
+  keyState: State,
   { units, takenAt, receipt }: Returned,
   refunds?: readonly Refunds[],
 ): void {
-  mapLimits(limits, key, (limit, state) => {
+  mapLimits(limits, keyState, (limit, state) => {
     const { index, now } = state;
     // `cost` - `units` stay taken, also from a soft bucket that had fewer than `cost` units.
     const ownUnits = receipt === undefined ? units : receipt.units[index]! - receipt.cost + units;
@@ -141,8 +143,8 @@ export function giveBack(
 }
 
 /** Takes `units` even if they are not available. See charge(). */
-export function chargeTo(limits: readonly CompiledLimit[], key: State, units: number): void {
-  mapLimits(limits, key, (limit, state) => {
+export function chargeTo(limits: readonly CompiledLimit[], keyState: State, units: number): void {
+  mapLimits(limits, keyState, (limit, state) => {
     advance(limit, state);
     charge(limit, state, ownUnits(limit, state, units));
   });
@@ -151,37 +153,45 @@ export function chargeTo(limits: readonly CompiledLimit[], key: State, units: nu
 /** Returns a permit, with its first expiry if several limits hold it; undefined if none does. */
 export function findPermit(
   limits: readonly CompiledLimit[],
-  key: State,
+  keyState: State,
   id: string,
 ): PermitHeld | undefined {
-  const held = mapPermits(limits, key, (_limit, state) => permitsOf(state).find(id));
+  const held = mapPermits(limits, keyState, (_limit, state) => permitsOf(state).find(id));
   return held.filter((permit) => permit !== undefined).sort((a, b) => a.expiresAt - b.expiresAt)[0];
 }
 
 /** Releases a permit, also from absent limits. Returns false if it is not held. */
-export function releasePermit(limits: readonly CompiledLimit[], key: State, id: string): boolean {
+export function releasePermit(
+  limits: readonly CompiledLimit[],
+  keyState: State,
+  id: string,
+): boolean {
   const release = (_: CompiledLimit, state: State) => releaseConcurrency(state, id);
-  const released = mapPermits(limits, key, release);
-  for (const count of extrasOf(key).absent) {
-    released.push(...mapPermits([count.limit], stateOfCount(count, key.now), release));
+  const released = mapPermits(limits, keyState, release);
+  for (const count of extrasOf(keyState).absent) {
+    released.push(...mapPermits([count.limit], stateOfCount(count, keyState.now), release));
   }
   return released.includes(true);
 }
 
 /** Restarts the ttl of a permit. Returns false if it is not held. */
-export function extendPermit(limits: readonly CompiledLimit[], key: State, id: string): boolean {
-  return mapPermits(limits, key, (limit, state) => extendConcurrency(limit, state, id)).includes(
-    true,
-  );
+export function extendPermit(
+  limits: readonly CompiledLimit[],
+  keyState: State,
+  id: string,
+): boolean {
+  return mapPermits(limits, keyState, (limit, state) =>
+    extendConcurrency(limit, state, id),
+  ).includes(true);
 }
 
 /** Advances and visits the concurrency limits of a key. */
 function mapPermits<Result>(
   limits: readonly CompiledLimit[],
-  key: State,
+  keyState: State,
   visit: (limit: CompiledLimit, state: State) => Result,
 ): (Result | undefined)[] {
-  return mapLimits(limits, key, (limit, state) => {
+  return mapLimits(limits, keyState, (limit, state) => {
     if (!isPermits(limit)) return undefined;
     advance(limit, state);
     return visit(limit, state);

@@ -22,16 +22,16 @@ export function otherHolds(holds: readonly KeyHold[], node: string, now: number)
 }
 
 /** Returns the units that all limits of a leasable policy have left; below 0 in debt. */
-export function leftOf(limits: readonly CompiledLimit[], key: State): number {
+export function leftOf(limits: readonly CompiledLimit[], keyState: State): number {
   return limits.reduce((least, limit, index) => {
-    return Math.min(least, limit.limit - consumed(limit, stateOfLimit(limits, key, index)));
+    return Math.min(least, limit.limit - consumed(limit, stateOfLimit(limits, keyState, index)));
   }, Number.POSITIVE_INFINITY);
 }
 
 /** Returns the microseconds until the first window of a limit ends; Infinity if none does. */
-export function windowLeft(limits: readonly CompiledLimit[], key: State): number {
+export function windowLeft(limits: readonly CompiledLimit[], keyState: State): number {
   return limits.reduce((least, limit, index) => {
-    return Math.min(least, windowEnd(limit, stateOfLimit(limits, key, index)) - key.now);
+    return Math.min(least, windowEnd(limit, stateOfLimit(limits, keyState, index)) - keyState.now);
   }, Number.POSITIVE_INFINITY);
 }
 

@@ -48,22 +48,22 @@ export function widthOf(limits: readonly LimitBase[]): number {
 }
 
 /** Returns the state of `limits[index]`, from the state of the key. */
-export function stateOfLimit(limits: readonly LimitBase[], key: State, index: number): State {
-  if (index === 0) return key;
-  let { at } = key;
+export function stateOfLimit(limits: readonly LimitBase[], keyState: State, index: number): State {
+  if (index === 0) return keyState;
+  let { at } = keyState;
   for (let before = 0; before < index; before += 1) at += limits[before]!.width;
-  return { numbers: key.numbers, at, now: key.now, entries: key.entries, index };
+  return { numbers: keyState.numbers, at, now: keyState.now, entries: keyState.entries, index };
 }
 
 /** Returns the results of `visit` for each limit of a key. */
 export function mapLimits<Limit extends LimitBase, Result>(
   limits: readonly Limit[],
-  key: State,
+  keyState: State,
   visit: (limit: Limit, state: State) => Result,
 ): Result[] {
   const results = new Array<Result>(limits.length);
   for (let index = 0; index < limits.length; index += 1)
-    results[index] = visit(limits[index]!, stateOfLimit(limits, key, index));
+    results[index] = visit(limits[index]!, stateOfLimit(limits, keyState, index));
   return results;
 }
 

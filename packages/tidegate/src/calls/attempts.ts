@@ -180,7 +180,7 @@ export class Attempts {
 export function denialOf(decision: Decision): Decision {
   const { policy, key, limitName, limit, remaining, retryAfterMs, resetAfterMs, source } = decision;
   return {
-    ...createBlocked(policy, key, 0, 0, false),
+    ...createBlocked(policy, key, { retryMs: 0, leftMs: 0 }),
     limitName,
     limit,
     remaining,

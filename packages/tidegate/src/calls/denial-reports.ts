@@ -5,7 +5,7 @@ import {
   type Decision,
   type StoreDecision,
   withCrossed,
-  withUnreached,
+  withoutStoreFields,
 } from "../decisions/decision.ts";
 import { ownCopy } from "../policy/counted-key.ts";
 import type { Crossing } from "../policy/crossings.ts";
@@ -24,7 +24,7 @@ export class DenialReports {
   report(decision: StoreDecision): Decision {
     if (decision.unreached === undefined) return decision;
     const added = decision.unreached.filter((crossing) => this.#add(crossing));
-    return withCrossed(withUnreached(decision), [...(decision.crossed ?? []), ...added]);
+    return withCrossed(withoutStoreFields(decision), [...(decision.crossed ?? []), ...added]);
   }
 
   /** Returns whether the crossing is new. */

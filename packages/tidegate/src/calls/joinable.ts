@@ -3,7 +3,7 @@
 
 import type { Limiter } from "../limiter.ts";
 import { compilePolicy } from "../policy/coordination-rules.ts";
-import type { StoreLink } from "../ports/store.ts";
+import type { StoreLink } from "../ports/shared-store.ts";
 import type { CircuitChange, InternalTelemetry } from "../ports/telemetry.ts";
 import type { CallContext } from "./call-context.ts";
 

@@ -1,7 +1,7 @@
 // Reads the usage of many keys in batches. It needs only the read of one key, so the client of the service shares it.
 
 import type { KeyRequest } from "../limiter.ts";
-import { validateRequests } from "../policy/request.ts";
+import { isList, validateRequests } from "../policy/request.ts";
 import type { Scheduler } from "../ports/scheduler.ts";
 import { abortable } from "./call-context.ts";
 
@@ -31,6 +31,6 @@ export function readingAll<Result>(
     { signal }: { signal?: AbortSignal } = {},
   ) =>
     abortable<Result | Result[]>(signal, () =>
-      Array.isArray(requests) ? readList(requests, signal) : prepare(requests as KeyRequest)(),
+      isList(requests) ? readList(requests, signal) : prepare(requests)(),
     );
 }

@@ -51,7 +51,7 @@ export async function rememberedChoice(
   limiter: Limiter,
   request: KeyRequest,
 ): Promise<LimitChoice> {
-  const { list } = await readKey(createParts(contextOf(limiter), request, true));
+  const { list } = await readKey(createParts(contextOf(limiter), request, { withFixed: true }));
   const { plan, limits } = list.requests[0]!.request;
   return { plan, limits };
 }
@@ -93,7 +93,11 @@ async function readUnderChoice(
 /** Returns undefined if the plan no longer exists, or the limits no longer fit the policy. */
 function withChoice({ context, requests }: PartList, choice: string): PartList | undefined {
   try {
-    return createParts(context, { ...requests[0]!.request, ...readChoice(choice) }, true);
+    return createParts(
+      context,
+      { ...requests[0]!.request, ...readChoice(choice) },
+      { withFixed: true },
+    );
   } catch {
     return undefined;
   }

@@ -4,10 +4,6 @@ import { consumed, remainingOf, resetAfterUs, waitFor } from "../algorithms/disp
 import { HELD_RETRY_US, takesBack } from "../algorithms/holds.ts";
 import { delayLeakyBucket } from "../algorithms/leaky-bucket/arithmetic.ts";
 import { mapLimits, type State, stateOfLimit } from "../algorithms/state.ts";
-import {
-  consumedTokenBucket,
-  resetAfterTokenBucket,
-} from "../algorithms/token-bucket/arithmetic.ts";
 import { MAX_UNITS } from "../options/options.ts";
 import { type Crossing, unreachedOf } from "../policy/crossings.ts";
 import { BLOCKED, type Policy } from "../policy/policy.ts";
@@ -99,10 +95,15 @@ export interface Decision {
   readonly parts?: readonly (Decision | undefined)[];
 }
 
-/** A decision on its way from a store to the call, which removes the added field. */
+/** A decision on its way from a store to the call, which removes the added fields. */
 export interface StoreDecision extends Decision {
   /** In each denial and peek: see unreachedOf(). */
   readonly unreached?: readonly Crossing[];
+  /**
+   * In the denial of a fair share: the microseconds until the key alone could be allowed. `retryAfterMs` may be longer,
+   * for a backoff or for other keys of its list.
+   */
+  readonly earliestUs?: number;
 }
 
 /** The numbers of one limit of a policy, all at the instant of the decision. */
@@ -139,32 +140,55 @@ export function createDecision(
   state: State,
   verdict: KeyWaits,
 ): Decision {
-  if (!policy.leasable || policy.limits.length > 1 || policy.shadow || verdict.blockedUs)
-    return createWhole(policy, key, state, verdict);
-  // The fast path for a single limit, which is the most common policy. A check takes 6 % less time.
-  const { wait, source } = verdict;
-  const limit = policy.limits[0]!;
-  // Most limits are token buckets. Testing for them here avoids the switch over all algorithms.
-  const isBucket = limit.algorithm === "token-bucket";
-  const used = isBucket ? consumedTokenBucket(limit, state) : consumed(limit, state);
-  const resetUs = isBucket ? resetAfterTokenBucket(limit, state) : resetAfterUs(limit, state);
-  const remaining = Math.max(limit.limit - used, 0);
+  const { limits, nearRemaining } = policy;
+  const { cost, wait, taken, waits, blockedUs = 0, source } = verdict;
+  let bound = 0;
+  let remaining = Number.POSITIVE_INFINITY;
+  let nearLimit = blockedUs > 0;
+  for (let index = 0; index < limits.length; index += 1) {
+    const left = remainingOf(limits[index]!, stateOfLimit(limits, state, index));
+    if (left <= nearRemaining[index]!) nearLimit = true;
+    if (left < remaining) {
+      remaining = left;
+      bound = index;
+    }
+  }
+  if (wait > 0 && (limits.length > 1 || blockedUs > 0)) {
+    bound = boundIndex(policy, state, verdict);
+    if (bound === -1 && blockedUs > 0) {
+      const retryMs = Math.ceil(wait / 1_000);
+      const leftMs = Math.ceil(blockedUs / 1_000);
+      return {
+        ...createBlocked(policy.name, key, { retryMs, leftMs, shadow: policy.shadow }),
+        source,
+      };
+    }
+    bound = Math.max(bound, 0);
+    remaining = remainingOf(limits[bound]!, stateOfLimit(limits, state, bound));
+  }
+  const limit = limits[bound]!;
+  const boundState = stateOfLimit(limits, state, bound);
+  const allowed = wait === 0 || policy.shadow;
+  const isDelayed = policy.delays && wait === 0 && !policy.shadow;
   return {
-    allowed: wait === 0,
+    allowed,
     policy: policy.name,
     key,
-    limitName: policy.limitNames[0]!,
+    limitName: policy.limitNames[bound]!,
     limit: limit.limit,
     remaining,
-    retryAfterMs:
-      wait === 0 ? 0 : wait === Number.POSITIVE_INFINITY ? null : Math.ceil(wait / 1_000),
-    resetAfterMs: Math.ceil(resetUs / 1_000),
-    delayMs: 0,
-    soft: false,
-    nearLimit: remaining <= policy.nearRemaining[0]!,
-    shadow: false,
+    retryAfterMs: allowed ? 0 : toRetryAfterMs(wait),
+    resetAfterMs: Math.ceil(resetAfterUs(limit, boundState) / 1_000),
+    delayMs: isDelayed ? delayOf(policy, taken ? cost : 0, state) : 0,
+    soft: waits !== undefined && wait === 0 && isBeyondSoft(policy, waits),
+    nearLimit,
+    shadow: wait > 0 && policy.shadow,
     source,
   };
+}
+
+function toRetryAfterMs(waitUs: number): number | null {
+  return waitUs === Number.POSITIVE_INFINITY ? null : Math.ceil(waitUs / 1_000);
 }
 
 /**
@@ -214,56 +238,11 @@ function createWithHeld(
     : { ...decision, onlyHeld: true };
 }
 
-function createWhole(policy: Policy, key: string, state: State, verdict: KeyWaits): Decision {
-  const { limits, nearRemaining } = policy;
-  const { cost, wait, taken, waits, blockedUs = 0, source } = verdict;
-  let bound = 0;
-  let remaining = Number.POSITIVE_INFINITY;
-  let nearLimit = blockedUs > 0;
-  for (let index = 0; index < limits.length; index += 1) {
-    const left = remainingOf(limits[index]!, stateOfLimit(limits, state, index));
-    if (left <= nearRemaining[index]!) nearLimit = true;
-    if (left < remaining) {
-      remaining = left;
-      bound = index;
-    }
-  }
-  if (wait > 0 && (limits.length > 1 || blockedUs > 0)) {
-    bound = boundIndex(policy, state, verdict);
-    if (bound === -1 && blockedUs > 0) {
-      const retryMs = Math.ceil(wait / 1_000);
-      const leftMs = Math.ceil(blockedUs / 1_000);
-      return { ...createBlocked(policy.name, key, retryMs, leftMs, policy.shadow), source };
-    }
-    bound = Math.max(bound, 0);
-    remaining = remainingOf(limits[bound]!, stateOfLimit(limits, state, bound));
-  }
-  const limit = limits[bound]!;
-  const boundState = stateOfLimit(limits, state, bound);
-  const allowed = wait === 0 || policy.shadow;
-  return {
-    allowed,
-    policy: policy.name,
-    key,
-    limitName: policy.limitNames[bound]!,
-    limit: limit.limit,
-    remaining,
-    retryAfterMs: allowed ? 0 : wait === Number.POSITIVE_INFINITY ? null : Math.ceil(wait / 1_000),
-    resetAfterMs: Math.ceil(resetAfterUs(limit, boundState) / 1_000),
-    delayMs:
-      wait > 0 || policy.leasable || policy.shadow ? 0 : delayOf(policy, taken ? cost : 0, state),
-    soft: waits !== undefined && wait === 0 && isBeyondSoft(policy, waits),
-    nearLimit,
-    shadow: wait > 0 && policy.shadow,
-    source,
-  };
-}
-
 /**
  * Adds the numbers of every limit to the decision of a peek.
  */
-export function withLimits(decision: Decision, policy: Policy, key: State): Decision {
-  const limits = mapLimits(policy.limits, key, (limit, state): LimitStatus => {
+export function withLimits(decision: Decision, policy: Policy, keyState: State): Decision {
+  const limits = mapLimits(policy.limits, keyState, (limit, state): LimitStatus => {
     const remaining = remainingOf(limit, state);
     const resetAfterMs = Math.ceil(resetAfterUs(limit, state) / 1_000);
     return {
@@ -284,14 +263,18 @@ export function withCrossed(decision: Decision, crossed?: readonly Crossing[]): 
   return rest;
 }
 
-/** Returns a decision with these unreached thresholds in place of its own. */
+/** Adds unreached thresholds to a decision, if there are any. */
 export function withUnreached(
-  decision: StoreDecision,
-  unreached?: readonly Crossing[],
+  decision: Decision,
+  unreached: readonly Crossing[] | undefined,
 ): StoreDecision {
-  if (unreached?.length) return { ...decision, unreached };
-  if (decision.unreached === undefined) return decision;
-  const { unreached: _, ...rest } = decision;
+  return unreached?.length ? { ...decision, unreached } : decision;
+}
+
+/** Removes the fields that no caller may see. */
+export function withoutStoreFields(decision: StoreDecision): Decision {
+  if (decision.unreached === undefined && decision.earliestUs === undefined) return decision;
+  const { unreached: _unreached, earliestUs: _earliestUs, ...rest } = decision;
   return rest;
 }
 
@@ -314,18 +297,21 @@ export function createUnlimited(policy: string, key: string): Decision {
   };
 }
 
-/**
- * Creates the decision for a `blocked` key. Nothing is counted.
- * @param retryMs milliseconds until the request could be allowed; Infinity for never.
- * @param leftMs milliseconds until the block ends; Infinity for never.
- */
+interface BlockTerms {
+  /** Milliseconds until the request could be allowed; Infinity for never. */
+  readonly retryMs: number;
+  /** Milliseconds until the block ends; Infinity for never. */
+  readonly leftMs: number;
+  readonly shadow?: boolean;
+}
+
+/** Creates the decision for a `blocked` key. Nothing is counted. */
 export function createBlocked(
   policy: string,
   key: string,
-  retryMs: number,
-  leftMs: number,
-  shadow: boolean,
+  { retryMs, leftMs, shadow = false }: BlockTerms,
 ): Decision {
+  const retryAfterMs = Number.isFinite(retryMs) ? retryMs : null;
   return {
     allowed: shadow,
     policy,
@@ -333,7 +319,7 @@ export function createBlocked(
     limitName: BLOCKED,
     limit: 0,
     remaining: 0,
-    retryAfterMs: shadow ? 0 : retryMs === Number.POSITIVE_INFINITY ? null : retryMs,
+    retryAfterMs: shadow ? 0 : retryAfterMs,
     resetAfterMs: leftMs === Number.POSITIVE_INFINITY ? 0 : leftMs,
     delayMs: 0,
     soft: false,
@@ -342,12 +328,6 @@ export function createBlocked(
     source: "local",
   };
 }
-
-/**
- * By denial of a fair share: the microseconds until the key alone could be allowed. Its `retryAfterMs` may be longer,
- * for a backoff or for other keys of its list.
- */
-export const EARLIEST_US = new WeakMap<Decision, number>();
 
 /** The longest time that a denial is remembered under an id, in microseconds. Lua twin: take.lua. */
 const MAX_DENIAL_US = 10_000_000;
@@ -362,8 +342,9 @@ export function denialTtlUs(retryAfterMs: number | null): number {
 }
 
 /** Returns the index of the hard limit with the longest wait; the first one if several are equal; -1 if none has it. */
-function boundIndex({ limits }: Policy, key: State, { cost, wait, waits }: KeyWaits): number {
-  const limitWaits = waits ?? mapLimits(limits, key, (limit, state) => waitFor(limit, state, cost));
+function boundIndex({ limits }: Policy, keyState: State, { cost, wait, waits }: KeyWaits): number {
+  const limitWaits =
+    waits ?? mapLimits(limits, keyState, (limit, state) => waitFor(limit, state, cost));
   return limits.findIndex(({ soft }, index) => !soft && limitWaits[index] === wait);
 }
 
@@ -372,11 +353,14 @@ function isBeyondSoft(policy: Policy, waits: ArrayLike<number>): boolean {
 }
 
 /** Returns the longest wait for a turn, in milliseconds, of a request with `taken` units in the state. */
-function delayOf({ limits }: Policy, taken: number, key: State): number {
+function delayOf({ limits }: Policy, taken: number, keyState: State): number {
   let longest = 0;
   limits.forEach((limit, index) => {
     if (limit.algorithm !== "leaky-bucket") return;
-    longest = Math.max(longest, delayLeakyBucket(limit, stateOfLimit(limits, key, index), taken));
+    longest = Math.max(
+      longest,
+      delayLeakyBucket(limit, stateOfLimit(limits, keyState, index), taken),
+    );
   });
   return Math.ceil(longest / 1_000);
 }

@@ -18,7 +18,7 @@ export { PendingCall, Timeout, type Timing } from "../coordination/central/timeo
 export { validateGossip } from "../coordination/gossip/gossip-options.ts";
 export { shareStore } from "../coordination/share-store.ts";
 export { combineDecisions, withDegraded } from "../decisions/combine.ts";
-export { createUnlimited, EARLIEST_US } from "../decisions/decision.ts";
+export { createUnlimited } from "../decisions/decision.ts";
 export { isUnavailable, OVERLOADED } from "../errors.ts";
 export { positiveInteger, validateOptions } from "../options/options.ts";
 export { IS_NODE } from "../platform/node-module.ts";
@@ -42,11 +42,18 @@ export {
 } from "../policy/request.ts";
 export { partOfLimit } from "../policy/share.ts";
 export type { GossipProtocol } from "../ports/gossip-context.ts";
-export { unwrapGossip, unwrapStore, wrapGossip, wrapStore } from "../ports/handles.ts";
+export {
+  type AnyStore,
+  unwrapGossip,
+  unwrapStore,
+  wrapGossip,
+  wrapStore,
+} from "../ports/handles.ts";
 export { nameOfPart } from "../ports/parts.ts";
 export type { Random } from "../ports/random.ts";
 export type { Scheduler } from "../ports/scheduler.ts";
-export type { Command, Outcome, Part, StoreLink, StoreProtocol } from "../ports/store.ts";
+export type { RemoteStore, StoreLink } from "../ports/shared-store.ts";
+export type { Command, Outcome, Part, PolicyStore } from "../ports/store.ts";
 export type {
   GossipMessage,
   GossipStatus,
@@ -66,6 +73,5 @@ export {
 } from "../runtime/system.ts";
 export { createSystemClock } from "../runtime/system-clock.ts";
 export { SERVICE_MESSAGES, withWarnings } from "../runtime/warnings.ts";
-export type { MemoryStore } from "../stores/memory/memory-store.ts";
 export { InMemory, type InMemoryOptions } from "../stores/memory/memory-store.ts";
 export { describeRedisFault } from "../stores/redis/faults.ts";

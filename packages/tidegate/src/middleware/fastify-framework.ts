@@ -12,8 +12,6 @@ export const FASTIFY: Framework<FastifyRequest & { rateLimit?: unknown }, Fastif
     const address = request.ip;
     const isForwarded = request.raw.headers["x-forwarded-for"] !== undefined;
     const isOfSocket = address === request.raw.socket?.remoteAddress;
-    // The IPv4 address of a socket is its own key. Parsing it took 5 % of the middleware's time.
-    if (isOfSocket && !isForwarded && address && !address.includes(":")) return address;
     return clientKey(request, {
       address,
       trustsAll: isForwarded && trustsAll(request),

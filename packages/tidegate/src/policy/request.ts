@@ -1,5 +1,4 @@
-// Requests, and their validation. Each check is a small function that creates its error elsewhere, so that the engine
-// can inline it into the path of a decision.
+// Requests, and their validation.
 
 import type { Limit } from "../algorithms/algorithms.ts";
 import type { TidegateError } from "../errors.ts";
@@ -178,11 +177,7 @@ function textError(field: FieldName, most: number, value: unknown): TidegateErro
 /** Throws unless `units` is a valid number of them. */
 export function validateUnits(units: unknown, field: FieldName = "cost"): void {
   if (Number.isInteger(units) && (units as number) >= 0 && (units as number) <= MAX_UNITS) return;
-  throw unitsError(units, field);
-}
-
-function unitsError(units: unknown, field: FieldName): TidegateError {
-  return requestError(field, `a whole number from 0 to ${MAX_UNITS}`, units);
+  throw requestError(field, `a whole number from 0 to ${MAX_UNITS}`, units);
 }
 
 /** Throws unless `cost` is a number of units, or a plain object of such numbers. */
@@ -193,9 +188,14 @@ export function validateCost(cost: unknown, field: FieldName = "cost"): void {
   else for (const [unit, units] of Object.entries(cost!)) validateUnits(units, pathOf(field, unit));
 }
 
+/** Like Array.isArray(), which does not narrow a type to its read-only list. */
+export function isList<Item>(value: Item | readonly Item[]): value is readonly Item[] {
+  return Array.isArray(value);
+}
+
 /** Returns one request, or a list of them, as a list. Throws if the list is empty or too long. */
 export function listOf<Request>(requests: Request | readonly Request[]): readonly Request[] {
-  if (!Array.isArray(requests)) return [requests as Request];
+  if (!isList(requests)) return [requests];
   if (requests.length >= 1 && requests.length <= MAX_LIST_REQUESTS) return requests;
   throw requestError("requests", `a list of 1 to ${MAX_LIST_REQUESTS} requests`, requests.length);
 }

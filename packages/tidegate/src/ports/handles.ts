@@ -4,7 +4,8 @@
 import { optionError } from "../options/options.ts";
 import { invalid } from "../options/problem.ts";
 import type { GossipProtocol } from "./gossip-context.ts";
-import type { StoreProtocol } from "./store.ts";
+import type { SharedStore } from "./shared-store.ts";
+import type { LocalStore } from "./store.ts";
 
 /**
  * Keeps the counts of one or more limiters. Get one from a function such as redisStore() or memoryStore(), and pass it
@@ -21,10 +22,13 @@ export interface Gossip {
   readonly "~gossip": unknown;
 }
 
+/** The content of a `Store` handle. */
+export type AnyStore = LocalStore | SharedStore;
+
 /** Raise it if a limiter of the last release could not use the stores of this one, or the reverse. */
 const PROTOCOL_VERSION = 1;
 
-export function wrapStore(protocol: StoreProtocol, options: object = {}): Store {
+export function wrapStore(protocol: AnyStore, options: object = {}): Store {
   // A function, so that a log of the handle shows no password.
   const identity = () =>
     JSON.stringify(options, (key, value) =>
@@ -39,9 +43,9 @@ export function identityOf(store: Store): string {
 }
 
 /** @throws TidegateError INVALID_OPTION if the value is no store, or one of another version. */
-export function unwrapStore(store: Store): StoreProtocol {
+export function unwrapStore(store: Store): AnyStore {
   const expected = "a store made by a function such as redisStore() or postgresStore()";
-  return unwrap("store", store, expected) as StoreProtocol;
+  return unwrap("store", store, expected) as AnyStore;
 }
 
 export function wrapGossip(protocol: GossipProtocol): Gossip {

@@ -12,9 +12,8 @@ import type { Receipt } from "../algorithms/key-state.ts";
 import { briefState, type State, stateOfLimit } from "../algorithms/state.ts";
 import {
   createHinted,
-  type Decision,
-  EARLIEST_US,
   type Source,
+  type StoreDecision,
   withCrossed,
 } from "../decisions/decision.ts";
 import { crossingsOf, type KeyLevels } from "../policy/crossings.ts";
@@ -114,7 +113,7 @@ export function outcomeOf(
   at: number,
   source: Source,
 ): Outcome {
-  const decisions = new Array<Decision>(parts.length);
+  const decisions = new Array<StoreDecision>(parts.length);
   const receipts = new Array<Receipt | undefined>(parts.length);
   let bound = 0;
   let longest = 0;
@@ -127,7 +126,7 @@ export function outcomeOf(
     decisions[index] = decision;
     if (policy.fairShare && wait > 0) {
       const earliestUs = waitFairShare(policy.fairShare, state, cost, 0, false);
-      EARLIEST_US.set(decision, Math.max(earliestUs, blockedUs));
+      decisions[index] = { ...decision, earliestUs: Math.max(earliestUs, blockedUs) };
     }
     receipts[index] = receipt;
     const partWait = decision.retryAfterMs ?? wait;

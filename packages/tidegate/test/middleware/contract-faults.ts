@@ -3,14 +3,15 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { TidegateError, tokenBucket } from "tidegate";
-import { type StoreProtocol, shareStore, wrapStore } from "tidegate/internal";
+import { wrapStore } from "tidegate/internal";
+import { asShared, type SharedTestStore } from "tidegate-test-support/stores";
 import { byUser, createSetup, fail, type GuardOptions, get, type Serve } from "./contract-setup.ts";
 
 export const DOWN = new TidegateError("STORE_UNAVAILABLE", "the store is down");
 
 /** A shared store that rejects everything. */
-export function failingStore(fault: Error): StoreProtocol {
-  return shareStore({
+export function failingStore(fault: Error): SharedTestStore {
+  return asShared({
     decide: () => Promise.reject(fault),
     ping: () => Promise.reject(fault),
     run: () => Promise.reject(fault),

@@ -17,7 +17,8 @@ import {
   type Store,
   tokenBucket,
 } from "tidegate";
-import { unwrapStore, wrapStore } from "tidegate/internal";
+import { wrapStore } from "tidegate/internal";
+import { protocolOf } from "tidegate-test-support/stores";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createManualTimer } from "./manual-timer.ts";
 import { watchChanges } from "./until.ts";
@@ -123,7 +124,7 @@ export function createSetup(
 ) {
   const clock = createManualClock();
   const timer = createManualTimer(clock);
-  const store = watchStore(unwrapStore(given ?? memoryStore({ clock })));
+  const store = watchStore(protocolOf(given ?? memoryStore({ clock })));
   const options = {
     policies: { ...POLICIES, ...policies },
     store: wrapStore(store),

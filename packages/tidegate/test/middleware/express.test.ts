@@ -7,7 +7,8 @@ import { describe, it } from "node:test";
 import express from "express";
 import { createLimiter, fixedWindow } from "tidegate";
 import { clientIp, rateLimit } from "tidegate/express";
-import { InMemory, shareStore, wrapStore } from "tidegate/internal";
+import { InMemory, wrapStore } from "tidegate/internal";
+import { asShared } from "tidegate-test-support/stores";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createSetup } from "./contract-setup.ts";
 import { answerError, EXPRESS } from "./express-adapter.ts";
@@ -177,7 +178,7 @@ describe("rateLimit on Express", () => {
     });
     const limiter = createLimiter({
       store: wrapStore(
-        shareStore({
+        asShared({
           async decide(policy, key, cost, consume) {
             arrived();
             await released;

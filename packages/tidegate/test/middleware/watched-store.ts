@@ -1,15 +1,17 @@
 // A store that a test can wait for: it reports its calls, and can delay them.
 
 import type { Decision } from "tidegate";
-import type { Command, StoreProtocol } from "tidegate/internal";
-import { shareStore } from "tidegate/internal";
+import type { Command } from "tidegate/internal";
+import { asLocal, asShared, type StandIn, type TestStore } from "tidegate-test-support/stores";
 import { watchChanges } from "./until.ts";
 
 /** A call of a store: "decide", or the kind of its work. */
 export type Asked = "decide" | Command["kind"];
 
 /** A store that is watched. */
-export interface WatchedStore extends StoreProtocol {
+export type WatchedStore = TestStore & Watch;
+
+interface Watch {
   /** Returns the number of calls. */
   count(asked: Asked): number;
   /** Resolves after this many calls. */
@@ -19,7 +21,7 @@ export interface WatchedStore extends StoreProtocol {
 }
 
 /** Watches a store. */
-export function watchStore(store: StoreProtocol): WatchedStore {
+export function watchStore(store: TestStore): WatchedStore {
   const counts = new Map<Asked, number>();
   const gates = new Map<Asked, Promise<void>>();
   const changes = watchChanges();
@@ -32,7 +34,7 @@ export function watchStore(store: StoreProtocol): WatchedStore {
   }
 
   const count = (asked: Asked) => counts.get(asked) ?? 0;
-  const watched: WatchedStore = {
+  const watched: StandIn & Watch = {
     decide: (...args) =>
       pass("decide", () => store.decide(...args) as Decision | Promise<Decision>),
     run: (work) => pass(work.kind, () => store.run(work)),
@@ -51,5 +53,5 @@ export function watchStore(store: StoreProtocol): WatchedStore {
       };
     },
   };
-  return store.open === undefined ? watched : shareStore(watched);
+  return store.isShared ? asShared(watched) : asLocal(watched);
 }

@@ -4,7 +4,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createLimiter, fixedWindow, manualClock, memoryStore, TidegateError } from "tidegate";
 import { gossip } from "tidegate/gossip";
-import { InMemory, type StoreProtocol, shareStore, wrapStore } from "tidegate/internal";
+import { InMemory, wrapStore } from "tidegate/internal";
+import { asShared, type StandIn } from "tidegate-test-support/stores";
 import { SPLIT_AGAIN } from "../../src/ports/store.ts";
 import { bareStore } from "../support/bare-store.ts";
 import { createFaultyStore } from "../support/faulty-store.ts";
@@ -56,7 +57,7 @@ test("a limiter recognises the outage of another copy's store, and sends its set
 test("a limiter splits a list again if another copy's store has found its shards", async () => {
   const memory = new InMemory({ clock: manualClock() });
   let hasShards = false;
-  const store: StoreProtocol = {
+  const store: StandIn = {
     ...bareStore(memory),
     split: (parts) => (hasShards ? parts.map((part) => [part]) : [parts]),
     async run(command) {
@@ -65,7 +66,7 @@ test("a limiter splits a list again if another copy's store has found its shards
       throw SPLIT_AGAIN;
     },
   };
-  const limiter = copy.createLimiter({ ...createOptions(), store: wrapStore(shareStore(store)) });
+  const limiter = copy.createLimiter({ ...createOptions(), store: wrapStore(asShared(store)) });
   assert.equal((await limiter.check([ann, { ...ann, key: "bob" }])).remaining, 9);
 });
 

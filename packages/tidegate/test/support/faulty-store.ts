@@ -2,14 +2,17 @@
 // on one node or on one for each first letter of a key.
 
 import { type Decision, TidegateError } from "tidegate";
-import { InMemory, type Policy, type StoreProtocol, shareStore } from "tidegate/internal";
+import { InMemory, type Policy } from "tidegate/internal";
+import { asShared, type SharedTestStore, type StandIn } from "tidegate-test-support/stores";
 import type { ManualClock } from "./manual-clock.ts";
 
 /** Results of calls: "up" succeeds, "down" rejects without effect, "hung" waits for `thaw` or `lose`. */
 export type Mode = "up" | "down" | "hung";
 
 /** The store, and its controls. */
-export interface FaultyStore extends StoreProtocol {
+export type FaultyStore = SharedTestStore & Controls;
+
+interface Controls {
   /** Sets the results of calls from now on, for one node or, by default, for all. */
   set(mode: Mode, node?: string): void;
   /** All calls in order: "decide", "take", "settle", "ping", ..., followed by a colon and the node. */
@@ -75,7 +78,7 @@ export function createFaultyStore(clock: ManualClock, { cluster = false } = {}):
   const { call, calls, hanging, end, set } = createCalls(cluster);
   const nodeOf = (_policy: Policy, key: string) => key[0]!;
   const told = (decision: Decision): Decision => ({ ...decision, source: "store" });
-  return shareStore({
+  return asShared<StandIn & Controls>({
     calls,
     set,
     announced: [],
@@ -113,5 +116,5 @@ export function createFaultyStore(clock: ManualClock, { cluster = false } = {}):
     async detach(telemetry) {
       memory.detach(telemetry);
     },
-  } as FaultyStore);
+  });
 }

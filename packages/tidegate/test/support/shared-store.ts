@@ -2,11 +2,14 @@
 // command.
 
 import { type Decision, TidegateError } from "tidegate";
-import { type Command, InMemory, type StoreProtocol, shareStore } from "tidegate/internal";
+import { type Command, InMemory } from "tidegate/internal";
+import { asShared, type SharedTestStore, type StandIn } from "tidegate-test-support/stores";
 import type { ManualClock } from "./manual-clock.ts";
 
 /** The store, and its controls. */
-export interface SharedStore extends StoreProtocol {
+export type SharedStore = SharedTestStore & Controls;
+
+interface Controls {
   /** All calls so far, in order. */
   readonly works: Command[];
   /**
@@ -32,7 +35,7 @@ export function createSharedStore(
   const works: Command[] = [];
   const endings: ("ok" | "lost" | "late")[] = [];
   const told = (decision: Decision): Decision => ({ ...decision, source: "store" });
-  return shareStore({
+  return asShared<StandIn & Controls>({
     works,
     endings,
     async decide(...args) {

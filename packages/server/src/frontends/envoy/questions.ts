@@ -165,6 +165,10 @@ function overrideOf(
   if (!usesOwnLimit(limiter, request) || requests > 0) return { ...question, request };
   const { shadow } = limiter.describe(count.policy);
   const never = Number.POSITIVE_INFINITY;
-  const noUnits = createBlocked(count.policy, countedKey(count.key), never, never, shadow);
+  const noUnits = createBlocked(count.policy, countedKey(count.key), {
+    retryMs: never,
+    leftMs: never,
+    shadow,
+  });
   return { ...question, request, noUnits };
 }

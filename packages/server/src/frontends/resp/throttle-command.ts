@@ -20,7 +20,7 @@ export function createThrottleCommand(
   if (policy === undefined)
     return () =>
       failure("ERR CL.THROTTLE is off; set resp.throttlePolicy in the configuration of Tidegate.");
-  // Most calls repeat the limit of the call before. Its lookup by name took 4 % of the time in a profile.
+  // Most calls repeat the limit of the call before, which then need not be parsed and compiled again.
   let last = { capacity: 0, count: 0, seconds: 0, limits: [] as readonly Limit[] };
   return (parts, client) => {
     if (parts.length < 5 || parts.length > 6) return cellError(USAGE);

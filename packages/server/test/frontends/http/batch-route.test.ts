@@ -4,7 +4,8 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
-import { InMemory, type StoreProtocol } from "tidegate/internal";
+import { InMemory } from "tidegate/internal";
+import { asLocal } from "tidegate-test-support/stores";
 import { API, connect, JOB, serve, socketPath } from "../../../../client/test/support.ts";
 import { createConfiguration } from "../../../src/configuration.ts";
 import { until } from "../../service-support.ts";
@@ -44,7 +45,7 @@ test("a burst of batches waits for a slow store, and no call is rejected", async
   const memory = new InMemory();
   const { promise: opened, resolve: open } = Promise.withResolvers<void>();
   let asked = 0;
-  const store: StoreProtocol = {
+  const store = asLocal({
     run: (command) => memory.run(command),
     split: (parts) => [parts],
     ping() {},
@@ -56,7 +57,7 @@ test("a burst of batches waits for a slow store, and no call is rejected", async
       await opened;
       return memory.decide(...request);
     },
-  };
+  });
   const client = connect(t, { url: (await serve(t, {}, { store })).url });
   const burst = Promise.all(Array.from({ length: 2_000 }, () => client.check(API)));
   await until(() => asked >= 300);

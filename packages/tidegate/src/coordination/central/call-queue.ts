@@ -3,7 +3,7 @@
 
 import { OVERLOADED } from "../../errors.ts";
 import type { Thenable } from "../../ports/eventual.ts";
-import type { StoreProtocol } from "../../ports/store.ts";
+import type { StoreConnection } from "../../ports/shared-store.ts";
 import { STEPS } from "../../ports/timer.ts";
 import { type CallKind, type Load, PendingCall, type Timeout } from "./timeout.ts";
 
@@ -47,7 +47,7 @@ export interface QueuedKind<Request, Answer> extends CallKind<Request, Answer> {
 }
 
 export interface CallQueueOptions {
-  readonly store?: Pick<StoreProtocol, "busyAnswers">;
+  readonly store?: Pick<StoreConnection, "busyAnswers">;
   /** The shortest timeout of all calls to the store: calls with longer ones must not make these late. */
   shortestTimeoutMs(): number;
   /** Called for each call that is shed. */

@@ -6,7 +6,7 @@
 import { reasonOf, type TidegateError, unavailable } from "../../errors.ts";
 import { MAX_TIMEOUT_MS } from "../../policy/policy.ts";
 import type { Random } from "../../ports/random.ts";
-import type { StoreProtocol } from "../../ports/store.ts";
+import type { StoreConnection } from "../../ports/shared-store.ts";
 import type { CircuitState, InternalTelemetry } from "../../ports/telemetry.ts";
 import { BACKGROUND } from "../../ports/timer.ts";
 import { CallQueue } from "./call-queue.ts";
@@ -50,10 +50,7 @@ const SKIPPED = 59;
 const WARN_EVERY_US = 60_000_000;
 
 export interface CircuitOptions extends Timing {
-  readonly store: Pick<
-    StoreProtocol,
-    "ping" | "nodeOf" | "connecting" | "isServerless" | "busyAnswers" | "restsWhenIdle"
-  >;
+  readonly store: StoreConnection;
   readonly telemetry: InternalTelemetry | undefined;
   readonly random: Random;
   /** Of all calls to the store. Default: the timeout of the circuit. */
@@ -269,7 +266,7 @@ export class Circuit implements ResultCounter {
         throw new Error(`no answer to ${this.#unanswered} probes yet`);
       }
       this.#skipped = 0;
-      const connecting = this.#options.store.connecting?.();
+      const connecting = this.#options.store.connecting();
       if (connecting !== undefined) await connecting;
       this.#probe = withinTimeout(this.timeoutMs, this.#options, () => this.#ping());
       await this.#probe.answer;

@@ -1,21 +1,26 @@
 import { IS_WORKER } from "../../platform/node-module.ts";
 import type { Policy } from "../../policy/policy.ts";
+import type { RemoteStore } from "../../ports/shared-store.ts";
 import type { Part } from "../../ports/store.ts";
 import { Circuit, type CircuitOptions } from "./circuit.ts";
 
 /** Maximum number of circuits. No Cluster has that many nodes, and policies use few different timeouts. */
 const MAX_CIRCUITS = 10_000;
 
+interface CircuitsOptions extends CircuitOptions {
+  readonly store: RemoteStore;
+}
+
 /** The circuits of a store. */
 export class Circuits {
-  readonly #options: CircuitOptions;
+  readonly #options: CircuitsOptions;
   #all: Circuit[] = [];
   #byNode = new Map<string, Circuit[]>();
   /** The circuit of the last lookup. */
   #last: Circuit | undefined;
   #stopped = false;
 
-  constructor(options: CircuitOptions) {
+  constructor(options: CircuitsOptions) {
     this.#options = options;
   }
 
@@ -29,8 +34,8 @@ export class Circuits {
   /** Returns the circuit for calls about a key. */
   of(policy: Policy, key: string, timeoutMs = policy.timeoutMs): Circuit {
     const { store } = this.#options;
-    if (store.nodeOf !== undefined || this.#last?.timeoutMs !== timeoutMs)
-      this.#last = this.#find(store.nodeOf?.(policy, key) ?? "", timeoutMs);
+    if (store.isCluster || this.#last?.timeoutMs !== timeoutMs)
+      this.#last = this.#find(store.nodeOf(policy, key), timeoutMs);
     if (store.isServerless) this.#last.beginTrialIfDue();
     this.#last.wake();
     if (IS_WORKER) this.#last.separate();

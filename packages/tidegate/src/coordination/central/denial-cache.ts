@@ -1,7 +1,7 @@
 // Caches denials, so that a key under attack costs the store a call now and then instead of one per request. The cache
 // never allows a request. Each answer is one decision of the store, never a mix of several.
 
-import { type Decision, EARLIEST_US, withCrossed } from "../../decisions/decision.ts";
+import { type Decision, type StoreDecision, withCrossed } from "../../decisions/decision.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
 import { isNever, isSamePolicy, type Policy } from "../../policy/policy.ts";
 
@@ -53,10 +53,10 @@ export class DenialCache {
    * Caches a denial, unless the policy has a concurrency limit: its permits may be released at any time.
    * @param askedAt when the store was called, in microseconds.
    */
-  add(policy: Policy, key: string, cost: number, decision: Decision, askedAt: number): void {
+  add(policy: Policy, key: string, cost: number, decision: StoreDecision, askedAt: number): void {
     if (decision.allowed || policy.hasPermits) return;
     const retryMs = decision.retryAfterMs ?? Number.POSITIVE_INFINITY;
-    const until = askedAt + (EARLIEST_US.get(decision) ?? retryMs * 1_000);
+    const until = askedAt + (decision.earliestUs ?? retryMs * 1_000);
     // The keys of a list can exceed a fair share together, although each of them fits.
     if (retryMs === Number.POSITIVE_INFINITY && policy.fairShare) return;
     const name = `${policy.name}:${key}`;

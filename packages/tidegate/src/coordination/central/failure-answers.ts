@@ -1,7 +1,7 @@
 // Decides requests by their policy's `onStoreFailure`, when the store does not answer, and those that are shed.
 
 import { combineDecisions } from "../../decisions/combine.ts";
-import { type Decision, withCrossed, withUnreached } from "../../decisions/decision.ts";
+import { type Decision, withCrossed, withoutStoreFields } from "../../decisions/decision.ts";
 import { createFailClosed, createFailOpen } from "../../decisions/store-failure.ts";
 import { isUnavailable, TidegateError } from "../../errors.ts";
 import { isNever, type Policy, shareOfPolicy } from "../../policy/policy.ts";
@@ -10,9 +10,9 @@ import { partsOf } from "../../ports/parts.ts";
 import type {
   Command,
   LeaseCommand,
+  LocalStore,
   Outcome,
   Part,
-  StoreProtocol,
   TakeCommand,
 } from "../../ports/store.ts";
 
@@ -23,14 +23,12 @@ const RETRY_MS = 1_000;
 export type ChangeCommand = Exclude<Command, TakeCommand | LeaseCommand>;
 
 export class FailureAnswers {
-  readonly #memory: StoreProtocol;
+  readonly #memory: LocalStore;
   readonly #clock: Clock;
   readonly #nodes: () => number;
-  /** Receipts for units taken in memory, which must be returned there. */
-  readonly #receipts = new WeakSet<object>();
 
   /** @param nodes returns the number of nodes that share each limit. */
-  constructor(memory: StoreProtocol, clock: Clock, nodes: () => number) {
+  constructor(memory: LocalStore, clock: Clock, nodes: () => number) {
     this.#memory = memory;
     this.#clock = clock;
     this.#nodes = nodes;
@@ -42,7 +40,7 @@ export class FailureAnswers {
    */
   decide({ policy, key, cost }: Part, consume: boolean, retryMs: number): Decision {
     if (!isLocal(policy)) return this.#answer(policy, key, cost, retryMs);
-    const decision = this.#memory.decide(this.#shareOf(policy), key, cost, consume) as Decision;
+    const decision = this.#memory.decide(this.#shareOf(policy), key, cost, consume);
     return asFallback(decision, isNever(policy, cost) ? null : retryMs);
   }
 
@@ -59,17 +57,15 @@ export class FailureAnswers {
     if (isDenied && hasOwn && take.chargeDenied) this.#inMemory(take, decisions);
     if (isDenied || !hasOwn) return uncountedOutcome(decisions, now);
     const outcome = this.#inMemory(take, decisions, retryMs);
-    for (const receipt of outcome.receipts) if (receipt !== undefined) this.#receipts.add(receipt);
-    return outcome;
+    const receipts = outcome.receipts.map((receipt) => receipt && { ...receipt, isFallback: true });
+    return { ...outcome, receipts };
   }
 
   /** Changes units or permits that were taken in memory. Undefined if the store must get the command. */
   change(command: ChangeCommand): Outcome | undefined {
     if (!partsOf(command).some(({ policy }) => isLocal(policy))) return undefined;
-    if (command.kind === "give") {
-      const isOwn = command.receipt !== undefined && this.#receipts.has(command.receipt);
-      return isOwn ? this.#inMemory(command) : undefined;
-    }
+    if (command.kind === "give")
+      return command.receipt?.isFallback ? this.#inMemory(command) : undefined;
     // Before the store is asked, so that the block holds here even if the store is down.
     if (command.kind === "block") this.#inMemory(command);
     if (!("parts" in command)) return undefined;
@@ -103,7 +99,7 @@ export class FailureAnswers {
       .map((part) => ({ ...part, policy: this.#shareOf(part.policy) }));
     const localCommand =
       "parts" in command ? { ...command, parts } : { ...command, part: parts[0]! };
-    const outcome = this.#memory.run(localCommand) as Outcome;
+    const outcome = this.#memory.run(localCommand);
     let count = 0;
     const positions = all.map(({ policy }) => (isLocal(policy) ? count++ : -1));
     const decisions = positions.map((position, index) =>
@@ -154,7 +150,7 @@ function asFallback(decision: Decision, retryMs: number | null): Decision {
   const beyond = decision.retryAfterMs === null && retryMs !== null;
   return {
     // The count of this node is not that of the key.
-    ...withCrossed(withUnreached(decision)),
+    ...withCrossed(withoutStoreFields(decision)),
     retryAfterMs: beyond ? retryMs || RETRY_MS : decision.retryAfterMs,
     source: "fallback",
   };

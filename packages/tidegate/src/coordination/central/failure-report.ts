@@ -1,7 +1,7 @@
 // Reports calls that failed while their circuit stayed closed. Their answers are degraded, but no change of the circuit
 // would show that. The report waits, because the true reason may arrive after the timeout, or the circuit may open.
 
-import type { StoreProtocol } from "../../ports/store.ts";
+import type { StoreConnection } from "../../ports/shared-store.ts";
 import type { InternalTelemetry } from "../../ports/telemetry.ts";
 import type { Timing } from "./timeout.ts";
 
@@ -11,7 +11,7 @@ const QUIET_MS = 10_000;
 
 export interface FailureReportOptions extends Pick<Timing, "clock" | "timer"> {
   readonly telemetry: InternalTelemetry | undefined;
-  readonly store: Pick<StoreProtocol, "isServerless">;
+  readonly store: Pick<StoreConnection, "isServerless">;
 }
 
 export class FailureReport {

@@ -3,7 +3,8 @@
 
 import type { Clock } from "../../ports/clock.ts";
 import { nameOfPart, partsOf } from "../../ports/parts.ts";
-import type { Command, LeaseCommand, Outcome, StoreProtocol } from "../../ports/store.ts";
+import type { RemoteStore } from "../../ports/shared-store.ts";
+import type { Command, LeaseCommand, Outcome } from "../../ports/store.ts";
 import { type InternalTelemetry, reportCrossed } from "../../ports/telemetry.ts";
 import { HEAVY, type QueuedKind } from "./call-queue.ts";
 import type { Circuit } from "./circuit.ts";
@@ -13,7 +14,7 @@ import { type ChangeCommand, type FailureAnswers, throwUnavailable } from "./fai
 import { PatientReads } from "./patient-reads.ts";
 
 export interface GuardedChangesOptions {
-  readonly store: StoreProtocol;
+  readonly store: RemoteStore;
   readonly clock: Clock;
   readonly telemetry: InternalTelemetry | undefined;
   readonly circuits: Circuits;

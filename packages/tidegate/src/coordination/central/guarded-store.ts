@@ -6,12 +6,14 @@ import { memoize } from "../../policy/memoize.ts";
 import { isNever, MAX_TIMEOUT_MS, type Policy } from "../../policy/policy.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { mayBeRecorded, nameOfPart, withoutUnit } from "../../ports/parts.ts";
+import type { RemoteStore } from "../../ports/shared-store.ts";
 import type {
   Command,
+  LocalStore,
   Outcome,
   Part,
+  PolicyStore,
   StoreContext,
-  StoreProtocol,
   TakeCommand,
 } from "../../ports/store.ts";
 import { type InternalTelemetry, reportCrossed } from "../../ports/telemetry.ts";
@@ -30,9 +32,9 @@ const PING_MS = 1_000;
 
 export interface GuardOptions extends StoreContext {
   /** The store that all nodes share. */
-  readonly store: StoreProtocol;
+  readonly store: RemoteStore;
   /** Counts this node's share of each limit while the shared store is unavailable. */
-  readonly memory: StoreProtocol;
+  readonly memory: LocalStore;
   /** Unique ID of this node. */
   readonly id: string;
 }
@@ -66,9 +68,9 @@ interface RoutedTake {
  * one. Later checks are allowed at once. A timer probes Redis, and closes the circuit when it answers in time. Redis
  * may then still execute the calls that timed out, so they are never repeated.
  */
-export class GuardedStore implements StoreProtocol {
+export class GuardedStore implements PolicyStore {
   readonly #options: GuardOptions;
-  readonly #store: StoreProtocol;
+  readonly #store: RemoteStore;
   readonly #clock: Clock;
   readonly #denials = new DenialCache();
   readonly #circuits: Circuits;
@@ -109,7 +111,7 @@ export class GuardedStore implements StoreProtocol {
 
   /** Registers a policy. Starts to count the nodes if the policy depends on their number. */
   use(policy: Policy): void {
-    this.#store.use?.(policy);
+    this.#store.use(policy);
     this.#shortestTimeoutMs = Math.min(this.#shortestTimeoutMs, policy.timeoutMs);
     if (policy.onStoreFailure === "local" || policy.maxOvershoot > 0) this.#nodes.start();
   }
@@ -210,10 +212,10 @@ export class GuardedStore implements StoreProtocol {
   }
 
   connecting(): Promise<void> | undefined {
-    return this.#store.connecting?.();
+    return this.#store.connecting();
   }
 
-  split(parts: readonly Part[]): readonly (readonly Part[])[] {
+  split<P extends Part>(parts: readonly P[]): readonly (readonly P[])[] {
     return this.#store.split(parts);
   }
 

@@ -2,7 +2,7 @@
 // unavailable, the last count stays in use.
 
 import type { Random } from "../../ports/random.ts";
-import type { StoreProtocol } from "../../ports/store.ts";
+import type { RemoteStore } from "../../ports/shared-store.ts";
 import { BACKGROUND } from "../../ports/timer.ts";
 import { type TimedCall, type Timing, withinTimeout } from "./timeout.ts";
 
@@ -26,11 +26,12 @@ const FRESH_US = 2_000_000;
 const IDLE_ANNOUNCEMENTS = 6;
 
 export interface LiveNodesOptions extends Timing {
-  readonly store: StoreProtocol;
+  readonly store: RemoteStore;
   /** Unique ID of this limiter. */
   readonly id: string;
   /** Number of nodes to assume until the store has reported it. */
   readonly expectedNodes: number;
+  readonly onlyWatches?: boolean | undefined;
   readonly random: Random;
   /** Whether the store is unavailable. Announcements are then skipped. */
   readonly isDown: () => boolean;
@@ -69,10 +70,10 @@ export class LiveNodes {
     return age >= 0 && age < FRESH_US;
   }
 
-  /** Starts the announcements, if the store supports them. */
+  /** Starts the announcements, unless this node cannot or must not be counted. */
   start(): void {
-    const { store } = this.#options;
-    if (this.#started || store.announce === undefined || store.isServerless) return;
+    const { store, onlyWatches } = this.#options;
+    if (this.#started || onlyWatches || store.isServerless) return;
     this.#started = true;
     void this.#announce();
   }
@@ -94,7 +95,7 @@ export class LiveNodes {
     if (!this.#started || this.#isResting || this.#options.isDown()) return;
     const { store, id } = this.#options;
     // If this fails, the other nodes stop counting this one after GONE_MS.
-    store.announce!(id, 0).catch(() => undefined);
+    store.announce(id, 0).catch(() => undefined);
   }
 
   async #announce(): Promise<void> {
@@ -102,7 +103,7 @@ export class LiveNodes {
     if (!isDown()) {
       const askedAt = clock.now();
       try {
-        const announce = () => store.announce!(id, GONE_MS);
+        const announce = () => store.announce(id, GONE_MS);
         this.#announcement = withinTimeout(ANSWER_MS, this.#options, announce);
         this.#update(await this.#announcement.answer);
         if (!this.#isFresh(clock.now())) this.#answered = 0;
@@ -118,7 +119,7 @@ export class LiveNodes {
       this.#answered = 0;
     }
     this.#sinceCall += 1;
-    this.#isResting = store.restsWhenIdle === true && this.#sinceCall >= IDLE_ANNOUNCEMENTS;
+    this.#isResting = store.restsWhenIdle && this.#sinceCall >= IDLE_ANNOUNCEMENTS;
     if (this.#stopped || this.#isResting) return;
     const delayMs = Math.ceil(ANNOUNCE_MS * (0.75 + 0.25 * random.next()));
     this.#cancelNext = timer.after(delayMs, () => void this.#announce(), BACKGROUND);

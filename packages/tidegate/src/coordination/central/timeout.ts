@@ -5,7 +5,7 @@ import { isUnavailable, OVERLOADED, reasonOf, UnreadableError } from "../../erro
 import type { Clock } from "../../ports/clock.ts";
 import type { Thenable } from "../../ports/eventual.ts";
 import type { Scheduler } from "../../ports/scheduler.ts";
-import type { StoreProtocol } from "../../ports/store.ts";
+import type { StoreConnection } from "../../ports/shared-store.ts";
 import { STEPS, type Timer } from "../../ports/timer.ts";
 
 /** A call exceeded its timeout. */
@@ -51,7 +51,7 @@ export interface Load {
 
 /** A timeout begins when the store has a connection. */
 export interface TimeoutOptions extends Timing {
-  readonly store: Pick<StoreProtocol, "connecting">;
+  readonly store: Pick<StoreConnection, "connecting">;
 }
 
 /** Calls that began in the same tick. */
@@ -119,7 +119,7 @@ export class Timeout {
   }
 
   #connecting(): Promise<void> | undefined {
-    const pending = this.#timing.store.connecting?.();
+    const pending = this.#timing.store.connecting();
     return pending?.catch((error: Error) => this.counter?.unreachable(reasonOf(error)));
   }
 

@@ -6,7 +6,7 @@ import { TidegateError } from "../../errors.ts";
 import { invalid, show } from "../../options/problem.ts";
 import { isNever, type Policy } from "../../policy/policy.ts";
 import type { GossipContext } from "../../ports/gossip-context.ts";
-import type { Command, Outcome, Part, StoreProtocol, TakeCommand } from "../../ports/store.ts";
+import type { Command, Outcome, Part, PolicyStore, TakeCommand } from "../../ports/store.ts";
 import type { GossipStatus, InternalTelemetry, Warning } from "../../ports/telemetry.ts";
 import { KeyPolicies, type LimitLookup } from "./allowance/key-policies.ts";
 import { evictKeys, sumDebts, sweepKeys } from "./allowance/key-scans.ts";
@@ -66,7 +66,7 @@ const RETENTION_US = 30_000_000;
  * With files, which only the service has, B first loads its old store and versions. It then needs only the later
  * writes, unless A has compacted some of them already.
  */
-export class GossipingStore implements StoreProtocol {
+export class GossipingStore implements PolicyStore {
   readonly #policies: KeyPolicies;
   readonly #store: CountingStore;
   readonly #context: NodeContext;
@@ -203,7 +203,17 @@ export class GossipingStore implements StoreProtocol {
     return this.#store.run({ ...command, deniedUs });
   }
 
-  split(parts: readonly Part[]): readonly (readonly Part[])[] {
+  decideNow(policy: Policy, key: string, cost: number): Decision {
+    return this.decide(policy, key, cost, true);
+  }
+
+  takeNow(parts: readonly Part[]): Outcome {
+    return this.run({ kind: "take", parts });
+  }
+
+  use(): void {}
+
+  split<P extends Part>(parts: readonly P[]): readonly (readonly P[])[] {
     return [parts];
   }
 

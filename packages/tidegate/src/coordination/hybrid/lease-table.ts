@@ -10,16 +10,13 @@ const WATCH_US = 1_000_000;
 
 export class LeaseTable {
   readonly #byPolicy = new Map<string, Map<string, Lease>>();
-  /** The policy of the last lookup, and its leases. With them, a check takes 6 % fewer instructions. */
-  #lastName: string | undefined;
-  #last = new Map<string, Lease>();
   readonly #watched: Lease[] = [];
   /** When to inspect each of them, in microseconds. So a sweep reads no lease that is not due: few are in a cache. */
   readonly #dueAts: number[] = [];
 
   /** Returns the lease of a key, if there is one. */
   find(policyName: string, key: string): Lease | undefined {
-    return this.#keysOf(policyName).get(key);
+    return this.#byPolicy.get(policyName)?.get(key);
   }
 
   /**
@@ -28,7 +25,8 @@ export class LeaseTable {
    */
   create(policy: Policy, key: string, now: number, before?: Lease): Lease {
     const lease = new Lease(policy, ownCopy(key), now, before);
-    this.#keysOf(policy.name).set(lease.key, lease);
+    const keys = this.#byPolicy.get(policy.name) ?? new Map();
+    this.#byPolicy.set(policy.name, keys.set(lease.key, lease));
     this.watch(lease, lease.dueAt, now);
     return lease;
   }
@@ -36,8 +34,8 @@ export class LeaseTable {
   /** Removes a lease and marks it as out of use. */
   drop(lease: Lease): void {
     lease.isDropped = true;
-    const keys = this.#keysOf(lease.policy.name);
-    if (keys.get(lease.key) === lease) keys.delete(lease.key);
+    const keys = this.#byPolicy.get(lease.policy.name);
+    if (keys?.get(lease.key) === lease) keys.delete(lease.key);
   }
 
   /** Schedules an inspection at `dueAt`, or in one second if that is earlier. It replaces any other one. */
@@ -79,13 +77,5 @@ export class LeaseTable {
   /** All leases in use. */
   *all(): Iterable<Lease> {
     for (const keys of this.#byPolicy.values()) yield* keys.values();
-  }
-
-  #keysOf(policyName: string): Map<string, Lease> {
-    if (policyName === this.#lastName) return this.#last;
-    this.#lastName = policyName;
-    this.#last = this.#byPolicy.get(policyName) ?? new Map();
-    this.#byPolicy.set(policyName, this.#last);
-    return this.#last;
   }
 }

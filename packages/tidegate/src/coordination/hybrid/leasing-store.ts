@@ -4,7 +4,7 @@ import type { Decision } from "../../decisions/decision.ts";
 import { isNever, type Policy } from "../../policy/policy.ts";
 import type { Clock, SteadyClock } from "../../ports/clock.ts";
 import { isPlainTake, partsOf } from "../../ports/parts.ts";
-import type { Command, Outcome, Part, StoreProtocol, TakeCommand } from "../../ports/store.ts";
+import type { Command, Outcome, Part, PolicyStore, TakeCommand } from "../../ports/store.ts";
 import type { InternalTelemetry } from "../../ports/telemetry.ts";
 import type { GuardedStore } from "../central/guarded-store.ts";
 import type { Lease } from "./lease.ts";
@@ -29,7 +29,7 @@ export interface LeasingStoreOptions extends LeaseKeeperOptions {
  *
  * Calls that a lease cannot decide go to the GuardedStore below. docs/coordination.md describes the protocol.
  */
-export class LeasingStore implements StoreProtocol {
+export class LeasingStore implements PolicyStore {
   readonly #store: GuardedStore;
   readonly #clock: Clock;
   readonly #keeper: LeaseKeeper;
@@ -140,7 +140,7 @@ export class LeasingStore implements StoreProtocol {
     }
   }
 
-  split(parts: readonly Part[], isPlain = false): readonly (readonly Part[])[] {
+  split<P extends Part>(parts: readonly P[], isPlain = false): readonly (readonly P[])[] {
     return isPlain && areLeasable(parts) ? [parts] : this.#store.split(parts);
   }
 

@@ -5,7 +5,8 @@ import type { Decision } from "../../decisions/decision.ts";
 import { messageOf, OVERLOADED, unavailable } from "../../errors.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { partsOf } from "../../ports/parts.ts";
-import type { Command, Outcome, Part, StoreProtocol } from "../../ports/store.ts";
+import type { RemoteStore } from "../../ports/shared-store.ts";
+import type { Command, Outcome, Part } from "../../ports/store.ts";
 import { createSystemId, microtaskScheduler } from "../../runtime/system.ts";
 import type { RowCall, RowResult } from "../rows/row-batch.ts";
 import { readWire, writeWire } from "./object-wire.ts";
@@ -22,8 +23,11 @@ const OBJECT_PREFIX = "tidegate-";
  * For example, a list checks a user in object 3 and an organisation in object 11. `split` makes two groups of it, and
  * each is a fetch. If the organisation is denied after the user's unit was taken, calls/take-groups.ts gives it back.
  */
-export class InObjects implements StoreProtocol {
+export class InObjects implements RemoteStore {
   readonly isServerless = true;
+  readonly isCluster = true;
+  readonly restsWhenIdle = false;
+  readonly busyAnswers = 0;
   readonly #objects: number;
   readonly #send: SendToObject;
   /** By object: the calls that have not been sent yet, and their results. */
@@ -56,13 +60,21 @@ export class InObjects implements StoreProtocol {
     return `${this.#limiters}`;
   }
 
-  split(parts: readonly Part[]): readonly (readonly Part[])[] {
+  split<P extends Part>(parts: readonly P[]): readonly (readonly P[])[] {
     return [...Map.groupBy(parts, ({ policy, key }) => this.nodeOf(policy, key)).values()];
   }
 
   ping(): Promise<void> {
     return this.#add(`${OBJECT_PREFIX}0`, { kind: "ping" });
   }
+
+  announce(limiter: string, ttlMs: number): Promise<number> {
+    return this.#add(`${OBJECT_PREFIX}0`, { kind: "announce", limiter, ttlMs });
+  }
+
+  connecting(): undefined {}
+
+  use(): void {}
 
   attach(): void {}
 

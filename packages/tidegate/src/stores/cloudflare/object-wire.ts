@@ -2,7 +2,6 @@
 // arrays, errors and shared objects, so each value that is not plain becomes an array with a tag.
 
 import type { CompiledLimit } from "../../algorithms/dispatch.ts";
-import { type Decision, EARLIEST_US } from "../../decisions/decision.ts";
 import { messageOf, TidegateError, UnreadableError } from "../../errors.ts";
 import type { Part } from "../../ports/store.ts";
 import { readLimits, writeLimits } from "../rows/limit-format.ts";
@@ -42,7 +41,7 @@ export function writeWire(root: unknown): string {
         isCalendar ? ["calendar", writeLimits([value as CompiledLimit])] : write(field),
       ];
     });
-    return ["object", fields, EARLIEST_US.get(value as Decision)];
+    return ["object", fields];
   }
   return JSON.stringify([WIRE_VERSION, write(root)]);
 }
@@ -76,7 +75,6 @@ export function readWire(text: string): unknown {
     else
       for (const [name, element] of content as [string, unknown][])
         Reflect.set(container, name, read(element));
-    if (typeof extra === "number") EARLIEST_US.set(container as Decision, extra);
     return container;
   }
   const [version, root] = JSON.parse(text);

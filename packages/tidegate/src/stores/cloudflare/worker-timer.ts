@@ -1,7 +1,7 @@
 // Timers that outlast the response of a Worker, for leases. See docs/decisions/0093-durable-objects.md.
 
 import type { SteadyClock } from "../../ports/clock.ts";
-import type { StoreProtocol } from "../../ports/store.ts";
+import type { PolicyStore } from "../../ports/store.ts";
 import type { Timer } from "../../ports/timer.ts";
 import { systemTimer } from "../../runtime/system.ts";
 
@@ -32,10 +32,9 @@ export class WorkerTimer implements Timer {
   }
 
   /** Makes each call of a store run the overdue timers first. */
-  drive(store: StoreProtocol, waitsForOthers: boolean): StoreProtocol {
+  drive(store: PolicyStore, waitsForOthers: boolean): PolicyStore {
     for (const name of ["decide", "decideNow", "takeNow", "run"] as const) {
-      const method = store[name]?.bind(store) as ((...args: unknown[]) => unknown) | undefined;
-      if (method === undefined) continue;
+      const method = store[name].bind(store) as (...args: unknown[]) => unknown;
       Reflect.set(store, name, (...args: unknown[]) => {
         this.#runOverdue();
         const answer = method(...args);

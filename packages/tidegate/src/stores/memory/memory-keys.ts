@@ -59,7 +59,7 @@ export class MemoryKeys {
   /** Called with the net units that a key was charged; below 0 if units were given back. */
   onCharge: ((policy: Policy, key: string, units: number) => void) | undefined;
   /** Measures the units that were given back, for `onCharge`. */
-  usedOf: ((policy: Policy, key: State) => number) | undefined;
+  usedOf: ((policy: Policy, keyState: State) => number) | undefined;
 
   /** @param maxBytes maximum size of all ledgers and waiters. */
   constructor(keys: KeySpace, maxBytes: number, sweeps: boolean) {

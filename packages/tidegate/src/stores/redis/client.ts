@@ -225,14 +225,8 @@ function sendThrough(ioredis: IoredisLike): Pick<RedisCommands, "send" | "sendFo
   const hasLateAsking = ioredis.options?.redisOptions?.enableAutoPipelining === true;
   const sendFor = (replyEncoding: "utf8" | null) => (key: string, args: string[]) => {
     const keyPrefix = ioredis.options?.keyPrefix ?? "";
-    // ioredis turns a name into lower case many times, which takes 2 % of a lone check. But ioredis 5 adds its prefix
-    // only to the keys of commands in lower case, so with a prefix all names must be written alike.
-    const name = args[0] === "EVALSHA" && !keyPrefix ? "evalsha" : args[0]!;
-    // The constructor adds the prefix. It also flattens its arguments, which costs a lone check 4 %.
-    const given = keyPrefix ? args.slice(1) : undefined;
-    const command = new Class(name, given, { replyEncoding, keyPrefix });
-    if (given === undefined) command.args = args.slice(1);
-    // The search of ioredis for the key takes 8 % of a check. In upper case, ioredis 5 finds none, and asks any node.
+    const command = new Class(args[0]!, args.slice(1), { replyEncoding, keyPrefix });
+    // ioredis 5 finds no key in a command in upper case, and would ask any node.
     if (ioredis.isCluster && command.args[2] === key) command.getSlot = () => slotOf(key);
     if (hasLateAsking) return sendWithAsking(ioredis as never, command) as Promise<unknown>;
     return ioredis.sendCommand!(command as never) as Promise<unknown>;

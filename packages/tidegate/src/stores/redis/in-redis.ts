@@ -9,13 +9,8 @@ import type { Thenable } from "../../ports/eventual.ts";
 import { Listeners } from "../../ports/listeners.ts";
 import { partsOf } from "../../ports/parts.ts";
 import type { Scheduler } from "../../ports/scheduler.ts";
-import {
-  type Command,
-  type Outcome,
-  type Part,
-  SPLIT_AGAIN,
-  type StoreProtocol,
-} from "../../ports/store.ts";
+import type { RemoteStore } from "../../ports/shared-store.ts";
+import { type Command, type Outcome, type Part, SPLIT_AGAIN } from "../../ports/store.ts";
 import type { InternalTelemetry } from "../../ports/telemetry.ts";
 import { type Timer, waitAtMost } from "../../ports/timer.ts";
 import type { PauseWatch } from "../../runtime/system-clock.ts";
@@ -84,8 +79,11 @@ export interface InRedisOptions {
  * Invariants: the commands for one key keep their order, and a call that Redis may have executed is never sent again.
  * If Redis fails, the checks reject. The GuardedStore around this one has the policy's timeout and the fallback.
  */
-export class InRedis implements StoreProtocol {
+export class InRedis implements RemoteStore {
   readonly isServerless: boolean;
+  readonly isCluster: boolean;
+  readonly restsWhenIdle = false;
+  readonly busyAnswers = 0;
   readonly #commands: RedisCommands;
   readonly #script: Script;
   readonly #options: InRedisOptions;
@@ -100,8 +98,6 @@ export class InRedis implements StoreProtocol {
   readonly #probe = new Probe();
   /** One key of each Cluster node, for probes. Behind a proxy: keys on all shards. */
   readonly #samples = new Map<string, string>();
-  /** Only in a Cluster: a single server needs no name. */
-  readonly nodeOf?: (policy: Policy, key: string) => string;
   readonly #calls: ScriptCalls;
   #waitingCommands = 0;
   /** Number of commands that are sent before the end of their tick, if Redis has nothing to do. */
@@ -142,9 +138,11 @@ export class InRedis implements StoreProtocol {
       },
     });
     this.#connecting = new Connecting(this.#open.bind(this), options.timer, commands.cluster);
-    if (commands.cluster && commands.nodeOf !== undefined) {
-      this.nodeOf = (policy, key) => this.#sample(options.nameOf(policy.name, key));
-    }
+    this.isCluster = commands.cluster && commands.nodeOf !== undefined;
+  }
+
+  nodeOf(policy: Policy, key: string): string {
+    return this.isCluster ? this.#sample(this.#options.nameOf(policy.name, key)) : "";
   }
 
   use(policy: Policy): void {
@@ -271,7 +269,7 @@ export class InRedis implements StoreProtocol {
     this.#flush();
   }
 
-  split(parts: readonly Part[]): readonly (readonly Part[])[] {
+  split<P extends Part>(parts: readonly P[]): readonly (readonly P[])[] {
     const { groupOf } = this.#shards;
     if (groupOf === undefined) return [parts];
     const { nameOf } = this.#options;
@@ -297,12 +295,12 @@ export class InRedis implements StoreProtocol {
   async #open(isAgain: boolean, works: () => void): Promise<void> {
     const ping = () => this.ping();
     // The nodes of a Cluster get their pings below.
-    if (!isAgain || this.nodeOf === undefined || this.#samples.size === 0)
+    if (!isAgain || !this.isCluster || this.#samples.size === 0)
       await (this.#commands.whenReady?.(ping) ?? ping());
     await this.#shards.find();
     works();
     const hasShards = !isAgain && this.#shards.groupOf !== undefined;
-    if (this.nodeOf === undefined && !hasShards) return;
+    if (!this.isCluster && !hasShards) return;
     const connected = this.#connectToNodes();
     // A Cluster of the application keeps the pings in its queue, even if its attempt to reconnect fails.
     if (isAgain) await this.#commands.whenReady?.(() => connected);
@@ -312,7 +310,7 @@ export class InRedis implements StoreProtocol {
   /** Pings all shards before a timeout begins: each needs the script, and ioredis connects with the first call. */
   async #connectToNodes(): Promise<void> {
     const { prefix } = this.#options;
-    if (this.nodeOf === undefined)
+    if (!this.isCluster)
       for (const tag of spreadTags()) this.#samples.set(tag, `${prefix}:{${tag}}`);
     else for (let tag = 0; tag < SAMPLE_TRIES; tag += 1) this.#sample(`${prefix}:{${tag}}`);
     // The first ping may only find out that the old connection is dead.

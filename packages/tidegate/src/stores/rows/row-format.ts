@@ -46,7 +46,7 @@ export type PlainKeysRow = [
   slotSteps?: number[],
 ];
 
-/** Returns the bytes of numbers in Base64. With btoa(), that took 4 % of the service's time under load. */
+/** Returns the bytes of numbers in Base64. */
 export function packNumbers(numbers: readonly number[]): string {
   return Buffer.from(new Float64Array(numbers).buffer).toString("base64");
 }

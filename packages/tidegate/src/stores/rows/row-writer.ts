@@ -244,11 +244,11 @@ export class RowWriter {
 }
 
 /** Returns how many numbers the key has. */
-function pushNumbers(into: number[], limits: readonly CompiledLimit[], key: State): number {
-  let { at } = key;
+function pushNumbers(into: number[], limits: readonly CompiledLimit[], keyState: State): number {
+  let { at } = keyState;
   for (const { width } of limits)
-    for (const end = at + width; at < end; at += 1) into.push(key.numbers[at]!);
-  return at - key.at;
+    for (const end = at + width; at < end; at += 1) into.push(keyState.numbers[at]!);
+  return at - keyState.at;
 }
 
 /** Returns the entries of one piece. */

@@ -19,6 +19,10 @@ function createTestBreaker(random = 0) {
   const probes: { readonly atMs: number; resolve(): void; reject(error: unknown): void }[] = [];
   const start = clock.now();
   const store = Object.assign(memoryStore(), {
+    isServerless: false,
+    restsWhenIdle: false,
+    busyAnswers: 0,
+    connecting: () => undefined,
     ping() {
       const { promise, resolve, reject } = Promise.withResolvers<void>();
       probes.push({ atMs: (clock.now() - start) / 1_000, resolve, reject });

@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { Circuits } from "../../../src/coordination/central/circuits.ts";
 import { tokenBucket } from "../../../src/index.ts";
 import { createPolicy } from "../../../src/policy/policy.ts";
-import type { StoreProtocol } from "../../../src/ports/store.ts";
+import type { RemoteStore } from "../../../src/ports/shared-store.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { createManualTimer } from "../../support/manual-timer.ts";
 
@@ -17,7 +17,7 @@ function createOpenCircuit(ping: () => void | Promise<void>) {
   const clock = createManualClock();
   const timer = createManualTimer(clock);
   const circuits = new Circuits({
-    store: { ping } as Partial<StoreProtocol> as StoreProtocol,
+    store: { ping, connecting: () => undefined } as Partial<RemoteStore> as RemoteStore,
     telemetry: undefined,
     clock,
     timer,

@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LiveNodes } from "../../../src/coordination/central/live-nodes.ts";
-import type { StoreProtocol } from "../../../src/ports/store.ts";
+import type { RemoteStore } from "../../../src/ports/shared-store.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { createManualTimer } from "../../support/manual-timer.ts";
 
@@ -19,7 +19,7 @@ function start(expected: number) {
     return world.answer;
   };
   const nodes = new LiveNodes({
-    store: { announce } as Partial<StoreProtocol> as StoreProtocol,
+    store: { announce } as Partial<RemoteStore> as RemoteStore,
     id: "a",
     expectedNodes: expected,
     clock,

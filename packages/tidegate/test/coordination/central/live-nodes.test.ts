@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { StoreProtocol } from "tidegate/internal";
+import type { RemoteStore } from "tidegate/internal";
 import { LiveNodes } from "../../../src/coordination/central/live-nodes.ts";
 import { createFaultyStore } from "../../support/faulty-store.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
@@ -189,13 +189,13 @@ test("stop() does not call an unavailable store, or any store if it never starte
   assert.deepEqual([one.store.announced.length, down.store.announced.length], [0, 1]);
 });
 
-test("a store without registrations keeps the expected count, without a timer", async () => {
+test("a node that only watches keeps the expected count, without a timer", async () => {
   const clock = createManualClock();
   const timer = createManualTimer(clock);
-  const { announce, ...store } = createFaultyStore(clock);
-  assert.equal(typeof announce, "function");
+  const store = createFaultyStore(clock);
   const nodes = new LiveNodes({
-    store: store as StoreProtocol,
+    store,
+    onlyWatches: true,
     clock,
     timer,
     scheduler: { afterTick: setImmediate },
@@ -207,5 +207,5 @@ test("a store without registrations keeps the expected count, without a timer", 
   nodes.start();
   nodes.stop();
   await settled();
-  assert.deepEqual([nodes.count, timer.size], [3, 0]);
+  assert.deepEqual([nodes.count, timer.size, store.announced], [3, 0, []]);
 });

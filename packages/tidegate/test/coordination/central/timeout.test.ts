@@ -11,7 +11,7 @@ import {
   Timeout,
   withinTimeout,
 } from "../../../src/coordination/central/timeout.ts";
-import { bareStore } from "../../support/bare-store.ts";
+import { createFaultyStore } from "../../support/faulty-store.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { createManualScheduler } from "../../support/manual-scheduler.ts";
 import { createManualTimer, settled } from "../../support/manual-timer.ts";
@@ -22,7 +22,7 @@ function createTestCircuit() {
   const timer = createManualTimer(clock);
   const scheduler = createManualScheduler();
   const votes: string[] = [];
-  const store = bareStore(new InMemory());
+  const store = createFaultyStore(clock);
   const options = { store, clock, timer, scheduler, random: { next: () => 0 } };
   const circuit = new Circuit("", 50, { ...options, telemetry: undefined });
   circuit.generation = 7;
@@ -125,7 +125,12 @@ test("a timeout of 1 ms is one timer, since none can be shorter", () => {
       return () => {};
     },
   };
-  const timeout = new Timeout(1, { store: {}, clock, timer, scheduler });
+  const timeout = new Timeout(1, {
+    store: { connecting: () => undefined },
+    clock,
+    timer,
+    scheduler,
+  });
   timeout.add({ giveUp: () => {} });
   scheduler.endTick();
   assert.deepEqual(delays, [1]);

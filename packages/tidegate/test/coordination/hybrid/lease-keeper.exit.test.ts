@@ -3,7 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createLimiter, fixedWindow } from "tidegate";
-import { InMemory, shareStore, wrapStore } from "tidegate/internal";
+import { InMemory, wrapStore } from "tidegate/internal";
+import { asShared } from "tidegate-test-support/stores";
 import type { Timer } from "../../../src/ports/timer.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { createManualTimer, settled } from "../../support/manual-timer.ts";
@@ -17,7 +18,7 @@ test("a new grant keeps the process alive, although an exhausted key no longer d
       (options?.ref === false ? background : foreground).after(ms, work),
   };
   const limiter = createLimiter({
-    store: wrapStore(shareStore(new InMemory({ clock }))),
+    store: wrapStore(asShared(new InMemory({ clock }))),
     coordination: "hybrid",
     policies: { api: { limits: [fixedWindow({ limit: 100, window: "36500d" })] } },
     clock,

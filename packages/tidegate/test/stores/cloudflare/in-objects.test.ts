@@ -4,10 +4,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Clock, createLimiter, fixedWindow, manualClock } from "tidegate";
 import { durableObjectStore, type ObjectBinding, type ObjectStorage } from "tidegate/cloudflare";
-import { unwrapStore } from "tidegate/internal";
 import { createObjectStorage } from "tidegate-test-support/object-storage";
 import { SEED } from "tidegate-test-support/seed";
 import { sized } from "tidegate-test-support/size";
+import { protocolOf } from "tidegate-test-support/stores";
 import { libraryWorld } from "../../../../../test/behaviour/combinations/library-worlds.ts";
 import { findFault } from "../../../../../test/behaviour/combinations/run-history.ts";
 import { equalsMemory } from "../../../../../test/behaviour/integration/database-suites.ts";
@@ -45,7 +45,7 @@ for (const coordination of ["central", "hybrid"] as const) {
   test(`random histories match the model: ${coordination}`, async () => {
     const world = libraryWorld(coordination, 2, async (clock) => {
       const store = durableObjectStore({ binding: createBinding(clock), waitUntil });
-      return { store: unwrapStore(store), idle: settled };
+      return { store: protocolOf(store), idle: settled };
     });
     const replay = "npm test -- packages/tidegate/test/stores/cloudflare/in-objects.test.ts --seed";
     for (let seed = SEED; seed < SEED + sized(10, 2); seed += 1)

@@ -3,13 +3,14 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { createLimiter, fixedWindow, type Limiter, tokenBucket } from "tidegate";
-import { InMemory, type StoreProtocol, wrapStore } from "tidegate/internal";
+import { InMemory, wrapStore } from "tidegate/internal";
 import { createPolicy } from "tidegate/internal/options";
+import type { LocalStore } from "tidegate-test-support/stores";
 
 const BUCKET = tokenBucket({ name: "bucket", capacity: 100, refill: "1/s" });
 const DAILY = fixedWindow({ name: "daily", limit: 1_000, window: "1d" });
 
-function setUp(wrap = (store: StoreProtocol) => store) {
+function setUp(wrap = (store: LocalStore) => store) {
   const time = { us: 1_700_000_000_000_000 };
   const store = wrap(new InMemory({ clock: { now: () => time.us } }));
   return {

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { createLimiter, fixedWindow } from "tidegate";
 import { wrapStore } from "tidegate/internal";
-import { shareStore } from "../../../src/coordination/share-store.ts";
+import { asShared } from "tidegate-test-support/stores";
 import { InRows } from "../../../src/stores/sql/sql-store.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { createManualTimer, settled } from "../../support/manual-timer.ts";
@@ -16,7 +16,7 @@ async function open(t: TestContext, isLocked = (_elapsedMs: number) => false) {
   const rows = new Map<string, string>();
   let elapsedMs = 0;
   t.mock.method(performance, "now", () => elapsedMs);
-  const store = shareStore(
+  const store = asShared(
     new InRows({
       name: "the database",
       timeoutMs: 250,

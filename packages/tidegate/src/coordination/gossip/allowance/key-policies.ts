@@ -4,7 +4,7 @@ import { isHash } from "../../../policy/counted-key.ts";
 import type { Policy } from "../../../policy/policy.ts";
 import type { PolicyLookup } from "../../../ports/gossip-context.ts";
 import { withoutUnit } from "../../../ports/parts.ts";
-import type { StoreProtocol } from "../../../ports/store.ts";
+import type { PolicyStore } from "../../../ports/store.ts";
 import type { CountedKey } from "../counts/register.ts";
 import type { RemoteUsage } from "../replication/remote-usage.ts";
 import type { Shares } from "./shares.ts";
@@ -24,7 +24,7 @@ export interface LimitLookup {
 /** @param isOwn whether a store is the one that gossips. */
 export function lookUpIn(
   policies: PolicyLookup,
-  isOwn: (store: StoreProtocol) => boolean,
+  isOwn: (store: PolicyStore) => boolean,
 ): LimitLookup {
   return {
     policyOf(count, key) {

@@ -138,14 +138,18 @@ export function stateOfCount({ numbers, at, extras }: KeyCount, now: number): St
 }
 
 /** Gives each limit of a key the higher of two counts. Returns by how many units the other one was higher or lower. */
-export function raiseTo(limits: readonly CompiledLimit[], key: State, count: KeyCount): number {
-  const copy = stateOfCount(count, key.now);
+export function raiseTo(
+  limits: readonly CompiledLimit[],
+  keyState: State,
+  count: KeyCount,
+): number {
+  const copy = stateOfCount(count, keyState.now);
   const other = sameRules(count.limits, limits)
     ? copy
     : carryOver(count.limits, copy, limits, true);
-  peek(limits, key, 0);
+  peek(limits, keyState, 0);
   peek(limits, other, 0);
-  const differences = mapLimits(limits, key, (limit, state) => {
+  const differences = mapLimits(limits, keyState, (limit, state) => {
     const { numbers, at } = stateOfLimit(limits, other, state.index);
     const difference = consumed(limit, { ...state, numbers, at }) - consumed(limit, state);
     if (difference > 0) state.numbers.set(numbers.subarray(at, at + limit.width), state.at);

@@ -33,7 +33,7 @@ export function createAvailability(): Availability {
  */
 export function measureAvailability(
   limits: readonly CompiledLimit[],
-  key: State,
+  keyState: State,
   spanUs: number,
   into: Availability,
 ): void {
@@ -42,7 +42,7 @@ export function measureAvailability(
   into.windowsEndAt = Number.POSITIVE_INFINITY;
   for (let index = 0; index < limits.length; index += 1) {
     const limit = limits[index]!;
-    const state = stateOfLimit(limits, key, index);
+    const state = stateOfLimit(limits, keyState, index);
     advance(limit, state);
     // A window counts any excess, but a debt is one limit at most.
     const least = isWindow(limit) ? -limit.limit : Number.NEGATIVE_INFINITY;
@@ -140,13 +140,13 @@ function windowDistance(
  */
 export function addRemoteUnits(
   limits: readonly CompiledLimit[],
-  key: State,
+  keyState: State,
   units: RemoteUnits,
 ): number {
   let forgiven = 0;
   for (let index = 0; index < limits.length; index += 1) {
     const limit = limits[index]!;
-    const state = stateOfLimit(limits, key, index);
+    const state = stateOfLimit(limits, keyState, index);
     advance(limit, state);
     const present = units.present[index]!;
     if (present < 0) give(limit, state, -present, Number.POSITIVE_INFINITY);

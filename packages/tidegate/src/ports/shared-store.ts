@@ -1,0 +1,65 @@
+// Stores that nodes share. A RemoteStore talks to the server, and shareStore() makes a SharedStore of it.
+
+import type { Policy } from "../policy/policy.ts";
+import type { PolicyOptions } from "../policy/policy-options.ts";
+import type { SteadyClock } from "./clock.ts";
+import type { PolicyStore, StoreContext, StoreProtocol } from "./store.ts";
+import type { InternalTelemetry } from "./telemetry.ts";
+
+/** The connection to one or more servers, as timeouts and circuit breakers use it. */
+export interface StoreConnection {
+  /**
+   * Whether the process may stop between two requests, so that no work can be left to a timer. Requests are then the
+   * probes of a circuit, and the limiter neither counts the nodes nor repeats settlements.
+   */
+  readonly isServerless: boolean;
+  /** Whether a limiter without calls stops its background calls, so that a database which scales to zero can sleep. */
+  readonly restsWhenIdle: boolean;
+  /** Rises whenever the store answers, but makes a call wait for a lock or a batch. A timeout meanwhile is overload. */
+  readonly busyAnswers: number;
+  /**
+   * Returns a promise until the first connection is open or has failed, a second at most; also after a routine loss of
+   * the connection, or a pause of the process. Calls wait for it, and their timeout begins after it. Begins to connect
+   * if that has not happened yet.
+   */
+  connecting(): Promise<void> | undefined;
+  /** @param node the name of a server; default: any. */
+  ping(node?: string): void | Promise<void>;
+}
+
+/** A store on a server, such as Redis. Its calls have no timeout, and reject if the server fails. */
+export interface RemoteStore extends Omit<StoreProtocol, "ping">, StoreConnection {
+  /** Whether it has several servers. Each gets its own circuit breaker. */
+  readonly isCluster: boolean;
+  /** Names the server that holds a key; "" if there is only one. */
+  nodeOf(policy: Policy, key: string): string;
+  /**
+   * Registers `limiter` as a user of the store for the next `ttlMs`; 0 removes it.
+   * @returns the number of registered limiters.
+   */
+  announce(limiter: string, ttlMs: number): Promise<number>;
+}
+
+/** A remote store with its coordinations. */
+export interface SharedStore {
+  readonly isShared: true;
+  readonly remote: RemoteStore;
+  /** Settings for the policies that do not set them. */
+  readonly defaults: Pick<PolicyOptions, "timeout" | "onStoreFailure">;
+  /** Undefined unless the store is a Redis with a lasting connection. */
+  readonly link: StoreLink | undefined;
+  /** Opens it for one limiter. The returned function gives the store for the policies of a coordination. */
+  open(context: StoreContext): (coordination: "central" | "hybrid") => PolicyStore;
+  /** Returns the telemetry of a limiter, from its option. The default warns about outages. */
+  telemetryOf(hooks: InternalTelemetry | undefined, clock: SteadyClock): InternalTelemetry;
+}
+
+/** Lets tidegate-dashboard-agent use the Redis of a store. */
+export interface StoreLink {
+  readonly prefix: string;
+  readonly hasHashTag: boolean;
+  /** Returns RedisCommands: a new connection for a `url`, or else the application's client. */
+  connect(): unknown;
+  /** Reports the store's own events, such as lost data, until the returned function is called. */
+  listen(telemetry: InternalTelemetry): () => Promise<void>;
+}

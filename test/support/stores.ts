@@ -1,0 +1,50 @@
+// Stores that a test can both call by itself and pass to a limiter.
+
+import type { Store } from "tidegate";
+import { type AnyStore, type RemoteStore, shareStore, unwrapStore } from "tidegate/internal";
+import type { SharedStore } from "../../packages/tidegate/src/ports/shared-store.ts";
+import type { LocalStore, StoreProtocol } from "../../packages/tidegate/src/ports/store.ts";
+
+export type { LocalStore, StoreProtocol };
+export type TestStore = StoreProtocol & AnyStore;
+export type SharedTestStore = RemoteStore & SharedStore;
+/** The members that each stand-in writes by itself. */
+export type StandIn = Omit<StoreProtocol, "use"> & Partial<RemoteStore>;
+
+/** Returns the store behind a handle. Its own methods have no timeout and no fallback. */
+export function protocolOf(handle: Store): TestStore {
+  const store = unwrapStore(handle);
+  return store.isShared ? Object.assign(store.remote, store) : store;
+}
+
+/** Completes a stand-in for a server, in place. Without `announce`, its limiters do not count each other. */
+export function asShared<T extends StandIn>(store: T): T & SharedTestStore {
+  const countsNodes = "announce" in store;
+  const defaults = {
+    isServerless: false,
+    isCluster: "nodeOf" in store,
+    restsWhenIdle: false,
+    busyAnswers: 0,
+    connecting() {},
+    nodeOf: () => "",
+    use() {},
+  };
+  for (const [name, value] of Object.entries(defaults)) Object(store)[name] ??= value;
+  const remote = store as T & RemoteStore;
+  const shared = shareStore(remote);
+  const open: SharedStore["open"] = (context) =>
+    shared.open(countsNodes ? context : { ...context, onlyWatches: true });
+  return Object.assign(remote, shared, { open });
+}
+
+/** Completes a stand-in that a limiter calls without a guard, in place. It may answer later, unlike a real one. */
+export function asLocal<T extends StandIn>(store: T): T & LocalStore {
+  const local = store as unknown as LocalStore;
+  const defaults: Partial<LocalStore> = {
+    isShared: false,
+    use() {},
+    decideNow: (policy, key, cost) => local.decide(policy, key, cost, true),
+    takeNow: (parts) => local.run({ kind: "take", parts }),
+  };
+  return Object.assign(local, { ...defaults, ...store });
+}
