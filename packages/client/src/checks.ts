@@ -1,7 +1,7 @@
 // check, checkEach and peek over the network.
 
 import type { Decision, Limiter } from "tidegate";
-import { abortable, validateCallOptions } from "tidegate/internal";
+import { runCall } from "tidegate/internal";
 import { requestError } from "tidegate/internal/options";
 import type { Remote, RequestDenials } from "./remote.ts";
 import {
@@ -18,8 +18,7 @@ export function createChecks(remote: Remote) {
     remote.decideAlone(body, denials, (known) => mirror.limiter.check(known, { id }));
   return {
     check: (requests, options) =>
-      abortable(options?.signal, async () => {
-        validateCallOptions("check", options);
+      runCall("check", options, async () => {
         const asked = requestsBody(requests);
         if (options?.chargeDenied)
           throw requestError("chargeDenied", "left out for a client", true);
@@ -33,8 +32,7 @@ export function createChecks(remote: Remote) {
       return undefined;
     },
     checkEach: (all, options) =>
-      abortable(options?.signal, async () => {
-        validateCallOptions("checkEach", options);
+      runCall("checkEach", options, async () => {
         const requests = bodiesWithIds(all);
         const fallback = (denials: RequestDenials) =>
           Promise.all(
@@ -47,7 +45,7 @@ export function createChecks(remote: Remote) {
         return decisions.map((decision, index) => remote.reported(decision, requests[index]!));
       }),
     peek: (request, options) =>
-      abortable(options?.signal, () => {
+      runCall("peek", options, () => {
         const body = checkBody(request);
         const fallback = async (denials: RequestDenials) => {
           const status = await remote.decideAlone(body, denials, () => mirror.limiter.peek(body));

@@ -2,7 +2,6 @@
 
 import { type Limiter, TidegateError, type Warning } from "tidegate";
 import {
-  abortable,
   createQueuePositions,
   createSystemClock,
   EXACT_KEY_WARNING,
@@ -10,6 +9,7 @@ import {
   PatientReads,
   readBlockMs,
   readingAll,
+  runCall,
   systemTimer,
   Turns,
 } from "tidegate/internal";
@@ -56,17 +56,17 @@ export function createClient<Name extends string = string>(options: ClientOption
       return IS_PROCESS ? () => reads.read(read) : read;
     }) as Limiter["usage"],
     refund: (request, options) =>
-      abortable(options?.signal, () =>
+      runCall("refund", options, () =>
         remote.call({ method: "refund", body: withId(checkBody(request), options?.id) }),
       ),
     reset: (request, options) =>
-      abortable(options?.signal, async () => {
+      runCall("reset", options, async () => {
         await remote.call({ method: "reset", body: keyBody(request) });
         warnOfPattern(request.key);
         await inMirror(() => mirror.limiter.reset(request));
       }),
     block: (request, duration, options) =>
-      abortable(options?.signal, async () => {
+      runCall("block", options, async () => {
         const ms = readBlockMs(duration, clock, warnOnce);
         const body = { ...keyBody(request), duration: ms === 0 ? "0" : durationBody(ms) };
         await remote

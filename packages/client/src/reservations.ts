@@ -1,12 +1,11 @@
 // reserve, settle and extend over the network.
 
-import type { CallOptions, Held, Reservation, Settlement, Used } from "tidegate";
+import type { Held, Reservation, Settlement, Used } from "tidegate";
 import {
-  abortable,
   createSystemId,
   isUnavailable,
   type Reservations,
-  validateCallOptions,
+  runCall,
   validateCost,
 } from "tidegate/internal";
 import { MAX_RECORD_MS, messageOf } from "tidegate/internal/options";
@@ -21,8 +20,7 @@ export function createReservations(
   const { mirror } = remote;
   const calls: Reservations = {
     reserve: (requests, options = {}, hints = {}) =>
-      abortable(options.signal, async () => {
-        validateCallOptions("reserve", options);
+      runCall("reserve", options, async () => {
         const { id, ttl, signal } = options;
         const asked = requestsBody(requests);
         const fallback = async (denials: RequestDenials): Promise<Reservation> => ({
@@ -58,10 +56,10 @@ export function createReservations(
     settle: (held, used, options) =>
       settling(
         held,
-        abortable(options?.signal, () => settle(remote, held, used, options)),
+        runCall("settle", options, () => settle(remote, held, used)),
       ),
     extend: (held, options) =>
-      abortable(options?.signal, async () => {
+      runCall("extend", options, async () => {
         const body = heldBody(withoutFailOpen(held));
         return (
           (await remote.inFallback((local) => local.extend(body))) ??
@@ -73,13 +71,7 @@ export function createReservations(
 }
 
 /** Settles a reservation at the side that granted it. */
-async function settle(
-  remote: Remote,
-  reservation: Held,
-  used: Used,
-  options?: CallOptions,
-): Promise<Settlement> {
-  validateCallOptions("settle", options);
+async function settle(remote: Remote, reservation: Held, used: Used): Promise<Settlement> {
   const held = heldBody(reservation);
   // JSON would turn NaN into null, which keeps the estimate.
   for (const cost of [used].flat()) if (cost !== undefined) validateCost(cost, "used");

@@ -64,23 +64,23 @@ const MISTAKES: [call: (limiter: Limiter) => Promise<unknown>, message: string][
   ],
   [
     (limiter) => limiter.peek(request, { cost: 5 } as never),
-    'unknown option "cost" of peek; expected one of signal',
+    'unknown option "cost" of peek; expected signal',
   ],
   [
     (limiter) => limiter.usage(request, { plan: "pro" } as never),
-    'unknown option "plan" of usage; expected one of signal',
+    'unknown option "plan" of usage; expected signal',
   ],
   [
     (limiter) => limiter.reset(request, { all: true } as never),
-    'unknown option "all" of reset; expected one of signal',
+    'unknown option "all" of reset; expected signal',
   ],
   [
     (limiter) => limiter.block(request, "1m", { id: "a" } as never),
-    'unknown option "id" of block; expected one of signal',
+    'unknown option "id" of block; expected signal',
   ],
   [
     (limiter) => limiter.extend({ ...request, id: "a" }, { ttl: "1m" } as never),
-    'unknown option "ttl" of extend; expected one of signal',
+    'unknown option "ttl" of extend; expected signal',
   ],
 ];
 

@@ -18,7 +18,12 @@ import {
 import { InMemory, wrapStore } from "tidegate/internal";
 import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
-import { asShared, type StoreProtocol, type TestStore } from "tidegate-test-support/stores";
+import {
+  asShared,
+  type StandIn,
+  type StoreProtocol,
+  type TestStore,
+} from "tidegate-test-support/stores";
 import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts";
 import {
   createServerClock,
@@ -92,7 +97,7 @@ function loseAnswers(store: StoreProtocol, isLost: () => boolean): StoreProtocol
     if (lost) throw new TidegateError("STORE_UNAVAILABLE", "Redis gave no answer: lost on the way");
     return value;
   };
-  return asShared({
+  return asShared<StandIn>({
     decide: (...args) => lossy(Promise.resolve(store.decide(...args))),
     run: (work) => lossy(store.run(work)),
     split: (parts) => store.split(parts),

@@ -1,9 +1,9 @@
 // Reads the usage of many keys in batches. It needs only the read of one key, so the client of the service shares it.
 
-import type { KeyRequest } from "../limiter.ts";
+import type { CallOptions, KeyRequest } from "../limiter.ts";
 import { isList, validateRequests } from "../policy/request.ts";
 import type { Scheduler } from "../ports/scheduler.ts";
-import { abortable } from "./call-context.ts";
+import { runCall } from "./call-context.ts";
 
 const BATCH = 100;
 
@@ -26,11 +26,8 @@ export function readingAll<Result>(
     }
     return results;
   }
-  return (
-    requests: KeyRequest | readonly KeyRequest[],
-    { signal }: { signal?: AbortSignal } = {},
-  ) =>
-    abortable<Result | Result[]>(signal, () =>
-      isList(requests) ? readList(requests, signal) : prepare(requests)(),
+  return (requests: KeyRequest | readonly KeyRequest[], options?: CallOptions) =>
+    runCall<Result | Result[]>("usage", options, () =>
+      isList(requests) ? readList(requests, options?.signal) : prepare(requests)(),
     );
 }

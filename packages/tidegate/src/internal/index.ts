@@ -2,7 +2,7 @@
 // API, and may change in any release.
 
 export type { CompiledLimit } from "../algorithms/dispatch.ts";
-export { abortable } from "../calls/call-context.ts";
+export { runCall } from "../calls/call-context.ts";
 export { type Joinable, joinableOf } from "../calls/joinable.ts";
 export type { PolicyEditor, PolicyEntries } from "../calls/policy-entries.ts";
 export { createQueuePositions } from "../calls/queue-positions.ts";
@@ -32,7 +32,6 @@ export {
   listOf,
   rejectOtherFields,
   requestsOf,
-  validateCallOptions,
   validateCost,
   validateId,
   validateKey,

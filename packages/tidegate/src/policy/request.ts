@@ -127,11 +127,20 @@ const CALL_OPTIONS = {
   checkEach: ["signal"],
   reserve: ["id", "ttl", "signal"],
   settle: ["signal"],
+  extend: ["signal"],
+  peek: ["signal"],
+  usage: ["signal"],
+  reset: ["signal"],
+  block: ["signal"],
+  refund: ["id", "signal"],
   schedule: ["maxWait", "retry", "ttl", "signal"],
 };
 
+export type CallName = keyof typeof CALL_OPTIONS;
+
 /** Throws if `options` has a key that the call does not take. */
-export function validateCallOptions(call: keyof typeof CALL_OPTIONS, options: unknown = {}): void {
+export function validateCallOptions(call: CallName, options: unknown): void {
+  if (options === undefined) return;
   const known = CALL_OPTIONS[call];
   if (typeof options !== "object")
     throw requestError("options", `an object with ${known.join(", ")}`, options);

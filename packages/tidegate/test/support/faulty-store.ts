@@ -105,7 +105,7 @@ export function createFaultyStore(clock: ManualClock, { cluster = false } = {}):
       });
     },
     split: (parts) => (cluster ? [...Map.groupBy(parts, ({ key }) => key[0]).values()] : [parts]),
-    ping: (node = "") => call("ping", node, () => {}),
+    ping: (node?: string) => call("ping", node ?? "", () => {}),
     announce(limiter, ttlMs) {
       return call("announce", "", () => {
         this.announced.push([limiter, ttlMs]);

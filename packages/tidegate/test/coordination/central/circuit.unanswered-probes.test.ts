@@ -17,7 +17,11 @@ function createOpenCircuit(ping: () => void | Promise<void>) {
   const clock = createManualClock();
   const timer = createManualTimer(clock);
   const circuits = new Circuits({
-    store: { ping, connecting: () => undefined } as Partial<RemoteStore> as RemoteStore,
+    store: {
+      ping,
+      nodeOf: () => "",
+      connecting: () => undefined,
+    } as Partial<RemoteStore> as RemoteStore,
     telemetry: undefined,
     clock,
     timer,

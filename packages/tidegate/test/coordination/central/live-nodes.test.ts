@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { RemoteStore } from "tidegate/internal";
 import { LiveNodes } from "../../../src/coordination/central/live-nodes.ts";
 import { createFaultyStore } from "../../support/faulty-store.ts";
 import { createManualClock } from "../../support/manual-clock.ts";

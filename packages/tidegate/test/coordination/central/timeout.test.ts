@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { TidegateError } from "tidegate";
-import { InMemory } from "tidegate/internal";
 import { Circuit } from "../../../src/coordination/central/circuit.ts";
 import {
   NoAnswerError,
