@@ -10,7 +10,7 @@ import type { Command, Outcome, Part, PolicyStore, TakeCommand } from "../../por
 import type { GossipStatus, InternalTelemetry, Warning } from "../../ports/telemetry.ts";
 import { KeyPolicies, type LimitLookup } from "./allowance/key-policies.ts";
 import { evictKeys, sumDebts, sweepKeys } from "./allowance/key-scans.ts";
-import { addRefill, estimateWaitUs, Shares } from "./allowance/shares.ts";
+import { estimateWaitUs, Shares } from "./allowance/shares.ts";
 import { CountedKeys } from "./counts/counted-keys.ts";
 import type { CountingStore } from "./counts/counting-store.ts";
 import { createClusterView, type NodeContext } from "./counts/node-context.ts";
@@ -155,13 +155,14 @@ export class GossipingStore implements PolicyStore {
     // A cost of 1 fits every limit.
     if (cost > 1 && isNever(policy, cost)) return this.#store.decide(policy, key, cost, true);
     const counted = this.#findOrAddKey(policy, key);
-    counted.requested += cost;
+    counted.demand.requested += cost;
     if (!this.#canSpend(counted, policy, cost)) return this.#deny(counted, policy, cost);
-    const { allowance, units } = counted;
+    const { units } = counted;
+    const { left } = counted.allowance;
     const decision = this.#store.decide(policy, key, cost, true);
     if (decision.allowed && !decision.shadow) {
       // With thresholds, or if the store converts the key to other limits, #addCharge() has counted the cost already.
-      counted.allowance = allowance - cost;
+      counted.allowance.left = left - cost;
       counted.units = units + cost;
     }
     return decision;
@@ -195,7 +196,7 @@ export class GossipingStore implements PolicyStore {
     const deniedUs = command.parts.map(({ policy, key, cost }) => {
       if (cost === 0) return 0;
       const counted = this.#findOrAddKey(policy, key);
-      counted.requested += cost;
+      counted.demand.requested += cost;
       return this.#canSpend(counted, policy, cost)
         ? 0
         : estimateWaitUs(counted, cost, this.#context);
@@ -277,30 +278,30 @@ export class GossipingStore implements PolicyStore {
   #canSpend(key: ActiveKey, policy: Policy, cost: number): boolean {
     const { cluster, wall, steady } = this.#context;
     const isValid =
-      key.round === cluster.round &&
-      (key.validUntil === Number.POSITIVE_INFINITY || wall() < key.validUntil);
-    if (isValid && key.allowance >= cost) return true;
+      key.allowance.round === cluster.round &&
+      (key.allowance.validUntil === Number.POSITIVE_INFINITY || wall() < key.allowance.validUntil);
+    if (isValid && key.allowance.left >= cost) return true;
     const now = steady();
-    if (isValid) addRefill(key, now);
+    if (isValid) key.allowance.addRefill(now);
     else {
       this.#publisher.startWindows(key, policy);
-      key.activeSince = Math.min(key.activeSince, now);
+      key.demand.markInUse(now);
       this.#shares.setAllowance(key, policy, cost, now);
     }
-    return key.allowance >= cost || policy.shadow;
+    return key.allowance.left >= cost || policy.shadow;
   }
 
   /** Adds units that the store charged outside of `decide`; below 0 for a refund. */
   #addCharge(policy: Policy, name: string, units: number): void {
     // Evicts nothing: the store is in the middle of a command.
     const key = this.#keys.activate(policy.name, name);
-    key.activeSince = Math.min(key.activeSince, this.#context.steady());
+    key.demand.markInUse(this.#context.steady());
     // A settlement has the limits of its reservation. Publish the present ones.
     this.#publisher.startWindows(key, this.#policies.of(key.counted) ?? policy);
     key.units += units;
     this.#publisher.forgetRefunds(key);
     // This node may spend a refund at once.
-    key.allowance -= units;
+    key.allowance.left -= units;
   }
 
   #status(): GossipStatus {
@@ -333,7 +334,7 @@ export class GossipingStore implements PolicyStore {
     if (changedAt === this.#freshChangedAt) return;
     this.#freshChangedAt = changedAt;
     for (const key of this.#keys.active) {
-      if (key.activeSince === Number.POSITIVE_INFINITY) continue;
+      if (key.demand.isIdle) continue;
       const policy = this.#policies.of(key.counted);
       if (policy?.partition === "share") this.#shares.updateShares(key, policy);
     }
@@ -365,5 +366,5 @@ function unreachableAfter(intervalUs: number): number {
 
 /** Returns the whole units that this node may still spend. */
 function ownUnits({ allowance }: ActiveKey): number {
-  return Math.max(Math.floor(allowance), 0);
+  return Math.max(Math.floor(allowance.left), 0);
 }

@@ -65,9 +65,7 @@ export class KeyPolicies {
       // Windows of other limits begin at other times.
       active.windows = [];
     }
-    active.round = -1;
-    active.allowance = 0;
-    active.granted = 0;
+    active.allowance.revoke();
     this.#usage.restoreForgiven(active, policy);
   }
 

@@ -29,8 +29,8 @@ export function sweepKeys(context: NodeContext, shares: Shares): void {
   for (const { table } of store.keys.tables())
     table.sweep(Math.ceil(table.keys.length / rounds), store.now());
   keys.filterActive((key, index) => {
-    if (key.activeSince !== Number.POSITIVE_INFINITY) return true;
-    if (cluster.reachableAsOf - key.demandAt <= DECAY_LAGS * cluster.lagUs) return true;
+    if (!key.demand.isIdle) return true;
+    if (cluster.reachableAsOf - key.demand.requestedAt <= DECAY_LAGS * cluster.lagUs) return true;
     const { name, policyName } = key.counted;
     const policy = policyOf(key.counted);
     if (policy === undefined) return false;
@@ -78,7 +78,7 @@ function lossOf(key: ActiveKey, { store, policyOf, horizonUs }: NodeContext): nu
   const policy = policyOf(key.counted);
   if (policy === undefined) return 0;
   const limit = smallestLimit(policy);
-  const recent = (key.demand * horizonUs) / 1_000_000 / limit;
+  const recent = (key.demand.unitsPerSecond * horizonUs) / 1_000_000 / limit;
   if (key.unpublished === 0) return recent;
   const availability = createAvailability();
   store.measureAvailability(policy, key.counted, 0, availability);

@@ -79,7 +79,7 @@ export class Levelling {
       const limit = policy.limits[index]!;
       const units = isWindow(limit) ? 0 : unitsOf(limit, index);
       this.#units.present[index] = units;
-      key.expectedRemaining -= units;
+      key.partition.expectedRemaining -= units;
       isChanged ||= units !== 0;
     }
     if (isChanged) this.#context.store.addRemoteUnits(policy, key.counted, this.#units);

@@ -54,29 +54,29 @@ export class Shares {
    * @param now steady clock, in microseconds.
    */
   setAllowance(key: ActiveKey, policy: Policy, cost: number, now: number): void {
+    const { allowance } = key;
     const { intervalUs, cluster } = this.#context;
     const availability = this.#availability;
     this.#measure(key, policy);
     this.updateShares(key, policy);
-    const spent = key.granted - key.allowance;
+    const { spent } = allowance;
     const lagUs = Math.max(groupOf(policy, cluster).lagUs, intervalUs / 2);
     const isLevelled = this.#levelling.level(key, policy, now);
     if (this.#levelling.forgive(key, policy, availability.remaining, lagUs, now) || isLevelled) {
       this.#measure(key, policy);
     }
     if (this.#unreachableShare > 0) this.#presume(key, policy, spent);
-    else if (key.presumed > 0 || key.expectedRemaining !== 0) this.endDivision(key, policy);
+    else if (key.partition.presumed > 0 || key.partition.expectedRemaining !== 0)
+      this.endDivision(key, policy);
     this.#updateRecentUnits(key, policy, spent, lagUs);
-    key.round = cluster.round;
-    let allowance = this.#allowanceOf(key, policy, cost, now);
+    allowance.round = cluster.round;
+    let units = this.#allowanceOf(key, policy, cost, now);
     // Without demand elsewhere, the first request passes even if an equal share is less than its cost.
-    if (this.#isAlone && key.recentUnitsLate === 0) allowance = Math.max(allowance, cost);
-    key.allowance = allowance;
-    key.granted = allowance;
-    key.refilledAt = now;
-    key.unitsPerUs =
+    if (this.#isAlone && allowance.recentUnitsLate === 0) units = Math.max(units, cost);
+    allowance.grant(units, now);
+    allowance.unitsPerUs =
       (this.#share * (1 - this.#unreachableShare) * availability.refill) / intervalUs;
-    key.validUntil = availability.windowsEndAt;
+    allowance.validUntil = availability.windowsEndAt;
   }
 
   #measure(key: ActiveKey, policy: Policy): void {
@@ -85,26 +85,27 @@ export class Shares {
   }
 
   /** Returns this node's share of the remaining units, less the spending that other nodes did not report yet. */
-  #allowanceOf(key: ActiveKey, policy: Policy, cost: number, now: number): number {
+  #allowanceOf({ allowance }: ActiveKey, policy: Policy, cost: number, now: number): number {
     const { remaining, refill } = this.#availability;
     const share = this.#share;
     const lateShare = this.#lateShare;
-    const unreported = (1 - share - lateShare) * key.recentUnits + lateShare * key.recentUnitsLate;
+    const unreported =
+      (1 - share - lateShare) * allowance.recentUnits + lateShare * allowance.recentUnitsLate;
     const balance = share * remaining - unreported;
     if (balance <= 0 && lateShare > 0 && refill > 0) {
       const limit = smallestLimit(policy);
       // The bucket is full only because the others' counts have not arrived. A full bucket takes up no refill, so this
       // node keeps the part of its refill that it has not spent.
       if (remaining + refill >= limit) {
-        addRefill(key, now);
-        return Math.min(Math.max(key.allowance, 0), share * limit);
+        allowance.addRefill(now);
+        return Math.min(Math.max(allowance.left, 0), share * limit);
       }
     }
     return Math.max(balance, 0) + this.#context.random.next() * cost;
   }
 
   /** Adds `spent` to the recent spending of a key, and lets older spending decay as counts from other nodes arrive. */
-  #updateRecentUnits(key: ActiveKey, policy: Policy, spent: number, lagUs: number): void {
+  #updateRecentUnits({ allowance }: ActiveKey, policy: Policy, spent: number, lagUs: number): void {
     const { cluster, intervalUs } = this.#context;
     const group = groupOf(policy, cluster);
     const { near } = cluster;
@@ -113,13 +114,21 @@ export class Shares {
     const factor = this.#availability.refill > 0 && refillUs < SOON * lagUs ? 1 : 2;
     const nearUs = factor * Math.max(near.lagUs, intervalUs / 2);
     const { freshAsOf } = near;
-    key.recentUnits = decay(key.recentUnits + spent, freshAsOf - key.recentAsOf, nearUs);
-    key.recentAsOf = freshAsOf;
+    allowance.recentUnits = decay(
+      allowance.recentUnits + spent,
+      freshAsOf - allowance.recentAsOf,
+      nearUs,
+    );
+    allowance.recentAsOf = freshAsOf;
     // This time advances only when counts arrive, so spending does not decay while a reachable node sends nothing.
     const lateAsOf = policy.partition === "share" ? group.freshAsOf : group.reachableAsOf;
     const lateUs = factor * Math.max(farLagUs(group, near), lagUs);
-    key.recentUnitsLate = decay(key.recentUnitsLate + spent, lateAsOf - key.recentLateAsOf, lateUs);
-    key.recentLateAsOf = lateAsOf;
+    allowance.recentUnitsLate = decay(
+      allowance.recentUnitsLate + spent,
+      lateAsOf - allowance.recentLateAsOf,
+      lateUs,
+    );
+    allowance.recentLateAsOf = lateAsOf;
   }
 
   /**
@@ -127,6 +136,7 @@ export class Shares {
    * unreachable: with `partition: share` they keep the share that they have at that moment.
    */
   updateShares(key: ActiveKey, policy: Policy): void {
+    const { partition } = key;
     const { cluster, region, horizonUs, intervalUs } = this.#context;
     const keepsShares = policy.partition === "share";
     let near = 0;
@@ -139,7 +149,7 @@ export class Shares {
       else if (node.isStale || node.region !== region) late += demand;
       else near += demand;
     }
-    const ownDemand = Math.max(key.demand, 1_000_000 / horizonUs);
+    const ownDemand = Math.max(key.demand.unitsPerSecond, 1_000_000 / horizonUs);
     const total = ownDemand + (near + late);
     const group = groupOf(policy, cluster);
     const { nodes, fresh, freshChangedAt } = group;
@@ -150,93 +160,85 @@ export class Shares {
     // Only counts that cover the first round of the key here show that no other node wants it. Until they arrive, this
     // node gets an equal share at most.
     const asOf = keepsShares ? group.allAsOf : group.reachableAsOf;
-    const isCertain = cluster.hasJoined && key.activeSince + intervalUs < asOf;
+    const isCertain = cluster.hasJoined && key.demand.since + intervalUs < asOf;
     if (!isCertain) {
       const count = keepsShares ? fresh : group.reachable;
       this.#share = Math.min(this.#share, 1 / count);
       this.#lateShare = Math.max(count - cluster.near.fresh, 0) / count;
     }
     if (!keepsShares || fresh === nodes) {
-      key.unreachableSince = 0;
+      partition.since = 0;
       return;
     }
     // During a partition each side keeps the share that it had at the start, even if demand changes.
-    if (key.unreachableSince !== freshChangedAt) {
-      const isFirst = key.unreachableSince === 0;
+    if (partition.since !== freshChangedAt) {
+      const isFirst = partition.since === 0;
       // #presume() then divides the balance at the last contact: the remaining units, and the spending of this side
       // since.
-      const spent = key.granted - key.allowance;
-      if (isFirst) key.expectedRemaining = spent - (key.recentUnitsLate + spent) / this.#share;
+      const { spent } = key.allowance;
+      if (isFirst)
+        partition.expectedRemaining = spent - (key.allowance.recentUnitsLate + spent) / this.#share;
       // Each side measures the demand of the other slightly differently. Reserve the sampling error for the other side.
       const error = Math.sqrt(unreachable / (horizonUs / 1_000_000)) / 2;
       const measured = Math.min((unreachable + error) / (total + unreachable), 1);
-      const before = key.unreachableShare;
-      key.unreachableShare = isCertain ? measured : Math.max(measured, (nodes - fresh) / nodes);
+      const before = partition.share;
+      partition.share = isCertain ? measured : Math.max(measured, (nodes - fresh) / nodes);
       // Nodes may become unreachable one after another. Later ones also had a share of the units divided so far.
-      const more = isFirst ? 0 : Math.max(key.unreachableShare - before, 0);
-      key.presumedFraction += more * Math.min(key.divided, smallestLimit(policy));
-      key.unreachableSince = freshChangedAt;
+      const more = isFirst ? 0 : Math.max(partition.share - before, 0);
+      partition.presumedFraction += more * Math.min(partition.divided, smallestLimit(policy));
+      partition.since = freshChangedAt;
     }
-    this.#unreachableShare = key.unreachableShare;
+    this.#unreachableShare = partition.share;
   }
 
   /** Charges the key as if the unreachable nodes had spent their share of the refill. */
   #presume(key: ActiveKey, policy: Policy, spent: number): void {
+    const { partition } = key;
     const { remaining } = this.#availability;
-    const gained = Math.max(remaining - (key.expectedRemaining - spent), 0);
-    key.divided += gained;
-    key.presumedFraction += this.#unreachableShare * gained;
-    const units = Math.floor(key.presumedFraction);
+    const gained = Math.max(remaining - (partition.expectedRemaining - spent), 0);
+    partition.divided += gained;
+    partition.presumedFraction += this.#unreachableShare * gained;
+    const units = Math.floor(partition.presumedFraction);
     if (units > 0) {
       this.#presumed.present.fill(units);
       this.#context.store.addRemoteUnits(policy, key.counted, this.#presumed);
       this.#measure(key, policy);
-      key.presumed += units;
-      key.presumedFraction -= units;
+      partition.presumed += units;
+      partition.presumedFraction -= units;
     }
-    key.expectedRemaining = this.#availability.remaining;
+    partition.expectedRemaining = this.#availability.remaining;
   }
 
   /** Whether an idle key must keep its division for a partition. If all nodes are back, its division ends. */
   isDivided(key: ActiveKey, policy: Policy): boolean {
-    if (key.presumed === 0 && key.unreachableSince === 0) return false;
+    const { partition } = key;
+    if (partition.presumed === 0 && partition.since === 0) return false;
     const { fresh, nodes } = groupOf(policy, this.#context.cluster);
     if (fresh < nodes) return true;
     this.endDivision(key, policy);
-    key.unreachableSince = 0;
+    partition.since = 0;
     return false;
   }
 
   /** Gives back the presumed units that no node has spent: after a partition, and before the key gets other limits. */
   endDivision(key: ActiveKey, policy: Policy): void {
-    if (key.presumed > 0) {
+    const { partition } = key;
+    if (partition.presumed > 0) {
       const now = this.#context.wall();
       let windows = 0;
       policy.limits.forEach((limit, index) => {
         const window = isWindow(limit) ? key.windows[windows++] : undefined;
         const hasEnded = window !== undefined && window.start < windowStart(limit, now);
-        const units = hasEnded ? 0 : key.presumed - (window?.presumedBefore ?? 0);
+        const units = hasEnded ? 0 : partition.presumed - (window?.presumedBefore ?? 0);
         this.#presumed.present[index] = -Math.max(units, 0);
       });
       this.#context.store.addRemoteUnits(policy, key.counted, this.#presumed);
       this.#measure(key, policy);
-      key.unreachableSince = 0;
+      partition.since = 0;
     }
-    key.presumed = 0;
-    key.presumedFraction = 0;
-    key.divided = 0;
-    key.expectedRemaining = 0;
+    partition.reset();
     for (const window of key.windows) window.presumedBefore = 0;
   }
-}
-
-/** Adds this node's share of the refill since the last call to the allowance. */
-export function addRefill(key: ActiveKey, now: number): void {
-  const units = key.unitsPerUs * (now - key.refilledAt);
-  if (!(units > 0)) return;
-  key.allowance += units;
-  key.granted += units;
-  key.refilledAt = now;
 }
 
 /**
@@ -245,7 +247,7 @@ export function addRefill(key: ActiveKey, now: number): void {
  */
 export function estimateWaitUs(key: ActiveKey, cost: number, context: NodeContext): number {
   const nextRoundUs = Math.max(context.cluster.nextRoundAt - context.steady(), 1_000);
-  const refillUs = (cost - key.allowance) / key.unitsPerUs;
+  const refillUs = (cost - key.allowance.left) / key.allowance.unitsPerUs;
   return refillUs > 0 && refillUs < nextRoundUs ? Math.ceil(refillUs) : nextRoundUs;
 }
 

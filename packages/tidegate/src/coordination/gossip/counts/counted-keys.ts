@@ -12,7 +12,7 @@ import {
 /** Sizes in memory, in bytes, as measured. That of a key is without its text. */
 const KEY_BYTES = 220;
 const REGISTER_BYTES = 200;
-const ACTIVE_BYTES = 600;
+const ACTIVE_BYTES = 700;
 /** For each window of a register, also while it shares it: when the window ends, all registers need their own. */
 const WINDOW_BYTES = 72;
 

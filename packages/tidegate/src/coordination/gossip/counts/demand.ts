@@ -1,4 +1,5 @@
-// Demand in messages: units per second in one byte, on a logarithmic scale from 0.001 to 6 billion, exact to 6 %.
+// The demand for a key, in units per second. Each node measures its own. Messages have it in one byte, on a logarithmic
+// scale from 0.001 to 6 billion, exact to 6 %.
 
 const STEPS = 6;
 const LEAST = 1_000;
@@ -17,7 +18,7 @@ export function encodeDemand(unitsPerSecond: number): number {
 const DEMANDS = Float64Array.from({ length: 256 }, (_, code) => (2 ** (code / STEPS) - 1) / LEAST);
 
 /** The largest demand that has a code. Nodes with more have equal shares. */
-export const MAX_DEMAND = DEMANDS[255]!;
+const MAX_DEMAND = DEMANDS[255]!;
 
 /**
  * Returns the demand of a code, in units per second. A node sends no update when requests stop, so its demand decays
@@ -29,4 +30,49 @@ export function decodeDemand(code: number, horizons = 0): number {
   if (fading > IDLE_HORIZONS) return 0;
   const faded = fading > 0 ? Math.round(fading * STEPS * Math.LOG2E) : 0;
   return faded < code ? DEMANDS[code - faded]! : 0;
+}
+
+/** The time since the last round, which is the same for all keys. In microseconds of the steady clock. */
+export interface DemandStep {
+  readonly now: number;
+  readonly elapsedUs: number;
+  readonly horizonUs: number;
+  /** The weight of the earlier average, 0 to 1. */
+  readonly kept: number;
+}
+
+/** The demand for a key on this node. */
+export class Demand {
+  /** Units requested since the last update. */
+  requested = 0;
+  /** An average over the horizon, and 0 after two horizons without a request. */
+  unitsPerSecond = 0;
+  /** The last update that found new requests. */
+  requestedAt = 0;
+  /** Since when the key is in use; Infinity if it is idle. */
+  since = Number.POSITIVE_INFINITY;
+
+  get isIdle(): boolean {
+    return this.since === Number.POSITIVE_INFINITY;
+  }
+
+  markInUse(now: number): void {
+    this.since = Math.min(this.since, now);
+  }
+
+  update({ now, elapsedUs, horizonUs, kept }: DemandStep): void {
+    if (this.requested > 0) this.requestedAt = now;
+    const average =
+      this.unitsPerSecond * kept + (this.requested * 1_000_000 * (1 - kept)) / elapsedUs;
+    const hasEnded = now - this.requestedAt > IDLE_HORIZONS * horizonUs;
+    this.unitsPerSecond = hasEnded ? 0 : Math.min(average, MAX_DEMAND);
+    this.requested = 0;
+  }
+
+  /** Makes the key idle. `requestedAt` stays, because it decides when the key's numbers are removed. */
+  reset(): void {
+    this.requested = 0;
+    this.unitsPerSecond = 0;
+    this.since = Number.POSITIVE_INFINITY;
+  }
 }

@@ -7,6 +7,9 @@
 // Protocols" (LADIS 2008), "scuttlebutt".
 
 import type { Policy } from "../../../policy/policy.ts";
+import { Allowance } from "./allowance.ts";
+import { Demand } from "./demand.ts";
+import { PartitionShare } from "./partition-share.ts";
 
 /** The count of one node for one key. */
 export class Register {
@@ -100,6 +103,14 @@ const SHARED_WINDOWS = 8;
 const SAME_START_US = 2_000;
 
 /**
+ * A version of a node, and a time by which it was here. It becomes the low watermark once that time is long enough ago.
+ */
+interface NextWatermark {
+  readonly version: number;
+  readonly at: number;
+}
+
+/**
  * One run of a node, from start to stop, with its registers. A version stands for all writes up to it, so one number
  * shows which writes a peer lacks. All times are by this node's steady clock, in microseconds.
  */
@@ -119,6 +130,10 @@ export class NodeState {
   consistentFrom = 0;
   /** Registers whose last write is not after this version are closed: compacted, and never written again. */
   lowWatermark = 0;
+  /** Oldest first. Set by `Compactor`, like the next one. */
+  readonly nextWatermarks: NextWatermark[] = [];
+  /** When the node was first found to have ended, and to have no open registers. */
+  compactedAt: number | undefined;
   /** Writes up to this version may be missing from the log. At least `lowWatermark`. */
   loggedAfter = 0;
   /** That node had all counts that any of its peers had published by this time. */
@@ -283,10 +298,13 @@ export class CountedKey {
 
 /**
  * The numbers that a node needs only while it gets requests for a key: the units that it allowed, and those that it
- * may spend. Times are in microseconds of the steady clock unless stated otherwise.
+ * may spend. Times are in microseconds of the steady clock.
  */
 export class ActiveKey {
   readonly counted: CountedKey;
+  readonly allowance = new Allowance();
+  readonly demand = new Demand();
+  readonly partition = new PartitionShare();
   /** The register that `units` and `resets` continue. Unlike `counted.own`, it stays here when it is closed. */
   own: Register | undefined;
   /** Units that this node allowed since its register was created, less refunds. */
@@ -294,34 +312,8 @@ export class ActiveKey {
   /** One entry for each limit that counts in windows. */
   windows: readonly OwnWindow[] = NONE;
   resets = 0;
-  /** Units requested since `demand` was updated. */
-  requested = 0;
   /** Rounds in which the key had changed but was not published, for lack of room. */
   roundsWaited = 0;
-  /** Average demand on this node in units per second. */
-  demand = 0;
-  /** The last update of `demand` that found new requests. */
-  demandAt = 0;
-  /** Since when the key is in use; Infinity if it is idle. */
-  activeSince = Number.POSITIVE_INFINITY;
-  /** Units that this node may still spend in `round`. */
-  allowance = 0;
-  round = -1;
-  /** When the allowance expires because a window ends, by the store's clock. */
-  validUntil = 0;
-  /** The allowance before spending: `granted - allowance` units are spent. */
-  granted = 0;
-  /** This node's share of the refill, in units per microsecond. */
-  unitsPerUs = 0;
-  /** The allowance includes the refill up to this time. */
-  refilledAt = 0;
-  /** Units spent here lately. They serve to estimate the spending that near nodes have not reported yet. */
-  recentUnits = 0;
-  /** The counts of all near nodes were complete up to this time when `recentUnits` was updated. */
-  recentAsOf = Number.NEGATIVE_INFINITY;
-  /** The same for nodes whose counts arrive late: stale ones and those of other regions. */
-  recentUnitsLate = 0;
-  recentLateAsOf = Number.NEGATIVE_INFINITY;
   /** Units of other nodes beyond the largest debt, since one last fitted. They count again if the limits change. */
   forgiven = 0;
   /** The register with the last of these units. */
@@ -330,18 +322,6 @@ export class ActiveKey {
   givenBack: number[] | undefined;
   /** Since when the key is in debt; Infinity if it is not. */
   inDebtSince = Number.POSITIVE_INFINITY;
-  /** Part of the demand that is reserved for unreachable nodes, with `partition: share`. */
-  unreachableShare = 0;
-  /** `freshChangedAt` of the cluster when `unreachableShare` was set; 0 if all nodes are reachable. */
-  unreachableSince = 0;
-  /** Units charged because unreachable nodes have presumably spent them. */
-  presumed = 0;
-  /** Fraction of a unit that is still to be charged. */
-  presumedFraction = 0;
-  /** Units divided with the unreachable nodes so far. */
-  divided = 0;
-  /** Units that the key would have left if none came back. Any surplus is divided with the unreachable nodes. */
-  expectedRemaining = 0;
 
   constructor(counted: CountedKey) {
     this.counted = counted;
@@ -352,7 +332,19 @@ export class ActiveKey {
 
   /** Units that the store has counted, but that are in no register. */
   get unpublished(): number {
-    return this.units - (this.own?.units ?? 0) + this.presumed;
+    return this.units - (this.own?.units ?? 0) + this.partition.presumed;
+  }
+
+  /** Starts the count again at 0. The demand stays, and so does the share of unreachable nodes. */
+  reset(): void {
+    this.units = 0;
+    this.resets += 1;
+    this.partition.presumed = 0;
+    this.allowance.reset();
+    for (const window of this.windows) {
+      window.base = 0;
+      window.baseBefore = 0;
+    }
   }
 }
 
@@ -361,6 +353,6 @@ export interface OwnWindow {
   start: number;
   base: number;
   baseBefore: number;
-  /** The key's `presumed` at its start. These units were charged in earlier windows. */
+  /** The key's `partition.presumed` at its start. These units were charged in earlier windows. */
   presumedBefore?: number;
 }

@@ -21,23 +21,12 @@ const FULL = 0.9;
 const KEEP_ENDED_US = 600_000_000;
 const KEEP_SILENT_US = 3_600_000_000;
 
-/**
- * A version of a node, and a time by which it was here. It becomes the low watermark once that time is long enough ago.
- */
-interface NextWatermark {
-  readonly version: number;
-  readonly at: number;
-}
-
 /** Most watermarks that wait for their time. They pile up while a peer is unreachable. */
 const MAX_WATERMARKS = 64;
 
 export class Compactor {
   readonly #context: NodeContext;
   readonly #replica: Replica;
-  readonly #next = new WeakMap<NodeState, NextWatermark[]>();
-  /** When an ended node was first found without open registers. */
-  readonly #compactedAt = new WeakMap<NodeState, number>();
 
   constructor(context: NodeContext, replica: Replica) {
     this.#context = context;
@@ -62,7 +51,7 @@ export class Compactor {
       if (isOverfull) keys.compact(node, node.version);
       else if (hasEnded || node === this.#replica.own) this.#compact(node, until, now);
       if (hasEnded && node.lowWatermark === node.version) this.#forget(node, now);
-      else this.#compactedAt.delete(node);
+      else node.compactedAt = undefined;
       if (node.size > 0 && (isStranger || now - cluster.stableAsOf > retentionUs))
         this.#expire(node, hasEnded ? now : node.asOf, isStranger ? now : node.asOf);
     }
@@ -70,7 +59,7 @@ export class Compactor {
 
   /** Closes the registers of a node that were last written before `until`. */
   #compact(node: NodeState, until: number, now: number): void {
-    const watermarks = this.#next.get(node) ?? this.#next.set(node, []).get(node)!;
+    const watermarks = node.nextWatermarks;
     const due = watermarks.splice(0, watermarks.findLastIndex(({ at }) => at <= until) + 1).at(-1);
     if (due !== undefined) this.#context.keys.compact(node, due.version);
     if (node.version <= (watermarks.at(-1)?.version ?? node.lowWatermark)) return;
@@ -103,14 +92,11 @@ export class Compactor {
   #forget(node: NodeState, now: number): void {
     const { cluster, retentionUs } = this.#context;
     const replica = this.#replica;
-    if (!this.#compactedAt.has(node)) {
-      this.#compactedAt.set(node, now);
+    if (node.compactedAt === undefined) {
+      node.compactedAt = now;
       if (!node.isForgotten) replica.own.version += 1;
     }
-    if (
-      cluster.stableAsOf - this.#compactedAt.get(node)! < 3 * retentionUs ||
-      now - node.asOf < KEEP_ENDED_US
-    )
+    if (cluster.stableAsOf - node.compactedAt < 3 * retentionUs || now - node.asOf < KEEP_ENDED_US)
       return;
     // Other nodes have the end of the node a little earlier or later.
     if (!node.isForgotten)

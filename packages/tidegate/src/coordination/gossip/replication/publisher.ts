@@ -4,7 +4,7 @@
 import { type CompiledLimit, consumed } from "../../../algorithms/dispatch.ts";
 import { stateOfLimit } from "../../../algorithms/state.ts";
 import type { Policy } from "../../../policy/policy.ts";
-import { decodeDemand, encodeDemand, IDLE_HORIZONS, MAX_DEMAND } from "../counts/demand.ts";
+import { decodeDemand, encodeDemand } from "../counts/demand.ts";
 import type { NodeContext } from "../counts/node-context.ts";
 import type { ActiveKey, NodeState, OwnWindow, Register, WindowCount } from "../counts/register.ts";
 import { isWindow, windowStart } from "../counts/remote-units.ts";
@@ -35,13 +35,14 @@ export class Publisher {
   publish(now: number, maxKeys = this.#maxKeys): void {
     const elapsedUs = Math.max(now - (this.#publishedAt ?? now - 1), 1);
     this.#publishedAt = now;
-    const kept = Math.exp(-elapsedUs / this.#context.horizonUs);
+    const { horizonUs } = this.#context;
+    const step = { now, elapsedUs, horizonUs, kept: Math.exp(-elapsedUs / horizonUs) };
     const changed: ActiveKey[] = [];
     for (const key of this.#context.keys.active) {
-      if (key.activeSince === Number.POSITIVE_INFINITY) continue;
-      this.#updateDemand(key, kept, elapsedUs, now);
+      if (key.demand.isIdle) continue;
+      key.demand.update(step);
       if (this.#isChanged(key, now)) changed.push(key);
-      else if (key.demand === 0) key.activeSince = Number.POSITIVE_INFINITY;
+      else if (key.demand.unitsPerSecond === 0) key.demand.reset();
     }
     // A node that leaves has no later round.
     const fitting = maxKeys === Number.POSITIVE_INFINITY ? changed : this.#fitMemory(changed);
@@ -65,18 +66,7 @@ export class Publisher {
   /** Records a reset of a key at once, without waiting for the next round. */
   reset(key: ActiveKey, policy: Policy, now: number): void {
     this.startWindows(key, policy);
-    key.units = 0;
-    key.resets += 1;
-    key.presumed = 0;
-    key.allowance = 0;
-    key.granted = 0;
-    key.recentUnits = 0;
-    key.recentUnitsLate = 0;
-    key.round = -1;
-    for (const window of key.windows) {
-      window.base = 0;
-      window.baseBefore = 0;
-    }
+    key.reset();
     this.#write(key, policy, now);
   }
 
@@ -100,14 +90,10 @@ export class Publisher {
         window.start = start;
         // Spending in the old window does not reduce the new one.
         if (policy.limits.length === 1) {
-          key.recentUnits = 0;
-          key.recentUnitsLate = 0;
-          key.divided = 0;
-          key.presumed = 0;
-          key.expectedRemaining -= key.granted - key.allowance;
-          key.granted = key.allowance;
+          key.partition.startWindow(key.allowance.spent);
+          key.allowance.forgetSpending();
         }
-        window.presumedBefore = key.presumed;
+        window.presumedBefore = key.partition.presumed;
       }
     }
   }
@@ -133,26 +119,18 @@ export class Publisher {
     }
   }
 
-  /** Updates the demand of a key: an average over the horizon, and 0 after two horizons without a request. */
-  #updateDemand(key: ActiveKey, kept: number, elapsedUs: number, now: number): void {
-    if (key.requested > 0) key.demandAt = now;
-    const demand = key.demand * kept + (key.requested * 1_000_000 * (1 - kept)) / elapsedUs;
-    key.demand = Math.min(demand, MAX_DEMAND);
-    key.requested = 0;
-    if (now - key.demandAt > IDLE_HORIZONS * this.#context.horizonUs) key.demand = 0;
-  }
-
   #isChanged(key: ActiveKey, now: number): boolean {
     const { own } = key;
     const { horizonUs, policyOf } = this.#context;
     if (policyOf(key.counted) === undefined) return false;
-    if (own === undefined) return key.units !== 0 || key.demand > 0;
+    const { unitsPerSecond: demand, requestedAt } = key.demand;
+    if (own === undefined) return key.units !== 0 || demand > 0;
     if (own.units !== key.units) return true;
     // A node that denies all requests still publishes its level now and then.
-    if (key.demandAt === now && now - own.updatedAt > horizonUs / 2) return true;
+    if (requestedAt === now && now - own.updatedAt > horizonUs / 2) return true;
     const published = decodeDemand(own.demand, (now - own.updatedAt) / horizonUs);
-    if (key.demand > published) return key.demand > DEMAND_FACTOR * published;
-    return key.demand > 0 && key.demand * DEMAND_FACTOR < published;
+    if (demand > published) return demand > DEMAND_FACTOR * published;
+    return demand > 0 && demand * DEMAND_FACTOR < published;
   }
 
   #write(key: ActiveKey, policy: Policy, now: number): void {
@@ -161,7 +139,7 @@ export class Publisher {
     const register = this.#prepareRegister(key, policy, now);
     key.roundsWaited = 0;
     register.units = key.units;
-    register.demand = encodeDemand(key.demand);
+    register.demand = encodeDemand(key.demand.unitsPerSecond);
     register.resets = key.resets;
     register.updatedAt = now;
     this.#setLevels(key, register, policy, now);

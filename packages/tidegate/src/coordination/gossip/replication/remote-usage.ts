@@ -41,7 +41,7 @@ export class RemoteUsage {
     if (policy.isRegional && node.region !== region) return true;
     const isReset = resets > previous.resets;
     if (isReset) store.run({ kind: "reset", part: { policy, key: key.name, cost: 0 } });
-    if (isReset && key.active !== undefined) key.active.presumed = 0;
+    if (isReset && key.active !== undefined) key.active.partition.presumed = 0;
     this.#addUnits(register, policy, units - (isReset ? 0 : previous.units), previous.isInitial);
     return true;
   }
@@ -74,8 +74,8 @@ export class RemoteUsage {
     let units = grown;
     // While the node was unreachable, units were charged for it by presumption. Do not charge them twice.
     if (active !== undefined && node.isStale && units > 0) {
-      const presumed = Math.min(active.presumed, units);
-      active.presumed -= presumed;
+      const presumed = Math.min(active.partition.presumed, units);
+      active.partition.presumed -= presumed;
       units -= presumed;
     }
     if (units === 0) return;
@@ -98,7 +98,7 @@ export class RemoteUsage {
     active.forgivenOf = isLost ? register : undefined;
     // The remaining units change by a full limit and a full debt at most, however large the total is.
     const most = 2 * policy.limits.reduce((largest, { limit }) => Math.max(largest, limit), 0);
-    active.expectedRemaining -= Math.min(Math.max(units, -most), most);
+    active.partition.expectedRemaining -= Math.min(Math.max(units, -most), most);
   }
 
   #levelsOf(policy: Policy, key: string): KeyLevels {

@@ -5,11 +5,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fc } from "tidegate-test-support/fast-check";
 import { Levelling } from "../../../../src/coordination/gossip/allowance/levelling.ts";
-import {
-  addRefill,
-  estimateWaitUs,
-  Shares,
-} from "../../../../src/coordination/gossip/allowance/shares.ts";
+import { estimateWaitUs, Shares } from "../../../../src/coordination/gossip/allowance/shares.ts";
 import { decodeDemand, encodeDemand } from "../../../../src/coordination/gossip/counts/demand.ts";
 import { fixedWindow, tokenBucket } from "../../../../src/index.ts";
 import { createRig } from "../rig.ts";
@@ -42,8 +38,8 @@ test("demand is encoded in a byte within 6 %, from a thousandth to six billion",
 test("a node without competing peers can use the whole limit", () => {
   const rig = createRig([bucket]);
   sharesOf(rig).setAllowance(rig.key, rig.policy, 1, rig.steady());
-  assert.equal(rig.key.allowance, 100);
-  assert.equal(rig.key.unitsPerUs, 100 / 1_000_000);
+  assert.equal(rig.key.allowance.left, 100);
+  assert.equal(rig.key.allowance.unitsPerUs, 100 / 1_000_000);
 });
 
 test("nodes that are aware of each other split the limit by demand", () => {
@@ -55,11 +51,11 @@ test("nodes that are aware of each other split the limit by demand", () => {
         let rate = 0;
         for (const [index, own] of demands.entries()) {
           const rig = createRig([bucket]);
-          rig.key.demand = own;
+          rig.key.demand.unitsPerSecond = own;
           for (const [at, demand] of demands.entries()) if (at !== index) rig.other(demand);
           sharesOf(rig).setAllowance(rig.key, rig.policy, 1, rig.steady());
-          sum += rig.key.allowance;
-          rate += rig.key.unitsPerUs;
+          sum += rig.key.allowance.left;
+          rate += rig.key.allowance.unitsPerUs;
         }
         // Demands are sent with a precision of 6 %.
         assert.ok(sum <= 106.5 && sum >= 93.5, `${sum}`);
@@ -72,39 +68,39 @@ test("nodes that are aware of each other split the limit by demand", () => {
 test("until all peers have answered since the first request, a node has at most an equal share", () => {
   const rig = createRig([bucket]);
   Object.assign(rig.cluster, { reachable: 5, nodes: 5, fresh: 5, reachableAsOf: 1_000 });
-  rig.key.activeSince = 2_000;
+  rig.key.demand.since = 2_000;
   sharesOf(rig).setAllowance(rig.key, rig.policy, 1, rig.steady());
-  assert.equal(rig.key.allowance, 20);
+  assert.equal(rig.key.allowance.left, 20);
   rig.cluster.reachableAsOf = 102_000;
   sharesOf(rig).setAllowance(rig.key, rig.policy, 1, rig.steady());
-  assert.equal(rig.key.allowance, 20, "also if the counts do not cover the first round");
+  assert.equal(rig.key.allowance.left, 20, "also if the counts do not cover the first round");
   rig.cluster.reachableAsOf = 102_001;
   sharesOf(rig).setAllowance(rig.key, rig.policy, 1, rig.steady());
-  assert.equal(rig.key.allowance, 100);
+  assert.equal(rig.key.allowance.left, 100);
   Object.assign(rig.cluster, { hasJoined: false, reachableAsOf: Number.POSITIVE_INFINITY });
-  rig.key.granted = rig.key.allowance;
+  rig.key.allowance.revoke();
   sharesOf(rig).setAllowance(rig.key, rig.policy, 1, rig.steady());
-  assert.equal(rig.key.allowance, 20, "also if this node has not joined");
+  assert.equal(rig.key.allowance.left, 20, "also if this node has not joined");
 });
 
 test("a cold key allows its first request, for any number of nodes and any cost", () => {
   const rig = createRig([day]);
   Object.assign(rig.cluster, { reachable: 500, nodes: 500, fresh: 500, reachableAsOf: 0 });
-  rig.key.activeSince = 1;
+  rig.key.demand.since = 1;
   sharesOf(rig).setAllowance(rig.key, rig.policy, 7, rig.steady());
-  assert.equal(rig.key.allowance, 7);
+  assert.equal(rig.key.allowance.left, 7);
 });
 
 test("if there are more nodes than units, each allows by chance, and all together the limit", () => {
   const rig = createRig([fixedWindow({ limit: 20, window: "1d" })]);
-  rig.key.demand = 100;
+  rig.key.demand.unitsPerSecond = 100;
   for (let node = 0; node < 99; node += 1) rig.other(100);
   const shares = sharesOf(rig, () => rig.random.next());
   let allowed = 0;
   for (let time = 0; time < 20_000; time += 1) {
-    rig.key.granted = rig.key.allowance;
+    rig.key.allowance.revoke();
     shares.setAllowance(rig.key, rig.policy, 1, rig.steady());
-    allowed += Math.floor(rig.key.allowance);
+    allowed += Math.floor(rig.key.allowance.left);
   }
   assert.ok(Math.abs((allowed * 100) / 20_000 - 20) < 2, `${(allowed * 100) / 20_000} of 20`);
 });
@@ -112,7 +108,7 @@ test("if there are more nodes than units, each allows by chance, and all togethe
 test('stopped nodes have no demand; unavailable ones have none under "full", and their share under "share"', () => {
   for (const partition of ["full", "share"] as const) {
     const rig = createRig([day], { partition });
-    rig.key.demand = 100;
+    rig.key.demand.unitsPerSecond = 100;
     rig.other(1_000).node.isObsolete = true;
     const unreachable = rig.other(300).node;
     unreachable.isUnreachable = true;
@@ -121,17 +117,17 @@ test('stopped nodes have no demand; unavailable ones have none under "full", and
     Object.assign(rig.cluster, { allAsOf: Number.POSITIVE_INFINITY });
     const shares = sharesOf(rig);
     shares.setAllowance(rig.key, rig.policy, 1, rig.steady());
-    assert.equal(rig.key.unreachableShare > 0.7, partition === "share");
-    if (partition === "full") assert.equal(rig.key.allowance, 100);
+    assert.equal(rig.key.partition.share > 0.7, partition === "share");
+    if (partition === "full") assert.equal(rig.key.allowance.left, 100);
   }
 });
 
 test("the limits of a region are shared only by its nodes", () => {
   const rig = createRig([bucket], { coordination: "gossip", regions: { "": 1 } });
-  rig.key.demand = 100;
+  rig.key.demand.unitsPerSecond = 100;
   rig.other(900).node.region = "us";
   sharesOf(rig).setAllowance(rig.key, rig.policy, 1, rig.steady());
-  assert.equal(rig.key.allowance, 100);
+  assert.equal(rig.key.allowance.left, 100);
 });
 
 /**
@@ -146,19 +142,19 @@ function createFarRig() {
   const shares = sharesOf(rig);
   const setAllowance = (cost: number) => {
     shares.setAllowance(key, policy, cost, rig.steady());
-    return key.allowance;
+    return key.allowance.left;
   };
   const spend = (units: number) => {
     rig.store.decide(policy, "k", units, true);
-    key.allowance -= units;
+    key.allowance.left -= units;
   };
   return { ...rig, setAllowance, spend };
 }
 
 test("allowed units are reserved until distant nodes have received them, and briefly for near ones", () => {
   const { key, cluster, other, setAllowance, spend } = createFarRig();
-  key.demand = decodeDemand(encodeDemand(100));
-  key.activeSince = Number.NEGATIVE_INFINITY;
+  key.demand.unitsPerSecond = decodeDemand(encodeDemand(100));
+  key.demand.since = Number.NEGATIVE_INFINITY;
   other(100);
   for (const demand of [100, 100]) other(demand).node.region = "us";
   const near = (allowance: number, expected: number) => {
@@ -186,20 +182,19 @@ test("distant nodes with unknown demand count as many nodes as they are", () => 
 
 test("refilled units belong to a node as they return, and the wait for them is reported", () => {
   const rig = createRig([bucket]);
-  rig.key.demand = 100;
+  rig.key.demand.unitsPerSecond = 100;
   rig.other(100);
   sharesOf(rig).setAllowance(rig.key, rig.policy, 1, rig.steady());
   rig.cluster.nextRoundAt = rig.steady() + 100_000;
-  rig.key.allowance = 0;
-  rig.key.granted = 0;
+  rig.key.allowance.grant(0, rig.steady());
   const wait = estimateWaitUs(rig.key, 1, rig.context);
   assert.ok(Math.abs(wait - 20_000) < 1_500, `${wait} us at half of 100/s`);
   assert.equal(estimateWaitUs(rig.key, 50, rig.context), 100_000);
   rig.clock.advanceMs(40);
-  addRefill(rig.key, rig.steady());
-  assert.ok(Math.abs(rig.key.allowance - 2) < 0.15);
-  addRefill(rig.key, rig.steady() - 10_000);
-  assert.ok(rig.key.allowance < 2.15, "a clock that stands still adds no refill");
+  rig.key.allowance.addRefill(rig.steady());
+  assert.ok(Math.abs(rig.key.allowance.left - 2) < 0.15);
+  rig.key.allowance.addRefill(rig.steady() - 10_000);
+  assert.ok(rig.key.allowance.left < 2.15, "a clock that stands still adds no refill");
 });
 
 test("nodes converge to the mean of their bucket levels; windows and silent nodes are excluded", () => {
@@ -236,10 +231,10 @@ test("assumed but unused units are refunded, but not to a later window", () => {
       present: new Float64Array([50, 50]),
       before: new Float64Array(2),
     });
-    rig.key.presumed = 20;
+    rig.key.partition.presumed = 20;
     rig.key.windows = [{ ...window, ...change }];
     sharesOf(rig).setAllowance(rig.key, rig.policy, 1, rig.steady());
     assert.equal(rig.remaining(), remaining);
-    assert.equal(rig.key.presumed, 0);
+    assert.equal(rig.key.partition.presumed, 0);
   }
 });

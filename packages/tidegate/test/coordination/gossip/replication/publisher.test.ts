@@ -19,9 +19,9 @@ function createPublisher(limits = [bucket] as Parameters<typeof createRig>[0], m
   const own = nodeStateOf("00000000000000aa");
   const publisher = new Publisher(rig.context, own, maxKeys);
   const allow = (units: number, key = rig.key) => {
-    key.activeSince = Math.min(key.activeSince, rig.steady());
+    key.demand.since = Math.min(key.demand.since, rig.steady());
     publisher.startWindows(key, key.counted.policy!);
-    key.requested += Math.max(units, 0);
+    key.demand.requested += Math.max(units, 0);
     key.units += units;
     if (units > 0) rig.store.decide(key.counted.policy!, key.counted.name, units, true);
   };
@@ -57,14 +57,14 @@ test("demand is the mean of half a second, decays, and is sent when it grows by 
   }
   const demand = decodeDemand(key.own!.demand);
   assert.ok(Math.abs(demand - 100) < 15, `${demand} a second`);
-  assert.ok(Number.isFinite(key.activeSince));
+  assert.ok(Number.isFinite(key.demand.since));
   const { version } = own;
   for (let time = 0; time < 5; time += 1) round();
   assert.ok(own.version - version <= 4);
   assert.ok(decodeDemand(key.own!.demand, 1) < 60, "demand decays without an update");
   for (let time = 0; time < 8; time += 1) round();
   assert.deepEqual(
-    [key.demand, decodeDemand(key.own!.demand, 2.6), key.activeSince],
+    [key.demand.unitsPerSecond, decodeDemand(key.own!.demand, 2.6), key.demand.since],
     [0, 0, Number.POSITIVE_INFINITY],
   );
   const last = own.version;
@@ -78,7 +78,7 @@ test("a demand above the largest that can be sent counts as that, so that busy n
     allow(1e12);
     round();
   }
-  assert.equal(key.demand, decodeDemand(key.own!.demand));
+  assert.equal(key.demand.unitsPerSecond, decodeDemand(key.own!.demand));
   assert.deepEqual([key.own!.units, own.version], [9e12, 10]);
 });
 
@@ -216,5 +216,5 @@ test("a key that no longer uses gossip is not sent", () => {
   round();
   assert.equal(own.version, 1);
   for (let time = 0; time < 20; time += 1) round();
-  assert.equal(key.activeSince, Number.POSITIVE_INFINITY);
+  assert.equal(key.demand.since, Number.POSITIVE_INFINITY);
 });

@@ -151,9 +151,9 @@ test("units that were assumed for a silent node are not counted again, whichever
   const { add, other, remaining, key } = createUsage([bucket]);
   const register: Register = other(1, { units: 30 });
   register.node.isStale = true;
-  key.presumed = 25;
+  key.partition.presumed = 25;
   add(register, from(0));
-  assert.deepEqual([remaining(), key.presumed], [95, 0]);
+  assert.deepEqual([remaining(), key.partition.presumed], [95, 0]);
 });
 
 test("if limits are split by weights, a region counts only its own allowed requests", () => {
@@ -170,9 +170,9 @@ test("if limits are split by weights, a region counts only its own allowed reque
 test("expected units of a key stay within its limits, however many are received", () => {
   const { add, other, key } = createUsage([bucket]);
   add(other(1, { units: 2 ** 50 }), from(0));
-  assert.equal(key.expectedRemaining, -200);
+  assert.equal(key.partition.expectedRemaining, -200);
   add(other(1, { units: -(2 ** 50) }), from(0));
-  assert.equal(key.expectedRemaining, 0);
+  assert.equal(key.partition.expectedRemaining, 0);
 });
 
 test("keys of several policies have expectations within their own limits", () => {
@@ -192,7 +192,11 @@ test("keys of several policies have expectations within their own limits", () =>
   setFields(registers[1]!, { units: 2 ** 50 });
   for (const register of registers) usage.add(register, from(0));
   assert.deepEqual(
-    [policy.limits[0]!.limit, rig.key.expectedRemaining, tiny.expectedRemaining],
+    [
+      policy.limits[0]!.limit,
+      rig.key.partition.expectedRemaining,
+      tiny.partition.expectedRemaining,
+    ],
     [100, -200, -20],
   );
 });

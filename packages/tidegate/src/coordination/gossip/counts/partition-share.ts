@@ -1,0 +1,32 @@
+// The part of a key that is reserved for unreachable nodes, with `partition: share`. The key is charged as if they
+// spent it. allowance/shares.ts calculates the numbers.
+
+export class PartitionShare {
+  /** Their part of the demand, 0 to 1. */
+  share = 0;
+  /** `freshChangedAt` of the cluster when `share` was set; 0 if all nodes are reachable. */
+  since = 0;
+  /** Units charged because unreachable nodes have presumably spent them. */
+  presumed = 0;
+  /** Fraction of a unit that is still to be charged. */
+  presumedFraction = 0;
+  /** Units divided with the unreachable nodes so far. */
+  divided = 0;
+  /** Units that the key would have left if none came back. Any surplus is divided with the unreachable nodes. */
+  expectedRemaining = 0;
+
+  /** Forgets the units of a window that has ended. `spent` is the spending that `expectedRemaining` still lacks. */
+  startWindow(spent: number): void {
+    this.presumed = 0;
+    this.divided = 0;
+    this.expectedRemaining -= spent;
+  }
+
+  /** Forgets all divided units. The share stays, because the partition may go on. */
+  reset(): void {
+    this.presumed = 0;
+    this.presumedFraction = 0;
+    this.divided = 0;
+    this.expectedRemaining = 0;
+  }
+}

@@ -1,0 +1,38 @@
+// The bytes that are counted for a key are those that it takes.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Publisher } from "../../../../src/coordination/gossip/replication/publisher.ts";
+import { fixedWindow } from "../../../../src/index.ts";
+import { heapUsed } from "../../../support/heap-used.ts";
+import { nodeStateOf } from "../messages.ts";
+import { createRig } from "../rig.ts";
+
+test("an active key takes about the bytes that are counted for it", () => {
+  const { context, policy } = createRig([fixedWindow({ limit: 10, window: "1m" })]);
+  const { keys } = context;
+  const publisher = new Publisher(context, nodeStateOf("1".repeat(16)), 1);
+  const names = Array.from(
+    { length: 20_000 },
+    (_, index) => keys.findOrAdd("api", `${index}`).name,
+  );
+  const before = { real: heapUsed(), counted: keys.bytes };
+  for (const name of names) {
+    const key = keys.activate("api", name);
+    publisher.startWindows(key, policy);
+    // Fractions take more memory than small integers.
+    key.allowance.grant(0.5, 0.5);
+    Object.assign(key.allowance, {
+      validUntil: 0.5,
+      unitsPerUs: 0.5,
+      recentUnits: 0.5,
+      recentUnitsLate: 0.5,
+    });
+    Object.assign(key.demand, { unitsPerSecond: 0.5, requestedAt: 0.5 });
+  }
+  const ratio = (heapUsed() - before.real) / (keys.bytes - before.counted);
+  assert.ok(
+    ratio > 0.9 && ratio < 1.1,
+    `${names.length} keys take ${ratio} times the counted bytes`,
+  );
+});
