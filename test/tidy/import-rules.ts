@@ -16,11 +16,18 @@ function layerOf(path: string): Layer | undefined {
   return LAYERS.find(({ files }) => startsWithOneOf(path, files));
 }
 
-/** Returns the forbidden imports of a file in the library, the server, `bench`, `examples` or `docs`. */
+/** Returns the forbidden imports of a file in the sources of a package, `bench`, `examples` or `docs`. */
 export function directionProblems(path: string, text: string): string[] {
   const imports = importsOf(text);
   if (path.startsWith(LIBRARY)) return libraryProblems(path, imports);
   if (path.startsWith(SERVER)) return serverProblems(path, imports);
+  const [, directory] = /^(packages\/[^/]+\/)src\//.exec(path) ?? [];
+  if (directory !== undefined) {
+    return imports
+      .map(({ specifier }) => resolve(path, specifier))
+      .filter((target) => target !== undefined && !target.startsWith(directory))
+      .map((target) => `imports ${target}, outside the package`);
+  }
   if (/^(bench|examples|docs)\//.test(path)) {
     return imports
       .map(({ specifier }) => resolve(path, specifier))
@@ -190,6 +197,29 @@ export function undeclaredPackages(text: string, manifest: Manifest): string[] {
     )
     .filter((name) => !declared.has(name))
     .map((name) => `imports ${name}, which its package.json does not declare`);
+}
+
+/** The packages that each one may depend on, besides the library. Its sources may import only its dependencies. */
+const PACKAGES_BELOW: Readonly<Record<string, readonly string[]>> = {
+  "tidegate-dashboard-agent": ["tidegate-control"],
+  "tidegate-simulator": ["tidegate-envoy-quota", "tidegate-schema"],
+  "tidegate-server": [
+    "tidegate-control",
+    "tidegate-envoy-quota",
+    "tidegate-schema",
+    "tidegate-simulator",
+  ],
+};
+
+/** Returns the dependencies on packages of this repository that do not point down. */
+export function dependencyProblems(manifest: Manifest): string[] {
+  const { name, dependencies, devDependencies, peerDependencies } = manifest;
+  return Object.keys({ ...dependencies, ...devDependencies, ...peerDependencies })
+    .filter((other) => other.startsWith("tidegate-") && !PACKAGES_BELOW[name]?.includes(other))
+    .map(
+      (other) =>
+        `depends on ${other}, which is not below it: see PACKAGES_BELOW in test/tidy/import-rules.ts`,
+    );
 }
 
 /** The fields of a package.json that the rules read. */

@@ -18,6 +18,7 @@ import {
 import {
   cycleProblems,
   deadFiles,
+  dependencyProblems,
   directionProblems,
   entryPointProblems,
   entryPointsOf,
@@ -94,6 +95,10 @@ for (const directory of packages) {
   const manifest = manifestOf(directory);
   const own = files.filter((path) => path.startsWith(`${directory}/`));
   const relative = own.map((path) => path.replace(directory, "."));
+
+  test(`${directory}: dependencies point down`, () => {
+    assert.deepEqual(dependencyProblems(manifest), []);
+  });
 
   test(`${directory}: the entry points match the exports`, () => {
     assert.deepEqual(entryPointProblems(manifest, relative), []);

@@ -10,10 +10,12 @@ import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { systemTimers } from "../../../packages/control/src/base/timers.ts";
-import type { OwnNode } from "../../../packages/control/src/cluster/cluster.ts";
 import { createClock } from "../../../packages/control/test/history/support.ts";
 import { createConfiguration } from "../../../packages/server/src/configuration.ts";
-import { throughPeers } from "../../../packages/server/src/node/cluster/through-peers.ts";
+import {
+  type PeerNode,
+  throughPeers,
+} from "../../../packages/server/src/node/cluster/through-peers.ts";
 import type { History } from "../../../packages/server/src/node/history-resources.ts";
 import { adminOf, startNode } from "../../../packages/server/test/frontends/admin/support.ts";
 import { PROTO_FILE, protobuf } from "../../../packages/server/test/service-support.ts";
@@ -285,7 +287,7 @@ export function openAdminPeer(request = async (_: Uint8Array): Promise<Uint8Arra
   const replica = { read: noting("read"), write: noting("write") };
   const node = { replica, steps: noting("steps"), report: noting("report") };
   let serve!: typeof request;
-  const cluster = throughPeers(node as unknown as OwnNode, {
+  const cluster = throughPeers(node as unknown as PeerNode, {
     transport: {
       address: "b",
       request: (_, bytes) => request(bytes),

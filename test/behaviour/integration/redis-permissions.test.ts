@@ -21,8 +21,8 @@ import { onlyLong } from "tidegate-test-support/size";
 import { startNode } from "../../../packages/server/test/frontends/admin/support.ts";
 
 const SECURITY = new URL("../../../SECURITY.md", import.meta.url);
-const SCRIPTS = ["tidegate", "control"].map(
-  (name) => new URL(`../../../packages/${name}/src/`, import.meta.url),
+const SCRIPTS = ["tidegate/src", "control/src", "server/src/node/cluster"].map(
+  (name) => new URL(`../../../packages/${name}/`, import.meta.url),
 );
 
 /** Returns the ACL rules of SECURITY.md that follow the password. */

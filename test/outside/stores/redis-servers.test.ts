@@ -21,6 +21,7 @@ import { type RedisServer, startRedis } from "tidegate-test-support/redis-server
 import { protocolOf, type SharedTestStore } from "tidegate-test-support/stores";
 import { systemTimers } from "../../../packages/control/src/base/timers.ts";
 import { ThroughRedis } from "../../../packages/control/src/cluster/through-redis.ts";
+import { redisClaims } from "../../../packages/server/src/node/cluster/redis-claims.ts";
 import { startNode } from "../../../packages/server/test/frontends/admin/support.ts";
 import { envoy, server, startProgram, twemproxy } from "./redis-proxies.ts";
 
@@ -124,7 +125,7 @@ async function assertShared(context: TestContext, url: string): Promise<void> {
     const swap = () => redis.steps.swap("1-1", step);
     assert.deepEqual([await swap(), await swap()], [true, false]);
     assert.deepEqual(await redis.steps.get(["1-0", "1-1"]), [null, step.after]);
-    assert.equal((await redis.claims("claim", 0))[0]![2], "claim");
+    assert.equal((await redisClaims(redis)("claim", 0))[0]![2], "claim");
     await redis.close();
   }
   const settings = { store: url, redis: { prefix: `service${prefixes}` } };

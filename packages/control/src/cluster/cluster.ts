@@ -1,7 +1,5 @@
-// The nodes of one service exchange four things besides their counts: the log of changes, reports for the dashboard,
-// the history, and claims on quotas. They do so through their Redis, or else as peers. No check ever waits for this.
-
-import type { ClaimLog } from "tidegate-envoy-quota";
+// The nodes of one service exchange three things besides their counts: the log of changes, reports for the dashboard,
+// and the history. They do so through their Redis, or else as peers. No check ever waits for this.
 
 /** Digests are sums modulo this number. */
 export const DIGEST_RANGE = 2 ** 48;
@@ -76,8 +74,6 @@ export interface StepPage {
 export interface OwnNode {
   readonly name: string;
   readonly replica: LogReplica;
-  /** The log of claims in its memory. */
-  readonly claims: ClaimLog;
   /** Returns the report of this node, as JSON. */
   report(): Promise<string>;
   /** Returns steps of its history. Absent or undefined if it records none. */
@@ -93,8 +89,6 @@ export interface Cluster {
   next(): LogReplica | undefined;
   /** Returns the reports of the other nodes by name; undefined for a node that does not answer. */
   reports(): Promise<PeerAnswers<string>>;
-  /** The log of claims that all nodes write to. */
-  readonly claims: ClaimLog;
   /** The history that all nodes write to; only with Redis. */
   readonly steps?: StepStore;
   /** Returns the steps of each peer, except those in `skipped`; undefined for a peer that does not answer. */
@@ -106,10 +100,9 @@ export interface Cluster {
 export const POLL_MS = 250;
 
 /** Returns the cluster of a node without Redis and peers. */
-export function singleNode({ replica, claims }: OwnNode): Cluster {
+export function singleNode({ replica }: OwnNode): Cluster {
   return {
     primary: () => replica,
-    claims,
     next: () => undefined,
     reports: async () => new Map(),
     close: async () => undefined,

@@ -3,7 +3,6 @@
 
 import { messageOf } from "tidegate/internal/options";
 import type { RedisCommands } from "tidegate/internal/redis";
-import { type ClaimPage, PAGE_ENTRIES, RETENTION_MS } from "tidegate-envoy-quota";
 import { sleep, type Timers, within } from "../base/timers.ts";
 import {
   type Cluster,
@@ -93,31 +92,12 @@ head[1], head[2], head[3] = string.format('%.0f', digest), position, redis.call(
 redis.call('SET', KEYS[1], table.concat(head, '|'))
 return 1`;
 
-const HEARTBEAT = `${COUNT}
+const HEARTBEAT = `
 local now = redis.call('TIME')[1] * 1000
 redis.call('ZADD', KEYS[1], now, ARGV[1])
 redis.call('ZREMRANGEBYSCORE', KEYS[1], 0, now - ARGV[2])
 redis.call('PEXPIRE', KEYS[1], ARGV[2])
 return redis.call('ZRANGE', KEYS[1], 0, -1)`;
-
-/** The ClaimLog, as a sorted set. The position of an entry is its time in microseconds. */
-const CLAIMS = `${COUNT}
-local time = redis.call('TIME')
-local now = time[1] * 1000000 + time[2]
-local last = tonumber(redis.call('ZREVRANGE', KEYS[1], 0, 0, 'WITHSCORES')[2] or 0)
-local after = tonumber(ARGV[2]) > last and '0' or ARGV[2]
-if ARGV[1] ~= '' then
-  redis.call('ZADD', KEYS[1], math.max(now, last + 1), ARGV[1])
-  redis.call('PEXPIRE', KEYS[1], ${RETENTION_MS})
-end
-redis.call('ZREMRANGEBYSCORE', KEYS[1], 0, now - ${RETENTION_MS} * 1000)
-local found = redis.call('ZRANGEBYSCORE', KEYS[1], '(' .. after, '+inf', 'WITHSCORES', 'LIMIT', 0, ${PAGE_ENTRIES})
-local page = {}
-for i = 1, #found, 2 do
-  local position = tonumber(found[i + 1])
-  page[#page + 1] = { position, math.max(0, now - position) / 1000, found[i] }
-end
-return page`;
 
 /** Arguments: the expected version or "", the new text, and its time to live. Only hex digits count as a version. */
 const SWAP = `
@@ -228,8 +208,13 @@ export class ThroughRedis implements Cluster, LogReplica {
     }
   }
 
-  claims(text: string, after: number): Promise<ClaimPage> {
-    return this.#send("EVAL", CLAIMS, 1, this.#key("claims"), text, after);
+  /** Runs a script on the sorted set of this name. A value of another type is deleted first. */
+  onSortedSet<Reply>(
+    name: string,
+    script: string,
+    args: readonly (string | number)[],
+  ): Promise<Reply> {
+    return this.#send("EVAL", `${COUNT}\n${script}`, 1, this.#key(name), ...args);
   }
 
   readonly steps: StepStore = {
@@ -272,7 +257,7 @@ export class ThroughRedis implements Cluster, LogReplica {
     }
     if (nowMs - this.#heartbeatAtMs >= (isWatched ? REPORT_MS : HEARTBEAT_MS)) {
       this.#heartbeatAtMs = nowMs;
-      this.#names = await this.#send("EVAL", HEARTBEAT, 1, this.#key("nodes"), name, NODE_TTL_MS);
+      this.#names = await this.onSortedSet("nodes", HEARTBEAT, [name, NODE_TTL_MS]);
     }
   }
 

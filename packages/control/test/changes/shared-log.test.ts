@@ -198,7 +198,7 @@ async function createNodes(context: TestContext) {
   const reads = { changes: 0 };
   const open = () => {
     const replica = createLog();
-    const node = { name: "", replica, claims: async () => [], report: async () => "" };
+    const node = { name: "", replica, report: async () => "" };
     const cluster = new ThroughRedis(connection, "t", node, createManualTimers());
     const read = cluster.read.bind(cluster);
     cluster.read = async (known, after) => {
@@ -317,7 +317,7 @@ test("among thousands of changes, a node reads only the new one", async (context
 async function openLog(path: string) {
   const file = new ChangeFile(path);
   const replica = createLog(file, await file.read());
-  replica.follow(singleNode({ name: "", replica, claims: async () => [], report: async () => "" }));
+  replica.follow(singleNode({ name: "", replica, report: async () => "" }));
   return replica;
 }
 
@@ -386,7 +386,6 @@ test("a node that stops saves the changes that it has just received", async () =
   const cluster = singleNode({
     name: "",
     replica: primary,
-    claims: async () => [],
     report: async () => "",
   });
   for (const log of [primary, follower]) log.follow(cluster);

@@ -120,7 +120,7 @@ function createNode(options: NodeParts): ServiceNode {
   let cluster: Cluster | undefined;
   let recorder: Recorder | undefined;
   const stops: (() => void)[] = [];
-  const joined = Promise.withResolvers<Cluster>();
+  const joined = Promise.withResolvers<ClusterLink>();
   // A node gets no requests before it has the blocks and overrides of the others.
   const opened = Promise.all([joined.promise, options.joined]).then(async () => {
     await control.changes.catchUpFirst();
@@ -154,15 +154,15 @@ function createNode(options: NodeParts): ServiceNode {
       const ownNode: OwnNode = {
         name,
         replica: control.changes,
-        claims: ownClaims(timers),
         report: asText,
         steps: (page) => recorder?.readPacked(page),
       };
-      cluster = await openCluster(options, ownNode, stops);
+      const link = await openCluster(options, ownNode, stops);
+      cluster = link.cluster;
       const peerPort = options.configuration.peers?.port;
       recorder = openHistory({ ...options, node: name, shared: cluster.steps, peerPort });
       control.changes.follow(cluster);
-      joined.resolve(cluster);
+      joined.resolve(link);
     },
     report,
     claims: async (text, after) => (await joined.promise).claims(text, after),
@@ -194,27 +194,38 @@ function ownClaims(timers: Timers): ClaimLog {
   };
 }
 
+interface ClusterLink {
+  readonly cluster: Cluster;
+  /** The log of claims on Envoy's quotas that all nodes write to. */
+  readonly claims: ClaimLog;
+}
+
 async function openCluster(
   { configuration, control, gossip, readiness, timers }: NodeParts,
   node: OwnNode,
   stops: (() => void)[],
-): Promise<Cluster> {
+): Promise<ClusterLink> {
   const { store, redis } = configuration;
   if (store !== "memory") {
     const { connectRedis } = await import("tidegate/internal/redis");
     const { ThroughRedis } = await import("tidegate-control/redis");
     const { followApplications } = await import("./applications.ts");
+    const { redisClaims } = await import("./cluster/redis-claims.ts");
     const connection = connectRedis(store, redis.tls);
     stops.push(followApplications(connection, configuration, { control, timers }));
-    return new ThroughRedis(connection, redis.prefix, node, timers, readiness.hasOutage);
+    const cluster = new ThroughRedis(connection, redis.prefix, node, timers, readiness.hasOutage);
+    return { cluster, claims: redisClaims(cluster) };
   }
-  if (gossip === undefined) return singleNode(node);
+  const claims = ownClaims(timers);
+  if (gossip === undefined) return { cluster: singleNode(node), claims };
   const { throughPeers } = await import("./cluster/through-peers.ts");
   const peers = () => gossip.counts.status()?.peers ?? [];
-  return throughPeers(node, {
+  const options = {
     transport: gossip.transport,
     peers,
     secret: configuration.peers!.secret,
     timers,
-  });
+  };
+  const cluster = throughPeers({ ...node, claims }, options);
+  return { cluster, claims: cluster.claims };
 }

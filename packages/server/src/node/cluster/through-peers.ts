@@ -16,6 +16,16 @@ import type {
 import { drawBytes, type Timers } from "tidegate-control/base";
 import type { ClaimLog, ClaimPage } from "tidegate-envoy-quota";
 
+export interface PeerNode extends OwnNode {
+  /** The log of claims on Envoy's quotas in its memory. */
+  readonly claims: ClaimLog;
+}
+
+export interface PeerCluster extends Cluster {
+  /** The log of the primary, which all nodes write to. */
+  readonly claims: ClaimLog;
+}
+
 export interface ThroughPeersOptions {
   readonly transport: Pick<HttpTransport, "address" | "request" | "serve">;
   readonly peers: () => readonly Pick<Peer, "address" | "state">[];
@@ -37,7 +47,7 @@ const SIGNATURE_BYTES = 32;
 /** Signed with each request, so that no other signed message passes as one. */
 const REQUEST = Buffer.from("admin request");
 
-export function throughPeers(node: OwnNode, options: ThroughPeersOptions): Cluster {
+export function throughPeers(node: PeerNode, options: ThroughPeersOptions): PeerCluster {
   const { transport, peers, secret = "", timers } = options;
   const backoffs = new Map<string, number>();
   let turn = 0;
@@ -113,7 +123,7 @@ async function askAll<Value>(
 }
 
 function primaryClaims(
-  node: OwnNode,
+  node: PeerNode,
   findPrimary: () => string | undefined,
   ask: (address: string, request: Request) => Promise<ClaimPage>,
 ): ClaimLog {
@@ -130,7 +140,7 @@ function primaryClaims(
   };
 }
 
-function answer(node: OwnNode, request: Request): Promise<unknown> {
+function answer(node: PeerNode, request: Request): Promise<unknown> {
   if (request.kind === "read") return node.replica.read(request.known, request.after);
   if (request.kind === "write") return node.replica.write(request.write);
   if (request.kind === "claims") return node.claims(request.text, request.after);
