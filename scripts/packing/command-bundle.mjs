@@ -69,7 +69,9 @@ export const shipScenarios = {
       .replace('"../scenarios"', '"../dist/scenarios"');
   },
   generateBundle() {
-    const scenarios = readdirSync("../simulator/scenarios").map((name) => `scenarios/${name}`);
+    const scenarios = readdirSync("../simulator/scenarios")
+      .filter((name) => name.endsWith(".yaml"))
+      .map((name) => `scenarios/${name}`);
     for (const fileName of [...scenarios, "scenario.schema.json"])
       this.emitFile({ type: "asset", fileName, source: readFileSync(`../simulator/${fileName}`) });
   },

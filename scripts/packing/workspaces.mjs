@@ -1,6 +1,6 @@
 // The packages, read from packages/. Every script, test and workflow takes its list from here.
 
-import { readdirSync, readFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "../setup/packages.mjs";
 
@@ -9,9 +9,9 @@ import { root } from "../setup/packages.mjs";
  * @returns {{ folder: string, directory: string, manifest: object }[]} `directory` is the path from the repository.
  */
 export function listWorkspaces() {
-  return readdirSync(join(root, "packages"), { withFileTypes: true })
-    .filter((entry) => entry.isDirectory())
-    .map(({ name: folder }) => {
+  return readdirSync(join(root, "packages"))
+    .filter((folder) => existsSync(join(root, "packages", folder, "package.json")))
+    .map((folder) => {
       const directory = `packages/${folder}`;
       const manifest = JSON.parse(readFileSync(join(root, directory, "package.json"), "utf8"));
       return { folder, directory, manifest };

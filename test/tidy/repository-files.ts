@@ -1,30 +1,36 @@
-// The files that the rules check: the whole repository, except for installed and built files and git's own.
+// The files that the rules check: all that git does not ignore, whether or not they are committed.
 
-import { existsSync, readdirSync, readFileSync } from "node:fs";
-import { join, relative, sep } from "node:path";
+import { execFileSync } from "node:child_process";
+import { existsSync, mkdtempSync, readFileSync, rmSync, statSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
 export const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 
-const LEFT_OUT = new Set([
-  "node_modules",
-  "dist",
-  ".git",
-  "__pycache__",
-  ".mypy_cache",
-  ".ruff_cache",
-]);
-const BUILT_README = /^packages\/[^/]+\/README\.md$/;
-
 /** Returns the paths of all files from the repository's directory, with slashes. */
-export function allFiles(directory = ROOT): string[] {
-  return readdirSync(directory, { withFileTypes: true }).flatMap((entry) => {
-    const path = join(directory, entry.name);
-    if (LEFT_OUT.has(entry.name)) return [];
-    if (entry.isDirectory()) return allFiles(path);
-    const file = relative(ROOT, path).split(sep).join("/");
-    return BUILT_README.test(file) ? [] : [file];
+export function allFiles(root = ROOT): string[] {
+  if (existsSync(join(root, ".git"))) return listFiles(root, ".git");
+  // A downloaded archive has no repository, but git needs one to apply .gitignore.
+  const empty = mkdtempSync(join(tmpdir(), "tidegate-git-"));
+  try {
+    execFileSync("git", ["init", "--quiet", "--bare", empty]);
+    return listFiles(root, empty);
+  } finally {
+    rmSync(empty, { recursive: true });
+  }
+}
+
+function listFiles(root: string, repository: string): string[] {
+  const list = ["ls-files", "-z", "--cached", "--others", "--exclude-standard"];
+  const output = execFileSync("git", [`--git-dir=${repository}`, "--work-tree=.", ...list], {
+    cwd: root,
+    encoding: "utf8",
   });
+  // git lists a file with a conflict several times, and a deleted one until that is staged.
+  return [...new Set(output.split("\0"))]
+    .filter((path) => statSync(join(root, path), { throwIfNoEntry: false })?.isFile())
+    .sort();
 }
 
 export function read(path: string): string {

@@ -1,7 +1,6 @@
 // The JSON Schema of tidegate.yaml, as an editor applies it: it accepts every valid file, and finds typical mistakes.
 
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
@@ -9,11 +8,9 @@ import { Ajv } from "ajv";
 import { parse as parseWith } from "tidegate-schema";
 import { YamlFile } from "tidegate-schema/yaml";
 import { parse } from "yaml";
+import { allFiles, read } from "../../../test/tidy/repository-files.ts";
 import { configurationSchema } from "../src/configuration.ts";
 import { POLICIES } from "./config/support.ts";
-
-const ROOT = new URL("../../../", import.meta.url);
-const read = (path: string) => readFileSync(new URL(path, ROOT), "utf8");
 
 const schema = JSON.parse(
   readFileSync(fileURLToPath(import.meta.resolve("tidegate-server/tidegate.schema.json")), "utf8"),
@@ -27,13 +24,8 @@ function isValid(text: string): boolean {
 }
 
 test("accepts every valid configuration in the files and pages of the repository", () => {
-  const paths = execFileSync("git", ["ls-files", "*.yaml", "*.md"], {
-    cwd: ROOT,
-    encoding: "utf8",
-  });
-  const texts = paths
-    .trim()
-    .split("\n")
+  const texts = allFiles()
+    .filter((path) => /\.(yaml|md)$/.test(path))
     .flatMap((path) => {
       const blocks = read(path).matchAll(/^```yaml[^\n]*\n(.*?)^```$/gms);
       return path.endsWith(".md") ? Array.from(blocks, ([, block]) => block!) : read(path);

@@ -1,6 +1,6 @@
 // The samples in test/fixtures/formats: a folder for each version, with a file for each format.
 
-import { readdirSync, readFileSync } from "node:fs";
+import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { redisOfApplications } from "./application-formats.ts";
@@ -36,12 +36,16 @@ type SampleOf<Name extends FormatName> =
   (typeof FORMATS)[Name] extends StoredFormat<infer Sample> ? Sample : never;
 
 export function listSamples(): { version: string; name: FormatName }[] {
-  return readdirSync(SAMPLES).flatMap((version) =>
-    readdirSync(join(SAMPLES, version)).map((file) => ({
-      version,
-      name: file.replace(/\.sample$/, "") as FormatName,
-    })),
-  );
+  return globSync("*", { cwd: SAMPLES })
+    .sort()
+    .flatMap((version) =>
+      globSync("*.sample", { cwd: join(SAMPLES, version) })
+        .sort()
+        .map((file) => ({
+          version,
+          name: file.replace(/\.sample$/, "") as FormatName,
+        })),
+    );
 }
 
 export function readSample<Name extends FormatName>(name: Name, version = "0.1"): SampleOf<Name> {
