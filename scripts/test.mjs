@@ -2,12 +2,20 @@
 // Redis, at a small size. `--fast` runs only the quick tests, which need no Redis. Other arguments (files, or options
 // of Node's test runner) run only those tests, without the checks.
 // `--long` runs the tests at their full size, and adds the slow ones and the packed packages.
-// `--seed 42` gives the random tests another seed.
+// `--seed 42` gives the random tests another seed. In the folder of a package, only its tests run.
+// `--watch` runs the tests again after each change.
 
-import { join } from "node:path";
+import { join, relative, sep } from "node:path";
 import { ensureRedisServer } from "./programs/redis-server.mjs";
 import { ensurePackages, root } from "./setup/packages.mjs";
-import { endWithNpm, PARALLEL, runNode, runTests, TESTS } from "./testing/test-runner.mjs";
+import {
+  endWithNpm,
+  PARALLEL,
+  runNode,
+  runTests,
+  TESTS,
+  watchTests,
+} from "./testing/test-runner.mjs";
 
 /** The slowest files start first, so that no core idles at the end. */
 const LONG_TESTS = [
@@ -52,14 +60,16 @@ endWithNpm();
 const isLong = process.argv.includes("--long");
 const env = { ...process.env, ...redisEnvironment(), TIDEGATE_TEST_LONG: isLong ? "1" : undefined };
 
-const given = process.argv.slice(2).filter((argument) => argument !== "--long");
+const given = process.argv.slice(2).filter((argument) => !["--long", "--watch"].includes(argument));
 const isFast = given.includes("--fast");
+/** npm starts the script of a package in its folder. Empty for the whole repository. */
+const folder = relative(root, process.cwd()).replaceAll(sep, "/");
 if (isFast && given.length > 1) {
   console.error(`--fast has its own tests and takes no other argument; got ${given.join(" ")}`);
   process.exit(2);
 }
 let failed = false;
-if (given.length === 0 || isFast) {
+if ((given.length === 0 && folder === "") || isFast) {
   for (const project of ["tsconfig.json", "tsconfig.dashboard.json"]) {
     failed = !(await step(`Types (${project})`, "typescript/bin/tsc", ["-p", project])) || failed;
   }
@@ -70,8 +80,10 @@ if (given.length === 0 || isFast) {
 const size = isLong
   ? { all: LONG_TESTS, timeoutMinutes: 20 }
   : { all: TESTS, exclude: ONLY_LONG, timeoutMinutes: 5 };
-const chosen = isFast ? { given: [], all: FAST_TESTS } : { given };
-const status = await runTests({ parallel: PARALLEL, ...size, ...chosen, env });
+const all = folder === "" ? size.all : [`${folder}/test/**/*.test.ts`];
+const chosen = isFast ? { given: [], all: FAST_TESTS } : { given, all, folder };
+const run = process.argv.includes("--watch") ? watchTests : runTests;
+const status = await run({ parallel: PARALLEL, ...size, ...chosen, env });
 const seconds = Math.round(performance.now() / 1_000);
 console.log(`The run took ${Math.floor(seconds / 60)} min ${seconds % 60} s.`);
 if (!isLong)

@@ -1,5 +1,7 @@
 // Turns the arguments of `npm test -- ...` into those of Node's test runner: options first, then files.
 
+import { isAbsolute, posix } from "node:path";
+
 /** The options of Node for each test file. */
 export const FILE_OPTIONS = [
   // Node's module.stripTypeScriptTypes, which test/tidy uses.
@@ -9,11 +11,22 @@ export const FILE_OPTIONS = [
   `--import=${new URL("before-each-file.mjs", import.meta.url)}`,
 ];
 
-const VALUED =
-  /^--test-(name-pattern|skip-pattern|concurrency|timeout|reporter|reporter-destination|shard)$|^--seed$/;
+/** Returns our own options for a run with the user's arguments. */
+export function defaultOptions(given, timeoutMinutes) {
+  const has = (option) => given.some((argument) => argument.startsWith(option));
+  return [
+    // A test may stand at a breakpoint for any time.
+    ...(has("--inspect") ? [] : [`--test-timeout=${timeoutMinutes * 60_000}`]),
+    ...FILE_OPTIONS,
+    ...(has("--test-coverage-include") ? [] : ["--test-coverage-include=packages/*/src/**"]),
+  ];
+}
 
-/** Returns the options, then the files: `all` if no file is given. */
-export function testRunnerArguments(given, all) {
+const VALUED =
+  /^--test-(name-pattern|skip-pattern|concurrency|timeout|reporter|reporter-destination|shard|coverage-\w+)$|^--seed$/;
+
+/** Returns the options, then the files: `all` if no file is given. Given paths start at `folder`. */
+export function testRunnerArguments(given, all, folder = "") {
   const options = [];
   const files = [];
   for (let index = 0; index < given.length; index += 1) {
@@ -22,7 +35,7 @@ export function testRunnerArguments(given, all) {
       options.push(`${argument}=${given[index + 1]}`);
       index += 1;
     } else if (argument.startsWith("-")) options.push(argument);
-    else files.push(argument);
+    else files.push(isAbsolute(argument) ? argument : posix.join(folder, argument));
   }
   return [...options, ...(files.length === 0 ? all : files)];
 }

@@ -1,13 +1,15 @@
 // Runs Node's test runner, or another step of the tests, on the pinned Node; passes signals on to it.
 
 import { spawn } from "node:child_process";
+import { existsSync } from "node:fs";
 import { availableParallelism, constants } from "node:os";
-import { join } from "node:path";
+import { dirname, isAbsolute, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { whenOrphaned } from "../setup/orphaned.mjs";
 import { root } from "../setup/packages.mjs";
 import { pinnedNode, SOURCE_CONDITION } from "../setup/pinned-node.mjs";
-import { FILE_OPTIONS, testRunnerArguments } from "./test-arguments.mjs";
+import { defaultOptions, testRunnerArguments } from "./test-arguments.mjs";
+import { runOnChanges } from "./watch.mjs";
 
 /** Node's compile cache. Each test file is a process of its own, and starts in two thirds of the time with it. */
 const COMPILED = join(root, "node_modules", ".cache", "compiled");
@@ -20,6 +22,8 @@ export const TESTS = [
 ];
 /** Many tests wait for servers, so it takes three files to keep a core busy. */
 export const PARALLEL = Math.min(3 * availableParallelism(), 8);
+
+const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"];
 
 let running;
 
@@ -35,12 +39,13 @@ export function endWithNpm() {
  * Runs tests, at most `parallel` files at a time; resolves with the exit code. The summary is printed last.
  * @param given the user's arguments. Without any, `all` runs in its order, with a line for each file.
  * @param exclude patterns of files that such a run leaves out.
+ * @param folder where the paths of `given` start, if not at the root of the repository.
  * @param timeoutMinutes ends a test that hangs. At least 30 times what the slowest test takes on a quiet machine.
  */
-export function runTests({ parallel, given, all, exclude = [], timeoutMinutes, env }) {
+export function runTests({ parallel, given, folder, all, exclude = [], timeoutMinutes, env }) {
   if (given.length === 0)
     return runPlan("run-files.mjs", { patterns: all, exclude, parallel, timeoutMinutes }, env);
-  const args = testRunnerArguments(given, all);
+  const args = testRunnerArguments(given, all, folder);
   const seedOption = args.find((one) => one.startsWith("--seed"));
   const seed = seedOption === undefined ? {} : { TIDEGATE_TEST_SEED: readSeed(seedOption) };
   return runNode(
@@ -49,12 +54,23 @@ export function runTests({ parallel, given, all, exclude = [], timeoutMinutes, e
       "--test",
       `--test-concurrency=${parallel}`,
       "--test-reporter=spec",
-      `--test-timeout=${timeoutMinutes * 60_000}`,
-      ...FILE_OPTIONS,
+      ...defaultOptions(given, timeoutMinutes),
       ...args.filter((one) => one !== seedOption),
     ],
     { ...env, ...seed },
   );
+}
+
+/** Runs the tests again after each change, until a signal ends the process. */
+export function watchTests(options) {
+  for (const signal of SIGNALS)
+    process.on(signal, () => {
+      running?.kill(signal);
+      process.exit(128 + constants.signals[signal]);
+    });
+  // A test may stand outside the repository.
+  const files = options.given.filter((path) => isAbsolute(path) && existsSync(path));
+  return runOnChanges([root, ...files.map(dirname)], () => runTests(options));
 }
 
 function readSeed(option) {
@@ -80,14 +96,13 @@ export function runNode(args, env) {
     const child = spawn(node, args, { cwd: root, env: own, stdio: "inherit" });
     running = child;
     const forward = (signal) => child.kill(signal);
-    const signals = ["SIGINT", "SIGTERM", "SIGHUP"];
-    for (const signal of signals) process.on(signal, forward);
+    for (const signal of SIGNALS) process.on(signal, forward);
     child.on("error", (error) => {
       console.error(`${node} could not be run: ${error.message}`);
       resolve(1);
     });
     child.on("exit", (code, signal) => {
-      for (const name of signals) process.off(name, forward);
+      for (const name of SIGNALS) process.off(name, forward);
       if (signal !== null) process.exit(128 + constants.signals[signal]);
       resolve(code);
     });
