@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
+import { basename } from "node:path";
 import { test } from "node:test";
 import { WORKSPACES } from "tidegate-test-support/packed";
 import { columnProblems, commandProblems, linkProblems } from "./document-rules.ts";
@@ -149,3 +150,12 @@ holds("commands and files quoted in documents exist", documents, (_path, text) =
   commandProblems(text, referable),
 );
 holds("lines of prose are short", documents, (_path, text) => columnProblems(text));
+
+test("the index of decisions lists each one by its title", () => {
+  const expected = documents
+    .filter((path) => /^docs\/decisions\/\d/.test(path))
+    .map((path) => `- [${/^# (.*)/.exec(read(path))?.[1]}](${basename(path)})`);
+  const lines = read("docs/decisions/README.md").split("\n");
+  const missing = expected.filter((line) => !lines.includes(line));
+  assert.deepEqual(missing, []);
+});
