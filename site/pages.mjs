@@ -23,10 +23,12 @@ const PLACES = {
   [CONTENTS]: "contents.md",
   "docs/reference.md": "reference/index.md",
 };
-const PAGE = /^(docs\/(?!decisions|measurements).*|site\/landing|SECURITY|CHANGELOG)\.md$/;
+const PAGE =
+  /^(docs\/(?!contributing|decisions|measurements).*|site\/landing|SECURITY|CHANGELOG)\.md$/;
 const TABS = /<!-- tabs -->\n(.*?)<!-- end of the tabs -->/gs;
 /** Rspress indexes a page as MDX if it can, and then skips all text inside HTML. MDX has no such comments. */
 const NO_MDX = "\n<!-- Markdown -->\n";
+const OF_TOOLS = /^(\..*|node_modules|dist|coverage|venv|__pycache__)$/;
 const PICTURE = /\.(svg|png)$/;
 
 const read = (path) => readFileSync(join(root, path), "utf8");
@@ -137,7 +139,7 @@ function showFile(path, paths) {
 
 function listFolder(folder, paths) {
   const names = readdirSync(join(root, folder)).filter(
-    (name) => name !== "node_modules" && !PICTURE.test(name),
+    (name) => !OF_TOOLS.test(name) && !PICTURE.test(name),
   );
   for (const name of names) paths.add(`${folder}/${name}`);
   return names.map((name) => `<a href="/${copyPath(`${folder}/${name}`)}">${name}</a>`).join("\n");

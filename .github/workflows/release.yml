@@ -1,4 +1,4 @@
-# Publishes the packages, the image and the chart of a tag. CONTRIBUTING.md has the procedure, under "Releases".
+# Publishes the packages, the image and the chart of a tag. docs/contributing/releases.md has the procedure.
 # test/outside/project/release.test.ts runs the steps that have an id and a script.
 name: Release
 

@@ -9,8 +9,8 @@ import { replaceLinks } from "./markdown-links.mjs";
 const LIBRARY = "packages/tidegate";
 const COPY = `${LIBRARY}/dist`;
 
-/** The decisions are for contributors, and would be a fifth of the package's files. */
-const isCopied = (path) => path.startsWith("docs/") && !path.startsWith("docs/decisions");
+/** The pages for contributors would be a fifth of the package's files. */
+const isCopied = (path) => /^docs\/(?!contributing|decisions)/.test(path);
 
 const read = (path) => readFileSync(join(root, path), "utf8");
 

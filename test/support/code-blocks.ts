@@ -1,4 +1,4 @@
-// Reads the code blocks of Markdown pages. CONTRIBUTING.md explains their flags.
+// Reads the code blocks of Markdown pages. docs/contributing/writing-docs.md explains their flags.
 
 import { read } from "../tidy/repository-files.ts";
 

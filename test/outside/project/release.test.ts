@@ -1,4 +1,4 @@
-// Makes a release of a copy of the repository, as CONTRIBUTING.md says, and runs the scripts of the release workflow
+// Makes a release of a copy of the repository, as releases.md says, and runs the scripts of the release workflow
 // against a stand-in for npm and for a container registry.
 
 import assert from "node:assert/strict";
@@ -70,7 +70,10 @@ before(async () => {
   await shell(`git init -q -b main; git config user.name Ada; git config user.email ada@example.com
     git add .; git commit -q -m first; git init -q --bare ../origin
     git remote add origin ../origin; git push -q -u origin main`);
-  await shell(codeBlocks("CONTRIBUTING.md").find(({ code }) => code.includes("npm version"))!.code);
+  await shell(
+    codeBlocks("docs/contributing/releases.md").find(({ code }) => code.includes("npm version"))!
+      .code,
+  );
 });
 after(() => {
   registry.close();

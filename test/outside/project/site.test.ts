@@ -175,7 +175,7 @@ test("the browser builds no index, and the one of the build has only pages for u
   const { sections } = JSON.parse(read("site/dist/search-index.json"));
   const pages = sections.map(({ page }: { page: string }) => page).join();
   assert.doesNotMatch(pages, /decisions|measurements|changelog/);
-  assert.deepEqual(globSync(`${HTML}/{decisions,measurements}`, { cwd: ROOT }), []);
+  assert.deepEqual(globSync(`${HTML}/{contributing,decisions,measurements}`, { cwd: ROOT }), []);
 });
 
 test("a link to a measurement leads to its copy", async (t) => {

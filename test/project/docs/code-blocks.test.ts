@@ -1,4 +1,4 @@
-// Runs or compiles every code block of every Markdown file. CONTRIBUTING.md has the rules.
+// Runs or compiles every code block of every Markdown file. docs/contributing/writing-docs.md has the rules.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
