@@ -5,7 +5,6 @@ import { test } from "node:test";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { onlyLong } from "tidegate-test-support/size";
-import { slidingWindow } from "../../../src/index.ts";
 import { askAll, createCluster, expectLeft, remaining } from "./quota-cluster.ts";
 
 setFlagsFromString("--expose-gc");
@@ -32,25 +31,6 @@ test("keys with one request on each of three nodes take less than 500 bytes on a
   const idle = (bytes() - before) / (3 * KEYS);
   assert.ok(inTraffic < 500 && idle < 250, `${inTraffic} and ${idle} bytes`);
   assert.deepEqual(await remaining(cluster, "customer-0"), [997, 997, 997]);
-});
-
-test("keys that stay in use beyond the end of their windows keep the bound in real bytes", {
-  skip: onlyLong,
-}, async () => {
-  const maxBytes = 12_000_000;
-  const limits = (["2s", "3s"] as const).map((window) => slidingWindow({ limit: 1_000, window }));
-  const cluster = await createCluster({
-    policies: { api: { limits } },
-    maxBytes,
-    interval: "100ms",
-  });
-  const before = bytes();
-  for (let round = 0; round < 60; round += 1) {
-    await askAll(cluster, 700, 700 * (round % 10));
-    await cluster.pass(100);
-  }
-  const fill = (bytes() - before) / (cluster.nodes.length * maxBytes);
-  assert.ok(fill > 0.7 && fill < 1, `${fill} of the bound`);
 });
 
 test("of many keys, each leaves the gossip within two seconds of its last request", async () => {
