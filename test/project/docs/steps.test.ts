@@ -97,6 +97,8 @@ test("a wrong configuration gives the errors of the page", () =>
 
 test("the listed folders and files exist", () =>
   followPage("ARCHITECTURE.md", async (_, block) => {
+    for (const [folder] of block("an application  ").matchAll(/\w+\//g))
+      assert.ok(existsSync(join(ROOT, "packages/tidegate/src", folder)), `there is no ${folder}`);
     let parent = "";
     // A name after a single space is in the same folder as the name before it.
     const paths = /(?<=^| {2}| (?=src\/))[\w/-]+(\/|\.ts)( [\w-]+(\/|\.ts))*(?= )/gm;

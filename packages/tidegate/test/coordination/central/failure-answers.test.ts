@@ -212,10 +212,11 @@ test("units taken in memory are refunded, settled, released and extended there, 
   const take = { kind: "take", parts: [local] } as const;
   const taken = answers.take({ ...take, receiptUs: 1e9 }, 300);
   const give = { kind: "give", part: local, takenAt: taken.at } as const;
-  const given = answers.change({ ...give, receipt: taken.receipts[0]! });
+  const given = answers.change({ ...give, receipt: structuredClone(taken.receipts[0]!) });
   assert.deepEqual([given?.done, given?.decision.source], [true, "fallback"]);
   assert.equal(answers.change(give), undefined, "a refund is of what the store took");
-  assert.equal(answers.change({ ...give, receipt: { ...taken.receipts[0]! } }), undefined);
+  const { isFallback: _, ...ofStore } = taken.receipts[0]!;
+  assert.equal(answers.change({ ...give, receipt: ofStore }), undefined);
   answers.take({ ...take, record: { id: "r", ttlUs: 1e9 }, receiptUs: 1e9 }, 300);
   const settled = answers.change({ kind: "settle", parts: [{ ...local, used: 1 }], id: "r" });
   assert.deepEqual([settled?.done, settled?.decision.remaining], [true, 4]);
