@@ -5,7 +5,7 @@ import { type AnyStore, type RemoteStore, shareStore, unwrapStore } from "tidega
 import type { SharedStore } from "../../packages/tidegate/src/ports/shared-store.ts";
 import type { LocalStore, StoreProtocol } from "../../packages/tidegate/src/ports/store.ts";
 
-export type { LocalStore, StoreProtocol };
+export type { LocalStore, SharedStore, StoreProtocol };
 export type TestStore = StoreProtocol & AnyStore;
 export type SharedTestStore = RemoteStore & SharedStore;
 /** The members that each stand-in writes by itself. */
