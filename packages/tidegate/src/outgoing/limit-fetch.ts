@@ -140,6 +140,7 @@ function createAttempt(options: LimitFetchOptions) {
           watch(response.body, { signal, timeoutMs, size: (chunk) => chunk.length, end });
         answered.resolve({ response: body ? withBody(response, body) : response, retryAfterMs });
         if (body) await arrived.promise;
+        return response;
       } finally {
         sent.end();
       }
