@@ -1,12 +1,16 @@
 // Starts real redis-server processes for tests, on free ports of the loopback, and ends them by process id.
 
 import { type ChildProcess, spawn } from "node:child_process";
-import { mkdtempSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Redis } from "ioredis";
 import { eventually } from "./eventually.ts";
 import { freePort } from "./free-port.ts";
+
+/** A test that an editor starts also finds the server that `npm test` has fetched. */
+const FETCHED = join(import.meta.dirname, "../../node_modules/.cache/debian/bin/redis-server");
+const DEFAULT_SERVER = existsSync(FETCHED) ? FETCHED : "redis-server";
 
 /** A running redis-server. */
 export interface RedisServer {
@@ -58,7 +62,7 @@ class NoProgram extends Error {}
 async function startOn(port: number, options: StartOptions): Promise<RedisServer> {
   const { args = [], first = [], under = [] } = options;
   const directory = mkdtempSync(join(tmpdir(), "tidegate-redis-"));
-  const [command, ...rest] = [...under, process.env.TIDEGATE_REDIS_SERVER ?? "redis-server"];
+  const [command, ...rest] = [...under, process.env.TIDEGATE_REDIS_SERVER ?? DEFAULT_SERVER];
   const child = spawn(
     command,
     [
