@@ -17,7 +17,7 @@ import { gossipBenchmark } from "./gossip/benchmark.ts";
 import { partitionBenchmark } from "./gossip/simulated.ts";
 import { hybridBenchmark } from "./hybrid/benchmark.ts";
 import { longTailBenchmark } from "./hybrid/long-tail.ts";
-import { rareKeysBenchmark } from "./hybrid/rare-keys.ts";
+import { manyUsersBenchmark } from "./hybrid/many-users.ts";
 import { instructionsBenchmark } from "./instructions/benchmark.ts";
 import { memoryBenchmark } from "./memory/benchmark.ts";
 import { overridesBenchmark } from "./memory/overrides.ts";
@@ -40,6 +40,7 @@ export const WHOLE_RUN: readonly Benchmark[] = [
   batchingBenchmark,
   memoryBenchmark,
   middlewareBenchmark,
+  manyUsersBenchmark,
   hybridBenchmark,
   exactnessBenchmark,
   partitionBenchmark,
@@ -55,7 +56,6 @@ export const WHOLE_RUN: readonly Benchmark[] = [
 /** These run only by name, and write to pages in docs/measurements. */
 export const LONG_SCENARIOS: readonly Benchmark[] = [
   longTailBenchmark,
-  rareKeysBenchmark,
   fairShareBenchmark,
   databasesBenchmark,
   databaseLoadBenchmark,

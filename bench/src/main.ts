@@ -1,5 +1,5 @@
 // `npm run bench`: runs the benchmarks, prints their tables, and writes docs/benchmarks.md with its charts and tables.
-// With names, it runs only those; of them only the long scenarios write their pages, and not if the run is quick.
+// With names, it runs only those; it then writes only tables that stand alone, and none if the run is quick.
 
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
@@ -44,7 +44,9 @@ const commit = describeCheckout(HERE);
 if (chosen.length === 0) await runWhole();
 for (const benchmark of chosen) {
   const sections = await runOne(benchmark);
-  if (effort.quick || !LONG_SCENARIOS.includes(benchmark)) continue;
+  // The tables behind an answer of docs/benchmarks.md must be from the same run as that page.
+  const standsAlone = benchmark.page !== undefined && benchmark.answer === undefined;
+  if (effort.quick || !standsAlone) continue;
   writeTables(HERE, benchmark, `A run of its own, at commit ${commit}: ${machine}.`, sections);
   console.log(`docs/measurements/${benchmark.page} is written.`);
 }

@@ -1114,7 +1114,7 @@ do
           if new and ends > old then old = ends end
           if new and ends > later then later = ends end
         end
-        if not new or value and #value >= offset + 24 and (not isAllowed or cost < 0 or given[from + given[from] - 1] == 'watch') then
+        if not new or value and #value >= offset + 24 and unpackNumbers('<d', value, offset) > now and (not isAllowed or cost < 0 or given[from + given[from] - 1] == 'watch') then
           filled, value = begin, nil
           break
         elseif not isAllowed and isTaking and new ~= value then
@@ -3529,4 +3529,4 @@ elseif mayPack and filled < 7000 then return pack(string.rep('<d', filled), unpa
 return reply
 
 -- Written by `npm run lua`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script c6549e84af6f7a82d57f1cf1ccdef8de39a4a840 and "user_script:12", see line 12.
+-- If an error of Redis names the script a9d52ca214d45651aa84c0546002703e77d443ac and "user_script:12", see line 12.

@@ -6,7 +6,7 @@ import { measureServers, SERVERS_METHOD } from "../batching/measure.ts";
 import { EXPRESS, GRPC_FRONTEND, type ServerKind } from "../batching/servers.ts";
 import type { Benchmark, Effort } from "../benchmark.ts";
 import { type RunResult, runWorkload } from "../hybrid/run-workload.ts";
-import { WORKLOADS } from "../hybrid/workloads.ts";
+import { MIXED_WORKLOAD } from "../hybrid/workloads.ts";
 import { type Contender, STARTS, startContender } from "../process/contender.ts";
 import type { Measurement, Section } from "../report/section.ts";
 import { median } from "../report/statistics.ts";
@@ -210,7 +210,7 @@ async function runServiceStart(path: string, names: Names, { rounds }: Effort): 
  * machine affects all of them. One after another, the same code differed from itself by 5 %.
  */
 async function runHybrid(path: string, names: Names, effort: Effort): Promise<Section> {
-  const workload = WORKLOADS.at(-1)!;
+  const workload = MIXED_WORKLOAD;
   const order = [names.there, names.here, names.again];
   const results = new Map(order.map((contender) => [contender, [] as RunResult[]]));
   const times = effort.quick ? 1 : effort.rounds;

@@ -1,4 +1,4 @@
-// Compares leases with one Redis call per tick and with the usual recipe: five nodes, one Redis, four workloads.
+// Compares leases with one Redis call per tick and with the usual recipe: five nodes, one Redis, busy keys.
 
 import type { Answer, Benchmark, Effort } from "../benchmark.ts";
 import { count, show } from "../report/figures.ts";
@@ -75,8 +75,8 @@ function answerOf(sections: readonly Section[]): Answer {
     question: "How much work does hybrid save Redis?",
     text:
       `At ${count(PER_SECOND)} requests a second on ${NODES} nodes, Redis needs this part of the processor time ` +
-      `that it needs with \`central\`. ${sections.map(sayTime).join(" ")} Leases pay only for busy keys: see ` +
-      "[ordinary traffic](measurements/hybrid.md#ordinary-traffic). The " +
+      `that it needs with \`central\`. ${sections.map(sayTime).join(" ")} Leases pay only for busy keys. ` +
+      "For [a million users](measurements/hybrid.md#a-million-users), set `maxOvershoot`. Without it, the " +
       `nodes allow **${count(over)} units over the limit**, and at least ${show(Math.min(...all()), "of ideal")} ` +
       "as much as one ideal limiter.",
     name: "hybrid",

@@ -16,7 +16,7 @@ export interface Workload {
   readonly refillPerSecond: number;
 }
 
-/** The four workloads, each with 15,000 requests/s in all. */
+/** Busy keys, each with 15,000 requests/s in all. */
 export const WORKLOADS: readonly Workload[] = [
   {
     title: "50 hot users over their limit",
@@ -39,11 +39,13 @@ export const WORKLOADS: readonly Workload[] = [
     capacity: 15_000,
     refillPerSecond: 20_000,
   },
-  {
-    title: "10,000 users with a Zipf spread",
-    keys: 10_000,
-    zipf: 1,
-    capacity: 20,
-    refillPerSecond: 10,
-  },
 ];
+
+/** Rare and busy keys together, to compare two checkouts. */
+export const MIXED_WORKLOAD: Workload = {
+  title: "10,000 users with a Zipf spread",
+  keys: 10_000,
+  zipf: 1,
+  capacity: 20,
+  refillPerSecond: 10,
+};

@@ -11,14 +11,13 @@ export interface Schedule {
   /** Microseconds after the start. */
   readonly dueUs: Uint32Array;
   /** Indexes of the keys, from 0. */
-  readonly keys: Uint16Array;
+  readonly keys: Uint32Array;
 }
 
 export interface ScheduleOptions {
   readonly seed: number;
   readonly perSecond: number;
   readonly durationMs: number;
-  /** At most 65,536. */
   readonly keys: number;
   /**
    * Exponent of Zipf's law: the k-th key gets requests in proportion to 1 / k to this power. 0: all keys get the same.
@@ -39,7 +38,7 @@ export function createSchedule(options: ScheduleOptions): Schedule {
   }
   // For a given number of events, the times of a Poisson process are uniformly distributed.
   const dueUs = new Uint32Array(count).map(() => random.below(1_000 * durationMs)).sort();
-  const places = new Uint16Array(count).map(() => {
+  const places = new Uint32Array(count).map(() => {
     return firstAbove(cumulative, (weight * random.below(DRAWS)) / DRAWS);
   });
   return { dueUs, keys: places };

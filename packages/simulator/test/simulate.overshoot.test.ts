@@ -1,69 +1,108 @@
-// Callers who aim at the bound of `maxOvershoot`. They flood one node, and take the shares of the others without ever
-// letting them run out, so that the store counts none of those units.
+// Callers who aim at the bounds of `maxOvershoot`: docs/measurements/bounds.md.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { tokenBucket } from "tidegate";
+import { fixedWindow, type Limit, slidingWindow, tokenBucket } from "tidegate";
 import { type FaultOptions, simulate, type TrafficOptions } from "tidegate-simulator";
 
 const NODES = [1, 2, 3, 4, 5];
-/** Each share has 10 units, and regains one a second. */
-const hybrid = {
-  limits: [tokenBucket({ capacity: 100, refill: "10/s" })],
-  coordination: "hybrid",
-  maxOvershoot: 0.5,
-} as const;
+/** Under each limit, a node gives a credit of 10 units, and forgives one a second. */
+const OVERSHOOT = 0.5;
+const BUCKET = tokenBucket({ capacity: 100, refill: "10/s" });
+const FIXED = fixedWindow({ limit: 100, window: "10s" });
+const SLIDING = slidingWindow({ limit: 100, window: "10s" });
 
-function stream(node: number, rate: number, fromS: number, untilS: number): TrafficOptions {
-  const weights = NODES.map((other) => Number(other === node));
-  return {
+/** Sends `rate` requests a second to each of some nodes. */
+function streams(
+  nodes: number[],
+  rate: number,
+  [fromS, untilS]: [number, number],
+  cost = 1,
+): TrafficOptions[] {
+  return nodes.map((node) => ({
     rate,
-    weights,
+    cost,
+    weights: NODES.map((other) => Number(other === node)),
     arrivals: "constant",
     keys: { count: 1 },
-    from: `${fromS}s`,
-    until: `${untilS}s`,
-  };
+    from: Math.round(1_000 * fromS),
+    until: Math.round(1_000 * untilS),
+  }));
 }
 
-async function allowedUnits(
-  aimed: (node: number) => TrafficOptions[],
-  faults: FaultOptions[] = [],
-) {
-  const traffic = [stream(1, 100, 5, 45), ...NODES.slice(1).flatMap(aimed)];
+/** Also asserts the simulator's own checks, which hold each instant against the bound. */
+async function run(limit: Limit, traffic: TrafficOptions[][], faults: FaultOptions[] = []) {
   const report = await simulate({
     name: "aimed",
-    duration: "45s",
-    nodes: { count: 5 },
-    traffic,
+    duration: "50s",
+    nodes: { count: NODES.length },
+    traffic: traffic.flat(),
     faults,
-    configurations: { hybrid },
+    configurations: {
+      hybrid: { limits: [limit], coordination: "hybrid", maxOvershoot: OVERSHOOT },
+    },
   });
-  const { verdicts, allowedUnits } = report.configurations[0]!;
+  const result = report.configurations[0]!;
   assert.deepEqual(
-    verdicts.filter(({ held }) => !held),
+    result.verdicts.filter(({ held }) => !held),
     [],
   );
-  return allowedUnits;
+  return result;
 }
 
-const LIMIT = 100 + 10 * 40;
+/** Drains the store through one node, takes the forgiven units of the others, and at last their whole credit. */
+function aim(untilS: number, cost: number): TrafficOptions[][] {
+  return [
+    streams([1], 100, [10, untilS], cost),
+    streams(NODES.slice(1), 1 / cost, [10, untilS], cost),
+    streams(NODES.slice(1), 400, [untilS - 0.05, untilS], cost),
+  ];
+}
 
-test("a caller who aims at the shares gets nearly all of them, and no more", async () => {
-  const units = await allowedUnits((node) => [stream(node, 1.2, 5, 45)]);
-  assert.ok(units > 1.35 * LIMIT && units <= 1.5 * LIMIT, `${units}`);
-});
+for (const cost of [1, 2]) {
+  for (const [limit, untilS, bound] of [
+    [BUCKET, 50, (1 + OVERSHOOT) * (100 + 10 * 40)],
+    [FIXED, 20, (1 + 2 * OVERSHOOT) * 100],
+    [SLIDING, 20, (1 + 2 * OVERSHOOT) * 100],
+    [FIXED, 50, (1 + OVERSHOOT) * 400 + OVERSHOOT * 100],
+  ] as const) {
+    test(`a caller gets nearly the bound, and no more: ${limit.algorithm}, ${untilS - 10} s, cost ${cost}`, async () => {
+      const { allowedUnits } = await run(limit, aim(untilS - 0.01, cost));
+      assert.ok(
+        allowedUnits > 0.85 * bound && allowedUnits <= bound,
+        `${allowedUnits} of ${bound}`,
+      );
+    });
+  }
+}
 
-test("a restart adds no more than the new share", async () => {
-  const restart: FaultOptions = { fault: "restart", at: "20s", nodes: NODES.slice(1) };
-  const units = await allowedUnits(
-    (node) => [stream(node, 1.55, 5, 20), stream(node, 1.4, 24, 45)],
-    [restart],
-  );
-  assert.ok(units > 1.4 * LIMIT && units <= 1.5 * LIMIT + 4 * 10, `${units}`);
-});
+for (const limit of [BUCKET, FIXED, SLIDING]) {
+  test(`a node forgives only its share of the rate, in units: ${limit.algorithm}`, async () => {
+    for (const [rate, cost] of [
+      [4, 1],
+      [1, 4],
+    ] as const) {
+      const flood = streams([1], 100, [10, 50]);
+      const { allowedUnits, idealUnits } = await run(limit, [
+        flood,
+        streams(NODES.slice(1), rate, [10, 50], cost),
+      ]);
+      assert.ok(allowedUnits <= idealUnits + OVERSHOOT * (100 + 400), `${allowedUnits}`);
+    }
+  });
+}
 
-test("a flood on all nodes stays near the limit itself", async () => {
-  const units = await allowedUnits((node) => [stream(node, 30, 5, 45)]);
-  assert.ok(units <= 1.02 * LIMIT, `${units}`);
+// In a fixed window, a flood is denied for so long that time forgives its debt.
+for (const limit of [BUCKET, SLIDING]) {
+  test(`a flood on all nodes stays near the limit plus one credit on each: ${limit.algorithm}`, async () => {
+    const { allowedUnits, idealUnits } = await run(limit, [streams(NODES, 30, [10, 50])]);
+    const share = (allowedUnits - OVERSHOOT * 100) / idealUnits;
+    assert.ok(share > 0.9 && share <= 1.05, `${allowedUnits} of ${idealUnits}`);
+  });
+}
+
+test("a restart adds no more than the new credit", async () => {
+  const restart: FaultOptions = { fault: "restart", at: "25s", nodes: NODES.slice(1) };
+  const { allowedUnits } = await run(BUCKET, aim(50, 1), [restart]);
+  assert.ok(allowedUnits > 1.3 * 500 && allowedUnits <= 1.5 * 500 + 4 * 10, `${allowedUnits}`);
 });

@@ -101,21 +101,19 @@ function drawSlow(random: SeededRandom): Limit {
   return tokenBucket({ capacity: limit, refill: `${limit}/m` });
 }
 
-function drawLimits(random: SeededRandom, isBucket: boolean): Limit[] {
+function drawLimits(random: SeededRandom, overshoots: boolean): Limit[] {
   const units = () => Math.ceil(ratioBetween(random, 1, 3_000));
   const window = () => random.pick([100, 300, 1_000, 3_000, 60_000]);
   const bucket = () => {
     return tokenBucket({ capacity: units(), refill: `${units()}/${random.pick(["s", "s", "m"])}` });
   };
-  const draws: readonly (() => Limit)[] = isBucket
-    ? [bucket]
-    : [
-        bucket,
-        bucket,
-        () => fixedWindow({ limit: units(), window: window() }),
-        () => slidingWindow({ limit: units(), window: window() }),
-        () => calendarWindow({ limit: units(), per: "day" }),
-      ];
+  const draws: (() => Limit)[] = [
+    bucket,
+    bucket,
+    () => fixedWindow({ limit: units(), window: window() }),
+    () => slidingWindow({ limit: units(), window: window() }),
+  ];
+  if (!overshoots) draws.push(() => calendarWindow({ limit: units(), per: "day" }));
   const first = random.pick(draws)();
   return chance(random) < 0.2 ? [first, random.pick(draws)()] : [first];
 }

@@ -154,7 +154,7 @@ function drawConfigurations(
       leaseFraction: random.pick([0, 0.25, 1]),
       maxOvershoot:
         random.pick([0, 0, 0.1, 1]) *
-        Number(limits.every(({ algorithm }) => algorithm === "token-bucket")),
+        Number(limits.every(({ algorithm }) => algorithm !== "calendar-window")),
     },
   };
   const gossip = {

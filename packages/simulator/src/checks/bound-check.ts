@@ -160,8 +160,8 @@ export class BoundCheck {
         // If the store lost a debit, the units can be spent from the lease and once more from the store.
         const lost = 2 * this.#emptiedUs.length * limit.limit + (lostUnits.get(part) ?? 0);
         const bound = withOvershoot(policy, limit);
-        const beyond =
-          movedShares * (bound.limit - limit.limit) + roundedUp(this.#subject, limit) + lost;
+        const moved = bound === limit ? 0 : movedShares * policy.maxOvershoot * limit.limit;
+        const beyond = moved + roundedUp(this.#subject, limit) + lost;
         const sinceUs = this.#sinceUs.get(part)!;
         return excessOf(bound, requests, { beyond, holdUs: leaseUs(policy), sinceUs });
       },

@@ -9,8 +9,12 @@ export function leaseUs({ syncIntervalMs }: Policy): number {
   return Math.max(1_000_000, 2_000 * syncIntervalMs);
 }
 
-/** Returns a token bucket with the capacity and the refill that `maxOvershoot` adds. Other limits stay as they are. */
+/**
+ * Returns a limit with the units that `maxOvershoot` adds. A window may end with a debt, besides the forgiven units.
+ */
 export function withOvershoot({ maxOvershoot }: Policy, limit: CompiledLimit): CompiledLimit {
+  if (limit.algorithm === "fixed-window" || limit.algorithm === "sliding-window")
+    return { ...limit, limit: Math.ceil((1 + 2 * maxOvershoot) * limit.limit) };
   if (limit.algorithm !== "token-bucket") return limit;
   return {
     ...limit,

@@ -7,8 +7,9 @@ import type { RemoteStore, SharedStore } from "../ports/shared-store.ts";
 import type { InternalTelemetry } from "../ports/telemetry.ts";
 import { createSystemId } from "../runtime/system.ts";
 import { type OutageMessages, withWarnings } from "../runtime/warnings.ts";
-import { InMemory } from "../stores/memory/memory-store.ts";
+import { defaultMaxBytes, InMemory } from "../stores/memory/memory-store.ts";
 import { GuardedStore } from "./central/guarded-store.ts";
+import { CreditStore } from "./hybrid/credit-store.ts";
 import { LeasingStore } from "./hybrid/leasing-store.ts";
 
 export interface ShareOptions extends Partial<Pick<SharedStore, "defaults" | "link">> {
@@ -39,10 +40,12 @@ export function shareStore(remote: RemoteStore, options: ShareOptions = {}): Sha
       // A Worker has no random numbers while it loads, and a serverless node never announces its id.
       const id = remote.isServerless ? "" : createSystemId();
       const guarded = new GuardedStore({ ...context, store: current(), memory, id });
-      return (coordination) =>
-        coordination === "central"
-          ? guarded
-          : new LeasingStore({ ...context, store: guarded, id: createLeaseHolder() });
+      return (coordination) => {
+        if (coordination === "central") return guarded;
+        const { maxBytes = defaultMaxBytes() } = context;
+        const hybrid = { ...context, maxBytes, store: guarded, id: createLeaseHolder() };
+        return new CreditStore(new LeasingStore(hybrid), hybrid);
+      };
     },
   };
 }

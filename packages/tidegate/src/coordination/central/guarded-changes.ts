@@ -1,10 +1,11 @@
-// The commands that only the store can answer: leases, usage, and changes of keys and of reservations.
+// The commands that only the store can answer: leases, payments, usage, and changes of keys and of reservations.
 // `onStoreFailure` does not apply to them: without an answer in time, they reject.
 
+import type { Decision } from "../../decisions/decision.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { nameOfPart, partsOf } from "../../ports/parts.ts";
 import type { RemoteStore } from "../../ports/shared-store.ts";
-import type { Command, LeaseCommand, Outcome } from "../../ports/store.ts";
+import type { Command, LeaseCommand, Outcome, Part } from "../../ports/store.ts";
 import { type InternalTelemetry, reportCrossed } from "../../ports/telemetry.ts";
 import { HEAVY, type QueuedKind } from "./call-queue.ts";
 import type { Circuit } from "./circuit.ts";
@@ -78,6 +79,19 @@ export class GuardedChanges {
         this.undo({ kind: "lease", part, ask: { ...ask, want: 0, backs } });
       }
     },
+  };
+
+  /** Sends a plain check, which neither the denial cache nor the fallback may answer. */
+  pay(part: Part): Promise<Decision> {
+    const circuit = this.#options.circuits.of(part.policy, part.key);
+    return circuit.queue.add(circuit.timeout, this.#payments, part, 1);
+  }
+
+  readonly #payments: QueuedKind<Part, Decision> = {
+    send: ({ policy, key, cost }) => this.#options.store.decide(policy, key, cost, true),
+    namesOf: (part) => [nameOfPart(part)],
+    classOf: () => "charge",
+    fallback: throwUnavailable,
   };
 
   /** Undoes a command answered too late. If this fails, units return with time, and permits when their ttl ends. */

@@ -182,9 +182,20 @@ export class GuardedStore implements PolicyStore {
     }
   }
 
-  /** The number of nodes that share the store, if it is certain and all nodes have it; otherwise undefined. */
-  certainNodes(now: number): number | undefined {
-    return this.#nodes.certainAt(now);
+  /** Charges units that this node has allowed already. Rejects if the store does not answer in time. */
+  pay(part: Part): Promise<Decision> {
+    return this.#changes.pay(part);
+  }
+
+  /** The number of nodes that share the store, at the last count. */
+  get nodes(): number {
+    return this.#nodes.count;
+  }
+
+  /** Whether that number is certain, and all nodes have it. Like a call, it keeps this node counted. */
+  hasCountedNodes(now: number): boolean {
+    this.#nodes.wake();
+    return this.#nodes.certainAt(now) !== undefined;
   }
 
   /** Whether the server of a key is known to be unavailable, so that it gets no requests. */

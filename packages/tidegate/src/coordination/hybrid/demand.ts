@@ -4,8 +4,11 @@
 const MEMORY_S = 0.5;
 
 export class Demand {
-  /** Recent requests. Each pause halves them, so a single one does not make a busy key rare. */
-  streak = 0;
+  /** The most requests in one second. Each pause halves them, so a single one does not make a busy key rare. */
+  peak = 0;
+  /** The requests of the present second, and its end. */
+  #requests = 0;
+  #secondEndsAt = Number.NEGATIVE_INFINITY;
   /** Units requested since the last call of `rateAt()`. */
   requested = 0;
   #perSecond = 0;
@@ -22,10 +25,22 @@ export class Demand {
   }
 
   add(units: number, now: number): void {
-    if (now - this.requestedAt > this.pauseUs) this.streak = Math.floor(this.streak / 2);
-    if (units > 0) this.streak += 1;
+    const hasPaused = now - this.requestedAt > this.pauseUs;
+    if (hasPaused) this.peak = Math.floor(this.peak / 2);
+    if (hasPaused || now >= this.#secondEndsAt) {
+      this.#requests = 0;
+      this.#secondEndsAt = now + 1_000_000;
+    }
+    if (units > 0) this.#requests += 1;
+    this.peak = Math.max(this.peak, this.#requests);
     this.requested += units;
     this.requestedAt = now;
+  }
+
+  /** Makes the key rare again. */
+  forgetPeak(): void {
+    this.peak = 0;
+    this.#requests = 0;
   }
 
   /** Returns the average demand in units per second, and begins a new measurement. */

@@ -25,8 +25,17 @@ const LEASES_PER_STEP = 1_000;
 /** With this many open lease requests, the store decides lists with new keys. A fifth of the most calls in flight. */
 const CROWDED = 100;
 
-/** A key is rare up to this many recent requests. */
+/** A key is rare up to this many requests a second. A slow limit needs more, because its leases are small. */
 const RARE_REQUESTS = 2;
+const RARE_IF_SLOW = 12;
+/** A limit is slow if it regains fewer units in a `syncInterval`. */
+const SLOW_UNITS = 5;
+
+export function isSlow({ limits, syncIntervalMs }: Policy): boolean {
+  return limits.every(
+    ({ limit, windowUs }) => limit * 1_000 * syncIntervalMs < SLOW_UNITS * windowUs,
+  );
+}
 
 export interface LeaseKeeperOptions extends Timing {
   readonly store: GuardedStore;
@@ -96,9 +105,9 @@ export class LeaseKeeper {
 
   /** Whether a key gets no spare units. They would hardly be used, and returning them takes a second call. */
   isRare(lease: Lease, now: number): boolean {
-    const { rareRequests = RARE_REQUESTS } = this.#options;
+    const { rareRequests = isSlow(lease.policy) ? RARE_IF_SLOW : RARE_REQUESTS } = this.#options;
     return (
-      lease.demand.streak <= rareRequests &&
+      lease.demand.peak <= rareRequests &&
       !lease.isRequested &&
       lease.held.unitsAt(now) === 0 &&
       !lease.held.hasReturns(now)

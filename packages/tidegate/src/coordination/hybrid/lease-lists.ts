@@ -12,14 +12,12 @@ import type { CallKind, PendingCall } from "../central/timeout.ts";
 import { type Lease, MAX_REQUESTS } from "./lease.ts";
 import type { LeaseKeeper } from "./lease-keeper.ts";
 import type { LeaseWaits } from "./lease-waits.ts";
-import type { QuietKeys } from "./quiet-keys.ts";
 
 export interface LeaseListsOptions {
   readonly store: GuardedStore;
   readonly keeper: LeaseKeeper;
   readonly waits: LeaseWaits;
   readonly clock: Clock;
-  readonly quiet: QuietKeys;
   /** Decides a cost from a lease, and adds `demand` to the demand of its key. */
   decide(lease: Lease, cost: number, now: number, demand: number): Decision | undefined;
   /** Returns the leases of the parts to the store, and lets the store decide. */
@@ -77,13 +75,13 @@ export class LeaseLists {
     isNew: boolean,
     alone?: (lacking: readonly Part[]) => Outcome,
   ): Outcome | Part[] {
-    const { clock, quiet, decide } = this.#options;
+    const { clock, decide } = this.#options;
     const now = clock.now();
     const lacking: Part[] = [];
     const shadowed = new Map<string, Decision>();
     const denials = parts.map((part, index) => {
       const lease = leases[index]!;
-      if (quiet.allows(part, now) || lease.held.unitsAt(now) >= part.cost) return undefined;
+      if (lease.held.unitsAt(now) >= part.cost) return undefined;
       // A dropped lease may have returned this part's units while the list waited for another part.
       const denial = lease.isDropped ? undefined : lease.deny(part.cost, now);
       if (denial === undefined) lacking.push(part);
@@ -94,7 +92,7 @@ export class LeaseLists {
       // In shadow mode, a key that lacks one unit spends none.
       const denial = part.policy.shadow ? shadowed.get(nameOfKey(part)) : undefined;
       if (denial !== undefined && denial.policy !== part.policy.name) return denial;
-      return quiet.take(part, now) ?? decide(leases[index]!, part.cost, now, isNew ? part.cost : 0);
+      return decide(leases[index]!, part.cost, now, isNew ? part.cost : 0);
     };
     if (denials.some(Boolean)) {
       // The other parts show their numbers, if their leases have any.

@@ -8,10 +8,9 @@ import type { Command, Outcome, Part, PolicyStore, TakeCommand } from "../../por
 import type { InternalTelemetry } from "../../ports/telemetry.ts";
 import type { GuardedStore } from "../central/guarded-store.ts";
 import type { Lease } from "./lease.ts";
-import { LeaseKeeper, type LeaseKeeperOptions } from "./lease-keeper.ts";
+import { isSlow, LeaseKeeper, type LeaseKeeperOptions } from "./lease-keeper.ts";
 import { areLeasable, LeaseLists } from "./lease-lists.ts";
 import { LeaseWaits } from "./lease-waits.ts";
-import { QuietKeys } from "./quiet-keys.ts";
 
 export interface LeasingStoreOptions extends LeaseKeeperOptions {
   readonly clock: SteadyClock;
@@ -19,8 +18,8 @@ export interface LeasingStoreOptions extends LeaseKeeperOptions {
 
 /**
  * Takes units from the shared store in advance, and spends them from memory. The store debits a lease when it grants
- * it, so all nodes together cannot exceed the limit, unless `maxOvershoot` allows that. The price is the opposite
- * error: a node may deny a request while another node holds units that it does not need.
+ * it, so all nodes together cannot exceed the limit. The price is the opposite error: a node may deny a request
+ * while another node holds units that it does not need.
  *
  * For example, the store decides the first two checks of a key on node A, which leaves 100 units. The third follows
  * at once, so it waits for a lease. Suppose that the store grants 25 (algorithms/lease.ts has the rule), which leaves
@@ -34,7 +33,6 @@ export class LeasingStore implements PolicyStore {
   readonly #clock: Clock;
   readonly #keeper: LeaseKeeper;
   readonly #waits: LeaseWaits;
-  readonly #quiet: QuietKeys;
   readonly #lists: LeaseLists;
 
   constructor(options: LeasingStoreOptions) {
@@ -44,16 +42,14 @@ export class LeasingStore implements PolicyStore {
     this.#clock = { now: clock.steady.bind(clock) };
     this.#keeper = new LeaseKeeper({ ...options, clock: this.#clock });
     this.#waits = new LeaseWaits(this.#keeper, { ...options, clock: this.#clock });
-    this.#quiet = new QuietKeys(store);
     this.#lists = new LeaseLists({
       store,
       keeper: this.#keeper,
       waits: this.#waits,
       clock: this.#clock,
-      quiet: this.#quiet,
       decide: (lease, cost, now, demand) =>
         cost === 0 ? lease.peek(now) : this.#spend(lease, cost, now, demand),
-      askStore: (parts) => this.#take({ kind: "take", parts }),
+      askStore: (parts) => this.askStore({ kind: "take", parts }),
     });
   }
 
@@ -68,10 +64,7 @@ export class LeasingStore implements PolicyStore {
     consume: boolean,
   ): Decision | Promise<Decision> {
     if (!consume || cost === 0) return this.#peek(policy, key, cost, consume);
-    const answer = this.decideNow(policy, key, cost) ?? this.#ask(policy, key, cost);
-    return policy.maxOvershoot > 0 && "then" in answer
-      ? answer.then((decision) => this.#noteBlock(policy, key, decision))
-      : answer;
+    return this.decideNow(policy, key, cost) ?? this.#ask(policy, key, cost);
   }
 
   /** Decides from the lease of a key. */
@@ -79,8 +72,7 @@ export class LeasingStore implements PolicyStore {
     // An override may have limits that only the store can decide.
     if (!policy.leasable || cost === 0) return undefined;
     const now = this.#clock.now();
-    const alone = policy.maxOvershoot > 0 && this.#quiet.take({ policy, key, cost }, now);
-    return alone || this.#spend(this.#keeper.leaseOf(policy, key, now), cost, now, cost);
+    return this.#spend(this.#keeper.leaseOf(policy, key, now), cost, now, cost);
   }
 
   /** @param demand units to add to the key's demand, if it decides. 0 after a wait, which has counted them. */
@@ -97,11 +89,11 @@ export class LeasingStore implements PolicyStore {
     return areLeasable(parts) ? this.#lists.takeNow(parts) : undefined;
   }
 
-  #take(command: TakeCommand): Outcome | Promise<Outcome> {
+  /** Lets the store decide a take. */
+  askStore(command: TakeCommand): Outcome | Promise<Outcome> {
     const now = this.#clock.now();
     // Sent first, because the store may need the units of these leases to allow the request.
     for (const { policy, key } of command.parts) this.#giveBack(policy, key, now);
-    for (const part of command.parts) this.#quiet.report(part, now);
     return this.#store.run(command);
   }
 
@@ -110,10 +102,8 @@ export class LeasingStore implements PolicyStore {
     if (command.kind === "usage") return this.#store.run(command);
     if (command.kind === "take") {
       const isLeased = isPlainTake(command) && areLeasable(command.parts);
-      return isLeased ? this.#lists.take(command.parts) : this.#take(command);
+      return isLeased ? this.#lists.take(command.parts) : this.askStore(command);
     }
-    // A refund must find the units that it gives back.
-    if (command.kind === "give") this.#quiet.report(command.part, this.#clock.now());
     try {
       return await this.#store.run(command);
     } finally {
@@ -126,14 +116,11 @@ export class LeasingStore implements PolicyStore {
   /** Gives up the lease of a key. A reset clears its units; after a block, they go back to the store. */
   async #endLease(command: Extract<Command, { kind: "reset" | "block" }>): Promise<Outcome> {
     const { policy, key } = command.part;
-    if (command.kind === "block")
-      this.#quiet.suspend(command.part, this.#clock.now(), command.forUs);
     const end = this.#keeper.beginReset(policy.name, key);
     let isCleared = false;
     try {
       const outcome = await this.#store.run(command);
       isCleared = command.kind === "reset";
-      if (isCleared) this.#quiet.forgive(command.part);
       return outcome;
     } finally {
       end(isCleared);
@@ -185,21 +172,15 @@ export class LeasingStore implements PolicyStore {
   /** Decides a cost that exceeds the held units. Undefined if only the store can. */
   #decideBeyond(lease: Lease, cost: number, now: number, demand: number): Decision | undefined {
     if (isNever(lease.policy, cost)) return undefined;
-    const decision = lease.deny(cost, now);
+    const { policy, key } = lease;
+    const isRare = this.#keeper.isRare(lease, now);
+    const decision =
+      lease.deny(cost, now) ?? (isRare ? this.#store.decideNow(policy, key, cost) : undefined);
     if (decision === undefined) return undefined;
+    // Its leases would have a unit or two. Cached denials cost the store less.
+    if (isSlow(policy)) lease.demand.forgetPeak();
     lease.demand.add(demand, now);
-    this.#keeper.renew(lease, now);
-    return this.#noteBlock(lease.policy, lease.key, decision);
-  }
-
-  /** Once this node has seen the block of a key, the key gets no share of `maxOvershoot` here. */
-  #noteBlock(policy: Policy, key: string, decision: Decision): Decision {
-    if (decision.limit === 0)
-      this.#quiet.suspend(
-        { policy, key, cost: 0 },
-        this.#clock.now(),
-        1_000 * decision.resetAfterMs,
-      );
+    if (!this.#keeper.isRare(lease, now)) this.#keeper.renew(lease, now);
     return decision;
   }
 

@@ -40,7 +40,7 @@ export interface HybridNodes {
 export interface HybridNodesOptions extends Partial<LimiterOptions> {
   readonly count?: number;
   /** Default 0, so that the first check of a key gets a lease. */
-  readonly rareRequests?: number | undefined;
+  readonly rareRequests?: number | "default";
   readonly cluster?: boolean;
   /** Whether `check` sends a list: its key and a second one, at the same cost. */
   readonly asList?: boolean;
@@ -68,7 +68,7 @@ export function createHybridNodes(
       clock,
       internal: {
         timer,
-        rareRequests,
+        rareRequests: rareRequests === "default" ? undefined : rareRequests,
         random: { next: () => 0 },
         scheduler: { afterTick: (work) => void setImmediate(work) },
       },

@@ -97,8 +97,8 @@ local function checkKey(from, position, costs)
   while true do
     local start = filled
     local new, isAllowed, old, later, _, offset = decideKey(from, value, cost, { form = CHECK, isTaking = isTaking })
-    -- Holds follow the first 24 bytes of a ledger.
-    if not new or value and #value >= offset + 24
+    -- Holds follow the first 24 bytes of a ledger, which begins with its end.
+    if not new or value and #value >= offset + 24 and unpackNumbers('<d', value, offset) > now
       and (not isAllowed or cost < 0 or given[from + given[from] - 1] == 'watch') then
       filled, value = begin, nil
       break

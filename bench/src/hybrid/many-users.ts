@@ -1,0 +1,187 @@
+// A million users at 15,000 requests a second: the work of Redis, beside one INCR for each request.
+
+import { setTimeout as sleep } from "node:timers/promises";
+import { Redis } from "ioredis";
+import {
+  createLimiter,
+  type Decision,
+  fixedWindow,
+  isCounted,
+  type PolicyOptions,
+  slidingWindow,
+  tokenBucket,
+} from "tidegate";
+import { redisStore } from "tidegate/redis";
+import { startRedis } from "tidegate-test-support/redis-server";
+import type { Benchmark } from "../benchmark.ts";
+import { Histogram } from "../process/histogram.ts";
+import { count } from "../report/figures.ts";
+import type { Bound, Measurement } from "../report/section.ts";
+import { createSchedule } from "../traffic/schedule.ts";
+import { cpuUsOf } from "./redis-use.ts";
+
+const NODES = 5;
+const TRAFFIC = { seed: 1, perSecond: 15_000, keys: 1_000_000, zipf: 1 };
+/** In the warm-up, the busy users empty their buckets. The measurement spans one whole window. */
+const FULL = { warmUpMs: 16_000, measuredMs: 10_000 };
+const QUICK = { warmUpMs: 4_000, measuredMs: 1_000 };
+
+const BUCKET = [tokenBucket({ capacity: 100, refill: "10/s" })];
+const WINDOW = { limit: 100, window: "10s" };
+const CREDIT = { coordination: "hybrid", maxOvershoot: 0.25 } as const;
+const INCR = "a Lua INCR for each request";
+const OVERSHOOT = "hybrid, maxOvershoot 0.25";
+const WINDOWS = {
+  [`${OVERSHOOT}, sliding window`]: { ...CREDIT, limits: [slidingWindow(WINDOW)] },
+  [`${OVERSHOOT}, fixed window`]: { ...CREDIT, limits: [fixedWindow(WINDOW)] },
+};
+const POLICIES: Readonly<Record<string, PolicyOptions>> = {
+  [INCR]: { limits: [fixedWindow(WINDOW)] },
+  [OVERSHOOT]: { ...CREDIT, limits: BUCKET },
+  ...WINDOWS,
+  central: { limits: BUCKET },
+  hybrid: { coordination: "hybrid", limits: BUCKET },
+};
+const IN_MEMORY = "decided in memory";
+
+const redisTime = (contender: string, against: string, atMost: number): Bound => {
+  return { title: `${contender}: Redis CPU ÷ ${against}`, contender, against, atMost };
+};
+const BOUNDS: readonly Bound[] = [
+  redisTime(OVERSHOOT, INCR, 0.12),
+  ...Object.keys(WINDOWS).map((contender) => redisTime(contender, INCR, 0.1)),
+  { title: `${OVERSHOOT}: ${IN_MEMORY}`, contender: OVERSHOOT, column: IN_MEMORY, atLeast: 99 },
+  {
+    title: `${OVERSHOOT}: p99 ÷ ${INCR}`,
+    contender: OVERSHOOT,
+    column: "p99",
+    against: INCR,
+    atMost: 0.5,
+  },
+  redisTime("hybrid", "central", 1.3),
+];
+
+export const manyUsersBenchmark: Benchmark = {
+  name: "many-users",
+  page: "hybrid.md",
+  async *run({ quick }) {
+    const times = quick ? QUICK : FULL;
+    const measurements: Measurement[] = [];
+    for (const contender of Object.keys(POLICIES))
+      measurements.push(await measure(contender, times));
+    yield {
+      title: "A million users",
+      how:
+        `${count(TRAFFIC.perSecond)} requests/s for ${times.measuredMs / 1_000} s on the real clock, after a warm-up. ` +
+        `The k-th user sends 1/k as much as the first. ${NODES} limiters in one process have a connection each. The ` +
+        "limit is a bucket of 100 at 10/s, or 100 in a window of 10 s. The ideal is one limiter in memory that gets " +
+        "the same requests. Heavy users are those that it denies at least once.",
+      valuesTitle: "Redis CPU per request",
+      measurements,
+      comparator: INCR,
+      bounds: BOUNDS,
+    };
+  },
+};
+
+type Answer = Pick<Decision, "allowed" | "source">;
+
+interface BenchNode {
+  check(request: { policy: "api"; key: string }): Promise<Answer>;
+  close(): Promise<unknown>;
+}
+
+async function openNode(contender: string, url: string): Promise<BenchNode> {
+  const api = { ...POLICIES[contender]!, timeout: "1s" };
+  if (contender !== INCR)
+    return createLimiter<string>({ store: redisStore({ url }), policies: { api } });
+  const client = new Redis(url);
+  const script =
+    "local n = redis.call('INCR', KEYS[1]) if n == 1 then redis.call('EXPIRE', KEYS[1], 10) end return n";
+  const sha = String(await client.script("LOAD", script));
+  return {
+    check: async ({ key }) => ({
+      allowed: Number(await client.evalsha(sha, 1, key)) <= WINDOW.limit,
+      source: "store",
+    }),
+    close: () => client.quit(),
+  };
+}
+
+async function measure(
+  contender: string,
+  { warmUpMs, measuredMs }: typeof FULL,
+): Promise<Measurement> {
+  const { dueUs, keys } = createSchedule({ ...TRAFFIC, durationMs: warmUpMs + measuredMs });
+  const first = dueUs.findIndex((us) => us >= 1_000 * warmUpMs);
+  const redis = await startRedis();
+  const nodes = await Promise.all(
+    Array.from({ length: NODES }, () => openNode(contender, redis.url)),
+  );
+  const ideal = createLimiter<string>({
+    policies: { api: { limits: POLICIES[contender]!.limits } },
+  });
+  const tally = new Tally();
+  try {
+    let cpuBefore = 0;
+    const startMs = performance.now();
+    for (const [index, user] of keys.entries()) {
+      while (performance.now() < startMs + dueUs[index]! / 1_000) await sleep(1);
+      if (index === first) cpuBefore = await cpuUsOf(redis.client);
+      const request = { policy: "api", key: `user:${user}` } as const;
+      const isIdeal = ideal.checkNow(request)!.allowed;
+      const sentMs = performance.now();
+      const answer = nodes[index % NODES]!.check(request);
+      if (index >= first) void answer.then((given) => tally.add({ user, isIdeal, sentMs }, given));
+    }
+    const cpuUs = (await cpuUsOf(redis.client)) - cpuBefore;
+    return {
+      contender,
+      unit: "µs",
+      values: [cpuUs / (keys.length - first)],
+      columns: tally.columns(),
+    };
+  } finally {
+    await Promise.all(nodes.map((node) => node.close()));
+    await redis.stop();
+  }
+}
+
+/** Counts the answers of a measurement, by user. */
+class Tally {
+  readonly #allowed = new Uint32Array(TRAFFIC.keys);
+  readonly #ideal = new Uint32Array(TRAFFIC.keys);
+  readonly #heavy = new Set<number>();
+  readonly #latency = new Histogram();
+  #answers = 0;
+  #ofStore = 0;
+  #degraded = 0;
+
+  add(
+    { user, isIdeal, sentMs }: { user: number; isIdeal: boolean; sentMs: number },
+    answer: Answer,
+  ): void {
+    this.#latency.add(performance.now() - sentMs);
+    this.#answers += 1;
+    if (answer.source === "store") this.#ofStore += 1;
+    if (!isCounted(answer)) this.#degraded += 1;
+    if (answer.allowed) this.#allowed[user]! += 1;
+    if (isIdeal) this.#ideal[user]! += 1;
+    else this.#heavy.add(user);
+  }
+
+  columns(): NonNullable<Measurement["columns"]> {
+    if (this.#degraded > 0) throw new Error("Redis did not answer in time");
+    const ofIdeal = (users: readonly number[]) => {
+      const sum = (units: Uint32Array) => users.reduce((total, user) => total + units[user]!, 0);
+      return sum(this.#allowed) / sum(this.#ideal);
+    };
+    return [
+      { title: IN_MEMORY, unit: "%", value: 100 * (1 - this.#ofStore / this.#answers) },
+      { title: "p50", unit: "µs", value: 1_000 * this.#latency.percentile(0.5) },
+      { title: "p99", unit: "µs", value: 1_000 * this.#latency.percentile(0.99) },
+      { title: "allowed ÷ ideal", unit: "of ideal", value: ofIdeal([...this.#ideal.keys()]) },
+      { title: "the same, heavy users", unit: "of ideal", value: ofIdeal([...this.#heavy]) },
+    ];
+  }
+}

@@ -1,0 +1,195 @@
+// The credit of one key on one node. Times are microseconds of the steady clock.
+
+import { raise } from "../../algorithms/dispatch.ts";
+import { freshState } from "../../algorithms/key-state.ts";
+import { mapLimits } from "../../algorithms/state.ts";
+import { createDecision, type Decision } from "../../decisions/decision.ts";
+import type { Policy } from "../../policy/policy.ts";
+
+/** A payment is due when the debt exceeds this part of the credit. The rest lasts until the store has answered. */
+const DUE_SHARE = 0.6;
+/** A denied payment is tried again after this time, or after a quarter of the shortest window. */
+const BACKOFF_US = 900_000;
+/** An older denial needs the store's confirmation, because another node may have reset the key. */
+const FRESH_US = 2_000_000;
+
+/** Returns the units that a key may owe on each node. */
+export function creditOf({ maxOvershoot, maxCost }: Policy, nodes: number): number {
+  // 0.29 × 100 is slightly less than 29.
+  return Math.floor((maxOvershoot * maxCost) / nodes + 1e-9);
+}
+
+/**
+ * Invariant: each allowed unit was paid, was forgiven, or is in use, and no more than the credit is in use. That gives
+ * the bounds of docs/decisions/0017-credit.md.
+ */
+export class CreditAccount {
+  policy: Policy;
+  readonly key: string;
+  /** Credit that is set aside for lists which wait for their other parts. */
+  held = 0;
+  #credit = 0;
+  #forgivenPerUs = 0;
+  /** Credit in use at `#at`. It includes payments that got no answer, which only time forgives. */
+  #used = 0;
+  #at = 0;
+  /** Units for the next payment, and units of payments in flight. */
+  #debt = 0;
+  #paying = 0;
+  /** The store's answer to the last payment. */
+  #answer: Decision | undefined;
+  #answeredAt = 0;
+  /** The time to retry that the key's last denial has named. Only a further request can postpone it. */
+  #deniedUntil = Number.NEGATIVE_INFINITY;
+
+  constructor(policy: Policy, key: string) {
+    this.policy = policy;
+    this.key = key;
+  }
+
+  /** Brings the account to the present, and to the limits of a request. */
+  update(policy: Policy, nodes: number, now: number): void {
+    if (policy.identity !== this.policy.identity) this.forgetAnswer();
+    this.#forgive(now);
+    this.policy = policy;
+    this.#credit = creditOf(policy, nodes);
+    const slowest = Math.min(...policy.limits.map(({ limit, windowUs }) => limit / windowUs));
+    this.#forgivenPerUs = (policy.maxOvershoot * slowest) / nodes;
+  }
+
+  #forgive(now: number): void {
+    this.#used = Math.max(this.#used - (now - this.#at) * this.#forgivenPerUs, 0);
+    this.#at = now;
+    // A key that is being denied pays in full, so a flood stays near the limit itself.
+    if (now >= this.#deniedUntil) this.#debt = Math.min(this.#debt, this.#used);
+  }
+
+  /** Call it if the store's last answer may be out of date, as after a refund. */
+  forgetAnswer(): void {
+    this.#answer = undefined;
+    this.#deniedUntil = Number.NEGATIVE_INFINITY;
+  }
+
+  hasRoom(cost: number, now: number): boolean {
+    return (
+      cost === 0 || (now >= this.#deniedUntil && this.#used + this.held + cost <= this.#credit)
+    );
+  }
+
+  /** Returns whether a payment is due. One for a single request would save nothing. */
+  spend(cost: number): boolean {
+    this.#used += cost;
+    this.#debt += cost;
+    return cost > 0 && this.#debt > Math.max(DUE_SHARE * this.#credit, cost);
+  }
+
+  /** Creates the decision for an allowed cost. Its numbers are the store's last ones, plus the debt on this node. */
+  allowed(cost: number, wallClockUs: number): Decision {
+    const { policy, key } = this;
+    const state = freshState(policy.limits, wallClockUs);
+    mapLimits(policy.limits, state, (limit, limitState) => {
+      const used = Math.ceil(this.#usedInStore(limitState.index) + this.#debt + this.#paying);
+      raise(limit, limitState, Math.min(used, limit.limit));
+    });
+    return createDecision(policy, key, state, { cost, wait: 0, source: "lease" });
+  }
+
+  /** Estimates the store's count of a limit. Units come back evenly, except in a fixed window. */
+  #usedInStore(index: number): number {
+    const answer = this.#answer;
+    if (answer === undefined || answer.limitName !== this.policy.limitNames[index]) return 0;
+    const leftUs = this.#resetAt - this.#at;
+    if (leftUs <= 0) return 0;
+    const isFixed = this.policy.limits[index]!.algorithm === "fixed-window";
+    return (
+      (answer.limit - answer.remaining) * (isFixed ? 1 : leftUs / (1_000 * answer.resetAfterMs))
+    );
+  }
+
+  get #resetAt(): number {
+    return this.#answeredAt + 1_000 * (this.#answer?.resetAfterMs ?? 0);
+  }
+
+  /**
+   * Returns a denial if the store has denied the last payment. It changes nothing.
+   * @param isDown whether the store is unavailable. Nobody can then reset the key, so an old denial holds.
+   */
+  denial(cost: number, now: number, isDown: boolean): Decision | undefined {
+    if (now >= this.#deniedUntil || cost === 0 || cost > this.#credit) return undefined;
+    if (now >= this.#answeredAt + FRESH_US && !isDown) return undefined;
+    const retryAt = Math.max(this.#retryAt(cost), this.#deniedUntil);
+    return {
+      ...this.#answer!,
+      remaining: 0,
+      retryAfterMs: this.policy.shadow ? 0 : Math.ceil((retryAt - now) / 1_000),
+      resetAfterMs: Math.ceil((this.#resetAt - now) / 1_000),
+      nearLimit: true,
+      source: "lease",
+    };
+  }
+
+  /** Records that a check got the denial. */
+  deny(cost: number): void {
+    this.#deniedUntil = Math.max(this.#retryAt(cost), this.#deniedUntil);
+  }
+
+  /**
+   * The store's wait is not enough, since other nodes may pay their debts first. So the caller also waits until time
+   * has freed the credit for its cost, unless the whole limit is free earlier.
+   */
+  #retryAt(cost: number): number {
+    const storeAt = this.#answeredAt + 1_000 * (this.#answer!.retryAfterMs ?? 0);
+    const nextAnswerAt = this.#nextPaymentAt + 2_000 * this.policy.syncIntervalMs;
+    const roomAt = this.#at + (this.#used + cost - this.#credit) / this.#forgivenPerUs + 1;
+    return Math.min(Math.max(storeAt, nextAnswerAt, roomAt), this.#resetAt);
+  }
+
+  get #nextPaymentAt(): number {
+    const shortestUs = Math.min(...this.policy.limits.map(({ windowUs }) => windowUs));
+    return this.#answeredAt + Math.min(BACKOFF_US, shortestUs / 4);
+  }
+
+  isBackingOff(now: number): boolean {
+    return now < this.#deniedUntil && now < this.#nextPaymentAt;
+  }
+
+  /** Returns the units to pay now; 0 if there is no debt. The debt may exceed a limit that was lowered. */
+  beginPayment(now: number): number {
+    this.#forgive(now);
+    const units = Math.min(Math.ceil(this.#debt), this.policy.maxCost);
+    this.#debt = 0;
+    this.#paying += units;
+    return units;
+  }
+
+  /** @param answer undefined if the store gave none. It may have taken the units, so they are not sent again. */
+  endPayment(
+    paid: { policy: Policy; cost: number },
+    answer: Decision | undefined,
+    now: number,
+  ): void {
+    this.#paying -= paid.cost;
+    if (answer === undefined) return;
+    const isPaid = answer.allowed && !answer.shadow;
+    // Time may have forgiven a part meanwhile. The payment must not free later units in its place.
+    const later = Math.min(this.#debt + this.#paying, this.#used);
+    if (isPaid) this.#used = Math.max(this.#used - paid.cost, later);
+    else this.#debt += paid.cost;
+    if (paid.policy.identity !== this.policy.identity) return;
+    this.#answer = answer;
+    this.#answeredAt = now;
+    const promised = now < this.#deniedUntil ? this.#deniedUntil : Number.POSITIVE_INFINITY;
+    this.#deniedUntil = isPaid ? now : Math.min(promised, this.#retryAt(1));
+  }
+
+  /** Whether it allows the same as a new account. */
+  isSettled(now: number): boolean {
+    this.#forgive(now);
+    return this.#used + this.held + this.#paying === 0 && now >= this.#deniedUntil;
+  }
+
+  /** Whether the store's last answer still improves the numbers of its decisions. */
+  hasNumbers(now: number): boolean {
+    return this.#answer !== undefined && now < this.#resetAt;
+  }
+}

@@ -1,0 +1,130 @@
+// The credit accounts of one node, in bounded memory, and their payments to the store.
+
+import type { Decision } from "../../decisions/decision.ts";
+import { ownCopy } from "../../policy/counted-key.ts";
+import { nameOfPart } from "../../ports/parts.ts";
+import type { Part, StoreContext } from "../../ports/store.ts";
+import { BACKGROUND } from "../../ports/timer.ts";
+import type { GuardedStore } from "../central/guarded-store.ts";
+import { CreditAccount } from "./credit-account.ts";
+
+/** Size of an account with the store's last answer, besides its name. */
+const ACCOUNT_BYTES = 500;
+/** A node that closes sends this many payments at once, for this long at most. */
+const CLOSE_BATCH = 400;
+const CLOSE_US = 1_000_000;
+
+export interface CreditOptions extends StoreContext {
+  readonly store: GuardedStore;
+  readonly maxBytes: number;
+}
+
+export class CreditAccounts {
+  readonly #options: CreditOptions;
+  readonly #accounts = new Map<string, CreditAccount>();
+  #sweep = this.#accounts.entries();
+  #bytes = 0;
+  /** By `syncInterval`: the accounts that pay at its end. */
+  readonly #due = new Map<number, { accounts: Set<CreditAccount>; cancel: () => void }>();
+
+  constructor(options: CreditOptions) {
+    this.#options = options;
+  }
+
+  find(part: Part): CreditAccount | undefined {
+    return this.#accounts.size === 0 ? undefined : this.#accounts.get(nameOfPart(part));
+  }
+
+  /** Finds or adds an account. Returns undefined if memory is full: to evict another one would forgive its debt. */
+  open(part: Part): CreditAccount | undefined {
+    const known = this.find(part);
+    if (known !== undefined || this.#isFull) return known;
+    const name = ownCopy(nameOfPart(part));
+    const account = new CreditAccount(part.policy, name.slice(-part.key.length));
+    this.#accounts.set(name, account);
+    this.#bytes += bytesOf(name);
+    return account;
+  }
+
+  get #isFull(): boolean {
+    return this.#bytes >= this.#options.maxBytes;
+  }
+
+  /** Drops settled accounts, faster than a request for so many `keys` can add new ones. */
+  sweep(keys: number, now: number): void {
+    for (let count = 0; count < 2 * keys; count += 1) {
+      const [name, account] = this.#sweep.next().value ?? [];
+      if (account === undefined) this.#sweep = this.#accounts.entries();
+      else if (account.isSettled(now) && (this.#isFull || !account.hasNumbers(now)))
+        this.delete(name!);
+    }
+  }
+
+  /** Drops an account with its debt. */
+  delete(name: string): void {
+    const account = this.#accounts.get(name);
+    if (account === undefined) return;
+    for (const { accounts } of this.#due.values()) accounts.delete(account);
+    this.#accounts.delete(name);
+    this.#bytes -= bytesOf(name);
+  }
+
+  /** Pays within the `syncInterval`, or after the account's backoff. All payments of an interval share a call. */
+  payLater(account: CreditAccount): void {
+    const { syncIntervalMs } = account.policy;
+    if (this.#due.get(syncIntervalMs)?.accounts.add(account)) return;
+    const { timer, clock } = this.#options;
+    const accounts = new Set([account]);
+    const payDue = () => {
+      this.#due.delete(syncIntervalMs);
+      const now = clock.steady();
+      for (const due of accounts)
+        if (due.isBackingOff(now)) this.payLater(due);
+        else void this.#pay(due, now);
+    };
+    this.#due.set(syncIntervalMs, {
+      accounts,
+      cancel: timer.after(syncIntervalMs, payDue, BACKGROUND),
+    });
+  }
+
+  /** Sends the debt of a key, so that it reaches the store before the next call for that key. */
+  payNow(part: Part): void {
+    const account = this.find(part);
+    if (account === undefined) return;
+    const now = this.#options.clock.steady();
+    if (!account.isBackingOff(now)) void this.#pay(account, now);
+  }
+
+  async #pay(account: CreditAccount, now: number): Promise<void> {
+    const { store, clock } = this.#options;
+    const { policy, key } = account;
+    this.#due.get(policy.syncIntervalMs)?.accounts.delete(account);
+    const cost = store.isDown(policy, key) ? 0 : account.beginPayment(now);
+    if (cost === 0) return;
+    const payment = { policy, key, cost };
+    let answer: Decision | undefined;
+    try {
+      answer = await store.pay(payment);
+    } catch {
+      // The circuit breaker reports the failure.
+    }
+    account.endPayment(payment, answer, clock.steady());
+  }
+
+  /** Pays all debts. */
+  async close(): Promise<void> {
+    const { clock } = this.#options;
+    for (const { cancel } of this.#due.values()) cancel();
+    const accounts = [...this.#accounts.values()];
+    const deadline = clock.steady() + CLOSE_US;
+    while (accounts.length > 0 && clock.steady() < deadline) {
+      const batch = accounts.splice(-CLOSE_BATCH);
+      await Promise.all(batch.map((account) => this.#pay(account, clock.steady())));
+    }
+  }
+}
+
+function bytesOf(name: string): number {
+  return ACCOUNT_BYTES + 2 * name.length;
+}

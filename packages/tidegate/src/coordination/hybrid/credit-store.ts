@@ -1,0 +1,237 @@
+// The coordination "hybrid" with `maxOvershoot`: this node allows requests on credit, and pays the store afterwards.
+
+import type { Decision } from "../../decisions/decision.ts";
+import { invalid, show } from "../../options/problem.ts";
+import { takesCredit } from "../../policy/coordination-rules.ts";
+import type { Policy } from "../../policy/policy.ts";
+import { type Eventual, onceThere } from "../../ports/eventual.ts";
+import { isPlainTake, nameOfKey, nameOfPart, partsOf, withoutUnit } from "../../ports/parts.ts";
+import {
+  type Command,
+  type Outcome,
+  type Part,
+  type PolicyStore,
+  SPLIT_AGAIN,
+  type TakeCommand,
+} from "../../ports/store.ts";
+import type { InternalTelemetry } from "../../ports/telemetry.ts";
+import { uncountedOutcome } from "../central/failure-answers.ts";
+import { type CreditAccount, creditOf } from "./credit-account.ts";
+import { CreditAccounts, type CreditOptions } from "./credit-accounts.ts";
+import { areLeasable } from "./lease-lists.ts";
+import type { LeasingStore } from "./leasing-store.ts";
+
+/** A part that memory can decide: its account has room, unless there is a denial. */
+interface Covered {
+  readonly part: Part;
+  readonly account: CreditAccount;
+  readonly denial: Decision | undefined;
+}
+
+/**
+ * Each key has a credit on each node: the node's share of the overshoot. Time forgives a debt at the same share of the
+ * limit's rate, so quiet keys never reach the store. Other keys pay in the background, which frees their credit.
+ *
+ * For example, a bucket of 100 is refilled at 10/s, `maxOvershoot` is 0.25, and there are five nodes. The credit is 5
+ * units, and one is forgiven every 2 s. Node A allows four quick requests from memory. Within 100 ms it sends the store
+ * one check with a cost of 4. If the store allows that, the credit is free again. If not, A denies the key, and tries
+ * again while the key keeps sending. If the credit runs out before the answer, the store decides that request.
+ *
+ * Limits without credit go to the LeasingStore below.
+ */
+export class CreditStore implements PolicyStore {
+  readonly #options: CreditOptions;
+  readonly #leases: LeasingStore;
+  readonly #accounts: CreditAccounts;
+  /** The policies whose lack of credit was reported. */
+  readonly #warned = new Set<string>();
+
+  constructor(leases: LeasingStore, options: CreditOptions) {
+    this.#options = options;
+    this.#leases = leases;
+    this.#accounts = new CreditAccounts(options);
+  }
+
+  decide(policy: Policy, key: string, cost: number, consume: boolean): Eventual<Decision> {
+    if (policy.maxOvershoot === 0) return this.#leases.decide(policy, key, cost, consume);
+    const part = { policy, key, cost };
+    if (!consume || cost === 0)
+      return this.#peekDenial(part) ?? this.#leases.decide(policy, key, cost, consume);
+    const decision = this.decideNow(policy, key, cost);
+    if (decision !== undefined) return decision;
+    this.#accounts.payNow(part);
+    if (!this.#hasCredit(policy)) return this.#leases.decide(policy, key, cost, true);
+    const answer = this.#options.store.decide(policy, key, cost, true);
+    return onceThere(answer, (ofStore) => this.#withOwnWait(part, ofStore));
+  }
+
+  decideNow(policy: Policy, key: string, cost: number): Decision | undefined {
+    if (cost === 0 || !this.#hasCredit(policy)) return this.#leases.decideNow(policy, key, cost);
+    const [covered] = this.#cover([{ policy, key, cost }]);
+    return covered && this.#apply(covered);
+  }
+
+  #hasCredit(policy: Policy): boolean {
+    // An override or a request may bring other limits.
+    if (policy.maxOvershoot === 0 || !takesCredit(policy)) return false;
+    const { store, telemetry } = this.#options;
+    if (creditOf(policy, store.nodes) >= 1) return true;
+    if (!this.#warned.has(policy.name)) telemetry?.onWarning?.(noCredit(policy, store.nodes));
+    this.#warned.add(policy.name);
+    return false;
+  }
+
+  /** Returns the parts that memory can decide. It spends nothing. */
+  #cover(parts: readonly Part[]): Covered[] {
+    const { store, clock } = this.#options;
+    const now = clock.steady();
+    const isCertain = store.hasCountedNodes(now);
+    this.#accounts.sweep(parts.length, now);
+    const covered: Covered[] = [];
+    for (const part of parts) {
+      const account = this.#accounts.open(part);
+      if (account === undefined) continue;
+      account.update(part.policy, store.nodes, now);
+      const isDown = store.isDown(part.policy, part.key);
+      const denial = account.denial(part.cost, now, isDown);
+      if (denial !== undefined || (isCertain && !isDown && account.hasRoom(part.cost, now)))
+        covered.push({ part, account, denial });
+    }
+    return covered;
+  }
+
+  /** Spends the cost of a part, or records its denial. */
+  #apply({ part: { cost }, account, denial }: Covered): Decision {
+    if (denial !== undefined) account.deny(cost);
+    if (denial !== undefined || account.spend(cost)) this.#accounts.payLater(account);
+    return denial ?? account.allowed(cost, this.#options.clock.now());
+  }
+
+  #peekDenial(part: Part): Decision | undefined {
+    const { store, clock } = this.#options;
+    const account = this.#accounts.find(part);
+    if (account?.policy.identity !== part.policy.identity) return undefined;
+    return account.denial(part.cost, clock.steady(), store.isDown(part.policy, part.key));
+  }
+
+  /** If the store has denied the payment before a request, this node denies the key for longer than the store does. */
+  #withOwnWait(part: Part, decision: Decision): Decision {
+    const denial = decision.allowed ? undefined : this.#peekDenial(part);
+    return denial ? this.#apply({ part, account: this.#accounts.find(part)!, denial }) : decision;
+  }
+
+  takeNow(parts: readonly Part[]): Outcome | undefined {
+    const onCredit = parts.filter(({ policy }) => this.#hasCredit(policy));
+    if (onCredit.length === 0) return this.#leases.takeNow(parts);
+    if (!areLeasable(parts)) return undefined;
+    const covered = this.#cover(onCredit);
+    if (covered.some(isDenied) || covered.length === parts.length)
+      return this.#finish(parts, covered);
+    if (covered.length < onCredit.length) return undefined;
+    const leased = this.#leases.takeNow(parts.filter((part) => !onCredit.includes(part)));
+    return leased && this.#finish(parts, covered, leased);
+  }
+
+  /** Decides a list that memory could not. Its credit is set aside while its other parts wait for leases. */
+  async #takeLater(parts: readonly Part[]): Promise<Outcome> {
+    const onCredit = parts.filter(({ policy }) => this.#hasCredit(policy));
+    const others = parts.filter((part) => !onCredit.includes(part));
+    const covered = this.#cover(onCredit);
+    if (covered.length < onCredit.length || others.length === 0 || !areLeasable(others)) {
+      if (this.#options.store.split(parts).length > 1) throw SPLIT_AGAIN;
+      return this.#askStore({ kind: "take", parts });
+    }
+    for (const { account, part } of covered) account.held += part.cost;
+    try {
+      return this.#finish(parts, covered, await this.#leases.run({ kind: "take", parts: others }));
+    } finally {
+      for (const { account, part } of covered) account.held -= part.cost;
+    }
+  }
+
+  /** Spends the credit of a list, unless a part is denied. @param others the outcome of the parts without credit. */
+  #finish(parts: readonly Part[], covered: readonly Covered[], others?: Outcome): Outcome {
+    const isAllowed = !covered.some(isDenied) && others?.decision.allowed !== false;
+    const byPart = new Map(covered.map((entry) => [entry.part, entry]));
+    // In shadow mode, a key that lacks one unit spends none.
+    const denials = new Map<string, Decision>();
+    for (const { part, denial } of covered) if (denial) denials.set(nameOfKey(part), denial);
+    const ofOthers = others?.decisions.values();
+    const decisions = parts.map((part) => {
+      const entry = byPart.get(part);
+      if (entry === undefined) return ofOthers?.next().value;
+      if (entry.denial !== undefined) return this.#apply(entry);
+      return isAllowed ? (denials.get(nameOfKey(part)) ?? this.#apply(entry)) : undefined;
+    });
+    return uncountedOutcome(decisions, this.#options.clock.now());
+  }
+
+  async #askStore(take: TakeCommand): Promise<Outcome> {
+    for (const part of take.parts) this.#accounts.payNow(part);
+    const outcome = await this.#leases.askStore(take);
+    // The store decides the retry of such a take too, so its own wait holds.
+    if (take.record || take.permit) return outcome;
+    const decisions = outcome.decisions.map(
+      (decision, index) => decision && this.#withOwnWait(take.parts[index]!, decision),
+    );
+    return { ...outcome, decisions };
+  }
+
+  run(command: Command): Outcome | Promise<Outcome> {
+    const parts = partsOf(command);
+    if (parts.every(({ policy }) => policy.maxOvershoot === 0)) return this.#leases.run(command);
+    if (command.kind === "block") throw cannotBlock(command.part.policy);
+    if (command.kind === "take" && parts.some(({ policy }) => this.#hasCredit(policy)))
+      return isPlainTake(command)
+        ? (this.takeNow(parts) ?? this.#takeLater(parts))
+        : this.#askStore(command);
+    if (command.kind === "reset") this.#accounts.delete(nameOfPart(command.part));
+    // A refund must find the units that it gives back, and may end a denial.
+    for (const part of parts) this.#accounts.payNow(part);
+    return this.#leases.run(command).finally(() => {
+      for (const part of parts) this.#accounts.find(part)?.forgetAnswer();
+    });
+  }
+
+  use(policy: Policy): void {
+    this.#leases.use(policy);
+  }
+
+  split<P extends Part>(parts: readonly P[], isPlain?: boolean): readonly (readonly P[])[] {
+    return this.#leases.split(parts, isPlain);
+  }
+
+  ping(): void | Promise<void> {
+    return this.#leases.ping();
+  }
+
+  attach(telemetry: InternalTelemetry | undefined): void {
+    this.#leases.attach(telemetry);
+  }
+
+  async detach(telemetry: InternalTelemetry | undefined): Promise<void> {
+    await this.#accounts.close();
+    await this.#leases.detach(telemetry);
+  }
+}
+
+function isDenied({ denial }: Covered): boolean {
+  return denial?.allowed === false;
+}
+
+function cannotBlock({ name }: Policy): Error {
+  const wrong = "has a maxOvershoot, so other nodes would allow a blocked key on credit";
+  const remedy = "block the key with an override, or leave maxOvershoot out";
+  return invalid(
+    { path: ["policy"], wrong, got: show(withoutUnit(name)), remedy },
+    "INVALID_REQUEST",
+  );
+}
+
+function noCredit({ name, maxOvershoot, maxCost }: Policy, nodes: number) {
+  const message =
+    `The maxOvershoot of policy ${withoutUnit(name)} has no effect on its limit of ${maxCost}: a node's credit is ` +
+    `maxOvershoot × limit ÷ nodes, and ${maxOvershoot} × ${maxCost} ÷ ${nodes} is less than one unit. Raise ` +
+    "maxOvershoot or the limit until that is about five, or leave maxOvershoot out.";
+  return { code: "TIDEGATE_NO_CREDIT", message };
+}

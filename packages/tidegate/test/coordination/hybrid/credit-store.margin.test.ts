@@ -1,0 +1,67 @@
+// A late payment can deny a caller who is close to the limit, and nobody else.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { createLimiter, fixedWindow, type Limit, slidingWindow, tokenBucket } from "tidegate";
+import { fc } from "tidegate-test-support/fast-check";
+import { sized } from "tidegate-test-support/size";
+import { createHybridNodes } from "./hybrid-nodes.ts";
+
+const KEY = { policy: "api", key: "k" };
+const bursts = fc.array(
+  fc.record({
+    node: fc.nat(4),
+    cost: fc.constantFrom(1, 1, 2, 5, 9),
+    times: fc.constantFrom(1, 3, 5, 100),
+    pauseMs: fc.constantFrom(0, 0, 0, 50, 150, 1_000, 3_000),
+  }),
+  { minLength: 30, maxLength: 40 },
+);
+type Bursts = typeof bursts extends fc.Arbitrary<infer Value> ? Value : never;
+
+/** Sends only the requests after which an exact limiter has `margin` units left. Returns the number of denials. */
+async function denials(limit: Limit, steps: Bursts, margin: number): Promise<number> {
+  const nodes = createHybridNodes([limit], { maxOvershoot: 0.25 }, { count: 5 });
+  const exact = createLimiter<string>({
+    clock: nodes.clock,
+    policies: { api: { limits: [limit] } },
+  });
+  await nodes.timer.advanceMs(9_000);
+  let denied = 0;
+  for (const { node, cost, times, pauseMs } of steps) {
+    for (let sent = 0; sent < times; sent += 1) {
+      if (exact.checkNow({ ...KEY, cost: 0 })!.remaining - cost < margin) break;
+      exact.checkNow({ ...KEY, cost });
+      if (!(await nodes.limiters[node]!.check({ ...KEY, cost })).allowed) denied += 1;
+    }
+    await nodes.timer.advanceMs(pauseMs);
+  }
+  await nodes.close();
+  return denied;
+}
+
+const FIXED = fixedWindow({ limit: 100, window: "10s" });
+
+for (const limit of [
+  tokenBucket({ capacity: 100, refill: "10/s" }),
+  FIXED,
+  slidingWindow({ limit: 100, window: "10s" }),
+]) {
+  test(`a caller who leaves maxOvershoot of the limit unused is never denied: ${limit.algorithm}`, () =>
+    fc.assert(
+      fc.asyncProperty(bursts, async (steps) => (await denials(limit, steps, 25)) === 0),
+      { numRuns: sized(50) },
+    ));
+}
+
+test("debts that are paid in the next window deny only a caller who is closer than that", async () => {
+  const onAllNodes = (cost: number, pauseMs: number) =>
+    [0, 1, 2, 3, 4].map((node) => ({ node, cost, times: 1, pauseMs }));
+  const steps = [
+    ...onAllNodes(5, 210),
+    ...onAllNodes(1, 0),
+    { node: 0, cost: 1, times: 100, pauseMs: 0 },
+  ] as Bursts;
+  assert.equal(await denials(FIXED, steps, 25), 0);
+  assert.ok((await denials(FIXED, steps, 15)) > 0);
+});

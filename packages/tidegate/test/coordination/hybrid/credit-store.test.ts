@@ -1,0 +1,260 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import {
+  calendarWindow,
+  fixedWindow,
+  type PolicyOptions,
+  slidingLog,
+  slidingWindow,
+  tokenBucket,
+} from "tidegate";
+import { createHybridNodes, type HybridNodes, type HybridNodesOptions } from "./hybrid-nodes.ts";
+
+const limits = [tokenBucket({ capacity: 100, refill: "100/h" })];
+const KEY = { policy: "api", key: "k" };
+
+/** Two nodes. Each gives a credit of 10 units, and forgives one in six minutes. */
+async function createNodes(
+  settings: Partial<PolicyOptions> = {},
+  options: HybridNodesOptions = {},
+): Promise<HybridNodes> {
+  const nodes = createHybridNodes(
+    settings.limits ?? limits,
+    { maxOvershoot: 0.2, ...settings },
+    { count: 2, ...options },
+  );
+  assert.equal(nodes.limiter.checkNow(KEY), undefined, "the number of nodes is not certain yet");
+  await nodes.timer.advanceMs(3_500);
+  return nodes;
+}
+
+/** Uses up the limit, and leaves the first node with a debt that the store denies. */
+async function exhaust(nodes: HybridNodes): Promise<void> {
+  await nodes.check("k", 100);
+  await nodes.allowed(7);
+  await nodes.timer.advanceMs(100);
+}
+
+for (const asList of [false, true]) {
+  const kind = asList ? "a list" : "a check";
+
+  test(`a node pays in the background, before the credit runs out: ${kind}`, async () => {
+    const nodes = await createNodes({}, { asList });
+    await nodes.allowed(6);
+    await nodes.timer.advanceMs(100);
+    assert.deepEqual([(await nodes.check("k")).remaining, await nodes.left()], [93, 100]);
+    await nodes.timer.advanceMs(100);
+    const { remaining, source } = await nodes.check("k", 10);
+    assert.deepEqual([remaining, source, await nodes.left()], [83, "lease", 93]);
+    assert.deepEqual([(await nodes.check("k")).source, await nodes.left()], ["store", 82]);
+    assert.equal(nodes.asked, 0, "a key with credit gets no lease");
+    await nodes.close();
+  });
+
+  test(`while the store denies the payment, the node denies the key: ${kind}`, async () => {
+    const nodes = await createNodes({}, { asList });
+    await exhaust(nodes);
+    nodes.store.calls.length = 0;
+    assert.deepEqual([await nodes.allowed(50), nodes.store.calls], [0, []]);
+    const { retryAfterMs } = await nodes.check("k");
+    assert.equal(retryAfterMs, 7 * 36_000 - 100);
+    await nodes.timer.advanceMs(500);
+    assert.equal((await nodes.limiter.peek(KEY)).retryAfterMs, retryAfterMs - 500);
+    assert.equal(await nodes.allowed(20, "k", 1), 10, "the credit of the other node");
+    await nodes.close();
+  });
+
+  test(`in shadow mode, a denial is only reported, and takes nothing: ${kind}`, async () => {
+    const nodes = await createNodes({ shadow: true }, { asList });
+    await exhaust(nodes);
+    const { allowed, shadow, retryAfterMs, source } = await nodes.check("k", 2);
+    assert.deepEqual([allowed, shadow, retryAfterMs, source], [true, true, 0, "lease"]);
+    await nodes.limiters[1]!.reset(KEY);
+    await nodes.close();
+    assert.equal(await nodes.left(), 93);
+  });
+
+  for (const limit of [
+    tokenBucket({ capacity: 100, refill: "10/s" }),
+    fixedWindow({ limit: 100, window: "10s" }),
+    slidingWindow({ limit: 100, window: "10s" }),
+  ]) {
+    test(`a caller who waits as told is allowed, although all nodes have debts: ${limit.algorithm}, ${kind}`, async () => {
+      const nodes = await createNodes(
+        { limits: [limit], maxOvershoot: 0.25 },
+        { asList, count: 5 },
+      );
+      for (const cost of [1, 3, 1, 5]) {
+        for (const node of [4, 3, 2, 1]) await nodes.allowed(40, "k", node);
+        let decision = await nodes.check("k", cost);
+        while (decision.allowed) decision = await nodes.check("k", cost);
+        assert.ok(decision.retryAfterMs! <= decision.resetAfterMs);
+        await nodes.timer.advanceMs(decision.retryAfterMs!);
+        assert.ok((await nodes.check("k", cost)).allowed, `a cost of ${cost}`);
+      }
+      await nodes.close();
+    });
+  }
+}
+
+for (const cluster of [false, true]) {
+  test(`a list with an exact policy takes all or nothing${cluster ? ", in a Cluster" : ""}`, async () => {
+    const nodes = await createNodes({}, { cluster });
+    nodes.limiter.setPolicy("exact", { limits: [fixedWindow({ limit: 25, window: "1d" })] });
+    const list = [KEY, { policy: "exact", key: "all" }];
+    let allowed = 0;
+    for (let round = 0; round < 4; round += 1) {
+      const burst = Promise.all(Array.from({ length: 15 }, () => nodes.limiter.check(list)));
+      await nodes.timer.advanceMs(1_000);
+      allowed += (await burst).filter((decision) => decision.allowed).length;
+    }
+    await nodes.close();
+    assert.deepEqual([allowed, await nodes.left()], [25, 75]);
+  });
+}
+
+test("lists that wait for a lease cannot spend the same credit", async () => {
+  const nodes = await createNodes();
+  nodes.limiter.setPolicy("exact", { limits });
+  await nodes.check("k", 100);
+  const list = [KEY, { policy: "exact", key: "all" }];
+  const burst = Promise.all(Array.from({ length: 30 }, () => nodes.limiter.check(list)));
+  await nodes.timer.advanceMs(20);
+  assert.equal((await burst).filter(({ allowed }) => allowed).length, 10);
+  await nodes.close();
+});
+
+test("close() pays all debts", async () => {
+  const nodes = await createNodes();
+  for (let key = 0; key < 1_000; key += 1)
+    nodes.limiter.checkNow({ ...KEY, key: `${key}`, cost: 2 });
+  await nodes.close();
+  assert.deepEqual([await nodes.left("0"), await nodes.left("999")], [98, 98]);
+});
+
+test("a payment without an answer is not sent again, and frees no credit", async () => {
+  const nodes = await createNodes();
+  await nodes.allowed(8);
+  nodes.store.set("hung");
+  await nodes.timer.advanceMs(200);
+  nodes.store.set("up");
+  nodes.store.thaw();
+  assert.equal(nodes.limiter.checkNow({ ...KEY, cost: 3 }), undefined);
+  await nodes.close();
+  assert.equal(await nodes.left(), 92);
+});
+
+test("in an outage onStoreFailure decides, a denied key stays denied, and debts wait", async () => {
+  const nodes = await createNodes();
+  await exhaust(nodes);
+  await nodes.allowed(3, "quiet");
+  nodes.store.set("down");
+  await nodes.timer.advanceMs(2_000);
+  await nodes.allowed(6, "other");
+  assert.deepEqual([(await nodes.check("quiet")).source, await nodes.allowed(5)], ["fail-open", 0]);
+  nodes.store.set("up");
+  await nodes.timer.advanceMs(10_000);
+  assert.equal((await nodes.check("quiet")).source, "lease");
+  await nodes.close();
+  assert.equal(await nodes.left("quiet"), 96);
+});
+
+test("a reset, a refund or a higher limit ends a denial", async () => {
+  const higher = [tokenBucket({ capacity: 200, refill: "200/h" })];
+  const changes: ((nodes: HybridNodes) => unknown)[] = [
+    ({ limiter }) => limiter.reset(KEY),
+    ({ limiters, timer }) => limiters[1]!.reset(KEY).then(() => timer.advanceMs(2_000)),
+    ({ limiter }) => limiter.refund({ ...KEY, cost: 50 }),
+    ({ limiter }) => limiter.setOverride("api", "k", { limits: higher }),
+  ];
+  for (const change of changes) {
+    const nodes = await createNodes();
+    await exhaust(nodes);
+    await change(nodes);
+    assert.equal(await nodes.allowed(20), 20, String(change));
+    await nodes.close();
+  }
+});
+
+test("neither a reload nor another plan frees the credit", async () => {
+  const nodes = await createNodes();
+  await exhaust(nodes);
+  nodes.limiter.setPolicy("api", { limits, plans: { a: limits, b: limits }, maxOvershoot: 0.2 });
+  let allowed = 0;
+  for (const plan of "abababababababab")
+    allowed += Number((await nodes.limiter.check({ ...KEY, plan })).allowed);
+  assert.equal(allowed, 3);
+  await nodes.close();
+});
+
+test("block() is rejected, and names the override that holds", async () => {
+  const nodes = await createNodes();
+  const error = { code: "INVALID_REQUEST", message: /has a maxOvershoot.*with an override/ };
+  await assert.rejects(nodes.limiter.block(KEY, "1h"), error);
+  nodes.limiter.setOverride("api", "k", { blocked: true });
+  assert.equal(await nodes.allowed(1), 0);
+  await nodes.close();
+});
+
+test("a refund finds the debt, and an override with a quota is exact", async () => {
+  const nodes = await createNodes();
+  await nodes.allowed(5);
+  assert.equal((await nodes.limiter.refund({ ...KEY, cost: 2 })).remaining, 97);
+  for (const limiter of nodes.limiters)
+    limiter.setOverride("api", "w", { limits: [calendarWindow({ limit: 50, per: "day" })] });
+  assert.deepEqual([await nodes.allowed(60, "w"), await nodes.allowed(5, "w", 1)], [50, 0]);
+  await nodes.close();
+});
+
+test("if memory is full, new keys go to the store, and no debt is forgotten", async () => {
+  const nodes = await createNodes({}, { maxBytes: 100_000 });
+  const checkNow = (key: string) => nodes.limiter.checkNow({ ...KEY, key });
+  await nodes.allowed(10);
+  for (let index = 0; index < 1_000; index += 1) checkNow(`${index}`);
+  assert.deepEqual([checkNow("new"), checkNow("k")], [undefined, undefined]);
+  await nodes.timer.advanceMs(361_000);
+  assert.equal(checkNow("new")?.allowed, true);
+  await nodes.close();
+});
+
+test("a credit below one unit is reported once, and the limit is exact", async () => {
+  const warnings: string[] = [];
+  const telemetry = {
+    onWarning: ({ message }: { message: string }) => void warnings.push(message),
+  };
+  const nodes = await createNodes({ maxOvershoot: 0.01 }, { telemetry });
+  assert.equal(await nodes.allowed(120), 100);
+  assert.equal(warnings.length, 1);
+  assert.match(warnings[0]!, /policy api has no effect.* 0.01 × 100 ÷ 2 is less than one unit/);
+  await nodes.close();
+});
+
+test("quotas, thresholds and usage are rejected with maxOvershoot", async () => {
+  const nodes = await createNodes();
+  const month = [calendarWindow({ limit: 10, per: "month" })];
+  const wrong: PolicyOptions[] = [
+    { limits: month },
+    { limits, plans: { month } },
+    {
+      limits,
+      plans: { log: [slidingLog({ name: "log", limit: 9, window: "1h" })] },
+      thresholds: { log: [0.5] },
+    },
+  ];
+  for (const policy of wrong)
+    assert.throws(
+      () => nodes.limiter.setPolicy("api", { ...policy, maxOvershoot: 0.1 }),
+      /maxOvershoot must be left out with/,
+    );
+  await assert.rejects(nodes.limiter.usage(KEY), /policy must be a policy without maxOvershoot/);
+  await nodes.close();
+});
+
+test("a decision on credit has the reset and the nearLimit of the limit that it names", async () => {
+  const second = tokenBucket({ capacity: 20, refill: "20/s" });
+  const nodes = createHybridNodes([...limits, second], { maxOvershoot: 0.5, nearLimit: 0.5 });
+  await nodes.timer.advanceMs(3_500);
+  const { limit, remaining, resetAfterMs, nearLimit } = await nodes.check("k", 10);
+  assert.deepEqual([limit, remaining, resetAfterMs, nearLimit], [20, 10, 500, true]);
+  await nodes.close();
+});
