@@ -7,7 +7,7 @@ import { bordersOf, boundWhileCut, type Scenario, USERS } from "./scenario.ts";
 export interface Answers {
   /** Microseconds after the start. */
   readonly askedUs: Uint32Array;
-  readonly keys: Uint16Array;
+  readonly keys: Uint32Array;
   /** 1 if allowed. */
   readonly allowed: Uint8Array;
 }

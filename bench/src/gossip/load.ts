@@ -18,7 +18,7 @@ const NONE = 2;
 class Target {
   readonly askedUs: Uint32Array;
   readonly outcomes: Uint8Array;
-  readonly keys: Uint16Array;
+  readonly keys: Uint32Array;
   readonly #dueUs: Uint32Array;
   readonly #host: string;
   readonly #port: number;

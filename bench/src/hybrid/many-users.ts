@@ -72,7 +72,7 @@ export const manyUsersBenchmark: Benchmark = {
     yield {
       title: "A million users",
       how:
-        `${count(TRAFFIC.perSecond)} requests/s for ${times.measuredMs / 1_000} s on the real clock, after a warm-up. ` +
+        `${count(TRAFFIC.perSecond)} requests/s for ${times.measuredMs / 1_000} s of real time, after a warm-up. ` +
         `The k-th user sends 1/k as much as the first. ${NODES} limiters in one process have a connection each. The ` +
         "limit is a bucket of 100 at 10/s, or 100 in a window of 10 s. The ideal is one limiter in memory that gets " +
         "the same requests. Heavy users are those that it denies at least once.",

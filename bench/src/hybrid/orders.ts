@@ -35,7 +35,7 @@ export const SOURCES: readonly Decision["source"][] = [
 export interface NodeReport {
   /** Time and key of each request, in microseconds after the start. */
   readonly askedUs: Uint32Array;
-  readonly keys: Uint16Array;
+  readonly keys: Uint32Array;
   /** For each decision, twice the index of its source, plus one if allowed. */
   readonly outcomes: Uint8Array;
   /** Counts of a Histogram: time from request to decision. */

@@ -13,7 +13,7 @@ export interface Asked {
   /** Microseconds after an instant that all nodes share. */
   readonly askedUs: Uint32Array;
   /** Indexes of the keys. */
-  readonly keys: Uint16Array;
+  readonly keys: Uint32Array;
 }
 
 /** Tolerance for rounding errors in a sum that should be a whole unit. */

@@ -66,7 +66,7 @@ for (const cost of [1, 2]) {
     [SLIDING, 20, (1 + 2 * OVERSHOOT) * 100],
     [FIXED, 50, (1 + OVERSHOOT) * 400 + OVERSHOOT * 100],
   ] as const) {
-    test(`a caller gets nearly the bound, and no more: ${limit.algorithm}, ${untilS - 10} s, cost ${cost}`, async () => {
+    test(`a caller gets close to the bound: ${limit.algorithm}, ${untilS - 10} s, cost ${cost}`, async () => {
       const { allowedUnits } = await run(limit, aim(untilS - 0.01, cost));
       assert.ok(
         allowedUnits > 0.85 * bound && allowedUnits <= bound,

@@ -20,7 +20,7 @@ function answersOf(seconds: number, allows: (index: number) => boolean): Answers
   const count = 100 * seconds;
   return {
     askedUs: Uint32Array.from({ length: count }, (_, index) => 10_000 * index),
-    keys: new Uint16Array(count),
+    keys: new Uint32Array(count),
     allowed: Uint8Array.from({ length: count }, (_, index) => (allows(index) ? 1 : 0)),
   };
 }

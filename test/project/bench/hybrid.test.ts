@@ -22,7 +22,7 @@ test("the ideal limiter decides all nodes' requests in order of time, each key s
   const workload = { ...WORKLOAD, keys: 2, capacity: 2, refillPerSecond: 1 };
   const asked = (...requests: readonly (readonly [atMs: number, key: number])[]) => ({
     askedUs: Uint32Array.from(requests, ([atMs]) => 1_000 * atMs),
-    keys: Uint16Array.from(requests, ([, key]) => key),
+    keys: Uint32Array.from(requests, ([, key]) => key),
   });
   const rows = [
     { nodes: [], allowed: [0, 0] },

@@ -172,16 +172,23 @@ export class LeasingStore implements PolicyStore {
   /** Decides a cost that exceeds the held units. Undefined if only the store can. */
   #decideBeyond(lease: Lease, cost: number, now: number, demand: number): Decision | undefined {
     if (isNever(lease.policy, cost)) return undefined;
-    const { policy, key } = lease;
-    const isRare = this.#keeper.isRare(lease, now);
-    const decision =
-      lease.deny(cost, now) ?? (isRare ? this.#store.decideNow(policy, key, cost) : undefined);
+    const decision = lease.deny(cost, now) ?? this.#cachedDenial(lease, cost, now);
     if (decision === undefined) return undefined;
     // Its leases would have a unit or two. Cached denials cost the store less.
-    if (isSlow(policy)) lease.demand.forgetPeak();
+    if (isSlow(lease.policy) && !decision.onlyHeld) lease.demand.forgetPeak();
     lease.demand.add(demand, now);
     if (!this.#keeper.isRare(lease, now)) this.#keeper.renew(lease, now);
     return decision;
+  }
+
+  #cachedDenial(lease: Lease, cost: number, now: number): Decision | undefined {
+    const { policy, key } = lease;
+    if (!this.#keeper.isRare(lease, now) || this.#store.isDown(policy, key)) return undefined;
+    const denial = this.#store.decideNow(policy, key, cost);
+    if (!denial?.onlyHeld) return denial;
+    // Other nodes hold the units. A lease gets them as soon as they are back, while a cached denial would last.
+    lease.demand.peak = Number.POSITIVE_INFINITY;
+    return undefined;
   }
 
   /** Requests units for a check, or lets the store decide it if a lease cannot. */

@@ -79,7 +79,7 @@ for (const asList of [false, true]) {
     fixedWindow({ limit: 100, window: "10s" }),
     slidingWindow({ limit: 100, window: "10s" }),
   ]) {
-    test(`a caller who waits as told is allowed, although all nodes have debts: ${limit.algorithm}, ${kind}`, async () => {
+    test(`a caller who waits as told is allowed, despite other debts: ${limit.algorithm}, ${kind}`, async () => {
       const nodes = await createNodes(
         { limits: [limit], maxOvershoot: 0.25 },
         { asList, count: 5 },
