@@ -19,6 +19,8 @@ interface Load {
   readonly seconds?: number;
   /** The first node's part of the requests. If left out, all have the same. */
   readonly firstPart?: number;
+  /** Whether leases would not pay. The key then needs the plain checks of `central`. */
+  readonly isUnleased?: boolean;
   readonly costs?: readonly number[];
 }
 
@@ -32,7 +34,7 @@ const ABOVE: readonly Load[] = [
   { name: "two nodes", nodes: 2, capacity: 100, refill: "100/s", rate: 1_000, latencyMs: 2 },
   { name: "50 nodes", nodes: 50, ...HOT },
   { name: "50 nodes, small", nodes: 50, capacity: 100, refill: "100/s", rate: 3_000, seconds: 110 },
-  { name: "small bucket", capacity: 20, refill: "10/s", rate: 100, seconds: 60 },
+  { name: "small bucket", capacity: 20, refill: "10/s", rate: 100, seconds: 60, isUnleased: true },
   { name: "slow", capacity: 5, refill: "5/m", rate: 5, seconds: 3_600 },
   { name: "20 users", keys: 20, capacity: 100, refill: "100/s", rate: 15_000 },
   { name: "one node has 90 %", ...HOT, firstPart: 0.9 },
@@ -61,7 +63,10 @@ const BELOW: readonly Load[] = [
 /** A simulation has no more streams of requests. */
 const MAX_STREAMS = 16;
 
-async function run(load: Load): Promise<ConfigurationReport> {
+async function run(
+  load: Load,
+  coordination: "hybrid" | "central" = "hybrid",
+): Promise<ConfigurationReport> {
   const { nodes = 5, keys = 1, latencyMs = 0.5, seconds = 20, costs = [1] } = load;
   const { firstPart = 1 / nodes } = load;
   const stream = { keys: { count: keys, distribution: "zipf" } } as const;
@@ -79,7 +84,7 @@ async function run(load: Load): Promise<ConfigurationReport> {
     nodes: { count: nodes },
     network: { latencyMs: latencyMs / 4, jitterMs: latencyMs / 8 },
     traffic: traffic.length > MAX_STREAMS ? [{ ...stream, rate: load.rate }] : traffic,
-    configurations: { hybrid: { limits, coordination: "hybrid" } },
+    configurations: { [coordination]: { limits, coordination } },
   });
   const [report] = configurations as [ConfigurationReport];
   for (const { check, held, detail } of report.verdicts) assert.ok(held, `${check}: ${detail}`);
@@ -127,6 +132,10 @@ for (const load of ABOVE) {
     if (load.firstPart === undefined) assert.ok(index >= 0.95, `Jain's index is ${index}`);
     // A node with few requests finds units by chance, half as many as a node that asks all the time.
     else assert.ok(least >= 0.5, `one node got ${least} of its part`);
+    if (load.isUnleased) {
+      const ofCentral = report.keyUpdates / (await run(load, "central")).keyUpdates;
+      return assert.ok(ofCentral <= 1.02, `${ofCentral} times the updates of central`);
+    }
     // After a grant that fell short a node asks again after 100 ms at the earliest.
     const { nodes = 5, keys = 1, seconds = 20 } = load;
     const perSecond = report.keyUpdates / nodes / keys / seconds;

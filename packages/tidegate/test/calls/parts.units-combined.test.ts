@@ -80,7 +80,7 @@ test("hybrid: a peek under a smaller plan does not add a lease of a larger one",
     { clock, store: wrapStore(createSharedStore(clock)) },
   );
   const decision = Promise.all(
-    [1, 1, 18].map((cost) => limiter.check({ ...ann, plan: "large", cost })),
+    Array.from({ length: 20 }, () => limiter.check({ ...ann, plan: "large" })),
   );
   await timer.advanceMs(20);
   await decision;

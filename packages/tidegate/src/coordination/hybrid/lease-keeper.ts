@@ -31,10 +31,11 @@ const RARE_IF_SLOW = 12;
 /** A limit is slow if it regains fewer units in a `syncInterval`. */
 const SLOW_UNITS = 5;
 
-export function isSlow({ limits, syncIntervalMs }: Policy): boolean {
-  return limits.every(
-    ({ limit, windowUs }) => limit * 1_000 * syncIntervalMs < SLOW_UNITS * windowUs,
-  );
+/** A fixed or calendar window is never slow: it regains all its units at once. */
+export function isSlow({ limits, limitNames, syncIntervalMs }: Policy, limitName: string): boolean {
+  const limit = limits[limitNames.indexOf(limitName)];
+  if (limit?.algorithm !== "token-bucket" && limit?.algorithm !== "sliding-window") return false;
+  return limit.limit * 1_000 * syncIntervalMs < SLOW_UNITS * limit.windowUs;
 }
 
 export interface LeaseKeeperOptions extends Timing {
@@ -105,7 +106,9 @@ export class LeaseKeeper {
 
   /** Whether a key gets no spare units. They would hardly be used, and returning them takes a second call. */
   isRare(lease: Lease, now: number): boolean {
-    const { rareRequests = isSlow(lease.policy) ? RARE_IF_SLOW : RARE_REQUESTS } = this.#options;
+    const { policy } = lease;
+    const hasSlowLimit = policy.limitNames.some((name) => isSlow(policy, name));
+    const { rareRequests = hasSlowLimit ? RARE_IF_SLOW : RARE_REQUESTS } = this.#options;
     return (
       lease.demand.peak <= rareRequests &&
       !lease.isRequested &&

@@ -175,7 +175,7 @@ export class LeasingStore implements PolicyStore {
     const decision = lease.deny(cost, now) ?? this.#cachedDenial(lease, cost, now);
     if (decision === undefined) return undefined;
     // Its leases would have a unit or two. Cached denials cost the store less.
-    if (isSlow(lease.policy) && !decision.onlyHeld) lease.demand.forgetPeak();
+    if (isSlow(lease.policy, decision.limitName) && !decision.onlyHeld) lease.demand.forgetPeak();
     lease.demand.add(demand, now);
     if (!this.#keeper.isRare(lease, now)) this.#keeper.renew(lease, now);
     return decision;
