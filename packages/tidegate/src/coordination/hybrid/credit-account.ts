@@ -130,6 +130,8 @@ export class CreditAccount {
 
   /** Records that a check got the denial. */
   deny(cost: number): void {
+    // The denial may have ended while a list waited for its other parts.
+    if (this.#at >= this.#deniedUntil) return;
     this.#deniedUntil = Math.max(this.#retryAt(cost), this.#deniedUntil);
   }
 
@@ -179,7 +181,7 @@ export class CreditAccount {
     this.#answer = answer;
     this.#answeredAt = now;
     const promised = now < this.#deniedUntil ? this.#deniedUntil : Number.POSITIVE_INFINITY;
-    this.#deniedUntil = isPaid ? now : Math.min(promised, this.#retryAt(1));
+    this.#deniedUntil = isPaid ? Number.NEGATIVE_INFINITY : Math.min(promised, this.#retryAt(1));
   }
 
   /** Whether it allows the same as a new account. */

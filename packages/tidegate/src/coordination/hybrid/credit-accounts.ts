@@ -24,6 +24,7 @@ export class CreditAccounts {
   readonly #accounts = new Map<string, CreditAccount>();
   #sweep = this.#accounts.entries();
   #bytes = 0;
+  #isClosed = false;
   /** By `syncInterval`: the accounts that pay at its end. */
   readonly #due = new Map<number, { accounts: Set<CreditAccount>; cancel: () => void }>();
 
@@ -72,7 +73,7 @@ export class CreditAccounts {
   /** Pays within the `syncInterval`, or after the account's backoff. All payments of an interval share a call. */
   payLater(account: CreditAccount): void {
     const { syncIntervalMs } = account.policy;
-    if (this.#due.get(syncIntervalMs)?.accounts.add(account)) return;
+    if (this.#isClosed || this.#due.get(syncIntervalMs)?.accounts.add(account)) return;
     const { timer, clock } = this.#options;
     const accounts = new Set([account]);
     const payDue = () => {
@@ -115,6 +116,7 @@ export class CreditAccounts {
   /** Pays all debts. */
   async close(): Promise<void> {
     const { clock } = this.#options;
+    this.#isClosed = true;
     for (const { cancel } of this.#due.values()) cancel();
     const accounts = [...this.#accounts.values()];
     const deadline = clock.steady() + CLOSE_US;

@@ -71,13 +71,15 @@ export class CreditStore implements PolicyStore {
     return covered && this.#apply(covered);
   }
 
+  /** Also warns if the credit is less than a unit. */
   #hasCredit(policy: Policy): boolean {
     // An override or a request may bring other limits.
     if (policy.maxOvershoot === 0 || !takesCredit(policy)) return false;
     const { store, telemetry } = this.#options;
     if (creditOf(policy, store.nodes) >= 1) return true;
-    if (!this.#warned.has(policy.name)) telemetry?.onWarning?.(noCredit(policy, store.nodes));
-    this.#warned.add(policy.name);
+    const name = withoutUnit(policy.name);
+    if (!this.#warned.has(name)) telemetry?.onWarning?.(noCredit(policy, store.nodes));
+    this.#warned.add(name);
     return false;
   }
 
@@ -195,6 +197,7 @@ export class CreditStore implements PolicyStore {
 
   use(policy: Policy): void {
     this.#leases.use(policy);
+    this.#hasCredit(policy);
   }
 
   split<P extends Part>(parts: readonly P[], isPlain?: boolean): readonly (readonly P[])[] {
