@@ -87,6 +87,7 @@ export const manyUsersBenchmark: Benchmark = {
 type Answer = Pick<Decision, "allowed" | "source">;
 
 interface BenchNode {
+  checkNow(request: { policy: "api"; key: string }): Answer | undefined;
   check(request: { policy: "api"; key: string }): Promise<Answer>;
   close(): Promise<unknown>;
 }
@@ -104,6 +105,7 @@ async function openNode(contender: string, url: string): Promise<BenchNode> {
       allowed: Number(await client.evalsha(sha, 1, key)) <= WINDOW.limit,
       source: "store",
     }),
+    checkNow: () => undefined,
     close: () => client.quit(),
   };
 }
@@ -131,7 +133,10 @@ async function measure(
       const request = { policy: "api", key: `user:${user}` } as const;
       const isIdeal = ideal.checkNow(request)!.allowed;
       const sentMs = performance.now();
-      const answer = nodes[index % NODES]!.check(request);
+      const node = nodes[index % NODES]!;
+      const atOnce = node.checkNow(request);
+      const answer = atOnce ? Promise.resolve(atOnce) : node.check(request);
+      if (index >= first && atOnce) tally.inMemory += 1;
       if (index >= first) void answer.then((given) => tally.add({ user, isIdeal, sentMs }, given));
     }
     const cpuUs = (await cpuUsOf(redis.client)) - cpuBefore;
@@ -154,7 +159,7 @@ class Tally {
   readonly #heavy = new Set<number>();
   readonly #latency = new Histogram();
   #answers = 0;
-  #ofStore = 0;
+  inMemory = 0;
   #degraded = 0;
 
   add(
@@ -163,7 +168,6 @@ class Tally {
   ): void {
     this.#latency.add(performance.now() - sentMs);
     this.#answers += 1;
-    if (answer.source === "store") this.#ofStore += 1;
     if (!isCounted(answer)) this.#degraded += 1;
     if (answer.allowed) this.#allowed[user]! += 1;
     if (isIdeal) this.#ideal[user]! += 1;
@@ -177,7 +181,7 @@ class Tally {
       return sum(this.#allowed) / sum(this.#ideal);
     };
     return [
-      { title: IN_MEMORY, unit: "%", value: 100 * (1 - this.#ofStore / this.#answers) },
+      { title: IN_MEMORY, unit: "%", value: (100 * this.inMemory) / this.#answers },
       { title: "p50", unit: "µs", value: 1_000 * this.#latency.percentile(0.5) },
       { title: "p99", unit: "µs", value: 1_000 * this.#latency.percentile(0.99) },
       { title: "allowed ÷ ideal", unit: "of ideal", value: ofIdeal([...this.#ideal.keys()]) },

@@ -5,6 +5,7 @@ import { freshState } from "../../algorithms/key-state.ts";
 import { mapLimits } from "../../algorithms/state.ts";
 import { createDecision, type Decision } from "../../decisions/decision.ts";
 import type { Policy } from "../../policy/policy.ts";
+import type { Part } from "../../ports/store.ts";
 
 /** A payment is due when the debt exceeds this part of the credit. The rest lasts until the store has answered. */
 const DUE_SHARE = 0.6;
@@ -47,14 +48,21 @@ export class CreditAccount {
     this.key = key;
   }
 
-  /** Brings the account to the present, and to the limits of a request. */
-  update(policy: Policy, nodes: number, now: number): void {
-    if (policy.identity !== this.policy.identity) this.forgetAnswer();
+  /**
+   * Brings the account to the present, and to the limits of a request. Returns false while it has a debt under other
+   * limits: a faster plan must neither pay nor forgive that.
+   */
+  update(policy: Policy, nodes: number, now: number): boolean {
+    if (policy.identity !== this.policy.identity) {
+      if (!this.isSettled(now)) return false;
+      this.forgetAnswer();
+    }
     this.#forgive(now);
     this.policy = policy;
     this.#credit = creditOf(policy, nodes);
     const slowest = Math.min(...policy.limits.map(({ limit, windowUs }) => limit / windowUs));
     this.#forgivenPerUs = (policy.maxOvershoot * slowest) / nodes;
+    return true;
   }
 
   #forgive(now: number): void {
@@ -68,6 +76,24 @@ export class CreditAccount {
   forgetAnswer(): void {
     this.#answer = undefined;
     this.#deniedUntil = Number.NEGATIVE_INFINITY;
+  }
+
+  /** Whether the store has denied the last payment. */
+  get isOverdue(): boolean {
+    return this.#answer !== undefined && isDenial(this.#answer);
+  }
+
+  /** Whether a part would fit into the credit, once the debt is paid. */
+  couldCover({ policy, cost }: Part): boolean {
+    return policy.identity === this.policy.identity && cost <= this.#credit;
+  }
+
+  /** Keeps the numbers of a request that the store has allowed, for later estimates. */
+  observe(policy: Policy, decision: Decision, now: number): void {
+    if (decision.source !== "store" || isDenial(decision)) return;
+    if (this.isOverdue || policy.identity !== this.policy.identity) return;
+    this.#answer = { ...decision, key: this.key };
+    this.#answeredAt = now;
   }
 
   hasRoom(cost: number, now: number): boolean {
@@ -142,6 +168,8 @@ export class CreditAccount {
   #retryAt(cost: number): number {
     const storeAt = this.#answeredAt + 1_000 * (this.#answer!.retryAfterMs ?? 0);
     const nextAnswerAt = this.#nextPaymentAt + 2_000 * this.policy.syncIntervalMs;
+    // Held units may come back at any time, so their wait is only a hint.
+    if (this.#answer!.onlyHeld) return Math.min(nextAnswerAt, this.#resetAt);
     const roomAt = this.#at + (this.#used + cost - this.#credit) / this.#forgivenPerUs + 1;
     return Math.min(Math.max(storeAt, nextAnswerAt, roomAt), this.#resetAt);
   }
@@ -155,7 +183,7 @@ export class CreditAccount {
     return now < this.#deniedUntil && now < this.#nextPaymentAt;
   }
 
-  /** Returns the units to pay now; 0 if there is no debt. The debt may exceed a limit that was lowered. */
+  /** Returns the units to pay now; 0 if there is no debt. */
   beginPayment(now: number): number {
     this.#forgive(now);
     const units = Math.min(Math.ceil(this.#debt), this.policy.maxCost);
@@ -165,19 +193,14 @@ export class CreditAccount {
   }
 
   /** @param answer undefined if the store gave none. It may have taken the units, so they are not sent again. */
-  endPayment(
-    paid: { policy: Policy; cost: number },
-    answer: Decision | undefined,
-    now: number,
-  ): void {
-    this.#paying -= paid.cost;
+  endPayment(units: number, answer: Decision | undefined, now: number): void {
+    this.#paying -= units;
     if (answer === undefined) return;
-    const isPaid = answer.allowed && !answer.shadow;
+    const isPaid = !isDenial(answer);
     // Time may have forgiven a part meanwhile. The payment must not free later units in its place.
     const later = Math.min(this.#debt + this.#paying, this.#used);
-    if (isPaid) this.#used = Math.max(this.#used - paid.cost, later);
-    else this.#debt += paid.cost;
-    if (paid.policy.identity !== this.policy.identity) return;
+    if (isPaid) this.#used = Math.max(this.#used - units, later);
+    else this.#debt += units;
     this.#answer = answer;
     this.#answeredAt = now;
     const promised = now < this.#deniedUntil ? this.#deniedUntil : Number.POSITIVE_INFINITY;
@@ -194,4 +217,8 @@ export class CreditAccount {
   hasNumbers(now: number): boolean {
     return this.#answer !== undefined && now < this.#resetAt;
   }
+}
+
+function isDenial({ allowed, shadow }: Decision): boolean {
+  return !allowed || shadow;
 }

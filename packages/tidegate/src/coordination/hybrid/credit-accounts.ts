@@ -89,12 +89,16 @@ export class CreditAccounts {
     });
   }
 
-  /** Sends the debt of a key, so that it reaches the store before the next call for that key. */
-  payNow(part: Part): void {
+  /**
+   * Sends the debt of a key, so that it reaches the store before the next call for that key. A denied debt is sent
+   * again only to free credit for this part. Otherwise, it would take the units that the part has waited for.
+   */
+  payNow(part: Part, { wantsCredit = false } = {}): Promise<void> | undefined {
     const account = this.find(part);
-    if (account === undefined) return;
+    if (account === undefined) return undefined;
+    if (account.isOverdue && !(wantsCredit && account.couldCover(part))) return undefined;
     const now = this.#options.clock.steady();
-    if (!account.isBackingOff(now)) void this.#pay(account, now);
+    return account.isBackingOff(now) ? undefined : this.#pay(account, now);
   }
 
   async #pay(account: CreditAccount, now: number): Promise<void> {
@@ -103,14 +107,13 @@ export class CreditAccounts {
     this.#due.get(policy.syncIntervalMs)?.accounts.delete(account);
     const cost = store.isDown(policy, key) ? 0 : account.beginPayment(now);
     if (cost === 0) return;
-    const payment = { policy, key, cost };
     let answer: Decision | undefined;
     try {
-      answer = await store.pay(payment);
+      answer = await store.pay({ policy, key, cost });
     } catch {
       // The circuit breaker reports the failure.
     }
-    account.endPayment(payment, answer, clock.steady());
+    account.endPayment(cost, answer, clock.steady());
   }
 
   /** Pays all debts. */

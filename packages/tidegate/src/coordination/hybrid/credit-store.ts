@@ -4,7 +4,7 @@ import type { Decision } from "../../decisions/decision.ts";
 import { invalid, show } from "../../options/problem.ts";
 import { takesCredit } from "../../policy/coordination-rules.ts";
 import type { Policy } from "../../policy/policy.ts";
-import { type Eventual, onceThere } from "../../ports/eventual.ts";
+import type { Eventual } from "../../ports/eventual.ts";
 import { isPlainTake, nameOfKey, nameOfPart, partsOf, withoutUnit } from "../../ports/parts.ts";
 import {
   type Command,
@@ -57,12 +57,20 @@ export class CreditStore implements PolicyStore {
     const part = { policy, key, cost };
     if (!consume || cost === 0)
       return this.#peekDenial(part) ?? this.#leases.decide(policy, key, cost, consume);
-    const decision = this.decideNow(policy, key, cost);
-    if (decision !== undefined) return decision;
+    if (this.#hasCredit(policy))
+      return this.decideNow(policy, key, cost) ?? this.#decideLater(part);
     this.#accounts.payNow(part);
-    if (!this.#hasCredit(policy)) return this.#leases.decide(policy, key, cost, true);
-    const answer = this.#options.store.decide(policy, key, cost, true);
-    return onceThere(answer, (ofStore) => this.#withOwnWait(part, ofStore));
+    return this.#leases.decide(policy, key, cost, true);
+  }
+
+  /** Sends the debt and the request together. If the debt takes the store's last units, the request gets credit. */
+  async #decideLater(part: Part): Promise<Decision> {
+    const { policy, key, cost } = part;
+    const { store, clock } = this.#options;
+    const paid = this.#accounts.payNow(part, { wantsCredit: true });
+    const [decision] = await Promise.all([store.decide(policy, key, cost, true), paid]);
+    this.#accounts.find(part)?.observe(policy, decision, clock.steady());
+    return decision.allowed ? decision : (this.decideNow(policy, key, cost) ?? decision);
   }
 
   decideNow(policy: Policy, key: string, cost: number): Decision | undefined {
@@ -92,8 +100,7 @@ export class CreditStore implements PolicyStore {
     const covered: Covered[] = [];
     for (const part of parts) {
       const account = this.#accounts.open(part);
-      if (account === undefined) continue;
-      account.update(part.policy, store.nodes, now);
+      if (!account?.update(part.policy, store.nodes, now)) continue;
       const isDown = store.isDown(part.policy, part.key);
       const denial = account.denial(part.cost, now, isDown);
       if (denial !== undefined || (isCertain && !isDown && account.hasRoom(part.cost, now)))
@@ -116,12 +123,6 @@ export class CreditStore implements PolicyStore {
     return account.denial(part.cost, clock.steady(), store.isDown(part.policy, part.key));
   }
 
-  /** If the store has denied the payment before a request, this node denies the key for longer than the store does. */
-  #withOwnWait(part: Part, decision: Decision): Decision {
-    const denial = decision.allowed ? undefined : this.#peekDenial(part);
-    return denial ? this.#apply({ part, account: this.#accounts.find(part)!, denial }) : decision;
-  }
-
   takeNow(parts: readonly Part[]): Outcome | undefined {
     const onCredit = parts.filter(({ policy }) => this.#hasCredit(policy));
     if (onCredit.length === 0) return this.#leases.takeNow(parts);
@@ -141,7 +142,8 @@ export class CreditStore implements PolicyStore {
     const covered = this.#cover(onCredit);
     if (covered.length < onCredit.length || others.length === 0 || !areLeasable(others)) {
       if (this.#options.store.split(parts).length > 1) throw SPLIT_AGAIN;
-      return this.#askStore({ kind: "take", parts });
+      const outcome = await this.#askStore({ kind: "take", parts });
+      return outcome.decision.allowed ? outcome : (this.takeNow(parts) ?? outcome);
     }
     for (const { account, part } of covered) account.held += part.cost;
     try {
@@ -169,13 +171,18 @@ export class CreditStore implements PolicyStore {
   }
 
   async #askStore(take: TakeCommand): Promise<Outcome> {
-    for (const part of take.parts) this.#accounts.payNow(part);
-    const outcome = await this.#leases.askStore(take);
-    // The store decides the retry of such a take too, so its own wait holds.
-    if (take.record || take.permit) return outcome;
-    const decisions = outcome.decisions.map(
-      (decision, index) => decision && this.#withOwnWait(take.parts[index]!, decision),
-    );
+    const wantsCredit = !take.record && !take.permit;
+    const paid = take.parts.map((part) => this.#accounts.payNow(part, { wantsCredit }));
+    const [outcome] = await Promise.all([this.#leases.askStore(take), ...paid]);
+    const decisions = take.parts.map((part, index) => {
+      const decision = outcome.decisions[index];
+      const account = this.#accounts.find(part);
+      if (decision === undefined || account === undefined) return decision;
+      account.observe(part.policy, decision, this.#options.clock.steady());
+      // After a denied payment, this node denies the retry for longer than the store would.
+      const denial = wantsCredit && !decision.allowed && this.#peekDenial(part);
+      return denial ? this.#apply({ part, account, denial }) : decision;
+    });
     return { ...outcome, decisions };
   }
 

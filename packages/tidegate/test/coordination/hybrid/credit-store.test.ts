@@ -183,7 +183,59 @@ test("neither a reload nor another plan frees the credit", async () => {
   let allowed = 0;
   for (const plan of "abababababababab")
     allowed += Number((await nodes.limiter.check({ ...KEY, plan })).allowed);
-  assert.equal(allowed, 3);
+  assert.equal(allowed, 0);
+  await nodes.close();
+});
+
+test("a faster plan neither pays nor forgives the debt of a slower one", async () => {
+  const fast = [tokenBucket({ name: "fast", capacity: 100, refill: "100/s" })];
+  const nodes = await createNodes({ plans: { fast } });
+  let allowed = 0;
+  for (let round = 0; round < 60; round += 1) {
+    allowed += await nodes.allowed(3);
+    await nodes.limiter.check({ ...KEY, plan: "fast" });
+    await nodes.timer.advanceMs(200);
+  }
+  assert.ok(allowed >= 100 && allowed <= 110, `${allowed}`);
+  await nodes.close();
+});
+
+for (const [cost, reached] of [
+  [1, 5],
+  [3, 5],
+  [5, 5],
+  [3, 1],
+  [10, 1],
+] as const) {
+  test(`a polite caller's retries are allowed: a cost of ${cost}, on ${reached} of 5 nodes in turn`, async () => {
+    const bucket = tokenBucket({ capacity: 100, refill: "10/s" });
+    const nodes = await createNodes({ limits: [bucket], maxOvershoot: 0.25 }, { count: 5 });
+    await nodes.check("k", 100);
+    await nodes.allowed(5);
+    let wasDenied = false;
+    for (let sent = 0; sent < 100; sent += 1) {
+      const { allowed, retryAfterMs } = await nodes.check("k", cost, sent % reached);
+      assert.ok(allowed || !wasDenied, `request ${sent}`);
+      wasDenied = !allowed;
+      await nodes.timer.advanceMs(retryAfterMs!);
+    }
+    await nodes.close();
+  });
+}
+
+test("a debt that only reservations keep from being paid has a short wait", async () => {
+  const nodes = await createNodes();
+  await nodes.limiters[1]!.reserve({ ...KEY, cost: 100 });
+  await nodes.allowed(10);
+  const { onlyHeld, retryAfterMs } = await nodes.check("k");
+  assert.deepEqual([onlyHeld, retryAfterMs], [true, 1_100]);
+  await nodes.close();
+});
+
+test("remaining includes a request that the store has decided", async () => {
+  const nodes = await createNodes();
+  await nodes.check("k", 90);
+  assert.equal((await nodes.check("k")).remaining, 9);
   await nodes.close();
 });
 
