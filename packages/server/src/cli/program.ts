@@ -142,9 +142,10 @@ function addConfig(program: Command, context: Context, done: (code: number) => v
     .command("check")
     .description("Validate a file and print its settings. Exits 0 if valid, 2 if not.")
     .argument("<file>", "the configuration file")
-    .action(async (file: string) => {
+    .option("--ping", "also exit 2 if its Redis is unreachable or rejects these settings")
+    .action(async (file: string, options: { ping?: true }) => {
       const { checkConfig } = await import("./config/config-check.ts");
-      done(await checkConfig(file, context));
+      done(await checkConfig(file, options, context));
     });
   config
     .command("import")

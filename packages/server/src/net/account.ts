@@ -1,4 +1,4 @@
-// The account of one connection: its memory, and its time and work until it authenticates.
+// The account of one connection: its memory, its age, and its time and work until it authenticates.
 
 import type { Socket } from "node:net";
 
@@ -12,6 +12,9 @@ export const HIGH_WATER_MARK = 1_024;
 export const MAX_CONNECTION_BYTES = 16_777_216;
 /** The work of a request, or of a message of a stream, as a number of received bytes. */
 export const CALL_WORK = 1_024;
+
+/** A client's next connection may reach another node. So new nodes get their share of the load. */
+const MAX_AGE_MS = 60_000;
 
 /** A stranger is asked to leave after this time or this work. After twice as much, its connection is cut. */
 const STRANGER_MS = ARRIVAL_MS;
@@ -28,6 +31,8 @@ export interface PortRules {
   readonly allows: (socket: Socket) => boolean;
   /** Added to the limits of a connection, if its first message may be large and carries the credentials. */
   readonly extraBytes?: number;
+  /** Set if clients need this very node, so that their connections never get too old. */
+  readonly keepsConnections?: true;
 }
 
 /** The protocol on a connection. */
@@ -58,6 +63,8 @@ export class Account {
   bytes = 0;
   /** Time of the last input. */
   activeMs: number;
+  readonly maxAgeMs: number;
+  readonly #bornMs: number;
   readonly #ledger: Ledger;
   readonly #rules: PortRules;
   readonly #baseBytes: number;
@@ -72,6 +79,14 @@ export class Account {
     this.#baseBytes = baseBytes;
     this.#sinceMs = ledger.nowMs;
     this.activeMs = ledger.nowMs;
+    this.#bornMs = ledger.nowMs;
+    // The client's port spreads the ends of connections that began together.
+    this.maxAgeMs = MAX_AGE_MS * (1 + ((socket.remotePort ?? 0) % 100) / 500);
+  }
+
+  /** Whether the protocol should ask the client to connect again, if that costs no call. */
+  get isOld(): boolean {
+    return this.#ledger.nowMs - this.#bornMs > this.maxAgeMs && !this.#rules.keepsConnections;
   }
 
   /** Whether the protocol should end the connection in order, because its client has not authenticated. */

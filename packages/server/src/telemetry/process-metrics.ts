@@ -2,13 +2,21 @@
 
 import { totalmem } from "node:os";
 import { getHeapStatistics } from "node:v8";
-import { collectDefaultMetrics, Registry } from "prom-client";
+import { type Counter, collectDefaultMetrics, Registry } from "prom-client";
 import type { Metric, Sample } from "./exposition.ts";
 
 /** Returns a function that reads the metrics. Call it once: it starts to measure the delay of the event loop. */
 export function watchProcess(version: string): () => Promise<Metric[]> {
   const registry = new Registry();
   collectDefaultMetrics({ register: registry });
+  // prom-client counts processor time only from now on.
+  const { user, system } = process.cpuUsage();
+  for (const [name, us] of Object.entries({
+    cpu_user: user,
+    cpu_system: system,
+    cpu: user + system,
+  }))
+    (registry.getSingleMetric(`process_${name}_seconds_total`) as Counter).inc(us / 1e6);
   return async () => {
     const known = (await registry.getMetricsAsJSON()) as unknown as ReadMetric[];
     return [

@@ -1,12 +1,22 @@
 // `tidegate config check FILE`: prints all problems of a file, or a summary of the service it configures.
 
-import { loadConfiguration } from "../../configuration.ts";
-import { type Context, EXIT } from "../context.ts";
+import type { AnyStore } from "tidegate/internal";
+import { reasonOf } from "tidegate/internal/options";
+import { unwrapStore } from "tidegate/internal/service";
+import { systemTimers, within } from "tidegate-control/base";
+import { type Configuration, loadConfiguration } from "../../configuration.ts";
+import { CommandError, type Context, EXIT } from "../context.ts";
 import { reportProblems, reportWarnings } from "../report-problems.ts";
 import { sayAccess, sayPeers, sayRules, sayStore, writeTable } from "../summary.ts";
 
+const PING_MS = 10_000;
+
 /** Checks the file together with the environment variables, as `serve` does. Returns 0, or 2 if there are problems. */
-export async function checkConfig(file: string, context: Context): Promise<number> {
+export async function checkConfig(
+  file: string,
+  { ping }: { readonly ping?: true },
+  context: Context,
+): Promise<number> {
   const { environment, directory, stdout } = context;
   const loaded = await loadConfiguration({ file, environment, directory });
   if ("problems" in loaded) {
@@ -15,6 +25,7 @@ export async function checkConfig(file: string, context: Context): Promise<numbe
   }
   reportWarnings(loaded.warnings, context.stderr);
   const { configuration, variables } = loaded;
+  if (ping && configuration.store !== "memory") await pingRedis(configuration);
   const { host, ports } = configuration;
   stdout.write(`${file} is valid. \`tidegate serve --config ${file}\` would serve:\n\n`);
   stdout.write(
@@ -32,4 +43,23 @@ export async function checkConfig(file: string, context: Context): Promise<numbe
     ]),
   );
   return EXIT.ok;
+}
+
+/** Opens no limiter, because the running nodes would count it as one of them. */
+async function pingRedis(configuration: Configuration): Promise<void> {
+  const { redisStore } = await import("tidegate/redis");
+  const store = unwrapStore(redisStore({ ...configuration.redis, url: configuration.store }));
+  const { remote } = store as Extract<AnyStore, { isShared: true }>;
+  remote.attach(undefined);
+  try {
+    if (!(await within(PING_MS, systemTimers, remote.ping())))
+      throw new Error(`no answer within ${PING_MS} ms`);
+  } catch (error) {
+    throw new CommandError(
+      `the store ${sayStore(configuration)} is unavailable: ${reasonOf(error)}`,
+      "Correct its settings. If Redis is down, leave out --ping; with Helm, set upgradeCheck.redis=false.",
+    );
+  } finally {
+    await remote.detach(undefined);
+  }
 }

@@ -84,8 +84,8 @@ export class FastPath implements HttpTenant {
 
   #serve(bytes: Buffer): void {
     const account = this.#account;
-    // node:http stops reading from a client that does not read, and asks a stranger to leave.
-    const mayStay = !account.socket.writableNeedDrain && !account.mustLeave;
+    // node:http stops reading from a client that does not read, and ends old connections and those of strangers.
+    const mayStay = !account.socket.writableNeedDrain && !account.mustLeave && !account.isOld;
     const request = mayStay ? readPlainRequest(bytes, account.socket) : undefined;
     const answer = typeof request === "object" ? this.#options.answer(request) : undefined;
     if (answer === undefined) {

@@ -93,6 +93,8 @@ class HttpConnection implements HttpTenant {
   /** The parser keeps a buffer for each place in a header. These are their largest sizes so far, and their memory. */
   readonly #fieldLengths: number[] = [];
   #parserBytes = 0;
+  /** A client that pipelines would lose the requests behind the last response, so it keeps its connection. */
+  #hasPipelined = false;
 
   constructor(account: Account) {
     const { socket } = account;
@@ -124,6 +126,8 @@ class HttpConnection implements HttpTenant {
     this.#bodyBytes = Number(request.headers["content-length"] ?? 0) - SLICE_BYTES;
     if (this.#exchanges.push(exchange) > MAX_PIPELINED + 1) account.cut();
     account.spend(CALL_WORK);
+    this.#hasPipelined ||= response.socket === null;
+    if (account.isOld && !this.#hasPipelined) response.shouldKeepAlive = false;
     if (account.mustLeave || this.#parserBytes > MAX_PARSER_BYTES) {
       response.shouldKeepAlive = false;
       account.awaitLastAnswer();

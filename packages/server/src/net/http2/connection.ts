@@ -12,11 +12,10 @@ import { CONNECTION_WINDOW, INITIAL_SETTINGS, readInitialWindow } from "./settin
 import { STATUS } from "./status.ts";
 import { type StreamHandlers, Streams } from "./streams.ts";
 
-/** After GOAWAY, the client has this long to send its requests and to read the answers. */
+/** In a shutdown, the client has this long to send its requests and to read the answers. */
 const LEAVE_MS = 1_000;
-const MAX_IDLE_MS = 900_000;
-/** A new connection may reach another node, so that load spreads. */
-const MAX_AGE_MS = 3_600_000;
+/** Streams outlast the age of their connection by this factor, because Envoy takes seconds to replace one. */
+const STREAM_AGE_FACTOR = 60;
 
 /** The parts that all connections of a server share. */
 export interface Shared extends StreamHandlers {
@@ -31,8 +30,8 @@ export class Connection implements Tenant {
   readonly #control: ControlFrames;
   readonly #streams: Streams;
   readonly #bornMs: number;
-  readonly #maxAgeMs: number;
-  #activeMs: number;
+  #announcedMs: number | undefined;
+  #isShuttingDown = false;
   #fullSinceMs: number | undefined;
   #hasSettings = false;
   /** "announced": new calls are still accepted, because the client may not have received GOAWAY yet. */
@@ -43,9 +42,6 @@ export class Connection implements Tenant {
     this.#socket = socket;
     this.#account = account;
     this.#bornMs = shared.timers.now();
-    this.#activeMs = this.#bornMs;
-    // The client's port spreads the ends of connections that began together.
-    this.#maxAgeMs = MAX_AGE_MS * (1 + ((socket.remotePort ?? 0) % 100) / 500);
     this.#output = new FrameOutput(account, shared.timers);
     this.#control = new ControlFrames(this.#output);
     this.#streams = new Streams(account, this.#output, this.#control, shared);
@@ -76,10 +72,9 @@ export class Connection implements Tenant {
 
   /** Lets calls in flight finish, and ends streams. No call is lost: GOAWAY names the last one that is answered. */
   shutDown(): void {
-    if (this.#state !== "open") return;
-    this.#state = "announced";
-    this.#control.goAway(MAX_WINDOW, ERROR.none, "");
-    this.#control.ping(() => this.#state === "announced" && this.#leave());
+    if (this.#isShuttingDown || this.#state === "ended") return;
+    this.#isShuttingDown = true;
+    this.#announce();
     for (const call of this.#streams.calls.values()) {
       if (call.isStreaming)
         call.abort({
@@ -94,15 +89,18 @@ export class Connection implements Tenant {
   tick(nowMs: number): void {
     this.#control.startSecond();
     if (this.#state === "ended") this.#socket.destroy();
-    if (this.#state === "announced") this.#leave();
+    if (this.#state === "announced") {
+      this.#announcedMs ??= nowMs;
+      if (this.#isShuttingDown || nowMs - this.#announcedMs > ARRIVAL_MS) this.#leave();
+    }
     if (!this.#reader.hasPreface && nowMs - this.#bornMs > ARRIVAL_MS) this.#socket.destroy();
     this.#fullSinceMs = this.#output.isFull ? (this.#fullSinceMs ?? nowMs) : undefined;
     if (nowMs - (this.#fullSinceMs ?? nowMs) > ARRIVAL_MS) this.#socket.destroy();
     for (const call of this.#streams.calls.values()) this.#checkTime(call, nowMs);
-    if (this.#streams.calls.size > 0) this.#activeMs = nowMs;
-    else this.#output.release();
-    const isOld = nowMs - this.#bornMs > this.#maxAgeMs;
-    if (isOld || nowMs - this.#activeMs > MAX_IDLE_MS || this.#account.mustLeave) this.shutDown();
+    if (this.#streams.calls.size === 0) this.#output.release();
+    const { isOld, maxAgeMs, mustLeave } = this.#account;
+    if (mustLeave || nowMs - this.#bornMs > STREAM_AGE_FACTOR * maxAgeMs) this.shutDown();
+    else if (isOld) this.#announce();
   }
 
   #checkTime(call: Http2Stream, nowMs: number): void {
@@ -110,7 +108,7 @@ export class Connection implements Tenant {
     const ageMs = nowMs - call.firstTickMs;
     if (ageMs >= call.head.timeoutMs)
       call.abort({ code: STATUS.deadlineExceeded, details: "the deadline of the call has passed" });
-    else if (call.isTransferring && ageMs >= (this.#state === "leaving" ? LEAVE_MS : ARRIVAL_MS))
+    else if (call.isTransferring && ageMs >= (this.#isShuttingDown ? LEAVE_MS : ARRIVAL_MS))
       this.#streams.reset(call.id, ERROR.cancel);
   }
 
@@ -163,6 +161,14 @@ export class Connection implements Tenant {
     }
     this.#output.frame(FRAME.settings, FLAG.ack, 0, 0);
     if (more > 0) sender.continue();
+  }
+
+  /** Asks the client to send new calls on another connection. Open calls and streams go on. */
+  #announce(): void {
+    if (this.#state !== "open") return;
+    this.#state = "announced";
+    this.#control.goAway(MAX_WINDOW, ERROR.none, "");
+    this.#control.ping(() => this.#state === "announced" && this.#leave());
   }
 
   /** Accepts no more calls. The connection ends after the last one. */

@@ -39,7 +39,7 @@ export async function openGossip(
   const peers = { host: settings.host, ...settings.peers! };
   let transport: HttpTransport | undefined;
   const whyUnreachable = (address: string) => transport?.whyUnreachable(address);
-  const log = createPeersLog(logger, timers, whyUnreachable);
+  const log = createPeersLog(logger, timers, whyUnreachable, peers.dns !== undefined);
   const counts = new GossipCounts(log.rejected);
   transport = await openTransport(settings, surroundings, counts, log);
   metrics.add(() => gossipMetrics(counts, timers));
@@ -128,7 +128,11 @@ async function openTransport(
         connections: {
           // With TLS, only peers complete the handshake.
           watch: (server, extraBytes) =>
-            watchHttp(server, budget, { allows: () => tls !== undefined, extraBytes }),
+            watchHttp(server, budget, {
+              allows: () => tls !== undefined,
+              extraBytes,
+              keepsConnections: true,
+            }),
           trust: (socket) => budget.trust(socket, RANK.named),
         },
         telemetry: {

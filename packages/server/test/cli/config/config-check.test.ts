@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
+import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { inDirectory } from "../../config/support.ts";
 import { execute, runHere } from "../support.ts";
 
@@ -100,5 +101,28 @@ policies: { api: { limits: [{ algorithm: fixed-window, limit: 5, window: 1s }] }
   Policies  api  5 per 1s
 `,
     );
+  });
+});
+
+test("--ping exits with 2 unless Redis can decide a check", {
+  skip: withoutRedis,
+}, async (context) => {
+  const redis = await startRedis();
+  context.after(redis.stop);
+  await redis.client.call("ACL", "SETUSER", "reader", "on", ">pw", "~*", "+@all", "-@scripting");
+  const text =
+    "policies: { api: { limits: [{ algorithm: fixed-window, limit: 1, window: 1s }] } }\n";
+  await inDirectory({ "a.yaml": text }, async (directory) => {
+    for (const [store, expected] of [
+      ["memory", /^0 $/],
+      [redis.url, /^0 $/],
+      [redis.url.replace("//", "//reader:typo@"), /^2 .*redis:..[^ ]*\*\*\*@.*WRONGPASS/],
+      [redis.url.replace("//", "//reader:pw@"), /^2 .*NOPERM/],
+      ["redis://127.0.0.1:1", /^2 .*ECONNREFUSED/],
+    ] as const) {
+      const args = ["config", "check", "a.yaml", "--ping"];
+      const { code, stderr } = await runHere(args, { TIDEGATE_STORE: store }, directory);
+      assert.match(`${code} ${stderr}`, expected);
+    }
   });
 });

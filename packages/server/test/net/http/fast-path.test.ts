@@ -186,3 +186,18 @@ test("a drain answers the request in flight and closes all connections", async (
   await drain(0);
   assert.ok(stuck.destroyed);
 });
+
+test("after a minute, the next answer closes a connection, unless its client pipelines", async (context) => {
+  const { connect, timers } = openMemoryPort(context, true);
+  const request = post("/v1/check", "k");
+  const firsts = [request, authRequest("Host: b\r\n"), request + request];
+  const sockets = await Promise.all(firsts.map((first) => send(connect(), first)));
+  for (const ms of [60_000, 1_000]) {
+    timers.advance(ms);
+    for (const socket of sockets) await send(socket, request);
+  }
+  assert.deepEqual(
+    sockets.map(({ output }) => output.match(/(?<=Connection: )\w+/g)!.join(" ")),
+    ["keep keep close", "keep keep close", "keep keep keep keep"],
+  );
+});

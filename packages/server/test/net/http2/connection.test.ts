@@ -59,7 +59,7 @@ test("a drain answers the calls that are on their way, and then ends the connect
   assert.equal(answerOf(client, 1).body.toString(), "done");
 });
 
-test("old and idle connections end, busy ones do not", async (context) => {
+test("a connection ends after about a minute, when its last call is answered", async (context) => {
   const timers = createManualTimers();
   const server = await startTestServer(context, { timers });
   const idle = await connectRaw(context, server.port);
@@ -68,16 +68,39 @@ test("old and idle connections end, busy ones do not", async (context) => {
   await until(() => server.hanging.length === 1);
   idle.call(1, "/test/Echo");
   await until(() => answerOf(idle, 1).status === STATUS.ok);
-  timers.advance(20 * 60_000);
+  timers.advance(60_000);
+  idle.call(3, "/test/Echo");
+  await until(() => answerOf(idle, 3).status === STATUS.ok);
+  assert.equal(goAwayCode(idle), undefined);
+  timers.advance(30_000);
   await until(() => idle.isClosed);
-  assert.equal(goAwayCode(busy), undefined);
-  timers.advance(60 * 60_000);
   await until(() => goAwayCode(busy) === 0);
   assert.equal(busy.isClosed, false);
   server.hanging[0]!();
   await until(() => busy.isClosed);
   assert.equal(answerOf(busy, 1).status, STATUS.ok);
 });
+
+for (const end of ["an hour", "a drain"]) {
+  test(`a stream outlasts the age of its connection, but not ${end}`, async (context) => {
+    const timers = createManualTimers();
+    const server = await startTestServer(context, { timers });
+    const client = await connectRaw(context, server.port);
+    const echo = async (text: string) => {
+      client.socket.write(frame(FRAME.data, 0, 1, prefixedWith(0, Buffer.from(text))));
+      await until(() => client.frames.some(({ payload }) => payload.includes(text)));
+    };
+    client.socket.write(head(1, "/test/Stream"));
+    await echo("first");
+    timers.advance(59 * 60_000);
+    await until(() => goAwayCode(client) === 0);
+    await echo("second");
+    if (end === "a drain") await server.drain(60_000);
+    else timers.advance(14 * 60_000);
+    await until(() => client.isClosed);
+    assert.equal(answerOf(client, 1).status, STATUS.unavailable);
+  });
+}
 
 test("a drain does not wait for a request that does not arrive", async (context) => {
   const timers = createManualTimers();

@@ -1,0 +1,18 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { createPeersLog } from "../../../src/node/peers/peers-log.ts";
+import { createLogLines, createManualTimers } from "../../service-support.ts";
+
+for (const usesDns of [true, false]) {
+  test(`an unlisted node causes warnings ${usesDns ? "after a minute with DNS" : "at once with a list"}`, () => {
+    const [logger, timers] = [createLogLines(), createManualTimers()];
+    const log = createPeersLog(logger, timers, () => undefined, usesDns);
+    const lines = [0, 50_000, 10_000].map((ms) => {
+      timers.advance(ms);
+      log.rejected("unlisted", "10.0.0.1:8083");
+      log.unlistedBy("10.0.0.2:8083");
+      return logger.lines.length;
+    });
+    assert.deepEqual(lines, usesDns ? [0, 0, 2] : [2, 4, 6]);
+  });
+}

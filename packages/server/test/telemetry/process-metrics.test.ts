@@ -1,0 +1,11 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { Sample } from "../../src/telemetry/exposition.ts";
+import { watchProcess } from "../../src/telemetry/process-metrics.ts";
+
+test("the first scrape has the processor time since the start of the process", async () => {
+  const { user, system } = process.cpuUsage();
+  const metrics = await watchProcess("0.1.0")();
+  const { samples } = metrics.find(({ name }) => name === "process_cpu_seconds_total")!;
+  assert.ok((samples as Sample[])[0]!.value >= (user + system) / 1e6);
+});
