@@ -9,7 +9,8 @@ const REQUEST =
   "POST /v1/check HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n" +
   `Content-Length: ${BODY.length}\r\n\r\n${BODY}`;
 
-const socket = connect(workerData, "127.0.0.1").setNoDelay();
+const open = () => connect(workerData, "127.0.0.1").setNoDelay().on("data", receive);
+let socket = open().on("connect", ask);
 let sentMs = 0;
 let slowestMs = 0;
 
@@ -18,12 +19,13 @@ function ask(): void {
   socket.write(REQUEST);
 }
 
-socket.on("connect", ask).on("data", (bytes) => {
+function receive(bytes: Buffer): void {
+  if (bytes.includes("Connection: close")) socket = open();
   if (!bytes.toString().endsWith("}")) return;
   slowestMs = Math.max(slowestMs, performance.now() - sentMs);
   // Without a pause, the probe would take one of two cores.
   setTimeout(ask, 1);
-});
+}
 
 parentPort!.on("message", () => {
   parentPort!.postMessage(slowestMs);

@@ -48,26 +48,31 @@ export class Http2Connection {
   #rest: Buffer = Buffer.alloc(0);
   #received = 0;
   #failure: Error | undefined;
+  readonly #connectAgain: () => Http2Connection;
+  /** After an orderly GOAWAY, new calls go to a successor. */
+  #isLeaving = false;
+  #successor: Http2Connection | undefined;
 
-  private constructor(socket: Socket) {
+  private constructor(port: number, host: string) {
+    const socket = connect({ port, host, noDelay: true });
     this.#socket = socket;
+    this.#connectAgain = () => new Http2Connection(port, host);
     socket.on("data", (data) => this.#read(data));
     socket.on("close", () => this.#fail(new Error("the connection was closed")));
     socket.on("error", (error) => this.#fail(error));
-  }
-
-  /** Opens a connection to a port, by default on the loopback. */
-  static async open(port: number, host = "127.0.0.1"): Promise<Http2Connection> {
-    const socket = connect({ port, host, noDelay: true });
-    await once(socket, "connect");
-    const connection = new Http2Connection(socket);
     const settings = Buffer.alloc(12);
     settings.writeUInt16BE(1, 0); // HEADER_TABLE_SIZE 0: the server must not index headers
     settings.writeUInt16BE(4, 6); // INITIAL_WINDOW_SIZE
     settings.writeUInt32BE(1 << 24, 8);
     socket.write("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
-    connection.#send(FRAME.settings, 0, 0, settings);
-    connection.#send(FRAME.windowUpdate, 0, 0, uint32(1 << 30));
+    this.#send(FRAME.settings, 0, 0, settings);
+    this.#send(FRAME.windowUpdate, 0, 0, uint32(1 << 30));
+  }
+
+  /** Opens a connection to a port, by default on the loopback. */
+  static async open(port: number, host = "127.0.0.1"): Promise<Http2Connection> {
+    const connection = new Http2Connection(port, host);
+    await once(connection.#socket, "connect");
     return connection;
   }
 
@@ -85,10 +90,16 @@ export class Http2Connection {
 
   /** Closes the connection. Calls in flight reject. */
   close(): void {
+    this.#isLeaving = false;
     this.#socket.destroy();
+    this.#successor?.close();
   }
 
   #call(headers: Buffer, message: Buffer, parts: Buffer[] | undefined): Promise<number> {
+    if (this.#isLeaving) {
+      this.#successor ??= this.#connectAgain();
+      return this.#successor.#call(headers, message, parts);
+    }
     return new Promise((resolve, reject) => {
       if (this.#failure !== undefined) {
         reject(this.#failure);
@@ -153,6 +164,8 @@ export class Http2Connection {
       this.#send(FRAME.settings, FLAG.ack, 0, Buffer.alloc(0));
     } else if (type === FRAME.ping && (flags & FLAG.ack) === 0) {
       this.#send(FRAME.ping, FLAG.ack, 0, Buffer.from(payload));
+    } else if (type === FRAME.goAway && payload.readUInt32BE(4) === 0) {
+      this.#isLeaving = true;
     } else if (type === FRAME.reset || type === FRAME.goAway) {
       this.#fail(new Error(`the server sent frame ${type}: ${payload.toString("hex")}`));
     }

@@ -91,7 +91,7 @@ export class Connection implements Tenant {
     if (this.#state === "ended") this.#socket.destroy();
     if (this.#state === "announced") {
       this.#announcedMs ??= nowMs;
-      if (this.#isShuttingDown || nowMs - this.#announcedMs > ARRIVAL_MS) this.#leave();
+      if (nowMs - this.#announcedMs >= this.#graceMs) this.#leave();
     }
     if (!this.#reader.hasPreface && nowMs - this.#bornMs > ARRIVAL_MS) this.#socket.destroy();
     this.#fullSinceMs = this.#output.isFull ? (this.#fullSinceMs ?? nowMs) : undefined;
@@ -103,12 +103,17 @@ export class Connection implements Tenant {
     else if (isOld) this.#announce();
   }
 
+  /** How long the connection waits for its client. */
+  get #graceMs(): number {
+    return this.#isShuttingDown ? LEAVE_MS : ARRIVAL_MS;
+  }
+
   #checkTime(call: Http2Stream, nowMs: number): void {
     call.firstTickMs ??= nowMs;
     const ageMs = nowMs - call.firstTickMs;
     if (ageMs >= call.head.timeoutMs)
       call.abort({ code: STATUS.deadlineExceeded, details: "the deadline of the call has passed" });
-    else if (call.isTransferring && ageMs >= (this.#isShuttingDown ? LEAVE_MS : ARRIVAL_MS))
+    else if (call.isTransferring && ageMs >= this.#graceMs)
       this.#streams.reset(call.id, ERROR.cancel);
   }
 
