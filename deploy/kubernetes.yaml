@@ -127,7 +127,10 @@ spec:
       app.kubernetes.io/instance: tidegate
   # A new pod must be ready before an old one stops. If new pods never get ready, the old ones go on.
   strategy:
-    rollingUpdate: { maxSurge: 1, maxUnavailable: 0 }
+    rollingUpdate: { maxSurge: 25%, maxUnavailable: 0 }
+  # gRPC clients must find a new pod before the last old one stops. DNS caches last 30 s, and a client waits 30 s
+  # between two lookups.
+  minReadySeconds: 30
   template:
     metadata:
       labels:
@@ -151,7 +154,12 @@ spec:
         runAsGroup: 65532
         fsGroup: 65532
         seccompProfile: { type: RuntimeDefault }
-      # 5 s of preStop, 10 s for calls in flight, and a reserve.
+      volumes:
+        - name: config
+          configMap: { name: tidegate }
+        - name: data
+          emptyDir: { sizeLimit: 2Gi }
+      # 5 s of preStop, 5 s of drain delay, 10 s for calls in flight, and a reserve.
       terminationGracePeriodSeconds: 30
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
@@ -178,44 +186,46 @@ spec:
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
           env:
+            # For this time, a pod that stops closes each HTTP connection after its next answer.
+            - { name: TIDEGATE_DRAIN_DELAY, value: 5s }
             - name: TIDEGATE_STORE
               valueFrom:
                 secretKeyRef: { name: tidegate-redis, key: url }
             - name: TIDEGATE_EXPECTED_NODES
               value: "3"
-          ports:
-            - { name: http, containerPort: 8080 }
-            - { name: grpc, containerPort: 8081 }
-            - { name: metrics, containerPort: 8082 }
-          startupProbe:
-            httpGet: { path: /healthz, port: http, scheme: HTTP }
-            periodSeconds: 1
-            failureThreshold: 60
-          livenessProbe:
-            httpGet: { path: /healthz, port: http, scheme: HTTP }
-            timeoutSeconds: 5
-          readinessProbe:
-            httpGet: { path: /readyz, port: http, scheme: HTTP }
-            periodSeconds: 5
-            timeoutSeconds: 2
-          lifecycle:
-            # Within this time clients stop using the pod. Without it they would be refused while the pod stops.
-            preStop:
-              sleep: { seconds: 5 }
           resources:
             limits:
-              memory: 512Mi
+              memory: 2Gi
             requests:
               cpu: 250m
               memory: 512Mi
           volumeMounts:
             - { name: config, mountPath: /etc/tidegate, readOnly: true }
             - { name: data, mountPath: /var/lib/tidegate }
-      volumes:
-        - name: config
-          configMap: { name: tidegate }
-        - name: data
-          emptyDir: { sizeLimit: 2Gi }
+          ports:
+            - { name: http, containerPort: 8080 }
+            - { name: grpc, containerPort: 8081 }
+            - { name: metrics, containerPort: 8082 }
+          # On the HTTP port of a busy pod, a probe would wait behind the new connections of all clients.
+          startupProbe:
+            httpGet: { path: /healthz, port: metrics, scheme: HTTP }
+            periodSeconds: 1
+            timeoutSeconds: 10
+            failureThreshold: 180
+          # A restart does not help a pod that is only busy, so it takes three minutes without an answer.
+          livenessProbe:
+            httpGet: { path: /healthz, port: metrics, scheme: HTTP }
+            periodSeconds: 30
+            timeoutSeconds: 30
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: { path: /readyz, port: metrics, scheme: HTTP }
+            periodSeconds: 5
+            timeoutSeconds: 5
+          lifecycle:
+            # Within this time clients stop using the pod. Without it they would be refused while the pod stops.
+            preStop:
+              sleep: { seconds: 5 }
 ---
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler

@@ -19,7 +19,14 @@ const HEADER = `\
 `;
 
 const [file] = process.argv.slice(2);
-const args = ["template", "tidegate", "deploy/helm", "--set", "counts.redisSecret=tidegate-redis"];
+const args = [
+  "template",
+  "tidegate",
+  "deploy/helm",
+  "--no-hooks",
+  "--set",
+  "counts.redisSecret=tidegate-redis",
+];
 const { status, stdout, stderr, error } = spawnSync("helm", args, { cwd: root, encoding: "utf8" });
 if (status !== 0) {
   console.error(

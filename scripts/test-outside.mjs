@@ -46,6 +46,7 @@ const CONDA = [
   "grpcurl=1.9.3",
   "llama.cpp=9222=cpu*",
   "ollama=0.24.0=cpu*",
+  ...(process.env.TIDEGATE_TEST_RELEASE === "1" ? ["coredns=1.8.4"] : []),
 ];
 /** Servers that can stand in for Redis. They are not on the PATH, because some have the same name. */
 const STORES = [

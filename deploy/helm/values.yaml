@@ -54,6 +54,12 @@ data:
   # To keep them, name a PersistentVolumeClaim that all pods can write to (ReadWriteMany).
   volumeClaim: ""
 
+# Before an upgrade changes anything, a Job checks the new settings with the new image. If it fails, so does the upgrade.
+upgradeCheck:
+  enabled: true
+  # Whether Redis must answer too. Set it to false for an upgrade during an outage.
+  redis: true
+
 # Number of pods. With autoscaling it is the smallest number.
 replicas: 3
 
@@ -66,9 +72,10 @@ autoscaling:
   targetCpu: 700m
 
 # CPU and memory of each pod. It has no CPU limit on purpose: a limit delays answers during short peaks.
+# The counts may take a sixteenth of the memory limit, up to 128 MiB. A pod rarely uses more than its request.
 resources:
   requests: { cpu: 250m, memory: 512Mi }
-  limits: { memory: 512Mi }
+  limits: { memory: 2Gi }
 
 # Clients that may use HTTP, gRPC and resp.port, as `from` of a NetworkPolicy. The default is every pod of the cluster.
 # An empty list allows all addresses, such as those outside of the cluster.

@@ -5,10 +5,12 @@ import { test } from "node:test";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
 import { eventually } from "tidegate-test-support/eventually";
 import { followPage } from "tidegate-test-support/follow-page";
-import { ROOT } from "../../tidy/repository-files.ts";
+import { startRedis } from "tidegate-test-support/redis-server";
+import { onlyRelease } from "tidegate-test-support/size";
+import { Terminal } from "tidegate-test-support/terminal";
+import { TLS, withJobs } from "./job-runner.ts";
 
 const PAGE = "docs/kubernetes.md";
-const TLS = `${ROOT}test/fixtures/tls/nodes`;
 const OWN_CLUSTER = 'unset $(compgen -e HELM_); export HOME="$PWD" KUBECONFIG="$PWD/kubeconfig"\n';
 const START = `
 cp "${TLS}/certificate.pem" server.pem
@@ -31,17 +33,57 @@ function withoutPods(code: string): string {
   return calls.join("\n").replace(/(rollout status|port-forward|--watch).*/g, "$& --help");
 }
 
+async function inCluster(terminal: Terminal, work: (run: Terminal["run"]) => Promise<void>) {
+  const run = (code: string) => terminal.run(OWN_CLUSTER + code);
+  terminal.linkRepository();
+  await terminal.start(OWN_CLUSTER + START, "8090");
+  await eventually(() => run("kubectl get service kubernetes"), undefined, 500);
+  await withJobs(terminal.ports[8090]!, () => work(run));
+}
+
 test("an API server accepts the commands of the page", () =>
-  followPage(PAGE, async (terminal, block) => {
-    const run = (code: string) => terminal.run(OWN_CLUSTER + code);
-    terminal.linkRepository();
-    await terminal.start(OWN_CLUSTER + START, "8090");
-    await eventually(() => run("kubectl get service kubernetes"), undefined, 500);
-    await terminal.write("my-values.yaml", block("trialValkey"));
-    for (const { language, flags, code } of codeBlocks(PAGE)) {
-      // Step 4 repeats the command of step 2 before it rolls back.
-      if (code.includes("--tail")) await run(withoutPods(block("--install")));
-      if (language === "sh") await run("untested" in flags ? withoutPods(code) : block(code));
-    }
-    assert.match(await run("kubectl get deployment tidegate -o wide"), /registry\.example\.com/);
-  }));
+  followPage(PAGE, (terminal, block) =>
+    inCluster(terminal, async (run) => {
+      await terminal.write("my-values.yaml", block("trialValkey"));
+      for (const { language, flags, code } of codeBlocks(PAGE)) {
+        // Step 4 repeats the command of step 2 before it rolls back.
+        if (code.includes("--tail")) await run(withoutPods(block("--install")));
+        if (language === "sh") await run("untested" in flags ? withoutPods(code) : block(code));
+      }
+      assert.match(await run("kubectl get deployment tidegate -o wide"), /registry\.example\.com/);
+    }),
+  ));
+
+test("an upgrade with wrong settings fails with the reason, and changes nothing", {
+  skip: onlyRelease,
+}, async (context) => {
+  const [terminal, redis] = [new Terminal(), await startRedis()];
+  context.after(() => Promise.all([terminal.stop(), redis.stop()]));
+  await redis.client.config("SET", "requirepass", "hunter2");
+  const url = `redis://:hunter2@127.0.0.1:${redis.port}`;
+  const upgrade = `helm upgrade --install tidegate deploy/helm --set counts.redisUrl=${url}`;
+  const wrongConfig = `${upgrade} --set-json 'config="policies: { api: { limits: [5] } }"'`;
+  await inCluster(terminal, async (run) => {
+    const objects = () => run("kubectl get deployment,configmap,secret tidegate -o yaml");
+    const fails = async (command: string, reason: RegExp) => {
+      const before = await objects();
+      const output = await run(`! ${command} --wait 2>&1`);
+      assert.match(output, reason);
+      assert.doesNotMatch(output, /hunter/);
+      assert.equal(await objects(), before);
+    };
+    await run(upgrade);
+    await fails(upgrade.replace("hunter2", "hunter3"), /WRONGPASS/);
+    await fails(upgrade.replace("127.0.0.1", "typo.invalid"), /typo.invalid:\d+ is unavailable/);
+    await fails(wrongConfig, /tidegate.yaml:1:\d+: policies.api.limits\[0\] must be/);
+    await run(`${upgrade} --set image.tag=second`);
+    assert.doesNotMatch(await run("kubectl get job,configmap,secret"), /tidegate-check/);
+
+    await redis.stop();
+    await fails(upgrade, /ECONNREFUSED.*upgradeCheck.redis=false/s);
+    await fails(`${wrongConfig} --set upgradeCheck.redis=false`, /must be a map/);
+    await run(`${upgrade} --set upgradeCheck.redis=false,image.tag=third`);
+    assert.match(await objects(), /image: tidegate:third/);
+    await run("helm rollback tidegate 1");
+  });
+});

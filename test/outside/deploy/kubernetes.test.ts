@@ -140,6 +140,20 @@ test("the volume of `files` is mounted at /mnt/tidegate", () => {
   assert.match(text, /- name: files\n {10}configMap:\n {12}name: customers\n/);
 });
 
+test("a drain delay in `env` replaces that of the chart", () => {
+  const env = [{ name: "TIDEGATE_DRAIN_DELAY", value: "9s" }];
+  const yaml = render([...REDIS, "--no-hooks", "--set-json", `env=${JSON.stringify(env)}`]);
+  assert.equal(yaml.match(/TIDEGATE_DRAIN_DELAY/g)!.length, 1);
+});
+
+test("the check before an upgrade is no peer, and leaves the data of the pods alone", () => {
+  const objects = objectsOf(render(SECURE));
+  const { metadata, spec } = find(objects, "Job", "tidegate-check").spec.template;
+  const { selector } = find(objects, "Service", "tidegate-peers").spec;
+  assert.notDeepEqual({ ...metadata.labels, ...selector }, metadata.labels);
+  assert.doesNotMatch(JSON.stringify(spec), /my-claim/);
+});
+
 test("a chart that is not enabled creates nothing, and needs no settings", () => {
   assert.equal(render([...OPTIONS["all monitoring"]!, "--set", "enabled=false"]).trim(), "");
   assert.equal(render(["--set", "enabled=false"]).trim(), "");
@@ -176,7 +190,7 @@ for (const [name, args] of Object.entries(OPTIONS)) {
 }
 
 test("a reference without a target is found", () => {
-  const yaml = render(OPTIONS["a trial Valkey"]!)
+  const yaml = render([...OPTIONS["a trial Valkey"]!, "--set", "upgradeCheck.enabled=false"])
     .replace("name: grpc, containerPort", "name: rpc, containerPort")
     .replace("valkey:6379", "valkey:6380")
     .replace("serviceAccountName: tidegate", "serviceAccountName: other")
@@ -185,7 +199,7 @@ test("a reference without a target is found", () => {
       "matchLabels: { app: valkey }\n#",
     );
   assert.deepEqual(brokenReferences(objectsOf(yaml), []).sort(), [
-    "Deployment/tidegate/spec/template/spec/containers/0/env/0/value",
+    "Deployment/tidegate/spec/template/spec/containers/0/env/1/value",
     "Deployment/tidegate/spec/template/spec/serviceAccountName",
     "NetworkPolicy/tidegate-valkey/spec/podSelector/matchLabels",
     "NetworkPolicy/tidegate/spec/ingress/0/ports/1/port",
@@ -231,12 +245,12 @@ test("the autoscaler has a metric, a target and a range", () => {
   assert.deepEqual([spec.minReplicas, spec.maxReplicas], [3, 10]);
 });
 
-test("the URL of a Redis stands in its Secret only", () => {
+test("the URL of a Redis stands only in Secrets: that of the pods, and that of the check", () => {
   const objects = objectsOf(render(OPTIONS["the URL of a Redis"]!));
   const holders = objects.filter((one) => JSON.stringify(one).includes("hunter2"));
   assert.deepEqual(
     holders.map(({ kind }) => kind),
-    ["Secret"],
+    ["Secret", "Secret"],
   );
 });
 
@@ -266,20 +280,23 @@ test("pods can write the data directory that the image names", () => {
   assert.deepEqual(containers[0].volumeMounts[1], { name: "data", mountPath });
 });
 
-test("a service answers the probes, and has time to stop", async () => {
+test("a service that starts while Redis is down answers the probes, and has time to stop", async () => {
   const objects = objectsOf(render(REDIS));
   const { terminationGracePeriodSeconds, containers } = find(objects, "Deployment").spec.template
     .spec;
   const { startupProbe, livenessProbe, readinessProbe, lifecycle } = containers[0]!;
-  const service = await startTidegate(find(objects, "ConfigMap").data!["tidegate.yaml"]!);
+  const service = await startTidegate(
+    `store: redis://127.0.0.1:1\n${find(objects, "ConfigMap").data!["tidegate.yaml"]}`,
+  );
   for (const { httpGet } of [startupProbe, livenessProbe, readinessProbe]) {
-    assert.equal(httpGet.port, "http");
-    const { status } = await fetch(`http://127.0.0.1:${service.httpPort}${httpGet.path}`);
+    assert.equal(httpGet.port, "metrics");
+    const { status } = await fetch(`http://127.0.0.1:${service.adminPort}${httpGet.path}`);
     assert.equal(status, 200, httpGet.path);
   }
   await service.stop();
   const DRAIN_TIMEOUT_SECONDS = 10;
-  const needed = lifecycle.preStop.sleep.seconds + DRAIN_TIMEOUT_SECONDS;
+  const delay = Number.parseInt(environmentOf(objects).TIDEGATE_DRAIN_DELAY!, 10);
+  const needed = lifecycle.preStop.sleep.seconds + delay + DRAIN_TIMEOUT_SECONDS;
   assert.ok(terminationGracePeriodSeconds > needed);
 });
 

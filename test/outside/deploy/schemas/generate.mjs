@@ -18,6 +18,7 @@ const KINDS = {
   api__v1: ["ConfigMap", "Secret", "Service", "ServiceAccount"],
   apis__apps__v1: ["Deployment"],
   apis__autoscaling__v2: ["HorizontalPodAutoscaler"],
+  apis__batch__v1: ["Job"],
   "apis__networking.k8s.io__v1": ["NetworkPolicy"],
   apis__policy__v1: ["PodDisruptionBudget"],
 };

@@ -1,0 +1,86 @@
+// Runs the Jobs of an API server that has no nodes. Each command runs as a process, with the settings that its pod
+// would get. Its result becomes the status of the Job, and its output the log of the pod.
+
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { createServer, request } from "node:https";
+import type { AddressInfo } from "node:net";
+import { json } from "node:stream/consumers";
+import { execute } from "../../../packages/server/test/cli/support.ts";
+import { inDirectory } from "../../../packages/server/test/config/support.ts";
+import { ROOT } from "../../tidy/repository-files.ts";
+import type { KubernetesObject } from "./kubernetes-references.ts";
+import { pass } from "./replayed-cluster.ts";
+
+export const TLS = `${ROOT}test/fixtures/tls/nodes`;
+const CORE = "/api/v1/namespaces/default";
+const JOBS = "/apis/batch/v1/namespaces/default/jobs";
+
+const pem = (name: string) => readFileSync(`${TLS}/${name}.pem`);
+
+type Api = (path: string, method?: string, body?: object) => Promise<KubernetesObject>;
+
+/** Runs Jobs until `work` has ended. */
+export async function withJobs(port: number, work: () => Promise<void>): Promise<void> {
+  const api: Api = async (path, method = "GET", body = undefined) => {
+    const type = method === "PATCH" ? "merge-patch+json" : "json";
+    const headers = { authorization: "Bearer secret", "content-type": `application/${type}` };
+    const sent = request(`https://127.0.0.1:${port}${path}`, { method, headers, ca: pem("ca") });
+    const [response] = await once(sent.end(JSON.stringify(body)), "response");
+    const answer = (await json(response)) as KubernetesObject;
+    assert.ok(response.statusCode < 300, answer.message);
+    return answer;
+  };
+  // The API server fetches a log from the node of the pod.
+  let log = "";
+  const node = createServer({ cert: pem("certificate"), key: pem("key") }, (_, response) =>
+    response.end(log),
+  );
+  await once(node.listen(0, "127.0.0.1").unref(), "listening");
+  const status = {
+    addresses: [{ type: "InternalIP", address: "127.0.0.1" }],
+    daemonEndpoints: { kubeletEndpoint: { Port: (node.address() as AddressInfo).port } },
+  };
+  await api("/api/v1/nodes", "POST", { metadata: { name: "node" }, status });
+  let isWorking = true;
+  async function runJobs(): Promise<void> {
+    let pod: KubernetesObject | undefined;
+    for (; isWorking; await pass(0.1)) {
+      const [job] = (await api(JOBS)).items;
+      if (job === undefined || job.status.startTime) continue;
+      if (pod) await api(`${CORE}/pods/${pod.metadata.name}?gracePeriodSeconds=0`, "DELETE");
+      const { metadata, spec } = job.spec.template;
+      pod = await api(`${CORE}/pods`, "POST", {
+        metadata: { ...metadata, name: job.metadata.name },
+        spec: { ...spec, nodeName: "node" },
+      });
+      const { code, stdout, stderr } = await runPod(api, pod);
+      log = stdout + stderr;
+      await api(`${JOBS}/${job.metadata.name}/status`, "PATCH", { status: statusOf(code === 0) });
+    }
+  }
+  await Promise.all([runJobs(), work().finally(() => (isWorking = false))]);
+}
+
+async function runPod(api: Api, { spec }: KubernetesObject) {
+  const [{ args, env, volumeMounts }] = spec.containers;
+  const environment: Record<string, string> = { TIDEGATE_HOST: "::" };
+  for (const { name, value, valueFrom } of env) {
+    const secret = valueFrom?.secretKeyRef;
+    environment[name] =
+      value ?? atob((await api(`${CORE}/secrets/${secret.name}`)).data[secret.key]);
+  }
+  const { data } = await api(`${CORE}/configmaps/${spec.volumes[0].configMap.name}`);
+  return inDirectory(data, (directory) => {
+    const mounted = args.map((arg: string) => arg.replace(volumeMounts[0].mountPath, directory));
+    return execute(mounted, { environment, directory });
+  });
+}
+
+function statusOf(hasSucceeded: boolean): object {
+  const startTime = "2026-01-01T00:00:00Z";
+  const types = hasSucceeded ? ["SuccessCriteriaMet", "Complete"] : ["FailureTarget", "Failed"];
+  const result = hasSucceeded ? { succeeded: 1, completionTime: startTime } : { failed: 1 };
+  return { startTime, conditions: types.map((type) => ({ type, status: "True" })), ...result };
+}

@@ -1,0 +1,158 @@
+// Replays what Kubernetes does to the chart's pods, with processes on addresses of Linux's loopback. The delays and the
+// variables come from the rendered chart. CoreDNS is real, and has the cache of a cluster.
+
+import assert from "node:assert/strict";
+import { type ChildProcess, execFileSync, spawn } from "node:child_process";
+import { Resolver } from "node:dns/promises";
+import { once } from "node:events";
+import { renameSync, writeFileSync } from "node:fs";
+import { type AddressInfo, connect, createServer } from "node:net";
+import type { TestContext } from "node:test";
+import { eventually } from "tidegate-test-support/eventually";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { TIDEGATE_COMMAND } from "tidegate-test-support/tidegate-process";
+import { parse } from "yaml";
+import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
+import { ROOT } from "../../tidy/repository-files.ts";
+
+export const HEADLESS = "headless.test";
+const PEERS = "peers.test";
+const HOSTS_FILE = `${ROOT}packages/server/test/node/peers/hosts-file.ts`;
+
+/** DNS caches and the clients of other languages have no manual clock. */
+export const pass = (seconds: number) =>
+  new Promise<void>((resolve) => systemTimer.after(1_000 * seconds, resolve));
+
+let clusters = 0;
+
+export class ReplayedCluster {
+  readonly #subnet = `127.${100 + clusters++}.${process.pid % 250}`;
+  readonly dns = { address: `${this.#subnet}.1`, port: 5300 };
+  /** IP addresses of the ready pods, oldest first. */
+  ready: string[] = [];
+  /** The log of all pods. */
+  log = "";
+  readonly #pods = new Map<string, ChildProcess>();
+  readonly #folder = temporaryFolder("cluster");
+  readonly #context: TestContext;
+  readonly #env: NodeJS.ProcessEnv;
+  readonly #deployment;
+  readonly #container;
+  #lastPod = 10;
+
+  /** Without `redisUrl`, the pods use gossip. */
+  constructor(context: TestContext, config: string, redisUrl?: string) {
+    this.#context = context;
+    const counts = `counts.${redisUrl ? "redis" : "gossip"}Secret=any`;
+    const args = [
+      "template",
+      `${ROOT}deploy/helm`,
+      "--set",
+      counts,
+      "-s",
+      "templates/deployment.yaml",
+    ];
+    this.#deployment = parse(String(execFileSync("helm", args))).spec;
+    this.#container = this.#deployment.template.spec.containers[0];
+    this.#env = { ...process.env, TIDEGATE_CONFIG: this.#write("tidegate.yaml", config) };
+    for (const { name, value } of this.#container.env)
+      this.#env[name] = value ?? redisUrl ?? "the-secret-of-the-peers";
+    this.#publish();
+    const plugins = `hosts ${this.#folder}/hosts {\nttl 30\nreload 100ms\n}\nloadbalance\ncache 30`;
+    const server = `.:${this.dns.port} {\nbind ${this.dns.address}\n${plugins}\n}\n`;
+    this.#spawn("coredns", ["-conf", this.#write("Corefile", server)], process.env);
+    if (redisUrl === undefined) void this.#relayPeers();
+  }
+
+  lookUp(name: string): Promise<string[]> {
+    const resolver = new Resolver();
+    resolver.setServers([`${this.dns.address}:${this.dns.port}`]);
+    return resolver.resolve4(name);
+  }
+
+  /** Opens a Service on 127.0.0.1, and returns its port. It gives new connections to the ready pods in turn. */
+  async openService(targetPort: number): Promise<number> {
+    let turn = 0;
+    const server = createServer({ noDelay: true }, (client) => {
+      const pod = connect(targetPort, this.ready[turn++ % this.ready.length]!).setNoDelay();
+      client.on("error", () => pod.destroy()).pipe(pod);
+      pod.on("error", () => client.destroy()).pipe(client);
+    });
+    await once(server.listen(0, "127.0.0.1").unref(), "listening");
+    return (server.address() as AddressInfo).port;
+  }
+
+  async scale(replicas: number): Promise<void> {
+    const added = Array.from({ length: replicas - this.ready.length }, () => this.#add());
+    await Promise.all([...added, ...this.ready.slice(replicas).map((ip) => this.#remove(ip))]);
+  }
+
+  /** Replaces the pods one by one. */
+  async update(): Promise<void> {
+    const removals = [];
+    for (const ip of [...this.ready]) {
+      await this.#add();
+      await pass(this.#deployment.minReadySeconds ?? 0);
+      removals.push(this.#remove(ip));
+    }
+    await Promise.all(removals);
+  }
+
+  async #add(): Promise<void> {
+    const ip = `${this.#subnet}.${++this.#lastPod}`;
+    const env = {
+      ...this.#env,
+      POD_IP: ip,
+      TIDEGATE_HOST: ip,
+      TIDEGATE_DATA_DIRECTORY: `${this.#folder}/${ip}`,
+      HOSTS_FILE: `${this.#folder}/peers`,
+    };
+    const args = ["--import", HOSTS_FILE, TIDEGATE_COMMAND, "serve"];
+    this.#pods.set(ip, this.#spawn(process.execPath, args, env));
+    this.#publish();
+    const probe = async () =>
+      assert.ok((await fetch(`http://${ip}:8082/readyz`).catch(() => undefined))?.ok, this.log);
+    await eventually(probe, 180_000, 1_000 * this.#container.readinessProbe.periodSeconds);
+    this.ready.push(ip);
+    this.#publish();
+  }
+
+  async #remove(ip: string): Promise<void> {
+    const pod = this.#pods.get(ip)!;
+    this.ready = this.ready.filter((other) => other !== ip);
+    this.#publish();
+    await pass(this.#container.lifecycle.preStop.sleep.seconds);
+    assert.ok(pod.kill("SIGTERM"), this.log);
+    await once(pod, "exit");
+    this.#pods.delete(ip);
+    this.#publish();
+  }
+
+  #publish(): void {
+    const peers = [...this.#pods.keys()].map((ip) => `${ip} ${PEERS}\n`);
+    this.#write("hosts", [...peers, ...this.ready.map((ip) => `${ip} ${HEADLESS}\n`)].join(""));
+  }
+
+  /** The system's resolver cannot use another server, so the pods read the answers of CoreDNS from a file. */
+  async #relayPeers(): Promise<void> {
+    while (!this.#context.signal.aborted) {
+      await pass(1);
+      const addresses = await this.lookUp(PEERS).catch(() => undefined);
+      if (addresses) this.#write("peers", addresses.join(" "));
+    }
+  }
+
+  #write(name: string, text: string): string {
+    const file = `${this.#folder}/${name}`;
+    writeFileSync(`${file}.new`, text);
+    renameSync(`${file}.new`, file);
+    return file;
+  }
+
+  #spawn(command: string, args: string[], env: NodeJS.ProcessEnv): ChildProcess {
+    const child = spawn(command, args, { env, stdio: ["ignore", "ignore", "pipe"] });
+    child.stderr.on("data", (text) => (this.log += text));
+    this.#context.after(() => child.kill("SIGKILL"));
+    return child;
+  }
+}

@@ -1,0 +1,135 @@
+// Scaling and rolling updates under load, in real time. docs/measurements/kubernetes.md has the output of one run.
+
+import assert from "node:assert/strict";
+import { describe, type TestContext, test } from "node:test";
+import { startRedis } from "tidegate-test-support/redis-server";
+import { onlyRelease } from "tidegate-test-support/size";
+import { startDrivers } from "../clients/drivers.ts";
+import { startQuotaEnvoy } from "../proxies/quota-envoy.ts";
+import { HEADLESS, pass, ReplayedCluster } from "./replayed-cluster.ts";
+import { type Caller, envoy, grpcJs, nodeHttp, ownClient, grpcGo } from "./rollout-callers.ts";
+
+const LIMIT = 50;
+/** The callers with a connection to each pod. The others have only one. */
+const BALANCED = ["grpc-js", "grpc-go", "http"];
+
+/** Starts three pods and all callers. */
+async function start(context: TestContext, store: string) {
+  const redis = store === "Redis" ? await startRedis() : undefined;
+  const drivers = startDrivers();
+  context.after(() => Promise.all([redis, ...drivers].map((running) => running?.stop())));
+  const limits = [{ algorithm: "token-bucket", capacity: LIMIT, refill: "1/d" }];
+  const names = [...BALANCED, "envoy", "quota", ...drivers.map(({ name }) => name)];
+  const config = {
+    policies: Object.fromEntries(names.map((name) => [name, { limits, timeout: redis && "1s" }])),
+    // Six pods may share two cores here.
+    gossip: redis ? undefined : { interval: "500ms" },
+    envoy: {
+      domains: { edge: { descriptors: [{ key: "key", policy: "envoy" }] } },
+      quotas: [{ domain: "edge", bucket: { name: "api" }, policy: "quota" }],
+    },
+  };
+  const cluster = new ReplayedCluster(context, `${JSON.stringify(config)}\n`, redis?.url);
+  await cluster.scale(3);
+  const callers: Record<string, Caller> = {
+    envoy: await envoy(context, cluster),
+    http: await nodeHttp(cluster),
+    "grpc-go": await grpcGo(context, cluster),
+    "grpc-js": grpcJs(context, cluster),
+  };
+  for (const driver of drivers) callers[driver.name] = await ownClient(cluster, driver);
+  await pass(1);
+  const stopping = new AbortController();
+  const signal = AbortSignal.any([stopping.signal, context.signal]);
+  const loads = Object.entries(callers).map(([name, caller]) => load(name, caller, signal));
+  async function finish(): Promise<void> {
+    stopping.abort();
+    const results = await Promise.all(loads);
+    for (const result of results) context.diagnostic(JSON.stringify(result));
+    assert.deepEqual(
+      results.filter(({ failed }) => failed > 0),
+      [],
+    );
+    // Gossip is approximate, but a pod without the counts would allow a whole limit more.
+    for (const { over } of results) assert.ok(redis ? over === 0 : over < LIMIT);
+    assert.doesNotMatch(cluster.log, /rejected a gossip message|does not list this node/);
+  }
+  return { cluster, finish };
+}
+
+/** Every fourth call has the same key. The others use a key for three times its limit, and then the next one. */
+async function load(name: string, caller: Caller, signal: AbortSignal) {
+  const result = { name, calls: 0, allowed: 0, over: 0, failed: 0, lastError: "" };
+  const used = new Map<string, number>();
+  for (; !signal.aborted; result.calls += 1) {
+    const key = result.calls % 4 === 0 ? "same" : `key-${Math.floor(result.calls / (4 * LIMIT))}`;
+    await pass(BALANCED.includes(name) ? 0.05 : 0.2);
+    try {
+      if (!(await caller(key))) continue;
+      used.set(key, (used.get(key) ?? 0) + 1);
+      result.allowed += 1;
+      if (used.get(key)! > LIMIT) result.over += 1;
+    } catch (error) {
+      result.failed += 1;
+      result.lastError = String(error);
+    }
+  }
+  return result;
+}
+
+/** Returns the calls of the next 30 seconds: for each balanced caller, by pod. */
+async function watchCalls(context: TestContext, { ready }: ReplayedCluster): Promise<number[][]> {
+  const scrape = () =>
+    Promise.all(ready.map(async (ip) => (await fetch(`http://${ip}:8082/metrics`)).text()));
+  const count = (page: string, name: string) =>
+    page
+      .split("\n")
+      .filter((line) => line.startsWith(`rate_limiter_request_total{policy="${name}"`))
+      .reduce((sum, line) => sum + Number(line.split(" ").at(-1)), 0);
+  const [before, after] = await Promise.all([scrape(), pass(30).then(scrape)]);
+  const calls = BALANCED.map((name) =>
+    after.map((page, pod) => count(page, name) - count(before[pod]!, name)),
+  );
+  context.diagnostic(
+    calls.map((byPod, index) => `${BALANCED[index]}: ${byPod.join(", ")}`).join(" | "),
+  );
+  return calls;
+}
+
+describe("pods under load", { skip: onlyRelease }, () => {
+  for (const store of ["Redis", "gossip"]) {
+    test(`${store}: from 3 to 6 pods and back, the calls spread and none fails`, async (context) => {
+      const { cluster, finish } = await start(context, store);
+      const quota = await startQuotaEnvoy([await cluster.openService(8081)]);
+      context.after(quota.stop);
+      await fetch(quota.url);
+      let calls = await watchCalls(context, cluster);
+      await cluster.scale(6);
+      for (let seconds = 0; seconds < 180; seconds += 30) {
+        await fetch(quota.url);
+        calls = await watchCalls(context, cluster);
+      }
+      const streams = await (
+        await fetch(`${quota.adminUrl}/stats?filter=tidegate.upstream_rq_`)
+      ).text();
+      await cluster.scale(3);
+      await watchCalls(context, cluster);
+      await finish();
+      for (const byPod of calls) {
+        const evenShare = byPod.reduce((sum, count) => sum + count) / 6;
+        assert.ok(Math.min(...byPod) > evenShare / 2, String(byPod));
+      }
+      // The first quota stream is still open.
+      assert.match(streams, /rq_active: 1\n.*rq_total: 1\n/s);
+    });
+
+    test(`${store}: a rolling update with a warm DNS cache loses no call`, async (context) => {
+      const { cluster, finish } = await start(context, store);
+      await pass(35);
+      await cluster.lookUp(HEADLESS);
+      await cluster.update();
+      await watchCalls(context, cluster);
+      await finish();
+    });
+  }
+});
