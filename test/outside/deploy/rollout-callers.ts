@@ -103,7 +103,7 @@ export async function grpcGo(context: TestContext, cluster: ReplayedCluster): Pr
   const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
   return async (key) => {
     child.stdin.write(`${requestSerialize({ policy: "grpc-go", key }).toString("hex")}\n`);
-    const { value } = await lines.next();
+    const { value = "the program has ended" } = await lines.next();
     assert.match(value, /^[\da-f]+$/, value);
     return isAllowed(responseDeserialize(Buffer.from(value, "hex")) as Fields);
   };

@@ -7,7 +7,7 @@ import { onlyRelease } from "tidegate-test-support/size";
 import { startDrivers } from "../clients/drivers.ts";
 import { startQuotaEnvoy } from "../proxies/quota-envoy.ts";
 import { HEADLESS, pass, ReplayedCluster } from "./replayed-cluster.ts";
-import { type Caller, envoy, grpcJs, nodeHttp, ownClient, grpcGo } from "./rollout-callers.ts";
+import { type Caller, envoy, grpcGo, grpcJs, nodeHttp, ownClient } from "./rollout-callers.ts";
 
 const LIMIT = 50;
 /** The callers with a connection to each pod. The others have only one. */

@@ -52,7 +52,7 @@ async function pingRedis(configuration: Configuration): Promise<void> {
   const { remote } = store as Extract<AnyStore, { isShared: true }>;
   remote.attach(undefined);
   try {
-    if (!(await within(PING_MS, systemTimers, remote.ping())))
+    if (!(await within(PING_MS, systemTimers, Promise.resolve(remote.ping()))))
       throw new Error(`no answer within ${PING_MS} ms`);
   } catch (error) {
     throw new CommandError(

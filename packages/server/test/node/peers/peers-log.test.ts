@@ -16,3 +16,18 @@ for (const usesDns of [true, false]) {
     assert.deepEqual(lines, usesDns ? [0, 0, 2] : [2, 4, 6]);
   });
 }
+
+test("with DNS, only a peer that has answered before is unreachable, or leaves", () => {
+  const logger = createLogLines();
+  const log = createPeersLog(logger, createManualTimers(), () => undefined, true);
+  for (const instance of ["", "seen"]) {
+    for (const state of ["unreachable", "left"] as const) {
+      const peer = { address: "a:1", region: "", state, instance, sinceMs: 0, lagMs: 0 };
+      log.changed({ peer, reachable: 1, nodes: 2 });
+    }
+  }
+  assert.deepEqual(
+    logger.lines.map(({ message }) => message),
+    ["DNS lists a new peer", "DNS does not list a peer", "peer is unreachable", "peer left"],
+  );
+});

@@ -161,8 +161,11 @@ test("mutual TLS needs no secret and rejects other certificates", async (context
 test("changes of peers and DNS are logged; rejected messages at most every ten seconds", () => {
   const logger = createLogLines();
   const timers = createManualTimers();
-  const log = createPeersLog(logger, timers, (address) =>
-    address === "a:1" ? "rejected" : undefined,
+  const log = createPeersLog(
+    logger,
+    timers,
+    (address) => (address === "a:1" ? "rejected" : undefined),
+    false,
   );
   const change = (address: string, region: string, state: PeerChange["peer"]["state"]) => {
     const peer = { address, region, state, instance: "", sinceMs: 0, lagMs: 0 };
