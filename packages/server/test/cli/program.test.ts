@@ -47,7 +47,7 @@ const mistakes: readonly (readonly [string, readonly string[], RegExp])[] = [
     ["check", "api", "a", "--url", "localhost:8080"],
     /--url must be a URL without user or password, such as http/,
   ],
-  ["config alone", ["config"], /check <file>/],
+  ["config alone", ["config"], /check \[options\] <file>/],
 ];
 
 for (const [name, args, expected] of mistakes) {
