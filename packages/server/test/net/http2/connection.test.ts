@@ -81,6 +81,22 @@ test("a connection ends after about a minute, when its last call is answered", a
   assert.equal(answerOf(busy, 1).status, STATUS.ok);
 });
 
+test("a client that ignores GOAWAY is served for ten more seconds", async (context) => {
+  const timers = createManualTimers();
+  const server = await startTestServer(context, { timers });
+  const client = await connectRaw(context, server.port);
+  let secondsAfter = 0;
+  for (let id = 1; !client.isClosed && id < 200; id += 2) {
+    client.call(id, "/test/Echo");
+    await until(() => client.isClosed || answerOf(client, id).status === STATUS.ok);
+    if (!client.isClosed && goAwayCode(client) === 0) secondsAfter += 1;
+    timers.advance(1_000);
+  }
+  // The ten seconds begin with the tick after GOAWAY.
+  assert.equal(secondsAfter, 11);
+  assert.ok(client.isClosed);
+});
+
 for (const end of ["an hour", "a drain"]) {
   test(`a stream outlasts the age of its connection, but not ${end}`, async (context) => {
     const timers = createManualTimers();
