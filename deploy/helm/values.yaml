@@ -89,6 +89,7 @@ pod: {}
 podAnnotations: {}
 
 # More variables of the service, as `env` of a container: [{ name: TIDEGATE_LOG_LEVEL, value: warn }].
+# Keep TIDEGATE_DRAIN_DELAY below 15s, so that a pod can finish its calls before Kubernetes kills it.
 env: []
 
 # User and group of the pods. Set it to null if the cluster chooses them, as OpenShift does.
