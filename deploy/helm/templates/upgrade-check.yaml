@@ -53,7 +53,7 @@ spec:
       containers:
         - name: check
           {{- /* The trial Valkey may start only with this upgrade, and its URL cannot have a typo. */}}
-          {{- $ping := and .Values.upgradeCheck.redis (not $counts.trialValkey) }}
+          {{- $ping := and .Values.upgradeCheck.redis (or $counts.redisSecret $counts.redisUrl) }}
           args: [config, check, /etc/tidegate/tidegate.yaml{{ if $ping }}, --ping{{ end }}]
           {{- include "tidegate.container" $pod | nindent 10 }}
 {{- end }}

@@ -154,6 +154,14 @@ test("the check before an upgrade is no peer, and leaves the data of the pods al
   assert.doesNotMatch(JSON.stringify(spec), /my-claim/);
 });
 
+test("the check before an upgrade pings only a Redis of the operator", () => {
+  const counts = ["redisSecret=a", "redisUrl=redis://a", "gossipSecret=a", "trialValkey=true"];
+  assert.deepEqual(
+    counts.filter((one) => render(["--set", `counts.${one}`]).includes("--ping")),
+    ["redisSecret=a", "redisUrl=redis://a"],
+  );
+});
+
 test("a chart that is not enabled creates nothing, and needs no settings", () => {
   assert.equal(render([...OPTIONS["all monitoring"]!, "--set", "enabled=false"]).trim(), "");
   assert.equal(render(["--set", "enabled=false"]).trim(), "");

@@ -25,7 +25,7 @@ export async function checkConfig(
   }
   reportWarnings(loaded.warnings, context.stderr);
   const { configuration, variables } = loaded;
-  if (ping && configuration.store !== "memory") await pingRedis(configuration);
+  if (ping) await pingRedis(configuration);
   const { host, ports } = configuration;
   stdout.write(`${file} is valid. \`tidegate serve --config ${file}\` would serve:\n\n`);
   stdout.write(
@@ -47,6 +47,11 @@ export async function checkConfig(
 
 /** Opens no limiter, because the running nodes would count it as one of them. */
 async function pingRedis(configuration: Configuration): Promise<void> {
+  if (configuration.store === "memory")
+    throw new CommandError(
+      "--ping needs a Redis, but the store is in memory",
+      "Set store or TIDEGATE_STORE to its URL. With Helm, check that the key url of counts.redisSecret is not empty.",
+    );
   const { redisStore } = await import("tidegate/redis");
   const store = unwrapStore(redisStore({ ...configuration.redis, url: configuration.store }));
   const { remote } = store as Extract<AnyStore, { isShared: true }>;

@@ -114,7 +114,7 @@ test("--ping exits with 2 unless Redis can decide a check", {
     "policies: { api: { limits: [{ algorithm: fixed-window, limit: 1, window: 1s }] } }\n";
   await inDirectory({ "a.yaml": text }, async (directory) => {
     for (const [store, expected] of [
-      ["memory", /^0 $/],
+      ["", /^2 .*--ping needs a Redis/],
       [redis.url, /^0 $/],
       [redis.url.replace("//", "//reader:typo@"), /^2 .*redis:..[^ ]*\*\*\*@.*WRONGPASS/],
       [redis.url.replace("//", "//reader:pw@"), /^2 .*NOPERM/],
