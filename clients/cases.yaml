@@ -199,32 +199,32 @@ cases:
     # It has taken no slot in the queue.
     - { check: { policy: queue }, expect: { allowed: true } }
 
-  # So a block or a lower rate applies to all other jobs, and they hold no permits.
-  only the first job takes a slot in a leaky bucket, and a cancelled job makes room:
+  a job takes nothing while it waits for a leaky bucket, and a cancelled job makes room:
     - open: { url: [counted] }
     - { check: { policy: hourly }, expect: { allowed: true } }
-    - schedule: { job: first, requests: [{ policy: many }, { policy: hourly }], ttlMs: 3000 }
-    - { sent: { method: extend }, eventually: true }
+    - schedule: { job: first, requests: [{ policy: many }, { policy: hourly }] }
+    - { sent: { method: reserve, atLeast: 2 }, eventually: true }
     - schedule: { job: second, requests: [{ policy: api }, { policy: hourly }] }
     - schedule: { job: third, policy: hourly }
     - schedule: { job: impatient, policy: hourly, maxWaitMs: 200 }
     - { job: { job: impatient }, eventually: true, expect: { allowed: false, limitName: rate } }
-    - { usage: { policy: hourly }, expect: { limits.1.held: 1 } }
+    - { usage: { policy: hourly }, expect: { limits.0.remaining: 10, limits.1.held: 0 } }
     - cancel: { job: third }
     - { job: { job: third }, eventually: true, expect: { error: /cancel/ } }
     - cancel: { job: first }
     - { job: { job: first }, eventually: true, expect: { error: /cancel/ } }
     - usage: { requests: [{ policy: many }, { policy: api }, { policy: hourly }] }
-      eventually: true
-      expect: { 0.limits.0.remaining: 1000, 1.limits.0.held: 1, 2.limits.1.held: 1 }
-    - cancel: { job: second }
+      expect: { 0.limits.0.remaining: 1000, 1.limits.0.held: 0, 2.limits.0.remaining: 10 }
+    - reset: { policy: hourly }
+    - { job: { job: second }, eventually: true, expect: { allowed: true } }
+    - finish: { job: second }
 
-  a job whose key is blocked during its delay waits again, unless the block is too long:
+  a job whose key is blocked while it waits goes on waiting, unless the block is too long:
     - open: { url: [counted] }
-    - { check: { requests: &both [{ policy: spaced }, { policy: spaced, key: banned }] }, expect: { allowed: true } }
+    - { check: { requests: [{ policy: spaced }, { policy: spaced, key: banned }] }, expect: { allowed: true } }
     - schedule: { job: paused, policy: spaced, maxWaitMs: 600000 }
     - schedule: { job: banned, policy: spaced, key: banned, maxWaitMs: 600000 }
-    - { usage: { requests: *both }, eventually: true, expect: { 0.limits.1.held: 1, 1.limits.1.held: 1 } }
+    - { sent: { method: reserve, atLeast: 2 }, eventually: true }
     - block: { policy: spaced, durationMs: 4000 }
     - block: { policy: spaced, key: banned, durationMs: 3600000 }
     - { job: { job: paused }, eventually: true, expect: { allowed: true } }
@@ -268,23 +268,12 @@ cases:
     - { job: { job: patient }, eventually: true, expect: { allowed: true, source: local } }
     - finish: { job: patient }
 
-  a job that starts late holds back the next one, although the leaky bucket is empty:
-    - open: {}
-    - check: &late { policy: api, limits: [{ algorithm: leaky-bucket, rate: 10/m, queue: 10 }] }
-    - schedule: { job: late, requests: [{ policy: many }, *late] }
-    - { usage: { policy: many }, eventually: true, expect: { limits.0.held: 1 } }
-    - stall: { ms: 12000 }
-    - { job: { job: late }, eventually: true, expect: { allowed: true } }
-    - schedule: { <<: *late, job: next, maxWaitMs: 0 }
-    - { job: { job: next }, eventually: true, expect: { allowed: false } }
-    - finish: { job: late }
-
   close ends the jobs that wait, and waits for those that run:
-    - open: {}
+    - open: { url: [counted] }
     - schedule: { job: running, policy: hourly }
     - { job: { job: running }, eventually: true, expect: { allowed: true } }
     - schedule: { job: delayed, policy: hourly }
-    - { usage: { policy: hourly }, eventually: true, expect: { limits.1.held: 2 } }
+    - { sent: { method: reserve, atLeast: 2 }, eventually: true }
     - schedule: { job: queued, policy: hourly }
     - close: { timeoutMs: 600000 }
     - { job: { job: delayed }, eventually: true, expect: { error: /closed/ } }

@@ -54,7 +54,6 @@ type Client struct {
 	remote   *remote
 	fallback *fallback
 	queues   queues
-	spacing  spacing
 	waiting  atomic.Int64    // calls of Schedule
 	running  sync.Map        // of each *Reservation in Run
 	open     context.Context // ends with Close
@@ -71,7 +70,6 @@ func New(options Options) (*Client, error) {
 	}
 	client := &Client{remote: newRemote(options), fallback: newFallback(options)}
 	client.queues.byName = map[queueName]*queue{}
-	client.spacing.notBefore = map[queueName]time.Time{}
 	client.open, client.close = context.WithCancel(context.Background())
 	return client, nil
 }

@@ -136,7 +136,7 @@ func (r *remote) reservation(sent *batch, index int) (*Reservation, error) {
 		return nil, err
 	}
 	reservation := &Reservation{Decision: granted.decision()}
-	reservation.Headers, reservation.Denial, reservation.gapsMs = answer.Headers, answer.Denial, answer.GapsMs
+	reservation.Headers, reservation.Denial = answer.Headers, answer.Denial
 	reservation.start = time.Now().Add(reservation.Delay)
 	if ttlMs := granted.TTLMs; ttlMs > 0 {
 		reservation.pause = duration(min(ttlMs, cmp.Or(granted.PermitTTLMs, ttlMs)) / extensionsPerTTL)

@@ -33,7 +33,6 @@ type Reservation struct {
 	Decision
 	start   time.Time     // the end of its Delay
 	pause   time.Duration // between two extensions; 0 if it needs none
-	gapsMs  []float64     // for each request: its time in a leaky bucket
 	running *sync.Map     // of its client
 	settled func()
 	mutex   sync.Mutex

@@ -11,8 +11,6 @@ import (
 const (
 	maxPauseMs   = 1_000
 	positionTime = 2 * time.Second
-	// A job that was held back for longer peeks for a block again. After shorter waits, that would lower the rate.
-	freshPeek = 100 * time.Millisecond
 )
 
 // waiter lets processes take turns. clients/README.md describes its fields.
@@ -70,14 +68,14 @@ func (j *job) findTurn(ctx context.Context) (*Reservation, error) {
 	var firstDenial time.Time
 	lastDenials := make([]time.Time, len(j.requests))
 	for {
-		if isFirst, denial := j.client.queues.lineUp(j); !isFirst {
-			if j.left() == 0 {
-				return j.giveUp(ctx, denial)
-			}
+		if isFirst, denial := j.client.queues.lineUp(j); !isFirst && j.left() > 0 {
 			if err := sleep(ctx, j.left(), j.wake); err != nil {
 				return nil, err
 			}
 			continue
+		} else if !isFirst && denial != nil {
+			// Without a denial, the queue waits only for an answer, and there may be room for this job too.
+			return &Reservation{Decision: *denial}, nil
 		}
 		hint := waiter{ID: id, WaitedMs: milliseconds(time.Since(j.since)), KeepMs: make([]float64, len(j.requests))}
 		pauseMs := min(10+hint.WaitedMs/4, maxPauseMs)
@@ -87,7 +85,7 @@ func (j *job) findTurn(ctx context.Context) (*Reservation, error) {
 		for at, denial := range lastDenials {
 			// Otherwise one exhausted user would stop everybody at a common key.
 			if len(j.requests) == 1 || time.Since(denial) < positionTime {
-				hint.KeepMs[at] = pauseMs
+				hint.KeepMs[at] = min(pauseMs, milliseconds(j.left()))
 			}
 		}
 		if !firstDenial.IsZero() {
@@ -115,15 +113,6 @@ func (j *job) findTurn(ctx context.Context) (*Reservation, error) {
 	}
 }
 
-// giveUp returns the denial of the job ahead. If that waits only for an answer, there may be room for this job too.
-func (j *job) giveUp(ctx context.Context, denial *Decision) (*Reservation, error) {
-	j.client.queues.leave(j)
-	if denial == nil {
-		return j.ask(ctx, nil)
-	}
-	return &Reservation{Decision: *denial}, nil
-}
-
 // waitFor moves the job to the queue of the key that a denial describes, so that it holds up no other key.
 func (j *job) waitFor(denial Decision) {
 	at := slices.IndexFunc(denial.Parts, func(part *Decision) bool {
@@ -133,88 +122,17 @@ func (j *job) waitFor(denial Decision) {
 	j.client.queues.waitFor(j, j.requests[max(at, 0)], denial)
 }
 
-// ask reserves, and waits for the delay. The job stays in its queue meanwhile, so later jobs take no slots.
+// ask reserves. Under a fast pace the slot may be a few milliseconds away, and the next job asks meanwhile.
 func (j *job) ask(ctx context.Context, hint *waiter) (*Reservation, error) {
-	// A slot in a leaky bucket cannot be returned, so a job that may not wait for ever peeks first.
-	for _, request := range j.requests {
-		if j.maxWait == Never || !j.client.remote.catalog.Load().mayQueue(request) {
-			continue
-		}
-		peeked, err := j.client.Peek(ctx, request)
-		if err != nil {
-			return nil, err
-		}
-		if peeked.Delay > j.left() {
-			return &Reservation{Decision: peeked.denied(peeked.Delay)}, nil
-		}
-	}
-	asked := time.Now()
 	// Close must wait for this answer, to return its permits.
 	turn, err := j.client.decide(j.caller, "reserve", hint, j.requests...)
 	if err != nil || !turn.Allowed {
 		return turn, err
 	}
-	result, err := j.start(ctx, turn, asked.Add(turn.Delay))
-	if result != turn {
-		turn.abandon()
+	j.client.queues.leave(j)
+	if err := turn.awaitStart(ctx); err != nil {
+		return nil, err
 	}
-	return result, err
-}
-
-// start returns the turn once its slot has come, and no late job holds it back. It returns a denial if that takes too
-// long, or if a key is blocked meanwhile.
-func (j *job) start(ctx context.Context, turn *Reservation, due time.Time) (*Reservation, error) {
-	defer turn.keep()()
-	at := max(slices.IndexFunc(turn.Parts, func(p *Decision) bool { return p != nil && p.Delay == turn.Delay }), 0)
-	for wait := turn.Delay; ; wait, turn.Delay = 0, 0 {
-		if wait == 0 {
-			if at, wait = j.client.spacing.start(j.requests, turn.gapsMs, due); wait == 0 {
-				return turn, nil
-			}
-		}
-		denial := turn.denied(wait)
-		if at < len(turn.Parts) && turn.Parts[at] != nil {
-			denial = turn.Parts[at].denied(wait)
-			denial.Parts = turn.Parts
-		}
-		if wait > j.left() {
-			return &Reservation{Decision: denial}, nil
-		}
-		j.waitFor(denial)
-		if err := sleep(ctx, wait, nil); err != nil {
-			return nil, err
-		}
-		if turn.Delay > 0 || wait > freshPeek {
-			if blocked, err := j.findBlock(ctx); blocked != nil || err != nil {
-				return blocked, err
-			}
-		}
-	}
-}
-
-// findBlock returns the denial of a key that is blocked, or nil.
-func (j *job) findBlock(ctx context.Context) (*Reservation, error) {
-	for at, request := range j.requests {
-		// Only a blocked key is denied a cost of 0.
-		request.Cost = Units(0)
-		peeked, err := j.client.Peek(ctx, request)
-		if err != nil {
-			return nil, err
-		}
-		if !peeked.Allowed {
-			blocked := &Reservation{Decision: peeked}
-			blocked.Parts = make([]*Decision, len(j.requests))
-			blocked.Parts[at] = &peeked
-			return blocked, nil
-		}
-	}
-	return nil, nil
-}
-
-func (c *catalog) mayQueue(request Request) bool {
-	if c == nil || request.Limits != nil {
-		return true
-	}
-	isQueue := func(l limit) bool { return l.Algorithm == "leaky-bucket" }
-	return slices.ContainsFunc(c.Limits[c.policyFor(request)][request.Plan], isQueue)
+	turn.Delay = 0
+	return turn, nil
 }

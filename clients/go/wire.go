@@ -94,7 +94,6 @@ func (t text) MarshalJSON() ([]byte, error) {
 type answer struct {
 	Result          json.RawMessage
 	Headers         map[string]string
-	GapsMs          []float64
 	Denial, Problem *Problem
 	from            *endpoint
 }

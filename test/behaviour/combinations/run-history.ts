@@ -211,7 +211,11 @@ class Runner {
       this.#settle(hold, ask.used);
     };
     const result = await this.#world.finish(
-      schedule!(oneOrList(ask.requests), work, { retry, maxWait: "12s", ttl: RESERVE_MS }),
+      schedule!(oneOrList(ask.requests), work, {
+        retry,
+        maxWait: retry ? "12s" : undefined,
+        ttl: RESERVE_MS,
+      }),
     );
     this.#lines.push(`  ${name}: ${JSON.stringify(result, SHOWN)}`);
     // A turn in a queue is later than `maxWait`.

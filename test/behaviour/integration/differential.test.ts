@@ -74,6 +74,8 @@ test("memory and Redis give waiters the same turns", { skip: withoutRedis }, asy
   const server = await startOwnRedis(context);
   for (const histories of [CHANGING_LIMITS, FAIR_SHARES, historyArbitrary("concurrency", true)])
     await holdEqual(server, withSomeEdges(withWaiters(histories)), { numRuns: sized(200, 10) });
+  const paces = withWaiters(historyArbitrary("leaky-bucket", true));
+  await holdEqual(server, withSomeEdges(paces), { numRuns: 30 });
 });
 
 test("memory and Redis divide a fair share alike", { skip: withoutRedis }, async (context) => {

@@ -155,8 +155,8 @@ for (const kind of ["library", "client"]) {
     clock.advanceMs(5_000);
     await timer.advanceMs(0);
     await jobs[0];
-    await timer.advanceMs(900);
+    await timer.advanceMs(1_000);
     await jobs[1];
-    assert.deepEqual(starts, [5_000, 5_900]);
+    assert.deepEqual(starts, [5_000, 6_000]);
   });
 }

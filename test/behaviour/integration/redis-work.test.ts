@@ -9,6 +9,7 @@ import {
   createLimiter,
   fixedWindow,
   type Limiter,
+  leakyBucket,
   slidingLog,
   tokenBucket,
 } from "tidegate";
@@ -64,6 +65,18 @@ describe("work in Redis", { skip: withoutRedis }, () => {
   beforeEach(async () => {
     await server.client.flushdb();
     operations.length = 0;
+  });
+
+  test("a reservation that another store denies returns its slot in a leaky bucket", async () => {
+    const limits = [leakyBucket({ rate: "1/h", queue: 0 })];
+    const [paced, own] = [
+      { policy: "bucket", key: "k", limits },
+      { policy: "own", key: "k" },
+    ];
+    limiter.setPolicy("own", { coordination: "local", limits });
+    await limiter.check(own);
+    assert.equal((await limiter.reserve([paced, own])).allowed, false);
+    assert.equal((await limiter.check(paced)).allowed, true);
   });
 
   test("the commands of one tick are one script call", async () => {

@@ -86,7 +86,6 @@ async function take(run: Run, step: Step): Promise<Fields> {
   const [name, given] = Object.entries(step)[0] as [string, Fields];
   if (name === "open") return driver.ask(name, optionsOf(given));
   if (name === "get") return request(run, given);
-  if (name === "stall") return driver.stall(Number(given.ms));
   if (name === "keys") {
     for (const [forwardedFor, key] of Object.entries(given))
       assert.equal((await request(run, { forwardedFor })).body, key, forwardedFor);

@@ -6,7 +6,6 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
-import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
 
 const here = (name: string) => fileURLToPath(new URL(name, import.meta.url));
 
@@ -36,8 +35,6 @@ export type Fields = Record<string, unknown>;
 export interface Driver {
   readonly name: string;
   ask(step: string, fields: Fields): Promise<Fields>;
-  /** Freezes the process for a time. */
-  stall(ms: number): Promise<Fields>;
   stop(): void;
 }
 
@@ -59,12 +56,6 @@ export function startDrivers(): Driver[] {
         const { done, value } = await lines.next();
         assert.ok(!done, `the driver has ended: ${log}`);
         return JSON.parse(value);
-      },
-      async stall(ms) {
-        child.kill("SIGSTOP");
-        await new Promise<void>((resolve) => systemTimer.after(ms, resolve));
-        child.kill("SIGCONT");
-        return {};
       },
       stop: () => child.kill("SIGKILL"),
     };

@@ -1,6 +1,7 @@
 """Calls of clients/python that are wrong, interrupted or abandoned. python.test.ts starts the service."""
 
 import asyncio
+import dataclasses
 import decimal
 import gc
 import math
@@ -48,8 +49,8 @@ class Mishaps(unittest.TestCase):
 
     def test_a_forked_worker_that_is_terminated_releases_its_permit(self):
         def in_delay(own):
-            own.check("queue", "terminated")
-            requests = [{"policy": policy, "key": "terminated"} for policy in ("queue", "jobs")]
+            decide, requests = own._decide, [{"policy": "jobs", "key": "terminated"}]
+            own._decide = lambda *call: dataclasses.replace(decide(*call), delay=60)
             with mock.patch("tidegate_client._client.pause", side_effect=[None, SystemExit]), own.schedule(requests):
                 pass
 

@@ -160,9 +160,7 @@ class AsyncClient:
             # The first step joins the queue. It runs here, because threads would change the order.
             next(steps)
             while not isinstance(step := await hold(self._sync, lambda: advance(steps), steps.close), Decision):
-                if step is None and isinstance(step := advance(steps), Decision):
-                    break
-                timer = loop.call_later(step or 0, woken.set)
+                timer = loop.call_later(step, woken.set)
                 try:
                     await woken.wait()
                 except BaseException:

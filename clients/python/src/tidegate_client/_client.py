@@ -36,7 +36,6 @@ from ._decision import (
 from ._fallback import Fallback, has_permits
 from ._keeper import Keeper
 from ._remote import MAX_IN_FLIGHT, OverloadError, Remote
-from ._spacing import Spacing
 from ._turns import Job, Steps
 from ._wait_queues import Waiter, WaitQueues
 
@@ -71,7 +70,6 @@ class Process:
     def __init__(self, remote: Remote, fallback: Fallback) -> None:
         self.remote, self.fallback, self.queues = remote, fallback, WaitQueues()
         self.keeper = Keeper(remote, self.queues.wake)
-        self.spacing = Spacing()
         self.jobs: set[OpenJob] = set()
         # By event loop and policy: the calls of the current tick.
         self.batches: dict[tuple[object, str], list[Any]] = {}
@@ -147,7 +145,7 @@ class Client:
             wakes: queue.SimpleQueue[None] = queue.SimpleQueue()
             with closing(self._find_turn(body, max_wait, wake=lambda: wakes.put(None), abandon=abandon)) as steps:
                 while not isinstance(step := advance(steps), Decision):
-                    pause(step or 0, wakes)
+                    pause(step, wakes)
             return step
 
         @contextmanager
@@ -313,16 +311,9 @@ class Client:
             max_wait=max_wait,
             waiter=Waiter([(request["policy"], request["key"]) for request in requests_in(body)], wake),
             queues=self._own.queues,
-            spacing=self._own.spacing,
             decide=self._decide,
-            may_queue=self._may_queue,
             abandon=abandon,
         ).find_turn()
-
-    def _may_queue(self, request: Json) -> bool:
-        plans = (self._own.remote.catalog or {}).get("limits", {}).get(request["policy"])
-        limits = request.get("limits") or [limit for plan in (plans or {}).values() for limit in plan]
-        return not limits or any(limit.get("algorithm") == "leaky-bucket" for limit in limits)
 
 
 def pause(seconds: float, wakes: "queue.SimpleQueue[None]") -> None:
@@ -336,7 +327,7 @@ def pause(seconds: float, wakes: "queue.SimpleQueue[None]") -> None:
         wakes.get()
 
 
-def advance(steps: Steps) -> float | Decision | None:
+def advance(steps: Steps) -> float | Decision:
     try:
         return next(steps)
     except StopIteration as end:

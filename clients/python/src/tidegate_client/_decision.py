@@ -132,8 +132,6 @@ class Decision:
     """For a peek: every limit."""
     _held: list[Any] = field(default_factory=list, repr=False)
     """Until it is settled: the Held of the service, or the function that settles it in memory."""
-    _gaps: list[float] = field(default_factory=list, repr=False)
-    """For each request of a reservation: its time in a leaky bucket."""
     _settling: list[Any] = field(default_factory=list, repr=False)
     """The futures of AsyncClient.settle()."""
 
@@ -155,7 +153,6 @@ def read_decision(answer: Json) -> Decision:
         delay=result["delayMs"] / 1000,
         headers=answer.get("headers", {}),
         problem=answer.get("denial"),
-        _gaps=[ms / 1000 for ms in answer.get("gapsMs", ())],
         only_held=result.get("onlyHeld", False),
         crossed=read_crossed(result),
         parts=[part and read_decision({"result": part}) for part in result.get("parts", ())],

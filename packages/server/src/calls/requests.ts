@@ -149,7 +149,8 @@ const waiter = resource(
       "The time since its first denial. Further denials are not reported",
     ),
   },
-  "The caller waits after a denial, which then starts no `blockFor`. It yields to older waiters of other processes",
+  "The caller waits after a denial, which then starts no `blockFor`. It yields to older waiters of other " +
+    "processes, and is denied until its slot in a leaky bucket is due",
 );
 
 export const reserveRequest = resource(

@@ -24,6 +24,7 @@ import { extrasOf, stateOfCount } from "./extras.ts";
 import type { PermitHeld } from "./permits.ts";
 import { addRefund, instantOf, positionOf, positionTaken, type Refunds } from "./refunds.ts";
 import { briefState, createState, mapLimits, type State, stateOfLimit, widthOf } from "./state.ts";
+import { giveTokenBucket } from "./token-bucket/arithmetic.ts";
 
 /** Creates the state of an unused key. */
 export function freshState(limits: readonly CompiledLimit[], now: number): State {
@@ -101,6 +102,8 @@ function movedOf({ entries, index }: State): number {
 
 /** Units to give back. */
 export interface Returned {
+  /** Whether another part of their list was denied, so that the request never ran. */
+  readonly isUndone?: boolean;
   readonly units: number;
   /** When they were taken, in microseconds. Identifies them without a receipt; Infinity: the units taken last. */
   readonly takenAt: number;
@@ -111,7 +114,7 @@ export interface Returned {
 export function giveBack(
   limits: readonly CompiledLimit[],
   keyState: State,
-  { units, takenAt, receipt }: Returned,
+  { units, takenAt, receipt, isUndone }: Returned,
   refunds?: readonly Refunds[],
 ): void {
   mapLimits(limits, keyState, (limit, state) => {
@@ -121,6 +124,14 @@ export function giveBack(
     const mark = receipt?.marks[index];
     advance(limit, state);
     if (ownUnits <= 0) return;
+    // No later request has received a delay that rests on the last slot.
+    if (
+      isUndone &&
+      limit.algorithm === "leaky-bucket" &&
+      limit.wholeUs > 0 &&
+      mark === markOf(limit, state)
+    )
+      giveTokenBucket(limit, state, ownUnits, mark);
     const given = limit.algorithm === "token-bucket" ? refunds?.[index] : undefined;
     if (given === undefined) {
       give(limit, state, ownUnits, mark === undefined ? takenAt : mark + movedOf(state));

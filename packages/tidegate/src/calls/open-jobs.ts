@@ -18,8 +18,6 @@ export interface Job {
   readonly untilUs: number;
   /** Aborts if the reservation is lost. */
   readonly lost: AbortController;
-  /** Called right before the work. */
-  onStart?: () => void;
   hasStarted?: true;
 }
 

@@ -68,7 +68,7 @@ export function createQueuePositions(): QueuePositions {
       /** By request: how much of `ms` the waiter keeps its position at that key. */
       const spread = (ms: number) =>
         waiter.names.map((name) => {
-          if (name === waiter.queue!.name) return ms;
+          if (name === waiter.queue?.name) return ms;
           const hasPosition = queues.first(name)?.arrival === waiter.arrival;
           return hasPosition ? Math.min(ms, waiter.waitedMs?.get(name) ?? 0) : 0;
         });

@@ -8,7 +8,6 @@ export { awaitPermit } from "../calls/permit-wait.ts";
 export { rememberedChoice } from "../calls/usage.ts";
 export { denialPage, PAGE_HEADERS, wantsPage } from "../middleware/core/denial-page.ts";
 export { looksLikePattern } from "../policy/exact-key.ts";
-export { costOf } from "../policy/limit-set.ts";
 export type { SavedLines } from "../ports/gossip-context.ts";
 export { unwrapGossip, unwrapStore, wrapGossip, wrapStore } from "../ports/handles.ts";
 export { withSteady } from "../runtime/steady-clock.ts";

@@ -90,7 +90,7 @@ for (const isShared of [false, true]) {
     assert.equal(timer.size, 0);
   });
 
-  test(`a block also holds up the turn that was handed out, ${position}`, async () => {
+  test(`a block also holds up a job that waits for its slot, ${position}`, async () => {
     const { limiter, timer, log, schedule } = create({ isShared });
     schedule("abc", queue);
     await timer.advanceMs(50);
@@ -100,12 +100,12 @@ for (const isShared of [false, true]) {
   });
 }
 
-test("workers that block their key after a 429 make at most one call each during the ban", async () => {
+test("workers that block their key after a 429 start no call once the first 429 has arrived", async () => {
   const { clock, store, timer } = create({ isShared: true });
   const banUs = clock.now() + 1_000_000;
   const isBanned = () => clock.now() >= banUs && clock.now() < banUs + 4_000_000;
-  const calls = { made: 0, banned: [0, 0, 0, 0] };
-  const workers = calls.banned.flatMap((_, index) => {
+  const calls = { made: 0, banned: 0 };
+  const workers = [0, 1, 2, 3].flatMap(() => {
     const { limiter } = createTestLimiter(POLICIES, {
       clock,
       store: store && wrapStore(store),
@@ -116,32 +116,25 @@ test("workers that block their key after a 429 make at most one call each during
       await new Promise<void>((resolve) => timer.after(250, resolve));
       calls.made += 1;
       if (!isDenied) return;
-      calls.banned[index]! += 1;
+      calls.banned += 1;
       await limiter.block(queue, "4s");
     };
     return Array.from({ length: 20 }, () => limiter.schedule(queue, call));
   });
   await timer.advanceMs(20_000);
   await Promise.all(workers);
-  assert.deepEqual([calls.made, Math.max(...calls.banned)], [80, 1]);
+  // Three calls start in the 250 ms that the first 429 takes.
+  assert.deepEqual(calls, { made: 80, banned: 3 });
 });
 
-for (const [name, busyMs, options, expected] of [
-  ["a short delay moves no later job", 110, {}, "b 110, c 200, d 300, e 400"],
-  ["jobs stay apart, and return to their slots", 125, {}, "b 125, c 215, d 305, e 400"],
-  ["the next job waits although the bucket is empty", 900, {}, "b 900, c 990, d 1080, e 1170"],
-  ["jobs that all have slots stay in order", 900, { retry: false }, "b 900, c 990, d 1080, e 1170"],
-  ["maxWait holds", 900, { retry: false, maxWait: 1_100 }, "b 900, c 990, d 1080, e denied 1100"],
-] as const) {
-  test(`after a busy moment, ${name}`, async () => {
-    const { clock, timer, log, schedule } = create();
-    schedule("abcde", queue, options);
-    await settled();
-    clock.advanceMs(busyMs);
-    await timer.advanceMs(1_000);
-    assert.deepEqual([log.join(", "), timer.size], [`a 0, ${expected}`, 0]);
-  });
-}
+test("after a busy moment, jobs keep their distance", async () => {
+  const { clock, timer, log, schedule } = create();
+  schedule("abcd", queue);
+  await settled();
+  clock.advanceMs(900);
+  await timer.advanceMs(1_000);
+  assert.deepEqual([log.join(", "), timer.size], ["a 0, b 900, c 1000, d 1100", 0]);
+});
 
 test("a late job holds back only its own key, for the time of its cost, and a block still applies", async () => {
   const { limiter, clock, timer, log, schedule } = create();
@@ -154,17 +147,6 @@ test("a late job holds back only its own key, for the time of its cost, and a bl
   await limiter.block(queue, "1s");
   await timer.advanceMs(2_000);
   assert.deepEqual(log, ["a 0", "b 900", "d 900", "c 2100"]);
-});
-
-test("a process that is always late holds a job back for the time of the queue at most", async () => {
-  const { clock, timer, log, schedule } = create();
-  schedule("abcde", queue, { retry: false });
-  await settled();
-  for (const busyMs of [900, 600]) {
-    clock.advanceMs(busyMs);
-    await timer.advanceMs(0);
-  }
-  assert.deepEqual(log, ["a 0", "b 900", "c 1500", "d 1500", "e 1500"]);
 });
 
 test("permits and a leaky bucket of one policy both apply", async () => {
@@ -280,7 +262,21 @@ test("without retries, only the queue of a leaky bucket waits", async () => {
   assert.deepEqual(log.sort(), ["a 0", "b 100", "c 200", "d 300", "e 400", "f 500", "g denied 0"]);
 });
 
-test("an abort ends the wait, with or without a turn, and the others move up", async () => {
+test("without retries, an abort ends the delay, and maxWait is rejected", async () => {
+  const { limiter, timer, log, schedule } = create();
+  const controller = new AbortController();
+  schedule("ab", queue, { retry: false, signal: controller.signal });
+  await timer.advanceMs(50);
+  controller.abort(new Error("gave up"));
+  await settled();
+  assert.deepEqual([log, timer.size], [["a 0", "b gave up 50"], 0]);
+  await assert.rejects(
+    limiter.schedule(queue, undefined, { retry: false, maxWait: 5 }),
+    /maxWait.*retry: false/,
+  );
+});
+
+test("an abort ends the wait, and the others move up", async () => {
   const { timer, log, schedule } = create();
   const controller = new AbortController();
   schedule("a", queue);
@@ -290,11 +286,11 @@ test("an abort ends the wait, with or without a turn, and the others move up", a
   controller.abort(new Error("gave up"));
   schedule("e", queue, { signal: controller.signal });
   await timer.advanceMs(1_000);
-  assert.deepEqual(log.sort(), ["a 0", "b gave up 50", "c gave up 50", "d 200", "e gave up 50"]);
+  assert.deepEqual(log.sort(), ["a 0", "b gave up 50", "c gave up 50", "d 100", "e gave up 50"]);
   assert.equal(timer.size, 0);
 });
 
-test("when the limiter closes, waiting jobs are rejected, also one that has its slot", async () => {
+test("when the limiter closes, waiting jobs are rejected", async () => {
   const { limiter, timer, log, schedule } = create();
   schedule("ab", queue);
   schedule("cde", { policy: "hour", key: "k" });

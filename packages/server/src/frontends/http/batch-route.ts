@@ -3,7 +3,6 @@
 
 import { type CheckRequest, denialProblem, type Limiter } from "tidegate";
 import { hasTrait, joinWords, requestError } from "tidegate/internal/options";
-import { costOf } from "tidegate/internal/service";
 import * as v from "valibot";
 import type { Caller } from "../../access/caller.ts";
 import { about, flag, listOf, optionalOf, resource, text } from "../../base/json-schemas.ts";
@@ -41,7 +40,7 @@ const batchItem = v.strictObject({
 const batchBody = resource("BatchRequest", {
   calls: boundedList(batchItem, MAX_CALLS, "calls"),
   catalogVersion: v.exactOptional(v.string("the version of the last catalog")),
-  ready: v.optional(flag("Adds `headers`, `denial` and `gapsMs` to decisions")),
+  ready: v.optional(flag("Adds `headers` and `denial` to decisions")),
   timeoutMs: optionalOf(
     v.number("a number"),
     `The caller's timeout. From ${PATIENT_MS} on, guard waits up to 50 ms for a permit`,
@@ -65,12 +64,6 @@ const batchAnswer = v.strictObject({
   problem: v.optional(problemDetails),
   headers: optionalOf(v.record(text(), text()), "The rate-limit headers of the decision"),
   denial: optionalOf(v.unknown(), "The problem details that a middleware sends"),
-  gapsMs: v.optional(
-    listOf(
-      v.number(),
-      "For each request of a reservation: its time in a leaky bucket. Absent if all are 0.",
-    ),
-  ),
 });
 
 export const BATCH_ROUTE: LimiterRoute = {
@@ -114,10 +107,7 @@ async function run(
     const result = await runCall(context, caller, call, input);
     if (ready && isDecision(result)) {
       const denial = result.allowed ? undefined : denialProblem(result);
-      const answer = { result, headers: { ...headersOf(limiter, result, input) }, denial };
-      if (method !== "reserve" || !result.allowed || result.source === "fail-open") return answer;
-      const gapsMs = requestsOf(input).map((request) => gapOf(limiter, request));
-      return gapsMs.some(Boolean) ? { ...answer, gapsMs } : answer;
+      return { result, headers: { ...headersOf(limiter, result, input) }, denial };
     }
     const overrides = requestsOf(input).map((request) => {
       try {
@@ -135,21 +125,6 @@ async function run(
     return overrides.some((override) => override !== null) ? { result, overrides } : { result };
   } catch (error) {
     return { problem: problemOf(error, unexpected).details };
-  }
-}
-
-/** A thin client spaces its jobs by this time. It cannot compute it, because the catalog has no overrides. */
-function gapOf(limiter: Limiter, request: CheckRequest): number {
-  try {
-    const { limits, shadow } = limiter.describe(request.policy ?? "", request.key, request);
-    const buckets = limits.filter((limit) => !shadow && limit.algorithm === "leaky-bucket");
-    return Math.max(
-      0,
-      ...buckets.map((limit) => (costOf(limit, request.cost) * limit.windowMs) / limit.limit),
-    );
-  } catch {
-    // A reload has removed the plan. The reservation is granted all the same.
-    return 0;
   }
 }
 

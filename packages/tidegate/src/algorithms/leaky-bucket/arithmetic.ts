@@ -33,3 +33,16 @@ export function delayLeakyBucket(
   const delay = numbers[at]! - whole - now + (rest > part ? 1 : 0);
   return Math.max(delay, 0);
 }
+
+/**
+ * A waiter whose cost takes less than FAST_US may take its slot LEAD_US early. Otherwise each gap would grow by a round
+ * trip and a late timer, which halves a pace of 500/s.
+ */
+const FAST_US = 100_000;
+const LEAD_US = 10_000;
+
+/** Returns the microseconds until a waiter may take its slot. It does not queue, because it might give up meanwhile. */
+export function waitForSlot(limit: LeakyBucketLimit, state: State, cost: number): number {
+  const leadUs = cost * limit.wholeUs < FAST_US ? LEAD_US : 0;
+  return Math.max(delayLeakyBucket(limit, state, 0) - leadUs, 0);
+}

@@ -4,6 +4,9 @@ local ceil, floor, max, min, now, NEVER = ...
 
 local MAX_EXACT = 2 ^ 52
 local MAX_FILL_US = 36500 * 86400000000
+-- Twins of those in leaky-bucket/arithmetic.ts.
+local FAST_US = 100000
+local LEAD_US = 10000
 
 -- Returns the most units in use that a state can hold.
 local function unitsMax(limit)
@@ -37,6 +40,12 @@ end
 local function overdraw(limit, s, at, units, used)
   takeBucket(limit, s, at, units)
   s[at + 1] = s[at + 1] + max(used - limit.capacity, 0) * limit.units
+end
+
+-- Returns the us until a waiter may take its slot in a leaky bucket.
+local function waitForSlot(limit, s, at, cost)
+  local delay = s[at] - now + (s[at + 1] % limit.units > 0 and 1 or 0)
+  return max(delay - (cost * limit.whole < FAST_US and LEAD_US or 0), 0)
 end
 
 local function tokenBucket()
@@ -80,8 +89,8 @@ local function tokenBucket()
       local charged = min(units, min(2 * limit.capacity, unitsMax(limit)) - used)
       if charged > 0 then overdraw(limit, s, at, charged, used + charged) end
     end,
-    give = function(limit, s, at, units, mark)
-      if not limit.isBucket then return end
+    give = function(limit, s, at, units, mark, isUndone)
+      if not (limit.isBucket or isUndone and mark == s[at] and limit.whole > 0) then return end
       local given = units <= limit.capacity and units or min(units, unitsMax(limit))
       local per, before, b = limit.units, s[at], s[at + 1]
       local product = given * limit.part
@@ -102,4 +111,4 @@ local function tokenBucket()
   }
 end
 
-return tokenBucket, unitsMax, overdraw
+return tokenBucket, unitsMax, overdraw, waitForSlot

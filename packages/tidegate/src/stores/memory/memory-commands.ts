@@ -146,7 +146,7 @@ export class MemoryCommands {
     return this.records.find(nameOfRecord(first, id), now);
   }
 
-  #give({ part, takenAt, receipt, record }: GiveCommand, now: number): Outcome {
+  #give({ part, takenAt, receipt, record, undoes }: GiveCommand, now: number): Outcome {
     const parts = [{ ...part, cost: 0 }];
     const asked = askedOf("give", [part], undefined);
     const known = record && this.findRecord(part, record.id, now);
@@ -155,7 +155,8 @@ export class MemoryCommands {
       const done = known.status !== "denied";
       return { ...this.#repeat(known, parts, undefined, now), done, receipts: [] };
     }
-    const done = this.keys.give(part, { units: part.cost, takenAt, receipt }, now);
+    const isUndone = undoes !== undefined;
+    const done = this.keys.give(part, { units: part.cost, takenAt, receipt, isUndone }, now);
     const answers = [this.keys.peek(part, 0, now)];
     if (record !== undefined) {
       const recorded = new Recorded(record.id, { asked, parts, ttlUs: record.ttlUs }, answers, now);

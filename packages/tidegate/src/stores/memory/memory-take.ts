@@ -5,6 +5,8 @@ import { blockedFor } from "../../algorithms/extras.ts";
 import { waitFairShare } from "../../algorithms/fair-share/arithmetic.ts";
 import { latestStart } from "../../algorithms/holds.ts";
 import { takeFrom } from "../../algorithms/key-state.ts";
+import { waitForSlot } from "../../algorithms/leaky-bucket/arithmetic.ts";
+import { stateOfLimit } from "../../algorithms/state.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
 import { hasOnlyPermits, nameOfKey } from "../../ports/parts.ts";
 import type { Part, TakeCommand } from "../../ports/store.ts";
@@ -52,12 +54,23 @@ function findWaits(
       : peek(policy.limits, found.state, cost, found.waits);
     found.blockedUs = blockedFor(found.state);
     found.wait = Math.max(partAnswer, deniedUs?.[index] ?? 0, found.blockedUs);
+    if (waiter !== undefined && !policy.shadow) awaitSlots(parts[index]!, found);
     if (waiter !== undefined) found.wait ||= keys.waiters.yieldFor(waiter, parts[index]!, now);
     if (found.wait > 0 && !policy.shadow) isAllowed = false;
     if (found.wait > 0 && (policy.shadow || policy.blockUs > 0)) isJoined = true;
   }
   if (isJoined) joinUnits(parts, located, now);
   return isAllowed;
+}
+
+/** Extends the waits of a waiter's part until its slot in each leaky bucket is due. */
+function awaitSlots({ policy: { limits }, cost }: Part, found: Located): void {
+  for (const [index, limit] of limits.entries()) {
+    if (limit.algorithm !== "leaky-bucket") continue;
+    const wait = waitForSlot(limit, stateOfLimit(limits, found.state, index), cost);
+    found.waits[index] = Math.max(found.waits[index]!, wait);
+    found.wait = Math.max(found.wait, wait);
+  }
 }
 
 /** Takes the cost of a part, and writes its receipt. Returns whether that has changed the key. */

@@ -41,7 +41,7 @@ local function give(i, _, takenAt, marks, lacking, undone, deniedUs, hold, numbe
   if status then changeRecord(undone, 'U', min(ends, now + deniedUs)) end
   if number and repeatAnswer(number, i, i, '', asked, hash) then return end
   local state, from = stateOf(list[i]), filled + 2
-  local done = giveBack(state, list[i + 1], takenAt < 0 and NEVER or takenAt, marks, lacking)
+  local done = giveBack(state, list[i + 1], takenAt < 0 and NEVER or takenAt, marks, lacking, undone)
   if done and hold then changeHold(state, hold[1], takenAt + hold[2], hold[2], -list[i + 1]) end
   answerStanding(done and 1 or 0, i, i)
   local parts = number and partText(state.key, state.policy.rules, 0, from)

@@ -1,7 +1,7 @@
 -- Operations on all limits of one key, and their answers. Twin of algorithms/key-state.ts and memory-keys.ts.
 
 local max, min, now, reply, filled, NEVER, blockedFor, choose, positionOf, positionTaken, instantOf, addRefund,
-  ledgerOf, readRefunds, heldOf, publish = ...
+  ledgerOf, readRefunds, heldOf, publish, waitForSlot = ...
 
 -- Flags of the answer for a part. stores/part-answer.ts documents its numbers.
 local TAKEN, DETAILS, HAS_PERMIT, HAS_HOLD = 1, 2, 4, 8
@@ -10,13 +10,16 @@ local STORE_CHOICE = true
 
 -- Advances a key to now. Returns the longest wait of its block and its hard limits, and the waits above 0 by limit; nil
 -- if there are none.
-local function peek(state, cost)
+local function peek(state, cost, isWaiter)
   local longest, waits, policy = state.extras.isShared and 0 or blockedFor(state), nil, state.policy
   local limits, s, kinds, ats = state.limits, state.s, policy.kinds, policy.ats
   for i = 1, #limits do
     local limit, kind, at = limits[i], kinds[i], ats[i]
     kind.advance(limit, s, at)
     local wait = cost > 0 and kind.wait(limit, s, at, cost) or 0
+    if isWaiter and limit.kind == 'tb' and not limit.isBucket then
+      wait = max(wait, waitForSlot(limit, s, at, cost))
+    end
     if wait > 0 then
       waits = waits or {}
       waits[i] = wait
@@ -61,7 +64,7 @@ end
 -- Gives units back: those of a receipt, or without one those taken at `takenAt`, with NEVER for the units taken last.
 -- A receipt has, by limit, the marks and optionally the units that it gave less than the cost. Returns false if the key
 -- was reset after the units were taken.
-local function giveBack(state, units, takenAt, marks, lacking)
+local function giveBack(state, units, takenAt, marks, lacking, isUndone)
   local ledger = state.ledger and ledgerOf(state)
   if ledger and takenAt <= ledger.resetAt then return false end
   local limits, s, kinds, ats = state.limits, state.s, state.policy.kinds, state.policy.ats
@@ -80,7 +83,7 @@ local function giveBack(state, units, takenAt, marks, lacking)
         addRefund(ledger.refunds[i], mark or last - size, size)
       end
     elseif own > 0 then
-      kind.give(limit, s, at, own, mark or takenAt)
+      kind.give(limit, s, at, own, mark or takenAt, isUndone)
     end
   end
   if state.policy.common then publish(state.policy.common, s) end

@@ -40,7 +40,7 @@ local function peekAll(first, last, waiter)
   local longest, delays, isJoined = 0, nil, false
   for i = first, last, 3 do
     local state = stateOf(list[i])
-    local wait, waits = peek(state, list[i + 1])
+    local wait, waits = peek(state, list[i + 1], waiter and not list[i + 2])
     if waiter and wait == 0 then wait = yieldFor(waiter, (i - first) / 3 + 1) end
     local common = state.policy.common
     if common then

@@ -1,0 +1,116 @@
+// Under a leaky bucket, a job of schedule takes nothing until it can start.
+
+import assert from "node:assert/strict";
+import { describe, test } from "node:test";
+import {
+  concurrency,
+  type Limit,
+  leakyBucket,
+  type Requests,
+  slidingLog,
+  tokenBucket,
+} from "tidegate";
+import { wrapStore } from "tidegate/internal";
+import { createManualClock } from "../support/manual-clock.ts";
+import { createSharedStore } from "../support/shared-store.ts";
+import { createTestLimiter } from "../support/test-limiter.ts";
+
+const pace = (rate: string) => leakyBucket({ rate, queue: 100 });
+const FIVE = concurrency({ limit: 5, ttl: "30s" });
+const ALL = { policy: "all", key: "k" };
+const each = (key: number) => ({ policy: "each", key: `${key}` });
+
+/** `starts` has the millisecond at which each job has begun. */
+function create(where: string, all: Limit[], own = [pace("1/s")]) {
+  const clock = createManualClock();
+  const store =
+    where === "memory" ? undefined : createSharedStore(clock, { slots: where === "several slots" });
+  const { limiter, timer } = createTestLimiter(
+    { all: { limits: all }, each: { limits: own } },
+    { clock, store: store && wrapStore(store) },
+  );
+  const startUs = clock.now();
+  const starts: number[] = [];
+  const sleep = (ms: number) => new Promise<void>((resolve) => timer.after(ms, resolve));
+  const run = (requests: Requests, signal = new AbortController().signal) => {
+    const work = () => {
+      starts.push((clock.now() - startUs) / 1_000);
+      return sleep(100);
+    };
+    return limiter.schedule(requests, work, { signal });
+  };
+  return { limiter, store, timer, starts, sleep, run };
+}
+
+for (const where of ["memory", "one slot", "several slots"]) {
+  describe(`in ${where}`, () => {
+    test("trap 65: jobs that time out use up no slots", async () => {
+      const { timer, starts, run } = create(where, [pace("10/s"), FIVE]);
+      for (let count = 0; count < 150; count += 1) {
+        const timeout = new AbortController();
+        timer.after(1_000, () => timeout.abort());
+        run(ALL, timeout.signal).catch(() => undefined);
+        await timer.advanceMs(67);
+      }
+      assert.equal(starts.filter((ms) => ms > 5_000).length, 50);
+    });
+
+    test("jobs that wait for their own pace hold no common permits", async () => {
+      const { timer, starts, run } = create(where, [FIVE], [pace("1/10s")]);
+      for (let page = 0; page < 40; page += 1) run([each(page >> 2), ALL]);
+      await timer.advanceMs(31_000);
+      assert.equal(starts.length, 40);
+    });
+
+    test("a common log counts a job when it starts", async () => {
+      const { timer, starts, run } = create(where, [slidingLog({ limit: 5, window: "1s" })]);
+      for (let message = 0; message < 40; message += 1) run([each(message >> 2), ALL]);
+      await timer.advanceMs(15_000);
+      assert.equal(starts.length, 40);
+      assert.ok(
+        starts.slice(5).every((ms, at) => ms - starts[at]! >= 1_000),
+        starts.join(),
+      );
+    });
+
+    test("maxWait also bounds a job with a cost of 0", async () => {
+      const { limiter } = create(where, [pace("1/h")]);
+      await limiter.check(ALL);
+      const job = limiter.schedule({ ...ALL, cost: 0 }, undefined, { maxWait: "1m" });
+      assert.equal((await job).allowed, false);
+    });
+
+    test("a list of two paces starts when both are due", async () => {
+      const { limiter, timer, starts, run } = create(where, [pace("1/s")]);
+      await limiter.check(ALL);
+      await timer.advanceMs(500);
+      run([each(0), ALL]);
+      await timer.advanceMs(5_000);
+      assert.deepEqual(starts, [1_000]);
+    });
+
+    for (const limitOf of [pace, (refill: string) => tokenBucket({ capacity: 1, refill })]) {
+      test(`a waiting job notices the raised rate of a ${limitOf("1/m").algorithm}`, async () => {
+        const { limiter, timer, starts, run } = create(where, [limitOf("1/m")]);
+        run(ALL);
+        run(ALL);
+        await timer.advanceMs(2_000);
+        limiter.setPolicy("all", { limits: [limitOf("10/s")] });
+        await timer.advanceMs(1_000);
+        assert.equal(starts.length, 2);
+      });
+    }
+  });
+}
+
+test("a fast pace is reached, and is even, with a store that is a millisecond away", async () => {
+  const { store, timer, starts, sleep, run } = create("one slot", [pace("500/s")]);
+  const send = store!.run;
+  store!.run = (command) => sleep(1).then(() => send(command));
+  for (let count = 0; count < 100; count += 1) run(ALL);
+  await timer.advanceMs(400);
+  assert.deepEqual(
+    starts,
+    Array.from({ length: 100 }, (_, index) => 1 + 2 * index),
+  );
+});
