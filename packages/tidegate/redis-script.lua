@@ -1599,11 +1599,11 @@ if nextKey or list and list[nextCommand] then
   local NO_EXTRAS = { choice = '', blockedUntil = 0, absentUntil = 0, isShared = true }
   local policyOf = { nil }
   local states, peeked = { nil }, {}
-  local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
+  local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
   setmetatable(F, { __index = function(_, n)
-    if n <= 80 then
-      if n <= 54 then
-        if n <= 41 then
+    if n <= 81 then
+      if n <= 55 then
+        if n <= 42 then
           if n <= 34 then
             if n <= 19 then
               if n <= 12 then
@@ -1611,35 +1611,35 @@ if nextKey or list and list[nextCommand] then
                   local from, isWatched = 3, false
                   while given[from] do
                     local first, policy = #policyOf + 1, F[2](from) -- readPolicy
-                    if policy.limits[1].kind == 'fs' then F[61](policy, first) end -- readCommon
+                    if policy.limits[1].kind == 'fs' then F[62](policy, first) end -- readCommon
                     isWatched = isWatched or policy.isWatched
                     from = #policyOf + policy.shift + 2
                   end
                   for position = nextKey or 1, nextKey and #policyOf or 0 do
                     local own = given[position + policyOf[position].shift]
                     if type(own) == 'string' then
-                      F[103](F[4](position), own) -- lease, stateOf
-                    elseif own then F[101](position, own) end -- checkAny
+                      F[104](F[4](position), own) -- lease, stateOf
+                    elseif own then F[102](position, own) end -- checkAny
                   end
                   local at = nextCommand
                   while list and list[at] do
                     local letter, first, last = list[at], at + 3, at + 3 * list[at + 1]
                     at = last + 3 + list[at + 2]
-                    local run = commons and letter == 't' and at == first + 3 and F[77] or (letter == 't' or letter == 'T') and F[13] or letter == 's' and F[24] or letter == 'c' and F[78] or letter == 'e' and F[127] or letter == 'g' and F[102] or letter == 'l' and F[105] or letter == 'z' and F[104] or letter == 'b' and F[106] or letter == 'u' and F[108] or F[107] -- takeShare, take, settle, takeOrCharge, extend, give, leaseListed, reset, blockKey, readUsage, peekKey
+                    local run = commons and letter == 't' and at == first + 3 and F[78] or (letter == 't' or letter == 'T') and F[13] or letter == 's' and F[24] or letter == 'c' and F[79] or letter == 'e' and F[128] or letter == 'g' and F[103] or letter == 'l' and F[106] or letter == 'z' and F[105] or letter == 'b' and F[107] or letter == 'u' and F[109] or F[108] -- takeShare, take, settle, takeOrCharge, extend, give, leaseListed, reset, blockKey, readUsage, peekKey
                     local levels
                     for i = first, isWatched and last or 0, 3 do
-                      levels = F[70](levels, list[i]) -- addLevels
+                      levels = F[71](levels, list[i]) -- addLevels
                     end
                     run(first, last, unpack(list, last + 3, at - 1))
                     for i = first, levels and last or 0, 3 do
-                      F[70](levels, list[i]) -- addLevels
+                      F[71](levels, list[i]) -- addLevels
                     end
-                    if levels then F[71](levels) end -- pushLevels
+                    if levels then F[72](levels) end -- pushLevels
                   end
                   for position = 1, #policyOf do
                     if states[position] then F[8](states[position]) end -- writeState
                   end
-                  if commons then F[63]() end -- writeCommons
+                  if commons then F[64]() end -- writeCommons
                   if reply.hasSkipped then F[11]('!?') end -- push
                 end
                 F[2] = function(from) -- readPolicy
@@ -1679,7 +1679,7 @@ if nextKey or list and list[nextCommand] then
                   return policy
                 end
                 F[3] = function(name) -- kindOf
-                  knownKinds[name] = knownKinds[name] or (name == 'tb' or name == 'lb') and F[32]() or name == 'fw' and F[46]() or name == 'sw' and F[52]() or name == 'cw' and F[38]() or name == 'sl' and F[50]() or name == 'cc' and F[44]() or name == 'fs' and F[45]() -- tokenBucket, fixedWindow, slidingWindow, calendarWindow, slidingLog, concurrency, fairShare
+                  knownKinds[name] = knownKinds[name] or (name == 'tb' or name == 'lb') and F[32]() or name == 'fw' and F[46]() or name == 'sw' and F[53]() or name == 'cw' and F[38]() or name == 'sl' and F[51]() or name == 'cc' and F[44]() or name == 'fs' and F[45]() -- tokenBucket, fixedWindow, slidingWindow, calendarWindow, slidingLog, concurrency, fairShare
                   return knownKinds[name]
                 end
                 F[4] = function(position) -- stateOf
@@ -1702,14 +1702,14 @@ if nextKey or list and list[nextCommand] then
                     if ends > state.before then state.before = ends end
                     return state
                   end
-                  if value and F[75](state) then return state end -- readUnusual
+                  if value and F[76](state) then return state end -- readUnusual
                   if value then reply.hasSkipped = true end
                   state.s, state.extras = {}, NO_EXTRAS
                   for i = 1, policy.width do
                     state.s[i] = 0
                   end
                   for i = 1, policy.hasEntries and not isPeek and #limits or 0 do
-                    if limits[i].entries then F[64](limits[i].entries) end -- drop
+                    if limits[i].entries then F[65](limits[i].entries) end -- drop
                   end
                   return state
                 end
@@ -1735,10 +1735,10 @@ if nextKey or list and list[nextCommand] then
                   local policy, s, old, ledger = state.policy, state.s, state.value, state.ledger
                   if policy.common then s[1], s[2], s[3], s[4], s[5] = 0, 0, 0, 0, 0 end
                   local head, ends, tail, unused = policy.header, now, not ledger and state.ended or '', F[7](policy, s) -- unusedFrom
-                  if state.extras ~= policy.extras then head, ends = F[113](state) end -- headOf
+                  if state.extras ~= policy.extras then head, ends = F[114](state) end -- headOf
                   if ledger and now < ledger.ends then
                     local holds, refunds = ledger.holds, ledger.refunds or ''
-                    if refunds ~= '' and type(refunds) ~= 'string' then refunds = F[124](refunds, policy) end -- refundsText
+                    if refunds ~= '' and type(refunds) ~= 'string' then refunds = F[125](refunds, policy) end -- refundsText
                     tail = pack('<ddd', ledger.ends, ledger.resetAt, #holds / 40) .. holds .. refunds
                     if ends < ledger.ends then ends = ledger.ends end
                   end
@@ -1766,13 +1766,13 @@ if nextKey or list and list[nextCommand] then
                   call('PEXPIREAT', key, lastExpiryText)
                 end
                 F[10] = function(state, cost, isWaiter) -- peek
-                  local longest, waits, policy = state.extras.isShared and 0 or F[114](state), nil, state.policy -- blockedFor
+                  local longest, waits, policy = state.extras.isShared and 0 or F[115](state), nil, state.policy -- blockedFor
                   local limits, s, kinds, ats = state.limits, state.s, policy.kinds, policy.ats
                   for i = 1, #limits do
                     local limit, kind, at = limits[i], kinds[i], ats[i]
                     kind.advance(limit, s, at)
                     local wait = cost > 0 and kind.wait(limit, s, at, cost) or 0
-                    if isWaiter and limit.kind == 'tb' and not limit.isBucket then wait = math.max(wait, F[55](limit, s, at, cost)) end -- waitForSlot
+                    if isWaiter and limit.kind == 'tb' and not limit.isBucket then wait = math.max(wait, F[56](limit, s, at, cost)) end -- waitForSlot
                     if wait > 0 then
                       waits = waits or {}
                       waits[i] = wait
@@ -1795,12 +1795,12 @@ if nextKey or list and list[nextCommand] then
                   filled = n2 + width
                   if not hasDetails then return end
                   local held = wait > 0 and state.ledger and F[37](state) or 0 -- heldOf
-                  reply[filled + 1], reply[filled + 2] = F[69](wait), blockedUs or F[114](state) -- waitNumber, blockedFor
+                  reply[filled + 1], reply[filled + 2] = F[70](wait), blockedUs or F[115](state) -- waitNumber, blockedFor
                   filled = filled + 2
                   for i, limit in ipairs(policy.limits) do
                     local mark = units and s[policy.marks[i]] or 0
-                    if refunds and limit.isBucket then mark = F[118](refunds[i], mark) end -- positionTaken
-                    reply[filled + 1] = F[69](waits and waits[i] or 0) -- waitNumber
+                    if refunds and limit.isBucket then mark = F[119](refunds[i], mark) end -- positionTaken
+                    reply[filled + 1] = F[70](waits and waits[i] or 0) -- waitNumber
                     reply[filled + 2] = units and units[i] or 0
                     reply[filled + 3] = units and units.isCovered and -mark or mark
                     filled = filled + 3
@@ -1810,11 +1810,11 @@ if nextKey or list and list[nextCommand] then
                 end
               elseif n <= 15 then
                 F[13] = function(first, last, permit, isFresh, receiptUs, number, ttlUs, asked, hash, isReserved, waiter) -- take
-                  if number and values[number] and F[84](number, first, last, permit, asked, hash) then return end -- repeatAnswer
+                  if number and values[number] and F[85](number, first, last, permit, asked, hash) then return end -- repeatAnswer
                   permit = permit ~= '' and permit
-                  if permit and not isFresh and F[85](first, last, permit) then return end -- answerHeld
+                  if permit and not isFresh and F[86](first, last, permit) then return end -- answerHeld
                   local longest, delays = F[14](first, last, waiter) -- peekAll
-                  if waiter then F[74](waiter, longest == 0) end -- recordWaiter
+                  if waiter then F[75](waiter, longest == 0) end -- recordWaiter
                   local parts, denialUs = number and { nil }, 10000000
                   F[11](longest == 0 and 1 or 0) -- push
                   for i = first, last, 3 do
@@ -1844,10 +1844,10 @@ if nextKey or list and list[nextCommand] then
                   for i = first, last, 3 do
                     local state = F[4](list[i]) -- stateOf
                     local wait, waits = F[10](state, list[i + 1], waiter and not list[i + 2]) -- peek
-                    if waiter and wait == 0 then wait = F[73](waiter, (i - first) / 3 + 1) end -- yieldFor
+                    if waiter and wait == 0 then wait = F[74](waiter, (i - first) / 3 + 1) end -- yieldFor
                     local common = state.policy.common
                     if common then
-                      F[62](common, state.s) -- publish
+                      F[63](common, state.s) -- publish
                       common.ahead = common.ahead + list[i + 1]
                     end
                     if wait > 0 or waits then
@@ -1861,7 +1861,7 @@ if nextKey or list and list[nextCommand] then
                     if common then common.ahead = 0 end
                   end
                   if not delays then return 0 end
-                  if isJoined then F[76](first, last, delays) end -- joinUnits
+                  if isJoined then F[77](first, last, delays) end -- joinUnits
                   for i = first, last, 3 do
                     if delays[i] and not list[i + 2] then longest = math.max(longest, delays[i].wait) end
                   end
@@ -1872,12 +1872,12 @@ if nextKey or list and list[nextCommand] then
                   local limits, s, kinds, ats = state.limits, state.s, policy.kinds, policy.ats
                   for i = 1, #limits do
                     local limit = limits[i]
-                    local units = limit.soft and F[65](limit, kinds[i], s, ats[i], cost) or cost -- ownUnits
+                    local units = limit.soft and F[66](limit, kinds[i], s, ats[i], cost) or cost -- ownUnits
                     local isCovered = units > 0 and (limit.soft and kinds[i].charge or kinds[i].take)(limit, s, ats[i], units, permit)
                     if taken then taken[i], taken.isCovered = units, isCovered or nil end
                   end
-                  if policy.common and cost > 0 then F[62](policy.common, s) end -- publish
-                  if state.extras ~= policy.extras and cost > 0 and (permit or policy.hasCounts) then F[116](state) end -- choose
+                  if policy.common and cost > 0 then F[63](policy.common, s) end -- publish
+                  if state.extras ~= policy.extras and cost > 0 and (permit or policy.hasCounts) then F[117](state) end -- choose
                 end
               else
                 F[16] = function(key, rules, cost, first) -- partText
@@ -1922,7 +1922,7 @@ if nextKey or list and list[nextCommand] then
               end
               F[21] = function(state) -- ledgerOf
                 local ledger = state.ledger or { ends = 0, resetAt = 0, holds = '', refunds = false }
-                if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[123](state, ledger.refunds) end -- readRefunds
+                if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[124](state, ledger.refunds) end -- readRefunds
                 state.ledger = ledger
                 return ledger
               end
@@ -1989,25 +1989,25 @@ if nextKey or list and list[nextCommand] then
                 local actual = list[i + 1]
                 if not actual or actual == cost then return end
                 local state = F[4](list[i]) -- stateOf
-                if actual > cost then return F[66](state, actual - cost) end -- charge
-                local layout = rules == state.policy.rules and state.policy or F[98](rules) -- layoutOf
+                if actual > cost then return F[67](state, actual - cost) end -- charge
+                local layout = rules == state.policy.rules and state.policy or F[99](rules) -- layoutOf
                 if not layout then return end
                 local marks, lacking = F[30](layout, cost, number, flags, from) -- receiptOf
-                if layout ~= state.policy then marks, lacking = F[99](layout, state.policy, cost, marks, lacking) end -- carryReceipt
-                F[67](state, cost - actual, at, marks, lacking) -- giveBack
+                if layout ~= state.policy then marks, lacking = F[100](layout, state.policy, cost, marks, lacking) end -- carryReceipt
+                F[68](state, cost - actual, at, marks, lacking) -- giveBack
               end
               F[27] = function(position, permit) -- release
                 local state = F[36](position) -- peekState
                 if not state.policy.hasPermits and state.extras.isShared then return false end
-                if state.policy.hasPermits and F[126](state) then -- isCurrent
-                  if not F[68](state, 'release', permit) then return false end -- onPermit
+                if state.policy.hasPermits and F[127](state) then -- isCurrent
+                  if not F[69](state, 'release', permit) then return false end -- onPermit
                   for i = 1, #state.limits do
                     if state.limits[i].entries then state.limits[i].skip = false end
                   end
                   states[position] = state
                   return true
                 end
-                return F[125](state, 'find', permit) and F[125](F[4](position), 'release', permit) -- onAnyPermit, onAnyPermit, stateOf
+                return F[126](state, 'find', permit) and F[126](F[4](position), 'release', permit) -- onAnyPermit, onAnyPermit, stateOf
               end
               F[28] = function(number, position) -- readPart
                 local key, rules, cost, count, flags, after = unpackNumbers('<Hc0sdHd', values[number], position)
@@ -2076,11 +2076,11 @@ if nextKey or list and list[nextCommand] then
                   return wait > 0 and wait or 0
                 end, take = F[33], charge = function(limit, s, at, units) -- takeBucket
                   local used = F[34](limit, s, at) -- consumedOfBucket
-                  local charged = math.min(units, math.min(2 * limit.capacity, F[53](limit)) - used) -- unitsMax
-                  if charged > 0 then F[54](limit, s, at, charged, used + charged) end -- overdraw
+                  local charged = math.min(units, math.min(2 * limit.capacity, F[54](limit)) - used) -- unitsMax
+                  if charged > 0 then F[55](limit, s, at, charged, used + charged) end -- overdraw
                 end, give = function(limit, s, at, units, mark, isUndone)
                   if not (limit.isBucket or isUndone and mark == s[at] and limit.whole > 0) then return end
-                  local given2 = units <= limit.capacity and units or math.min(units, F[53](limit)) -- unitsMax
+                  local given2 = units <= limit.capacity and units or math.min(units, F[54](limit)) -- unitsMax
                   local per, before, b = limit.units, s[at], s[at + 1]
                   local product = given2 * limit.part
                   local part = product % per
@@ -2173,35 +2173,37 @@ if nextKey or list and list[nextCommand] then
                   if cost == 0 or missing <= 0 then return 0 end
                   if s[at + 5] < s[at + 2] then return (missing <= s[at + 4] and s[at + 5] or s[at + 2]) - now end
                   return (missing <= s[at + 1] - s[at + 4] and s[at + 2] or s[at + 5]) - now
-                end, take = F[58], charge = F[56], give = function(limit, s, at, units, mark) -- takeCount, chargeCount
+                end, take = F[59], charge = F[57], give = function(limit, s, at, units, mark) -- takeCount, chargeCount
                   local takenAt, longest = math.max(mark, -mark), 1.25 * (s[at + 2] - s[at])
                   local before = s[at] - takenAt
                   if mark < 0 and before ~= 0 and s[at + 4] > 0 and s[at + 5] - takenAt < longest then
                     units = math.min(units, s[at + 4])
                     s[at + 1], s[at + 4] = s[at + 1] - units, s[at + 4] - units
                   else
-                    F[57](limit, s, at, units, takenAt) -- giveCount
+                    F[58](limit, s, at, units, takenAt) -- giveCount
                     s[at + 4] = math.min(s[at + 4], s[at + 1])
                     if limit.keepsPrevious and before > 0 and before < longest then s[at + 3] = math.max(s[at + 3] - units, 0) end
                   end
                   if s[at + 4] == 0 then s[at + 5] = 0 end
-                end, consumed = F[59], unusedFrom = function(limit, s, at) -- countOf
+                end, consumed = F[60], unusedFrom = function(limit, s, at) -- countOf
                   local latest = s[at + 1] > s[at + 4] and s[at + 2] > s[at + 5] and s[at + 2] or s[at + 5]
                   if limit.keepsPrevious and latest > 0 then return latest + 1.25 * (s[at + 2] - s[at]) end
                   return s[at + 3] > 0 and s[at + 2] > latest and s[at + 2] or latest
                 end }
               end
             end
-          elseif n <= 39 then
-            F[39] = function(instant) -- score
-              if instant ~= scored then scored, scoreText = instant, string.format('%.0f', instant) end
-              return scoreText
-            end
           elseif n <= 40 then
-            F[40] = function(member) -- unitsOf
-              return tonumber(string.match(member, '^(%d+):'))
+            if n <= 39 then
+              F[39] = function(instant) -- score
+                if instant ~= scored then scored, scoreText = instant, string.format('%.0f', instant) end
+                return scoreText
+              end
+            else
+              F[40] = function(member) -- unitsOf
+                return tonumber(string.match(member, '^(%d+):'))
+              end
             end
-          else
+          elseif n <= 41 then
             F[41] = function(limit, s, at) -- settleEnds
               local key, skip = limit.entries, limit.skip or 0
               local first = s[at] ~= 0 and call('ZRANGE', key, skip, skip, 'WITHSCORES')[2]
@@ -2213,22 +2215,22 @@ if nextKey or list and list[nextCommand] then
               local latest = limit.skip and now + s[at + 3] or 2 ^ 1024
               s[at + 1], s[at + 2] = math.min(tonumber(first), latest), math.min(tonumber(last), latest)
             end
-          end
-        elseif n <= 47 then
-          if n <= 44 then
-            if n <= 42 then
-              F[42] = function(limit, s, at, id) -- findPermit
-                if s[at] == 0 then return nil end
-                local single = call('ZSCORE', limit.entries, '1:' .. id)
-                local ends = tonumber(single or call('ZSCORE', limit.entries, '0:' .. id) or 0)
-                if ends <= now then return nil end
-                if single then return 1, ends end
-                for _2, member in ipairs(call('ZRANGE', limit.entries, 0, -1)) do
-                  local units, own = string.match(member, '^(%d+):(.*)$')
-                  if own == id and units ~= '0' then return tonumber(units), ends end
-                end
+          else
+            F[42] = function(limit, s, at, id) -- findPermit
+              if s[at] == 0 then return nil end
+              local single = call('ZSCORE', limit.entries, '1:' .. id)
+              local ends = tonumber(single or call('ZSCORE', limit.entries, '0:' .. id) or 0)
+              if ends <= now then return nil end
+              if single then return 1, ends end
+              for _2, member in ipairs(call('ZRANGEBYSCORE', limit.entries, F[39](ends), F[39](ends))) do -- score, score
+                local units, own = string.match(member, '^(%d+):(.*)$')
+                if own == id and units ~= '0' then return tonumber(units), ends end
               end
-            elseif n <= 43 then
+            end
+          end
+        elseif n <= 48 then
+          if n <= 45 then
+            if n <= 43 then
               F[43] = function(limit, s, at, units, id) -- putPermit
                 local ends = now + limit.window
                 if units == 1 then
@@ -2239,7 +2241,7 @@ if nextKey or list and list[nextCommand] then
                 if limit.window > s[at + 3] then s[at + 3] = limit.window end
                 return ends
               end
-            else
+            elseif n <= 44 then
               F[44] = function() -- concurrency
                 return { width = 4, arity = 3, create = function(capacity, ttl, suffix)
                   return { kind = 'cc', capacity = capacity, window = ttl, suffix = suffix }
@@ -2308,102 +2310,102 @@ if nextKey or list and list[nextCommand] then
                   return units, ends
                 end }
               end
-            end
-          elseif n <= 45 then
-            F[45] = function() -- fairShare
-              local leftAfter = function(rate, amount, us)
-                local left = amount - math.floor(us * rate.units * 65536 / rate.period)
-                return left > 0 and left or 0
-              end
-              local timeFor = function(rate, amount)
-                return amount > 0 and math.ceil(amount * rate.period / (rate.units * 65536)) or 0
-              end
-              local read = function(limit, s)
-                local used, capacity = leftAfter(limit, s[1] - s[2], now - s[3]), limit.capacity * 65536
-                if now < s[5] then capacity = capacity * 0.75 end
-                local lead = used > 0 and s[6] <= s[1] and s[6] > s[4] and s[6] - s[4] or 0
-                local spent = limit.guaranteed and leftAfter(limit.guaranteed, s[8], now - s[9]) or 0
-                return used, lead, spent, capacity, 0.0625 + 16 * s[7] / (limit.weight * capacity)
-              end
-              local burstOf = function(limit)
-                local own = limit.guaranteed
-                return math.floor(limit.capacity * 65536 / 4 * own.units * limit.period / (own.period * limit.units))
-              end
-              local untilCovered = function(limit, spent, amount)
-                return timeFor(limit.guaranteed, spent - math.max(burstOf(limit) - amount, 0))
-              end
-              local join = function(limit, s)
-                local common = limit.common
-                s[1], s[2], s[3], s[4], s[5] = common[1], common[2], common[3] < now and common[3] or now, common[4], common[5]
-                if limit.guaranteed and s[5] < now + 43200000000 then s[5] = now + 86400000000 end
-              end
-              local write = function(limit, s, used, lead, spent)
-                local keepUs = timeFor(limit, lead * 65536)
-                if spent > 0 then keepUs = math.max(keepUs, timeFor(limit.guaranteed, spent)) end
-                if keepUs > 86400000000 then keepUs = 86400000000 end
-                s[2], s[3], s[6] = s[1] - used, now, s[4] + lead
-                if s[8] > 0 and not limit.guaranteed then
-                  s[10] = math.max(s[10], now + keepUs)
-                  return
+            else
+              F[45] = function() -- fairShare
+                local leftAfter = function(rate, amount, us)
+                  local left = amount - math.floor(us * rate.units * 65536 / rate.period)
+                  return left > 0 and left or 0
                 end
-                s[8], s[9], s[10] = spent, now, now + keepUs
-                if keepUs == 0 then s[6], s[7], s[9], s[10] = 0, 0, 0, 0 end
-              end
-              local add = function(limit, s, used, lead, spent, amount, isCovered)
-                local isAnew = s[1] > 2 ^ 52
-                if isAnew then s[1] = used + lead end
-                if isAnew or used == 0 then s[4] = s[1] - lead end
-                s[1] = s[1] + amount
-                if isCovered then
-                  spent = spent + amount
-                else
-                  lead = lead + math.ceil(amount / limit.weight)
+                local timeFor = function(rate, amount)
+                  return amount > 0 and math.ceil(amount * rate.period / (rate.units * 65536)) or 0
                 end
-                write(limit, s, math.min(used + amount, math.max(used, 2 * limit.capacity * 65536)), lead, spent)
+                local read = function(limit, s)
+                  local used, capacity = leftAfter(limit, s[1] - s[2], now - s[3]), limit.capacity * 65536
+                  if now < s[5] then capacity = capacity * 0.75 end
+                  local lead = used > 0 and s[6] <= s[1] and s[6] > s[4] and s[6] - s[4] or 0
+                  local spent = limit.guaranteed and leftAfter(limit.guaranteed, s[8], now - s[9]) or 0
+                  return used, lead, spent, capacity, 0.0625 + 16 * s[7] / (limit.weight * capacity)
+                end
+                local burstOf = function(limit)
+                  local own = limit.guaranteed
+                  return math.floor(limit.capacity * 65536 / 4 * own.units * limit.period / (own.period * limit.units))
+                end
+                local untilCovered = function(limit, spent, amount)
+                  return timeFor(limit.guaranteed, spent - math.max(burstOf(limit) - amount, 0))
+                end
+                local join = function(limit, s)
+                  local common = limit.common
+                  s[1], s[2], s[3], s[4], s[5] = common[1], common[2], common[3] < now and common[3] or now, common[4], common[5]
+                  if limit.guaranteed and s[5] < now + 43200000000 then s[5] = now + 86400000000 end
+                end
+                local write = function(limit, s, used, lead, spent)
+                  local keepUs = timeFor(limit, lead * 65536)
+                  if spent > 0 then keepUs = math.max(keepUs, timeFor(limit.guaranteed, spent)) end
+                  if keepUs > 86400000000 then keepUs = 86400000000 end
+                  s[2], s[3], s[6] = s[1] - used, now, s[4] + lead
+                  if s[8] > 0 and not limit.guaranteed then
+                    s[10] = math.max(s[10], now + keepUs)
+                    return
+                  end
+                  s[8], s[9], s[10] = spent, now, now + keepUs
+                  if keepUs == 0 then s[6], s[7], s[9], s[10] = 0, 0, 0, 0 end
+                end
+                local add = function(limit, s, used, lead, spent, amount, isCovered)
+                  local isAnew = s[1] > 2 ^ 52
+                  if isAnew then s[1] = used + lead end
+                  if isAnew or used == 0 then s[4] = s[1] - lead end
+                  s[1] = s[1] + amount
+                  if isCovered then
+                    spent = spent + amount
+                  else
+                    lead = lead + math.ceil(amount / limit.weight)
+                  end
+                  write(limit, s, math.min(used + amount, math.max(used, 2 * limit.capacity * 65536)), lead, spent)
+                end
+                return { width = 10, arity = 6, create = function(capacity, units, period, weight, ownUnits, ownPeriod)
+                  return { kind = 'fs', capacity = capacity, units = units, period = period, weight = weight, guaranteed = ownUnits > 0 and { units = ownUnits, period = ownPeriod } }
+                end, advance = function(limit, s)
+                  if now >= s[10] then s[6], s[7], s[8], s[9], s[10] = 0, 0, 0, 0, 0 end
+                  if now < s[9] then s[9] = now end
+                  join(limit, s)
+                end, wait = function(limit, s, _2, cost)
+                  local ahead = limit.common.ahead
+                  if cost + ahead > limit.capacity then return 2 ^ 1024 end
+                  local own, lead, spent, capacity, slope = read(limit, s)
+                  local amount, used, needed = cost * 65536, own + ahead * 65536, math.ceil(lead / slope)
+                  local wait = timeFor(limit, used + (amount > needed and amount or needed) - capacity)
+                  if wait == 0 then return 0 end
+                  local idleUs = s[8] > 0 and not limit.guaranteed and 0 or now - s[9]
+                  if needed > 0 and used + needed > capacity then wait = math.max(wait, math.floor(idleUs / 4)) end
+                  wait = math.min(wait, timeFor(limit, own))
+                  if not limit.guaranteed then return wait end
+                  return math.min(wait, math.max(untilCovered(limit, spent, amount), timeFor(limit, used + amount - limit.capacity * 65536)))
+                end, take = function(limit, s, _2, cost)
+                  join(limit, s)
+                  local amount, size, used, lead, spent, capacity, slope = cost * 65536, s[7], read(limit, s)
+                  local isCovered = limit.guaranteed and untilCovered(limit, spent, amount) == 0
+                  add(limit, s, used, lead, spent, amount, isCovered)
+                  if isCovered then return true end
+                  local beyond, faded = lead - slope * (capacity / 2 + size), size - amount / 16
+                  if beyond > 0 then s[4] = s[4] + math.floor(beyond) end
+                  s[7] = amount > faded and amount or faded
+                end, charge = function(limit, s, _2, units)
+                  local used, lead, spent = read(limit, s)
+                  local whole = limit.capacity * 65536
+                  local amount = math.min(units * 65536, math.max(16 * whole - lead, 2 * whole - used))
+                  if amount > 0 then add(limit, s, used, lead, spent, amount, limit.guaranteed and spent <= burstOf(limit)) end
+                end, give = function(limit, s, _2, units, mark)
+                  local used, lead, spent = read(limit, s)
+                  local later, owed = s[1] - math.abs(mark), lead * limit.weight
+                  local amount = math.min(units * 65536, used, mark == 2 ^ 1024 and owed + spent or later < 0 and 0 or used - later)
+                  if amount <= 0 then return end
+                  local covered = mark < 0 and amount or 0
+                  if mark == 2 ^ 1024 and spent > 0 then covered = spent > math.max(burstOf(limit), amount) and math.max(amount - owed, 0) or math.min(amount, spent) end
+                  write(limit, s, used - amount, math.max(lead - math.ceil((amount - covered) / limit.weight), 0), math.max(spent - covered, 0))
+                end, unusedFrom = function(_2, s)
+                  return s[10]
+                end }
               end
-              return { width = 10, arity = 6, create = function(capacity, units, period, weight, ownUnits, ownPeriod)
-                return { kind = 'fs', capacity = capacity, units = units, period = period, weight = weight, guaranteed = ownUnits > 0 and { units = ownUnits, period = ownPeriod } }
-              end, advance = function(limit, s)
-                if now >= s[10] then s[6], s[7], s[8], s[9], s[10] = 0, 0, 0, 0, 0 end
-                if now < s[9] then s[9] = now end
-                join(limit, s)
-              end, wait = function(limit, s, _2, cost)
-                local ahead = limit.common.ahead
-                if cost + ahead > limit.capacity then return 2 ^ 1024 end
-                local own, lead, spent, capacity, slope = read(limit, s)
-                local amount, used, needed = cost * 65536, own + ahead * 65536, math.ceil(lead / slope)
-                local wait = timeFor(limit, used + (amount > needed and amount or needed) - capacity)
-                if wait == 0 then return 0 end
-                local idleUs = s[8] > 0 and not limit.guaranteed and 0 or now - s[9]
-                if needed > 0 and used + needed > capacity then wait = math.max(wait, math.floor(idleUs / 4)) end
-                wait = math.min(wait, timeFor(limit, own))
-                if not limit.guaranteed then return wait end
-                return math.min(wait, math.max(untilCovered(limit, spent, amount), timeFor(limit, used + amount - limit.capacity * 65536)))
-              end, take = function(limit, s, _2, cost)
-                join(limit, s)
-                local amount, size, used, lead, spent, capacity, slope = cost * 65536, s[7], read(limit, s)
-                local isCovered = limit.guaranteed and untilCovered(limit, spent, amount) == 0
-                add(limit, s, used, lead, spent, amount, isCovered)
-                if isCovered then return true end
-                local beyond, faded = lead - slope * (capacity / 2 + size), size - amount / 16
-                if beyond > 0 then s[4] = s[4] + math.floor(beyond) end
-                s[7] = amount > faded and amount or faded
-              end, charge = function(limit, s, _2, units)
-                local used, lead, spent = read(limit, s)
-                local whole = limit.capacity * 65536
-                local amount = math.min(units * 65536, math.max(16 * whole - lead, 2 * whole - used))
-                if amount > 0 then add(limit, s, used, lead, spent, amount, limit.guaranteed and spent <= burstOf(limit)) end
-              end, give = function(limit, s, _2, units, mark)
-                local used, lead, spent = read(limit, s)
-                local later, owed = s[1] - math.abs(mark), lead * limit.weight
-                local amount = math.min(units * 65536, used, mark == 2 ^ 1024 and owed + spent or later < 0 and 0 or used - later)
-                if amount <= 0 then return end
-                local covered = mark < 0 and amount or 0
-                if mark == 2 ^ 1024 and spent > 0 then covered = spent > math.max(burstOf(limit), amount) and math.max(amount - owed, 0) or math.min(amount, spent) end
-                write(limit, s, used - amount, math.max(lead - math.ceil((amount - covered) / limit.weight), 0), math.max(spent - covered, 0))
-              end, unusedFrom = function(_2, s)
-                return s[10]
-              end }
             end
           elseif n <= 46 then
             F[46] = function() -- fixedWindow
@@ -2418,11 +2420,11 @@ if nextKey or list and list[nextCommand] then
                 if cost > limit.capacity then return 2 ^ 1024 end
                 if cost == 0 or s[at + 1] + cost <= limit.capacity then return 0 end
                 return s[at] + limit.window - now
-              end, take = F[58], charge = F[56], give = F[57], consumed = F[59], unusedFrom = function(limit, s, at) -- takeCount, chargeCount, giveCount, countOf
+              end, take = F[59], charge = F[57], give = F[58], consumed = F[60], unusedFrom = function(limit, s, at) -- takeCount, chargeCount, giveCount, countOf
                 return s[at + 1] > 0 and s[at] + limit.window or 0
               end }
             end
-          else
+          elseif n <= 47 then
             F[47] = function(limit, work) -- eachOldest
               local key, from = limit.entries, limit.skip or 0
               while true do
@@ -2435,19 +2437,32 @@ if nextKey or list and list[nextCommand] then
                 from = from + 32
               end
             end
+          else
+            F[48] = function(key, instant) -- indexAt
+              local low, high = -call('LLEN', key), -1
+              while low < high do
+                local middle = math.ceil((low + high) / 2)
+                if unpackNumbers('<dd', call('LINDEX', key, middle)) <= instant then
+                  low = middle
+                else
+                  high = middle - 1
+                end
+              end
+              return high
+            end
           end
-        elseif n <= 50 then
-          if n <= 48 then
-            F[48] = function(limit, s, at) -- clearLog
+        elseif n <= 51 then
+          if n <= 49 then
+            F[49] = function(limit, s, at) -- clearLog
               s[at], s[at + 1], s[at + 2] = 0, 0, 0
               if limit.skip then
                 limit.skip = 2 ^ 31
               else
-                F[64](limit.entries) -- drop
+                F[65](limit.entries) -- drop
               end
             end
-          elseif n <= 49 then
-            F[49] = function(limit, s, at, units, from, isJoined) -- pushEntry
+          elseif n <= 50 then
+            F[50] = function(limit, s, at, units, from, isJoined) -- pushEntry
               local instant, key = math.max(from, s[at + 1]), limit.entries
               local newest = s[at] > 0 and (isJoined or s[at + 1] == instant) and call('LINDEX', key, -1)
               if s[at] == 0 then s[at + 2] = instant end
@@ -2462,18 +2477,18 @@ if nextKey or list and list[nextCommand] then
               end
             end
           else
-            F[50] = function() -- slidingLog
+            F[51] = function() -- slidingLog
               return { width = 3, arity = 3, create = function(capacity, window, suffix)
                 return { kind = 'sl', capacity = capacity, window = window, suffix = suffix }
               end, mark = 1, advance = function(limit, s, at)
                 if s[at] == 0 then return end
                 local used, window = s[at], limit.window
                 if s[at + 1] - now > window then
-                  F[48](limit, s, at) -- clearLog
-                  return F[49](limit, s, at, used, now) -- pushEntry
+                  F[49](limit, s, at) -- clearLog
+                  return F[50](limit, s, at, used, now) -- pushEntry
                 end
                 if now - s[at + 2] < window then return end
-                if now - s[at + 1] >= window then return F[48](limit, s, at) end -- clearLog
+                if now - s[at + 1] >= window then return F[49](limit, s, at) end -- clearLog
                 local dropped, oldest = 0, 0
                 F[47](limit, function(instant, units) -- eachOldest
                   if now - instant < window then
@@ -2482,7 +2497,7 @@ if nextKey or list and list[nextCommand] then
                   end
                   dropped, used = dropped + 1, used - units
                 end)
-                if oldest == 0 then return F[48](limit, s, at) end -- clearLog
+                if oldest == 0 then return F[49](limit, s, at) end -- clearLog
                 if limit.skip then
                   limit.skip = limit.skip + dropped
                 else
@@ -2503,15 +2518,15 @@ if nextKey or list and list[nextCommand] then
                 end
                 return free + limit.window - now
               end, take = function(limit, s, at, units)
-                F[49](limit, s, at, units, now) -- pushEntry
+                F[50](limit, s, at, units, now) -- pushEntry
               end, charge = function(limit, s, at, units)
                 local charged = math.min(units, 4000000000000000 - s[at])
                 if charged <= 0 then return end
                 local isFull = s[at] > limit.capacity and call('LLEN', limit.entries) > limit.capacity
                 local step = isFull and limit.soft and limit.window / 100 or 1
-                F[49](limit, s, at, charged, math.ceil(now / step) * step, isFull and not limit.soft) -- pushEntry
+                F[50](limit, s, at, charged, math.ceil(now / step) * step, isFull and not limit.soft) -- pushEntry
               end, give = function(limit, s, at, units, takenAt)
-                local key, left, index = limit.entries, units, -1
+                local key, left, index = limit.entries, units, takenAt < s[at + 1] and F[48](limit.entries, takenAt) or -1 -- indexAt
                 while left > 0 and s[at] > 0 do
                   local text = call('LINDEX', key, index)
                   if not text then break end
@@ -2544,13 +2559,13 @@ if nextKey or list and list[nextCommand] then
               end }
             end
           end
-        elseif n <= 52 then
-          if n <= 51 then
-            F[51] = function(limit, s, at) -- consumedOfWindow
+        elseif n <= 53 then
+          if n <= 52 then
+            F[52] = function(limit, s, at) -- consumedOfWindow
               return s[at + 1] + math.min(math.ceil(s[at + 2] * (s[at] + limit.window - now) / limit.window), s[at + 2])
             end
           else
-            F[52] = function() -- slidingWindow
+            F[53] = function() -- slidingWindow
               return { width = 3, arity = 2, create = function(capacity, window)
                 return { kind = 'sw', capacity = capacity, window = window }
               end, advance = function(limit, s, at)
@@ -2582,8 +2597,8 @@ if nextKey or list and list[nextCommand] then
                   left = left + 1
                 end
                 return finish - left - now
-              end, take = F[58], charge = function(limit, s, at, units) -- takeCount
-                local most = 4000000000000000 - F[51](limit, s, at) -- consumedOfWindow
+              end, take = F[59], charge = function(limit, s, at, units) -- takeCount
+                local most = 4000000000000000 - F[52](limit, s, at) -- consumedOfWindow
                 s[at + 1] = s[at + 1] + math.max(math.min(units, most), 0)
               end, give = function(limit, s, at, units, takenAt)
                 local left = units
@@ -2597,55 +2612,55 @@ if nextKey or list and list[nextCommand] then
                   end
                 elseif takenAt < s[at] - limit.window then left = 0 end
                 s[at + 2] = math.max(s[at + 2] - left, 0)
-              end, consumed = F[51], unusedFrom = function(limit, s, at) -- consumedOfWindow
+              end, consumed = F[52], unusedFrom = function(limit, s, at) -- consumedOfWindow
                 if s[at + 1] > 0 then return s[at] + 2 * limit.window end
                 return s[at + 2] > 0 and s[at] + limit.window or 0
               end }
             end
           end
-        elseif n <= 53 then
-          F[53] = function(limit) -- unitsMax
+        elseif n <= 54 then
+          F[54] = function(limit) -- unitsMax
             return math.max(limit.capacity, math.min(math.floor(2 ^ 52 / limit.units), math.floor(3153600000000000 / (limit.period / limit.units))))
           end
         else
-          F[54] = function(limit, s, at, units, used) -- overdraw
+          F[55] = function(limit, s, at, units, used) -- overdraw
             F[33](limit, s, at, units) -- takeBucket
             s[at + 1] = s[at + 1] + math.max(used - limit.capacity, 0) * limit.units
           end
         end
-      elseif n <= 67 then
-        if n <= 60 then
-          if n <= 57 then
-            if n <= 55 then
-              F[55] = function(limit, s, at, cost) -- waitForSlot
+      elseif n <= 68 then
+        if n <= 61 then
+          if n <= 58 then
+            if n <= 56 then
+              F[56] = function(limit, s, at, cost) -- waitForSlot
                 local delay = s[at] - now + (s[at + 1] % limit.units > 0 and 1 or 0)
                 return math.max(delay - (cost * limit.whole < 100000 and 10000 or 0), 0)
               end
-            elseif n <= 56 then
-              F[56] = function(_2, s, at, units) -- chargeCount
+            elseif n <= 57 then
+              F[57] = function(_2, s, at, units) -- chargeCount
                 s[at + 1] = math.max(s[at + 1], math.min(s[at + 1] + units, 4000000000000000))
               end
             else
-              F[57] = function(_2, s, at, units, takenAt) -- giveCount
+              F[58] = function(_2, s, at, units, takenAt) -- giveCount
                 if takenAt >= s[at] then s[at + 1] = math.max(s[at + 1] - units, 0) end
               end
             end
-          elseif n <= 58 then
-            F[58] = function(_2, s, at, units) -- takeCount
+          elseif n <= 59 then
+            F[59] = function(_2, s, at, units) -- takeCount
               s[at + 1] = s[at + 1] + units
             end
-          elseif n <= 59 then
-            F[59] = function(_2, s, at) -- countOf
+          elseif n <= 60 then
+            F[60] = function(_2, s, at) -- countOf
               return s[at + 1]
             end
           else
-            F[60] = function(common) -- commonEnd
+            F[61] = function(common) -- commonEnd
               return common[3] + common.fillUs * 2 + 86400000000
             end
           end
-        elseif n <= 63 then
-          if n <= 61 then
-            F[61] = function(policy, position) -- readCommon
+        elseif n <= 64 then
+          if n <= 62 then
+            F[62] = function(policy, position) -- readCommon
               local limit, tag, value = policy.limits[1], string.match(KEYS[position], '^[^}]*'), values[position]
               commons = commons or {}
               if not commons[tag] then
@@ -2653,45 +2668,45 @@ if nextKey or list and list[nextCommand] then
                 common, value = common or { 0, 0, 0, 0, 0 }, common and value or '\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000'
                 common.key, common.value, common.ahead = KEYS[position], value, 0
                 common.fillUs = limit.capacity * limit.period / limit.units
-                common.before, commons[tag] = common[3] > 0 and F[60](common) or 0, common -- commonEnd
+                common.before, commons[tag] = common[3] > 0 and F[61](common) or 0, common -- commonEnd
               end
               limit.common, policy.common = commons[tag], commons[tag]
             end
-          elseif n <= 62 then
-            F[62] = function(common, s) -- publish
+          elseif n <= 63 then
+            F[63] = function(common, s) -- publish
               common[1], common[2], common[3], common[4], common[5] = s[1], s[2], s[3], s[4], s[5]
             end
           else
-            F[63] = function() -- writeCommons
+            F[64] = function() -- writeCommons
               for _2, common in pairs(commons) do
                 local value = pack('<ddddd', unpack(common))
-                if value ~= common.value then F[9](common.key, value, math.max(F[60](common), common[5], now), common.before) end -- write, commonEnd
+                if value ~= common.value then F[9](common.key, value, math.max(F[61](common), common[5], now), common.before) end -- write, commonEnd
               end
             end
           end
-        elseif n <= 65 then
-          if n <= 64 then
-            F[64] = function(key) -- drop
+        elseif n <= 66 then
+          if n <= 65 then
+            F[65] = function(key) -- drop
               if call('EXISTS', key) == 1 then call('DEL', key) end
             end
           else
-            F[65] = function(limit, kind, s, at, units) -- ownUnits
+            F[66] = function(limit, kind, s, at, units) -- ownUnits
               if not (limit.soft and limit.isBucket) then return units end
               return math.min(units, math.max(limit.capacity - kind.consumed(limit, s, at), 0))
             end
           end
-        elseif n <= 66 then
-          F[66] = function(state, units, storesChoice) -- charge
-            if storesChoice and state.policy.hasCounts then F[116](state) end -- choose
+        elseif n <= 67 then
+          F[67] = function(state, units, storesChoice) -- charge
+            if storesChoice and state.policy.hasCounts then F[117](state) end -- choose
             local s, kinds, ats = state.s, state.policy.kinds, state.policy.ats
             for i, limit in ipairs(state.limits) do
               kinds[i].advance(limit, s, ats[i])
-              kinds[i].charge(limit, s, ats[i], F[65](limit, kinds[i], s, ats[i], units)) -- ownUnits
+              kinds[i].charge(limit, s, ats[i], F[66](limit, kinds[i], s, ats[i], units)) -- ownUnits
             end
-            if state.policy.common then F[62](state.policy.common, s) end -- publish
+            if state.policy.common then F[63](state.policy.common, s) end -- publish
           end
         else
-          F[67] = function(state, units, takenAt, marks, lacking, isUndone) -- giveBack
+          F[68] = function(state, units, takenAt, marks, lacking, isUndone) -- giveBack
             local ledger = state.ledger and F[21](state) -- ledgerOf
             if ledger and takenAt <= ledger.resetAt then return false end
             local limits, s, kinds, ats = state.limits, state.s, state.policy.kinds, state.policy.ats
@@ -2701,23 +2716,23 @@ if nextKey or list and list[nextCommand] then
               kind.advance(limit, s, at)
               if own > 0 and ledger and limit.isBucket then
                 local refunds, full = ledger.refunds and ledger.refunds[i], s[at] > now and s[at] or now
-                local last = refunds and F[117](refunds, full) or full -- positionOf
-                local size = kind.give(limit, s, at, own, mark and (refunds and F[119](refunds, mark) or mark) or takenAt) -- instantOf
+                local last = refunds and F[118](refunds, full) or full -- positionOf
+                local size = kind.give(limit, s, at, own, mark and (refunds and F[120](refunds, mark) or mark) or takenAt) -- instantOf
                 local isLast = mark == last and limit.whole > 0 and not (refunds and refunds.list[1])
                 if size > 0 and not isLast then
-                  ledger.refunds = ledger.refunds or F[123](state, '') -- readRefunds
-                  F[121](ledger.refunds[i], mark or last - size, size) -- addRefund
+                  ledger.refunds = ledger.refunds or F[124](state, '') -- readRefunds
+                  F[122](ledger.refunds[i], mark or last - size, size) -- addRefund
                 end
               elseif own > 0 then kind.give(limit, s, at, own, mark or takenAt, isUndone) end
             end
-            if state.policy.common then F[62](state.policy.common, s) end -- publish
+            if state.policy.common then F[63](state.policy.common, s) end -- publish
             return true
           end
         end
-      elseif n <= 73 then
-        if n <= 70 then
-          if n <= 68 then
-            F[68] = function(state, action, permit) -- onPermit
+      elseif n <= 74 then
+        if n <= 71 then
+          if n <= 69 then
+            F[69] = function(state, action, permit) -- onPermit
               local units, ends, limits, kinds, ats = nil, 2 ^ 1024, state.limits, state.policy.kinds, state.policy.ats
               for i = 1, #limits do
                 kinds[i].advance(limits[i], state.s, ats[i])
@@ -2728,12 +2743,12 @@ if nextKey or list and list[nextCommand] then
               end
               return units, ends
             end
-          elseif n <= 69 then
-            F[69] = function(wait) -- waitNumber
+          elseif n <= 70 then
+            F[70] = function(wait) -- waitNumber
               return wait == 2 ^ 1024 and -1 or wait
             end
           else
-            F[70] = function(levels, position) -- addLevels
+            F[71] = function(levels, position) -- addLevels
               if not policyOf[position].isWatched then return levels end
               local state = F[36](position) -- peekState
               F[10](state, 0) -- peek
@@ -2749,33 +2764,33 @@ if nextKey or list and list[nextCommand] then
               return levels
             end
           end
-        elseif n <= 71 then
-          F[71] = function(levels) -- pushLevels
+        elseif n <= 72 then
+          F[72] = function(levels) -- pushLevels
             F[11]('!') -- push
             for _2, level in ipairs(levels) do
               F[11](level) -- push
             end
           end
-        elseif n <= 72 then
-          F[72] = function(number) -- readOldest
+        elseif n <= 73 then
+          F[73] = function(number) -- readOldest
             local value = number and values[number]
             if not value or #value < 24 then return nil end
             local since, headStart, ends = unpackNumbers('<ddd', value)
             if ends > now and ends <= now + 10000000 + 250000 then return string.sub(value, 25), since, headStart, ends end
           end
         else
-          F[73] = function(waiter, part) -- yieldFor
-            local id, since, headStart, ends = F[72](waiter[2 * part + 2]) -- readOldest
+          F[74] = function(waiter, part) -- yieldFor
+            local id, since, headStart, ends = F[73](waiter[2 * part + 2]) -- readOldest
             if not id or id == waiter[1] or since + headStart >= now - waiter[2] then return 0 end
             return math.min(math.max(ends - 250000 - now, 5000), 100000)
           end
         end
-      elseif n <= 76 then
-        if n <= 74 then
-          F[74] = function(waiter, isAllowed) -- recordWaiter
+      elseif n <= 77 then
+        if n <= 75 then
+          F[75] = function(waiter, isAllowed) -- recordWaiter
             for at = 4, #waiter, 2 do
               local number, keepUs, own = waiter[at], waiter[at + 1], now - waiter[2]
-              local id, since = F[72](number) -- readOldest
+              local id, since = F[73](number) -- readOldest
               if isAllowed and id == waiter[1] then
                 values[number] = false
                 call('DEL', KEYS[number])
@@ -2785,14 +2800,14 @@ if nextKey or list and list[nextCommand] then
               end
             end
           end
-        elseif n <= 75 then
-          F[75] = function(state) -- readUnusual
-            local policy, value, position = state.policy, state.value, F[110](state) -- readExtras
+        elseif n <= 76 then
+          F[76] = function(state) -- readUnusual
+            local policy, value, position = state.policy, state.value, F[111](state) -- readExtras
             if not position then return nil end
             local offset = position + #policy.rules + 1
             local after = offset + 8 * policy.width
             if #value < after - 1 or string.sub(value, position, offset - 1) ~= policy.rules .. '|' then
-              state.s, after = F[97](state, position) -- carryOver
+              state.s, after = F[98](state, position) -- carryOver
             else
               state.s = F[6](policy.width, value, offset) -- readNumbers
             end
@@ -2800,7 +2815,7 @@ if nextKey or list and list[nextCommand] then
             return state.s
           end
         else
-          F[76] = function(first, last, delays) -- joinUnits
+          F[77] = function(first, last, delays) -- joinUnits
             local waits, blocks = {}, {}
             local nameAt = function(i)
               return string.match(F[4](list[i]).key, '({[^}]*})[^}]*$') -- stateOf
@@ -2809,14 +2824,14 @@ if nextKey or list and list[nextCommand] then
               local name = nameAt(i)
               delays[i] = delays[i] or { wait = 0 }
               waits[name] = math.max(waits[name] or 0, delays[i].wait)
-              blocks[name] = math.max(blocks[name] or 0, F[114](F[4](list[i]))) -- blockedFor, stateOf
+              blocks[name] = math.max(blocks[name] or 0, F[115](F[4](list[i]))) -- blockedFor, stateOf
             end
             for i = first, last, 3 do
               local state, delay, isShadow = F[4](list[i]), delays[i], list[i + 2] -- stateOf
               local wait, blockedUs, blockUs = waits[nameAt(i)], blocks[nameAt(i)], state.policy.blockUs
               if wait > 0 and (isShadow or blockUs > 0) then
                 if blockUs > 0 and blockedUs == 0 and wait < 2 ^ 1024 then
-                  F[115](state, blockUs) -- block
+                  F[116](state, blockUs) -- block
                   blockedUs = blockUs
                 end
                 delay.wait, delay.blockedUs = math.max(isShadow and wait or delay.wait, blockedUs), blockedUs
@@ -2824,9 +2839,9 @@ if nextKey or list and list[nextCommand] then
             end
           end
         end
-      elseif n <= 78 then
-        if n <= 77 then
-          F[77] = function(i) -- takeShare
+      elseif n <= 79 then
+        if n <= 78 then
+          F[78] = function(i) -- takeShare
             local position, cost = list[i], list[i + 1]
             local policy, value = policyOf[position], values[position]
             local header, s = policy.header, nil
@@ -2840,19 +2855,19 @@ if nextKey or list and list[nextCommand] then
             kind.advance(limit, s)
             local wait = kind.wait(limit, s, 1, cost)
             local units = wait == 0 and kind.take(limit, s, 1, cost) and { [1] = cost, isCovered = true }
-            F[62](policy.common, s) -- publish
+            F[63](policy.common, s) -- publish
             F[11](wait == 0 and 1 or 0) -- push
             F[12]({ policy = policy, s = s }, wait == 0 and 1 or 0, wait, wait > 0 and { wait }, units, nil, 0) -- append
             values[position] = (value or s[10] > now) and pack('<c0dddddddddd', header, 0, 0, 0, 0, 0, unpack(s, 6))
             if values[position] ~= value then F[9](KEYS[position], values[position], s[10] > now and s[10] or now, before) end -- write
           end
         else
-          F[78] = function(first, last) -- takeOrCharge
+          F[79] = function(first, last) -- takeOrCharge
             local start = filled
             local longest, delays = F[13](first, last) -- take
             for i = first, delays and last or 0, 3 do
               local isLeft = longest > 0 or delays[i] and delays[i].wait > 0
-              if isLeft and list[i + 1] > 0 then F[66](F[4](list[i]), list[i + 1], true) end -- charge, stateOf
+              if isLeft and list[i + 1] > 0 then F[67](F[4](list[i]), list[i + 1], true) end -- charge, stateOf
             end
             if longest == 0 then return end
             for n2 = start + 1, filled do
@@ -2862,8 +2877,8 @@ if nextKey or list and list[nextCommand] then
             F[35](0, first, last, true) -- answerStanding
           end
         end
-      elseif n <= 79 then
-        F[79] = function(text) -- readLeaseRequest
+      elseif n <= 80 then
+        F[80] = function(text) -- readLeaseRequest
           requests = requests or {}
           local request = requests[text]
           if not request then
@@ -2875,7 +2890,7 @@ if nextKey or list and list[nextCommand] then
           return request
         end
       else
-        F[80] = function(value, first, last, request) -- otherHolds
+        F[81] = function(value, first, last, request) -- otherHolds
           local total, others, count, kept, from = request.want, 0, 0, '', first
           for at = first, last, 40 do
             local instant, units, own, ends, name = unpackNumbers('<ddddc8', value, at)
@@ -2892,12 +2907,12 @@ if nextKey or list and list[nextCommand] then
           return total, others, kept
         end
       end
-    elseif n <= 106 then
-      if n <= 93 then
-        if n <= 86 then
-          if n <= 83 then
-            if n <= 81 then
-              F[81] = function(room, request, demand) -- grantOf
+    elseif n <= 107 then
+      if n <= 94 then
+        if n <= 87 then
+          if n <= 84 then
+            if n <= 82 then
+              F[82] = function(room, request, demand) -- grantOf
                 local want, least, most = request.want, request.least, request.most
                 if want == 0 or room <= 0 or room < request.smallest then return 0 end
                 local granted = room > demand and want + math.floor(request.spare * (room - demand)) or math.floor(room * want / demand)
@@ -2905,8 +2920,8 @@ if nextKey or list and list[nextCommand] then
                 if granted < least and room >= least then granted = least end
                 return granted < request.smallest and request.smallest or granted
               end
-            elseif n <= 82 then
-              F[82] = function(request, granted) -- holdOf
+            elseif n <= 83 then
+              F[83] = function(request, granted) -- holdOf
                 local units = request.held + granted
                 if units == 0 and request.want == 0 then return '', 0 end
                 local last = now + (units > 0 and request.keepUs > 1000000 and request.keepUs or 1000000)
@@ -2914,15 +2929,15 @@ if nextKey or list and list[nextCommand] then
                 return pack('<ddddc8', now, request.want, units, last, request.node), last
               end
             else
-              F[83] = function(status, instant, units, ends) -- pushLongStatus
+              F[84] = function(status, instant, units, ends) -- pushLongStatus
                 F[11](status) -- push
                 F[11](instant) -- push
                 F[11](units or 0) -- push
                 F[11](units and ends - now or 0) -- push
               end
             end
-          elseif n <= 84 then
-            F[84] = function(number, first, last, permit, asked, hash) -- repeatAnswer
+          elseif n <= 85 then
+            F[85] = function(number, first, last, permit, asked, hash) -- repeatAnswer
               local status, recordEnds, _2, at, from, to, ownAsked, ownHash = F[31](number) -- readRecord
               if not status then return false end
               if ownAsked ~= asked then
@@ -2935,7 +2950,7 @@ if nextKey or list and list[nextCommand] then
                 local after, _3, _4, _5, flags = F[28](number, position) -- readPart
                 position = after
                 if permit ~= '' and flags % 8 >= 4 and policyOf[list[i]].hasPermits then
-                  local own, its = F[68](F[4](list[i]), 'find', permit) -- onPermit, stateOf
+                  local own, its = F[69](F[4](list[i]), 'find', permit) -- onPermit, stateOf
                   if not own then
                     isOver = true
                   elseif its < ends then units, ends = own, its end
@@ -2943,11 +2958,11 @@ if nextKey or list and list[nextCommand] then
               end
               local isAllowed = not isOver and status ~= 'D'
               if isOver or ownHash ~= hash then
-                F[83](isAllowed and 4 or 3, isAllowed and at or recordEnds, isAllowed and units, ends) -- pushLongStatus
+                F[84](isAllowed and 4 or 3, isAllowed and at or recordEnds, isAllowed and units, ends) -- pushLongStatus
                 F[35](nil, first, last, string.sub(asked, 1, 1) ~= '-') -- answerStanding
                 return true
               end
-              F[83](isAllowed and 7 or 6, at, units, ends) -- pushLongStatus
+              F[84](isAllowed and 7 or 6, at, units, ends) -- pushLongStatus
               while from < to do
                 local after, _3, _4, _5, _6, numbers = F[28](number, from) -- readPart
                 for offset = numbers, after - 8, 8 do
@@ -2957,28 +2972,28 @@ if nextKey or list and list[nextCommand] then
               end
               return true
             end
-          elseif n <= 85 then
-            F[85] = function(first, last, permit) -- answerHeld
+          elseif n <= 86 then
+            F[86] = function(first, last, permit) -- answerHeld
               local units, ends = nil, 2 ^ 1024
               for i = first, last, 3 do
                 local own, its = nil, nil
-                if policyOf[list[i]].hasPermits then own, its = F[68](F[4](list[i]), 'find', permit) end -- onPermit, stateOf
+                if policyOf[list[i]].hasPermits then own, its = F[69](F[4](list[i]), 'find', permit) end -- onPermit, stateOf
                 if own and its < ends then units, ends = own, its end
               end
               if not units then return false end
-              F[83](5, now, units, ends) -- pushLongStatus
+              F[84](5, now, units, ends) -- pushLongStatus
               F[35](nil, first, last) -- answerStanding
               return true
             end
           else
-            F[86] = function(count) -- endOf
+            F[87] = function(count) -- endOf
               local limit = count.limit
               return limit.kind and math.max(F[3](limit.kind).unusedFrom(limit, count.s, 1), now) or now -- kindOf
             end
           end
-        elseif n <= 89 then
-          if n <= 87 then
-            F[87] = function(count) -- usedOf
+        elseif n <= 90 then
+          if n <= 88 then
+            F[88] = function(count) -- usedOf
               local limit, s = count.limit, { unpack(count.s) }
               if limit.kind == 'sl' then return now - s[2] < limit.window and s[1] or 0 end
               if limit.kind == 'cc' or not limit.kind then return 0 end
@@ -2986,38 +3001,38 @@ if nextKey or list and list[nextCommand] then
               F[3](limit.kind).advance(limit, s, 1) -- kindOf
               return F[3](limit.kind).consumed(limit, s, 1) -- kindOf
             end
-          elseif n <= 88 then
-            F[88] = function(merged) -- mergedUnits
+          elseif n <= 89 then
+            F[89] = function(merged) -- mergedUnits
               local units, from, ends = unpack(merged)
               if now >= ends then return 0 end
               return now <= from and units or math.ceil(units * ((ends - now) / (ends - from)))
             end
           else
-            F[89] = function(limit, s, at, used) -- raise
+            F[90] = function(limit, s, at, used) -- raise
               if used == 0 or limit.kind == 'cc' then return end
               local kind = F[3](limit.kind) -- kindOf
               kind.advance(limit, s, at)
               local missing = used - kind.consumed(limit, s, at)
               if missing <= 0 then return end
               if limit.kind ~= 'tb' then return kind.take(limit, s, at, missing) end
-              used, s[at] = math.min(used, F[53](limit)), 0 -- unitsMax
-              F[54](limit, s, at, used, used) -- overdraw
+              used, s[at] = math.min(used, F[54](limit)), 0 -- unitsMax
+              F[55](limit, s, at, used, used) -- overdraw
             end
           end
-        elseif n <= 91 then
-          if n <= 90 then
-            F[90] = function(way, limit, old, isSamePosition) -- continues
+        elseif n <= 92 then
+          if n <= 91 then
+            F[91] = function(way, limit, old, isSamePosition) -- continues
               if way == 1 then return limit.name and limit.name == old.name end
               if way == 4 then return isSamePosition and not (limit.name and old.name) end
               return (way == 3 or isSamePosition) and not limit.name and not old.name and limit.rule == old.rule
             end
           else
-            F[91] = function(present, limits) -- continuedCounts
+            F[92] = function(present, limits) -- continuedCounts
               local from, isUsed = {}, {}
               for way = 1, 4 do
                 for i = 1, #limits do
                   for n2 = 1, from[i] and 0 or #present do
-                    if not isUsed[n2] and F[90](way, limits[i], present[n2].limit, i == n2) then -- continues
+                    if not isUsed[n2] and F[91](way, limits[i], present[n2].limit, i == n2) then -- continues
                       from[i], isUsed[n2] = present[n2], true
                       break
                     end
@@ -3027,32 +3042,32 @@ if nextKey or list and list[nextCommand] then
               return from
             end
           end
-        elseif n <= 92 then
-          F[92] = function(limit) -- withoutStart
+        elseif n <= 93 then
+          F[93] = function(limit) -- withoutStart
             return (string.gsub(limit.rule, '^6c[wp],(%l+),[^,]*', '%1'))
           end
         else
-          F[93] = function(old, limit) -- isMoved
-            return old.rule ~= limit.rule and F[92](old) == F[92](limit) -- withoutStart, withoutStart
+          F[94] = function(old, limit) -- isMoved
+            return old.rule ~= limit.rule and F[93](old) == F[93](limit) -- withoutStart, withoutStart
           end
         end
-      elseif n <= 99 then
-        if n <= 96 then
-          if n <= 94 then
-            F[94] = function(limit, other, own) -- isCopied
-              if not other or F[92](other.limit) ~= F[92](limit) then return false end -- withoutStart, withoutStart
-              if F[93](other.limit, limit) and F[86](other) <= now then return false end -- isMoved, endOf
+      elseif n <= 100 then
+        if n <= 97 then
+          if n <= 95 then
+            F[95] = function(limit, other, own) -- isCopied
+              if not other or F[93](other.limit) ~= F[93](limit) then return false end -- withoutStart, withoutStart
+              if F[94](other.limit, limit) and F[87](other) <= now then return false end -- isMoved, endOf
               return not own or limit.kind == 'cc' and other.s[1] > own.s[1]
             end
-          elseif n <= 95 then
-            F[95] = function(limit, from) -- copyEntries
+          elseif n <= 96 then
+            F[96] = function(limit, from) -- copyEntries
               if from == limit.entries then return end
               if limit.skip then
                 limit.entries, limit.skip = from or limit.entries, from and 0 or 2 ^ 31
                 return
               end
               local list2 = not from and {} or limit.kind == 'sl' and call('LRANGE', from, 0, -1) or call('ZRANGE', from, 0, -1, 'WITHSCORES')
-              F[64](limit.entries) -- drop
+              F[65](limit.entries) -- drop
               limit.renewed = true
               if limit.kind == 'sl' then
                 for n2 = 1, #list2, 1000 do
@@ -3065,9 +3080,9 @@ if nextKey or list and list[nextCommand] then
               end
             end
           else
-            F[96] = function(extras, absent, merged) -- setAbsent
+            F[97] = function(extras, absent, merged) -- setAbsent
               local rankOf = function(count)
-                return count.limit.kind == 'cc' and 2 ^ 53 or F[86](count) -- endOf
+                return count.limit.kind == 'cc' and 2 ^ 53 or F[87](count) -- endOf
               end
               while #absent > 16 do
                 local first = 1
@@ -3075,60 +3090,60 @@ if nextKey or list and list[nextCommand] then
                   if rankOf(absent[i]) < rankOf(absent[first]) then first = i end
                 end
                 local count = table.remove(absent, first)
-                local from = count.limit.kind == 'tb' and now or F[86](count) -- endOf
-                merged = { math.max(F[88](merged), F[87](count)), math.max(merged[2], from), math.max(merged[3], F[86](count)) } -- mergedUnits, usedOf, endOf
+                local from = count.limit.kind == 'tb' and now or F[87](count) -- endOf
+                merged = { math.max(F[89](merged), F[88](count)), math.max(merged[2], from), math.max(merged[3], F[87](count)) } -- mergedUnits, usedOf, endOf
               end
               extras.absent, extras.merged, extras.absentUntil = absent, merged, merged[3]
               for _2, count in ipairs(absent) do
-                extras.absentUntil = math.max(extras.absentUntil, F[86](count)) -- endOf
+                extras.absentUntil = math.max(extras.absentUntil, F[87](count)) -- endOf
               end
             end
           end
-        elseif n <= 97 then
-          F[97] = function(state, position) -- carryOver
-            local counts, after = F[111](state.value, position, state.key) -- readCounts
+        elseif n <= 98 then
+          F[98] = function(state, position) -- carryOver
+            local counts, after = F[112](state.value, position, state.key) -- readCounts
             if not counts or #counts == 0 then return nil end
-            F[132](state.policy) -- nameLimits
+            F[133](state.policy) -- nameLimits
             local limits, s, isInForce, present = state.limits, {}, {}, #counts
-            local continued = F[91](counts, limits) -- continuedCounts
-            local absent, merged = F[112](state) -- absentOf
+            local continued = F[92](counts, limits) -- continuedCounts
+            local absent, merged = F[113](state) -- absentOf
             for _2, count in ipairs(absent) do
-              if F[86](count) > now then counts[#counts + 1] = count end -- endOf
+              if F[87](count) > now then counts[#counts + 1] = count end -- endOf
             end
             for i, limit in ipairs(limits) do
-              local id, at, placed, own, named, isPresent = F[131](limits, i), #s + 1, continued[i], nil, nil, false -- countId
+              local id, at, placed, own, named, isPresent = F[132](limits, i), #s + 1, continued[i], nil, nil, false -- countId
               local moved
               for n2, count in ipairs(counts) do
                 if count.id == id then own, isPresent = count, n2 <= present end
                 if not named and limit.name and count.limit.name == limit.name then named = count end
-                moved = moved or count.limit.name == limit.name and F[93](count.limit, limit) and F[86](count) > now and count -- isMoved, endOf
+                moved = moved or count.limit.name == limit.name and F[94](count.limit, limit) and F[87](count) > now and count -- isMoved, endOf
               end
-              local copied = F[94](limit, placed, own) and placed or F[94](limit, named, own) and named or own or moved -- isCopied, isCopied
-              local used = own and 0 or F[88](merged) -- mergedUnits
+              local copied = F[95](limit, placed, own) and placed or F[95](limit, named, own) and named or own or moved -- isCopied, isCopied
+              local used = own and 0 or F[89](merged) -- mergedUnits
               for n2 = 1, state.policy.kinds[i].width do
                 s[at + n2 - 1] = copied and copied.s[n2] or 0
               end
-              if copied and F[93](copied.limit, limit) then -- isMoved
+              if copied and F[94](copied.limit, limit) then -- isMoved
                 F[3]('cw').advance(limit, s, at) -- kindOf
                 F[3]('cw').move(limit, s, at) -- kindOf
                 if copied.limit.name == limit.name then copied.isReplaced = true end
               end
-              if limit.entries then F[95](limit, copied and copied.limit.entries) end -- copyEntries
-              if placed and placed ~= copied then used = math.max(used, F[87](placed)) end -- usedOf
-              if named and named ~= copied then used = math.max(used, F[87](named)) end -- usedOf
-              if not isPresent then F[89](limit, s, at, used) end -- raise
+              if limit.entries then F[96](limit, copied and copied.limit.entries) end -- copyEntries
+              if placed and placed ~= copied then used = math.max(used, F[88](placed)) end -- usedOf
+              if named and named ~= copied then used = math.max(used, F[88](named)) end -- usedOf
+              if not isPresent then F[90](limit, s, at, used) end -- raise
               isInForce[id] = true
             end
             absent = {}
             for _2, count in ipairs(counts) do
-              if not isInForce[count.id] and not count.isReplaced and F[86](count) > now then absent[#absent + 1] = count end -- endOf
+              if not isInForce[count.id] and not count.isReplaced and F[87](count) > now then absent[#absent + 1] = count end -- endOf
             end
-            F[96](state.extras, absent, merged) -- setAbsent
+            F[97](state.extras, absent, merged) -- setAbsent
             return s, after
           end
-        elseif n <= 98 then
-          F[98] = function(rules) -- layoutOf
-            local counts = F[111](rules .. '|' .. string.rep('\000', 512), 1, '') -- readCounts
+        elseif n <= 99 then
+          F[99] = function(rules) -- layoutOf
+            local counts = F[112](rules .. '|' .. string.rep('\000', 512), 1, '') -- readCounts
             local layout = { counts = counts, limits = {}, marks = {}, width = 0 }
             for i, count in ipairs(counts or {}) do
               local limit = count.limit
@@ -3139,34 +3154,34 @@ if nextKey or list and list[nextCommand] then
             return counts and layout
           end
         else
-          F[99] = function(layout, policy, cost, marks, lacking) -- carryReceipt
-            F[132](policy) -- nameLimits
+          F[100] = function(layout, policy, cost, marks, lacking) -- carryReceipt
+            F[133](policy) -- nameLimits
             local limits = policy.limits
-            local continued, newMarks, newLacking = F[91](layout.counts, limits), {}, {} -- continuedCounts
+            local continued, newMarks, newLacking = F[92](layout.counts, limits), {}, {} -- continuedCounts
             for i, limit in ipairs(limits) do
               local from = continued[i]
-              from = from and F[92](from.limit) == F[92](limit) and from -- withoutStart, withoutStart
+              from = from and F[93](from.limit) == F[93](limit) and from -- withoutStart, withoutStart
               newMarks[i] = from and marks[from.index] or 0
-              if newMarks[i] > 0 and F[93](from.limit, limit) then newMarks[i] = -newMarks[i] end -- isMoved
+              if newMarks[i] > 0 and F[94](from.limit, limit) then newMarks[i] = -newMarks[i] end -- isMoved
               newLacking[i] = not from and cost or lacking and lacking[from.index] or 0
             end
             return newMarks, newLacking
           end
         end
-      elseif n <= 102 then
-        if n <= 100 then
-          F[100] = function(state, held, withChoice) -- pushReplyPrefix
+      elseif n <= 103 then
+        if n <= 101 then
+          F[101] = function(state, held, withChoice) -- pushReplyPrefix
             local chosen = withChoice and state.policy.choice == '' and state.extras.choice or ''
-            if chosen == '' and held == 0 and F[114](state) == 0 then return end -- blockedFor
-            F[11](string.format('!%.0f %.0f ', F[114](state), held) .. chosen) -- push, blockedFor
+            if chosen == '' and held == 0 and F[115](state) == 0 then return end -- blockedFor
+            F[11](string.format('!%.0f %.0f ', F[115](state), held) .. chosen) -- push, blockedFor
           end
-        elseif n <= 101 then
-          F[101] = function(position, costs) -- checkAny
+        elseif n <= 102 then
+          F[102] = function(position, costs) -- checkAny
             for _2, cost in ipairs(type(costs) == 'table' and costs or { costs == true and 1 or costs }) do
               local state = (cost > 0 and F[4] or F[36])(position) -- stateOf, peekState
-              local s, ats, levels = state.s, state.policy.ats, state.policy.isWatched and F[70](nil, position) -- addLevels
+              local s, ats, levels = state.s, state.policy.ats, state.policy.isWatched and F[71](nil, position) -- addLevels
               local isTaken = F[10](state, cost) == 0 and cost >= 0 -- peek
-              F[100](state, not isTaken and state.ledger and F[37](state) or 0) -- pushReplyPrefix, heldOf
+              F[101](state, not isTaken and state.ledger and F[37](state) or 0) -- pushReplyPrefix, heldOf
               if isTaken then F[15](state, cost) end -- takeFrom
               for i, limit in ipairs(state.limits) do
                 F[11](2 * (s[ats[i]] - now) + (isTaken and i == 1 and 1 or 0)) -- push
@@ -3174,42 +3189,42 @@ if nextKey or list and list[nextCommand] then
                   F[11](s[at]) -- push
                 end
               end
-              if levels then F[71](F[70](levels, position)) end -- pushLevels, addLevels
+              if levels then F[72](F[71](levels, position)) end -- pushLevels, addLevels
             end
           end
         else
-          F[102] = function(i, _2, takenAt, marks, lacking, undone, deniedUs, hold, number, ttlUs, asked, hash) -- give
+          F[103] = function(i, _2, takenAt, marks, lacking, undone, deniedUs, hold, number, ttlUs, asked, hash) -- give
             local status, ends = F[31](undone) -- readRecord
             if status then F[29](undone, 'U', math.min(ends, now + deniedUs)) end -- changeRecord
-            if number and F[84](number, i, i, '', asked, hash) then return end -- repeatAnswer
+            if number and F[85](number, i, i, '', asked, hash) then return end -- repeatAnswer
             local state, from = F[4](list[i]), filled + 2 -- stateOf
-            local done = F[67](state, list[i + 1], takenAt < 0 and 2 ^ 1024 or takenAt, marks, lacking, undone) -- giveBack
+            local done = F[68](state, list[i + 1], takenAt < 0 and 2 ^ 1024 or takenAt, marks, lacking, undone) -- giveBack
             if done and hold then F[22](state, hold[1], takenAt + hold[2], hold[2], -list[i + 1]) end -- changeHold
             F[35](done and 1 or 0, i, i) -- answerStanding
             local parts = number and F[16](state.key, state.policy.rules, 0, from) -- partText
             if number then F[17](number, done and 'A' or 'D', ttlUs, asked, hash, parts) end -- writeRecord
           end
         end
-      elseif n <= 104 then
-        if n <= 103 then
-          F[103] = function(state, text, returned) -- lease
-            local request, limits = F[79](text), state.limits -- readLeaseRequest
+      elseif n <= 105 then
+        if n <= 104 then
+          F[104] = function(state, text, returned) -- lease
+            local request, limits = F[80](text), state.limits -- readLeaseRequest
             for _2, back in ipairs(returned or {}) do
-              if now - back[2] <= request.keepUs or not state.policy.hasBucket then F[67](state, unpack(back)) end -- giveBack
+              if now - back[2] <= request.keepUs or not state.policy.hasBucket then F[68](state, unpack(back)) end -- giveBack
             end
-            local room, kinds, ats = F[114](state) > 0 and 0 or 2 ^ 1024, state.policy.kinds, state.policy.ats -- blockedFor
+            local room, kinds, ats = F[115](state) > 0 and 0 or 2 ^ 1024, state.policy.kinds, state.policy.ats -- blockedFor
             for i = 1, #limits do
               kinds[i].advance(limits[i], state.s, ats[i])
               room = math.min(room, limits[i].capacity - kinds[i].consumed(limits[i], state.s, ats[i]))
             end
             local ledger = F[21](state) -- ledgerOf
-            local demand, held, holds = F[80](ledger.holds, 1, #ledger.holds, request) -- otherHolds
-            local granted = F[81](room, request, demand) -- grantOf
-            local hold, ends = F[82](request, granted) -- holdOf
+            local demand, held, holds = F[81](ledger.holds, 1, #ledger.holds, request) -- otherHolds
+            local granted = F[82](room, request, demand) -- grantOf
+            local hold, ends = F[83](request, granted) -- holdOf
             ledger.holds, ledger.ends = holds .. hold, math.max(ledger.ends, ends)
             local refunds = granted > 0 and ledger.refunds
             if granted > 0 then F[15](state, granted) end -- takeFrom
-            F[100](state, 0) -- pushReplyPrefix
+            F[101](state, 0) -- pushReplyPrefix
             F[11](2 * granted + (refunds and 1 or 0)) -- push
             F[11](held) -- push
             for i = 1, #limits do
@@ -3220,11 +3235,11 @@ if nextKey or list and list[nextCommand] then
             end
             for i = 1, refunds and #limits or 0 do
               local first = state.s[ats[i]]
-              F[11](limits[i].isBucket and F[118](refunds[i], first) - first or 0) -- push, positionTaken
+              F[11](limits[i].isBucket and F[119](refunds[i], first) - first or 0) -- push, positionTaken
             end
           end
         else
-          F[104] = function(i) -- reset
+          F[105] = function(i) -- reset
             local ledger = F[21](F[4](list[i])) -- ledgerOf, stateOf
             ledger.resetAt, ledger.holds, ledger.ends = now, '', math.max(ledger.ends, now + 86400000000)
             values[list[i]], states[list[i]] = false, nil
@@ -3233,26 +3248,26 @@ if nextKey or list and list[nextCommand] then
             F[35](1, i, i) -- answerStanding
           end
         end
-      elseif n <= 105 then
-        F[105] = function(i, _2, ...) -- leaseListed
-          F[103](F[4](list[i]), ...) -- lease, stateOf
+      elseif n <= 106 then
+        F[106] = function(i, _2, ...) -- leaseListed
+          F[104](F[4](list[i]), ...) -- lease, stateOf
         end
       else
-        F[106] = function(i, _2, us) -- blockKey
-          F[115](F[4](list[i]), us) -- block, stateOf
+        F[107] = function(i, _2, us) -- blockKey
+          F[116](F[4](list[i]), us) -- block, stateOf
           F[35](1, i, i) -- answerStanding
         end
       end
-    elseif n <= 119 then
-      if n <= 112 then
-        if n <= 109 then
-          if n <= 107 then
-            F[107] = function(i) -- peekKey
+    elseif n <= 120 then
+      if n <= 113 then
+        if n <= 110 then
+          if n <= 108 then
+            F[108] = function(i) -- peekKey
               F[35](0, i, i, true) -- answerStanding
             end
-          elseif n <= 108 then
-            F[108] = function(i) -- readUsage
-              F[100](F[36](list[i]), 0, true) -- pushReplyPrefix, peekState
+          elseif n <= 109 then
+            F[109] = function(i) -- readUsage
+              F[101](F[36](list[i]), 0, true) -- pushReplyPrefix, peekState
               F[35](1, i, i) -- answerStanding
               F[11](0) -- push
               local count = filled
@@ -3267,55 +3282,55 @@ if nextKey or list and list[nextCommand] then
               end
             end
           else
-            F[109] = function(state) -- ownExtras
+            F[110] = function(state) -- ownExtras
               if state.extras.isShared then state.extras = { choice = state.extras.choice, blockedUntil = 0, blockUs = 0, absentUntil = 0, text = '' } end
               return state.extras
             end
           end
-        elseif n <= 110 then
-          F[110] = function(state) -- readExtras
+        elseif n <= 111 then
+          F[111] = function(state) -- readExtras
             local value, position = state.value, 1
             if string.sub(value, 1, 1) == '!' then
               local head = #value > 33 and F[6](4, value, 2) -- readNumbers
               if not head or head[4] % 1 ~= 0 or head[4] > #value then return nil end
-              local extras = F[109](state) -- ownExtras
+              local extras = F[110](state) -- ownExtras
               position = 34 + head[4]
               if head[1] > now then extras.blockedUntil, extras.blockUs = math.min(head[1], now + head[2]), head[2] end
               if head[3] > now then extras.absentUntil, extras.text = head[3], string.sub(value, 34, position - 1) end
             end
             local choice, after = string.match(value, '^([^@|]+)@()', position)
-            if choice then F[109](state).choice = choice end -- ownExtras
+            if choice then F[110](state).choice = choice end -- ownExtras
             return after or position
           end
-        elseif n <= 111 then
-          F[111] = function(text, position, key) -- readCounts
+        elseif n <= 112 then
+          F[112] = function(text, position, key) -- readCounts
             local ids, at = string.match(text, '^([%w,;/_+.=#-]*)|()', position)
             if not ids then return nil end
             local counts, limits = {}, {}
             for id in string.gmatch(ids, '[^;]+') do
               local rule = string.match(id, '^(.*)#%d$')
-              local limit, i = F[130](rule or id), #counts + 1 -- limitOf
+              local limit, i = F[131](rule or id), #counts + 1 -- limitOf
               local s = limit and i <= 64 and #text >= at - 1 + 8 * limit.width and F[6](limit.width, text, at) -- readNumbers
               if not s then return nil end
               limits[i], at = limit, at + 8 * limit.width
-              counts[i] = { id = rule and id or F[131](limits, i), limit = limit, s = s } -- countId
+              counts[i] = { id = rule and id or F[132](limits, i), limit = limit, s = s } -- countId
               if limit.kind == 'sl' or limit.kind == 'cc' then limit.entries = key .. ':' .. counts[i].id end
             end
             return counts, at
           end
         else
-          F[112] = function(state) -- absentOf
-            local extras = F[109](state) -- ownExtras
+          F[113] = function(state) -- absentOf
+            local extras = F[110](state) -- ownExtras
             if not extras.absent then
               extras.merged = #extras.text > 24 and F[6](3, extras.text, 1) or { 0, 0, 0 } -- readNumbers
-              extras.absent = F[111](extras.text, 25, state.key) or {} -- readCounts
+              extras.absent = F[112](extras.text, 25, state.key) or {} -- readCounts
             end
             return extras.absent, extras.merged
           end
         end
-      elseif n <= 115 then
-        if n <= 113 then
-          F[113] = function(state) -- headOf
+      elseif n <= 116 then
+        if n <= 114 then
+          F[114] = function(state) -- headOf
             local extras, policy = state.extras, state.policy
             local ends = extras.blockedUntil > extras.absentUntil and extras.blockedUntil or extras.absentUntil
             if ends == 0 and extras.choice == policy.choice then return policy.header, 0 end
@@ -3330,20 +3345,20 @@ if nextKey or list and list[nextCommand] then
             if ends > 0 then head = '!' .. pack('<dddd', extras.blockedUntil, extras.blockUs, extras.absentUntil, #text) .. text .. head end
             return head, ends
           end
-        elseif n <= 114 then
-          F[114] = function(state) -- blockedFor
+        elseif n <= 115 then
+          F[115] = function(state) -- blockedFor
             local left = state.extras.blockedUntil - now
             return left > 0 and left or 0
           end
         else
-          F[115] = function(state, us) -- block
-            local extras = F[109](state) -- ownExtras
+          F[116] = function(state, us) -- block
+            local extras = F[110](state) -- ownExtras
             if now + us > extras.blockedUntil then extras.blockedUntil, extras.blockUs = now + us, us end
           end
         end
-      elseif n <= 117 then
-        if n <= 116 then
-          F[116] = function(state) -- choose
+      elseif n <= 118 then
+        if n <= 117 then
+          F[117] = function(state) -- choose
             if state.extras.isShared then
               state.extras = state.policy.extras
             else
@@ -3351,7 +3366,7 @@ if nextKey or list and list[nextCommand] then
             end
           end
         else
-          F[117] = function(refunds, instant) -- positionOf
+          F[118] = function(refunds, instant) -- positionOf
             local total = refunds.passed
             for i = 2, #refunds.list, 2 do
               total = total + refunds.list[i]
@@ -3359,14 +3374,14 @@ if nextKey or list and list[nextCommand] then
             return instant + total
           end
         end
-      elseif n <= 118 then
-        F[118] = function(refunds, instant) -- positionTaken
-          local position, last = F[117](refunds, instant), refunds.list[#refunds.list - 1] -- positionOf
-          if last and last > position then refunds.passed, refunds.list = F[117](refunds, 0), {} end -- positionOf
+      elseif n <= 119 then
+        F[119] = function(refunds, instant) -- positionTaken
+          local position, last = F[118](refunds, instant), refunds.list[#refunds.list - 1] -- positionOf
+          if last and last > position then refunds.passed, refunds.list = F[118](refunds, 0), {} end -- positionOf
           return position
         end
       else
-        F[119] = function(refunds, position) -- instantOf
+        F[120] = function(refunds, position) -- instantOf
           local instant, list2 = position - refunds.passed, refunds.list
           for i = 1, #list2, 2 do
             if list2[i] > position then break end
@@ -3375,15 +3390,15 @@ if nextKey or list and list[nextCommand] then
           return instant
         end
       end
-    elseif n <= 125 then
-      if n <= 122 then
-        if n <= 120 then
-          F[120] = function(list2, index) -- removeRefund
+    elseif n <= 126 then
+      if n <= 123 then
+        if n <= 121 then
+          F[121] = function(list2, index) -- removeRefund
             table.remove(list2, index)
             return table.remove(list2, index)
           end
-        elseif n <= 121 then
-          F[121] = function(refunds, position, size) -- addRefund
+        elseif n <= 122 then
+          F[122] = function(refunds, position, size) -- addRefund
             local list2, index = refunds.list, 1
             while list2[index] and list2[index] <= position do
               index = index + 2
@@ -3391,51 +3406,51 @@ if nextKey or list and list[nextCommand] then
             table.insert(list2, index, position)
             table.insert(list2, index + 1, size)
             while list2[1] and list2[1] - refunds.passed - list2[2] <= now do
-              refunds.passed = refunds.passed + F[120](list2, 1) -- removeRefund
+              refunds.passed = refunds.passed + F[121](list2, 1) -- removeRefund
             end
             if #list2 <= 128 then return end
             local nearest = 3
             for i = 5, #list2, 2 do
               if list2[i] - list2[i - 2] < list2[nearest] - list2[nearest - 2] then nearest = i end
             end
-            list2[nearest - 1] = list2[nearest - 1] + F[120](list2, nearest) -- removeRefund
+            list2[nearest - 1] = list2[nearest - 1] + F[121](list2, nearest) -- removeRefund
           end
         else
-          F[122] = function(policy) -- idOf
+          F[123] = function(policy) -- idOf
             policy.id = policy.id or string.sub(redis.sha1hex(policy.rules), 1, 8)
             return policy.id
           end
         end
-      elseif n <= 123 then
-        F[123] = function(state, value) -- readRefunds
+      elseif n <= 124 then
+        F[124] = function(state, value) -- readRefunds
           local width = (#value - 8) / 8
           local numbers, all, n2, most = width > 0 and F[6](width, value, 9) or {}, {}, 1, 0 -- readNumbers
           while numbers[n2 + 1] and numbers[n2 + 1] % 1 == 0 and n2 + 1 + 2 * numbers[n2 + 1] <= width do
             local last = n2 + 1 + 2 * numbers[n2 + 1]
             local refunds = { passed = numbers[n2], list = { unpack(numbers, n2 + 2, last) } }
-            all[#all + 1], n2, most = refunds, last + 1, math.max(most, F[117](refunds, 0)) -- positionOf
+            all[#all + 1], n2, most = refunds, last + 1, math.max(most, F[118](refunds, 0)) -- positionOf
           end
-          if #all == #state.limits and string.sub(value, 1, 8) == F[122](state.policy) then return all end -- idOf
+          if #all == #state.limits and string.sub(value, 1, 8) == F[123](state.policy) then return all end -- idOf
           all = {}
           for i = 1, #state.limits do
             all[i] = { passed = most, list = {} }
           end
           return all
         end
-      elseif n <= 124 then
-        F[124] = function(all, policy) -- refundsText
+      elseif n <= 125 then
+        F[125] = function(all, policy) -- refundsText
           local text, isAny = '', false
           for i = 1, #all do
             local passed, list2 = all[i].passed, all[i].list
             isAny = isAny or passed > 0 or #list2 > 0
             text = text .. pack('<dd' .. string.rep('d', #list2), passed, #list2 / 2, unpack(list2))
           end
-          return isAny and F[122](policy) .. text or '' -- idOf
+          return isAny and F[123](policy) .. text or '' -- idOf
         end
       else
-        F[125] = function(state, action, permit) -- onAnyPermit
-          local isHeld = state.policy.hasPermits and F[68](state, action, permit) ~= nil -- onPermit
-          for _2, count in ipairs(state.extras.absentUntil > now and F[112](state) or {}) do -- absentOf
+        F[126] = function(state, action, permit) -- onAnyPermit
+          local isHeld = state.policy.hasPermits and F[69](state, action, permit) ~= nil -- onPermit
+          for _2, count in ipairs(state.extras.absentUntil > now and F[113](state) or {}) do -- absentOf
             local isDone, units = pcall(function()
               if count.limit.kind ~= 'cc' then return nil end
               if action ~= 'find' then F[3]('cc').advance(count.limit, count.s, 1) end -- kindOf
@@ -3446,9 +3461,9 @@ if nextKey or list and list[nextCommand] then
           return isHeld
         end
       end
-    elseif n <= 128 then
-      if n <= 126 then
-        F[126] = function(state) -- isCurrent
+    elseif n <= 129 then
+      if n <= 127 then
+        F[127] = function(state) -- isCurrent
           if state.extras ~= state.policy.extras then return false end
           local limits, s, ats = state.policy.limits, state.s, state.policy.ats
           for i = 1, #limits do
@@ -3457,11 +3472,11 @@ if nextKey or list and list[nextCommand] then
           end
           return true
         end
-      elseif n <= 127 then
-        F[127] = function(first, last, permit, hasOnlyPermits) -- extend
+      elseif n <= 128 then
+        F[128] = function(first, last, permit, hasOnlyPermits) -- extend
           local held, isFound, isLost, isWhole = {}, false, false, hasOnlyPermits
           for i = first, last, 3 do
-            held[i] = F[125](F[36](list[i]), 'find', permit) and F[68](F[4](list[i]), 'extend', permit) or nil -- onAnyPermit, peekState, onPermit, stateOf
+            held[i] = F[126](F[36](list[i]), 'find', permit) and F[69](F[4](list[i]), 'extend', permit) or nil -- onAnyPermit, peekState, onPermit, stateOf
             if not held[i] and list[i + 1] > 0 then isWhole = false end
           end
           local extendPart = function(i, _2, _3, ttlUs, _4, _5, flags)
@@ -3479,28 +3494,28 @@ if nextKey or list and list[nextCommand] then
           F[35](done and 1 or 0, first, last) -- answerStanding
         end
       else
-        F[128] = function(number) -- isRuleNumber
+        F[129] = function(number) -- isRuleNumber
           return number > 0 and number < 2 ^ 53
         end
       end
-    elseif n <= 130 then
-      if n <= 129 then
-        F[129] = function(limit, text) -- named
+    elseif n <= 131 then
+      if n <= 130 then
+        F[130] = function(limit, text) -- named
           local equals = find(text, '=', 1, true)
           limit.name, limit.rule = equals and string.sub(text, 1, equals - 1), equals and string.sub(text, equals + 1) or text
           return limit
         end
       else
-        F[130] = function(text) -- limitOf
+        F[131] = function(text) -- limitOf
           local rule = string.match(text, '^[^=]*=(.*)$') or text
           local kind, first, second = string.match(rule, '^(%l%l),(%d+),(%d+)$')
           if not kind then kind, first = string.match(rule, '^(%l%l),(%d+)$') end
           first, second = tonumber(first), tonumber(second)
           local limit
           if kind == 'tb' or kind == 'lb' then
-            limit = second and F[128](first) and F[128](second) and F[3]('tb').create(0, first, second) -- isRuleNumber, isRuleNumber, kindOf
+            limit = second and F[129](first) and F[129](second) and F[3]('tb').create(0, first, second) -- isRuleNumber, isRuleNumber, kindOf
           elseif kind == 'fw' and second == 1 or (kind == 'fw' or kind == 'sw' or kind == 'sl') and not second then
-            limit = F[128](first) and F[3](kind).create(0, first, second) -- isRuleNumber, kindOf
+            limit = F[129](first) and F[3](kind).create(0, first, second) -- isRuleNumber, kindOf
           elseif find(rule, '^6c[wp],%l+,[%w/_+-]+$') then
             limit = F[3]('cw').create(0, 0, 0, 0, find(rule, '^6cp')) -- kindOf
           elseif rule == 'cc' then
@@ -3509,11 +3524,11 @@ if nextKey or list and list[nextCommand] then
             limit = { kind = 'fs' }
           elseif find(rule, '^%d%d?%l') then limit, reply.hasSkipped = { width = tonumber(string.match(rule, '^%d+')) }, true end
           if limit and limit.kind then limit.width = F[3](limit.kind).width end -- kindOf
-          return limit and F[129](limit, text) -- named
+          return limit and F[130](limit, text) -- named
         end
       end
-    elseif n <= 131 then
-      F[131] = function(limits, i) -- countId
+    elseif n <= 132 then
+      F[132] = function(limits, i) -- countId
         local limit, same = limits[i], 1
         if limit.name then return limit.name .. '=' .. limit.rule end
         for n2 = 1, i - 1 do
@@ -3522,10 +3537,10 @@ if nextKey or list and list[nextCommand] then
         return same > 1 and limit.rule .. '#' .. same or limit.rule
       end
     else
-      F[132] = function(policy) -- nameLimits
+      F[133] = function(policy) -- nameLimits
         local nextText = not policy.limits[1].rule and string.gmatch(policy.rules, '[^;]+')
         for i = 1, nextText and #policy.limits or 0 do
-          F[129](policy.limits[i], nextText()) -- named
+          F[130](policy.limits[i], nextText()) -- named
         end
       end
     end
@@ -3537,4 +3552,4 @@ elseif mayPack and filled < 7000 then return pack(string.rep('<d', filled), unpa
 return reply
 
 -- Written by `npm run lua`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script 058e2ec76ad0cf18d89854e8e754647cdea44cfa and "user_script:12", see line 12.
+-- If an error of Redis names the script 582cb590e3db1f251b29c7362751d152392f7aba and "user_script:12", see line 12.

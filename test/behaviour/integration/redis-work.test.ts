@@ -67,6 +67,23 @@ describe("work in Redis", { skip: withoutRedis }, () => {
     operations.length = 0;
   });
 
+  test("settling and extending do not read all entries of a key", async () => {
+    const limits = [
+      slidingLog({ limit: 999, window: "1h" }),
+      concurrency({ limit: 999, ttl: "1h" }),
+    ];
+    limiter.setPolicy("full", patient({ full: { limits } }).full!);
+    const reserve = () => limiter.reserve({ policy: "full", key: "k", cost: 2 });
+    const oldest = await reserve();
+    for (let count = 0; count < 100; count += 1) await reserve();
+    await server.client.config("RESETSTAT");
+    assert.equal(await limiter.extend(oldest), true);
+    assert.equal((await limiter.settle(oldest, 1)).remaining, 798);
+    const stats = await server.client.info("commandstats");
+    assert.ok(Number(/cmdstat_lindex:calls=(\d+)/.exec(stats)![1]) < 20, stats);
+    assert.match(stats, /cmdstat_zrangebyscore/);
+  });
+
   test("a reservation that another store denies returns its slot in a leaky bucket", async () => {
     const limits = [leakyBucket({ rate: "1/h", queue: 0 })];
     const [paced, own] = [
