@@ -182,6 +182,13 @@ cases:
     - finish: { job: third }
     - { check: { policy: jobs }, eventually: true, expect: { allowed: true } }
 
+  a job states how much longer it may wait:
+    - open: { url: [counted] }
+    - schedule: { job: only, policy: api, maxWaitMs: 599999 }
+    - { job: { job: only }, eventually: true, expect: { allowed: true } }
+    - { sent: { method: reserve }, expect: { waiter.leftMs: '/^5\d{5}\b/' } }
+    - finish: { job: only }
+
   a job waits for a rate, but is denied at once if its wait is too long:
     - open: {}
     - { check: { policy: paced }, expect: { allowed: true } }

@@ -135,7 +135,7 @@ func (r *remote) reservation(sent *batch, index int) (*Reservation, error) {
 	if err != nil {
 		return nil, err
 	}
-	reservation := &Reservation{Decision: granted.decision()}
+	reservation := &Reservation{Decision: granted.decision(), rest: duration(granted.RestMs)}
 	reservation.Headers, reservation.Denial = answer.Headers, answer.Denial
 	reservation.start = time.Now().Add(reservation.Delay)
 	if ttlMs := granted.TTLMs; ttlMs > 0 {

@@ -18,6 +18,7 @@ type waiter struct {
 	ID       string    `json:"id"`
 	WaitedMs float64   `json:"waitedMs"`
 	DeniedMs float64   `json:"deniedMs,omitempty"`
+	LeftMs   float64   `json:"leftMs"`
 	KeepMs   []float64 `json:"keepMs"`
 }
 
@@ -78,6 +79,8 @@ func (j *job) findTurn(ctx context.Context) (*Reservation, error) {
 			return &Reservation{Decision: *denial}, nil
 		}
 		hint := waiter{ID: id, WaitedMs: milliseconds(time.Since(j.since)), KeepMs: make([]float64, len(j.requests))}
+		left := j.left()
+		hint.LeftMs = milliseconds(left)
 		pauseMs := min(10+hint.WaitedMs/4, maxPauseMs)
 		if onlyHeld {
 			pauseMs = min(10+math.Sqrt(hint.WaitedMs)/2, maxPauseMs)
@@ -85,7 +88,7 @@ func (j *job) findTurn(ctx context.Context) (*Reservation, error) {
 		for at, denial := range lastDenials {
 			// Otherwise one exhausted user would stop everybody at a common key.
 			if len(j.requests) == 1 || time.Since(denial) < positionTime {
-				hint.KeepMs[at] = min(pauseMs, milliseconds(j.left()))
+				hint.KeepMs[at] = min(pauseMs, hint.LeftMs)
 			}
 		}
 		if !firstDenial.IsZero() {
@@ -95,7 +98,7 @@ func (j *job) findTurn(ctx context.Context) (*Reservation, error) {
 		if err != nil || turn.Allowed || turn.RetryAfter == Never {
 			return turn, err
 		}
-		if onlyHeld = turn.OnlyHeld; j.left() == 0 || !onlyHeld && turn.RetryAfter > j.left() {
+		if onlyHeld = turn.OnlyHeld; left == 0 || !onlyHeld && turn.RetryAfter > left {
 			return turn, nil
 		}
 		j.waitFor(turn.Decision)
@@ -107,7 +110,8 @@ func (j *job) findTurn(ctx context.Context) (*Reservation, error) {
 				lastDenials[at] = time.Now()
 			}
 		}
-		if err := sleep(ctx, min(turn.RetryAfter, duration(pauseMs), j.left()), j.wake); err != nil {
+		pause := max(min(turn.RetryAfter, duration(pauseMs)), turn.rest)
+		if err := sleep(ctx, min(pause, j.left()), j.wake); err != nil {
 			return nil, err
 		}
 	}

@@ -103,6 +103,7 @@ type result struct {
 	Decision
 	hold
 	RetryAfterMs         *float64
+	RestMs               float64
 	DelayMs, PermitTTLMs float64
 	Parts                []*result
 }

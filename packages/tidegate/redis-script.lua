@@ -1599,7 +1599,7 @@ if nextKey or list and list[nextCommand] then
   local NO_EXTRAS = { choice = '', blockedUntil = 0, absentUntil = 0, isShared = true }
   local policyOf = { nil }
   local states, peeked = { nil }, {}
-  local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
+  local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
   setmetatable(F, { __index = function(_, n)
     if n <= 81 then
       if n <= 55 then
@@ -1618,14 +1618,14 @@ if nextKey or list and list[nextCommand] then
                   for position = nextKey or 1, nextKey and #policyOf or 0 do
                     local own = given[position + policyOf[position].shift]
                     if type(own) == 'string' then
-                      F[104](F[4](position), own) -- lease, stateOf
-                    elseif own then F[102](position, own) end -- checkAny
+                      F[105](F[4](position), own) -- lease, stateOf
+                    elseif own then F[103](position, own) end -- checkAny
                   end
                   local at = nextCommand
                   while list and list[at] do
                     local letter, first, last = list[at], at + 3, at + 3 * list[at + 1]
                     at = last + 3 + list[at + 2]
-                    local run = commons and letter == 't' and at == first + 3 and F[78] or (letter == 't' or letter == 'T') and F[13] or letter == 's' and F[24] or letter == 'c' and F[79] or letter == 'e' and F[128] or letter == 'g' and F[103] or letter == 'l' and F[106] or letter == 'z' and F[105] or letter == 'b' and F[107] or letter == 'u' and F[109] or F[108] -- takeShare, take, settle, takeOrCharge, extend, give, leaseListed, reset, blockKey, readUsage, peekKey
+                    local run = commons and letter == 't' and at == first + 3 and F[79] or (letter == 't' or letter == 'T') and F[13] or letter == 's' and F[24] or letter == 'c' and F[80] or letter == 'e' and F[129] or letter == 'g' and F[104] or letter == 'l' and F[107] or letter == 'z' and F[106] or letter == 'b' and F[108] or letter == 'u' and F[110] or F[109] -- takeShare, take, settle, takeOrCharge, extend, give, leaseListed, reset, blockKey, readUsage, peekKey
                     local levels
                     for i = first, isWatched and last or 0, 3 do
                       levels = F[71](levels, list[i]) -- addLevels
@@ -1702,7 +1702,7 @@ if nextKey or list and list[nextCommand] then
                     if ends > state.before then state.before = ends end
                     return state
                   end
-                  if value and F[76](state) then return state end -- readUnusual
+                  if value and F[77](state) then return state end -- readUnusual
                   if value then reply.hasSkipped = true end
                   state.s, state.extras = {}, NO_EXTRAS
                   for i = 1, policy.width do
@@ -1735,10 +1735,10 @@ if nextKey or list and list[nextCommand] then
                   local policy, s, old, ledger = state.policy, state.s, state.value, state.ledger
                   if policy.common then s[1], s[2], s[3], s[4], s[5] = 0, 0, 0, 0, 0 end
                   local head, ends, tail, unused = policy.header, now, not ledger and state.ended or '', F[7](policy, s) -- unusedFrom
-                  if state.extras ~= policy.extras then head, ends = F[114](state) end -- headOf
+                  if state.extras ~= policy.extras then head, ends = F[115](state) end -- headOf
                   if ledger and now < ledger.ends then
                     local holds, refunds = ledger.holds, ledger.refunds or ''
-                    if refunds ~= '' and type(refunds) ~= 'string' then refunds = F[125](refunds, policy) end -- refundsText
+                    if refunds ~= '' and type(refunds) ~= 'string' then refunds = F[126](refunds, policy) end -- refundsText
                     tail = pack('<ddd', ledger.ends, ledger.resetAt, #holds / 40) .. holds .. refunds
                     if ends < ledger.ends then ends = ledger.ends end
                   end
@@ -1766,7 +1766,7 @@ if nextKey or list and list[nextCommand] then
                   call('PEXPIREAT', key, lastExpiryText)
                 end
                 F[10] = function(state, cost, isWaiter) -- peek
-                  local longest, waits, policy = state.extras.isShared and 0 or F[115](state), nil, state.policy -- blockedFor
+                  local longest, waits, policy = state.extras.isShared and 0 or F[116](state), nil, state.policy -- blockedFor
                   local limits, s, kinds, ats = state.limits, state.s, policy.kinds, policy.ats
                   for i = 1, #limits do
                     local limit, kind, at = limits[i], kinds[i], ats[i]
@@ -1795,11 +1795,11 @@ if nextKey or list and list[nextCommand] then
                   filled = n2 + width
                   if not hasDetails then return end
                   local held = wait > 0 and state.ledger and F[37](state) or 0 -- heldOf
-                  reply[filled + 1], reply[filled + 2] = F[70](wait), blockedUs or F[115](state) -- waitNumber, blockedFor
+                  reply[filled + 1], reply[filled + 2] = F[70](wait), blockedUs or F[116](state) -- waitNumber, blockedFor
                   filled = filled + 2
                   for i, limit in ipairs(policy.limits) do
                     local mark = units and s[policy.marks[i]] or 0
-                    if refunds and limit.isBucket then mark = F[119](refunds[i], mark) end -- positionTaken
+                    if refunds and limit.isBucket then mark = F[120](refunds[i], mark) end -- positionTaken
                     reply[filled + 1] = F[70](waits and waits[i] or 0) -- waitNumber
                     reply[filled + 2] = units and units[i] or 0
                     reply[filled + 3] = units and units.isCovered and -mark or mark
@@ -1810,11 +1810,11 @@ if nextKey or list and list[nextCommand] then
                 end
               elseif n <= 15 then
                 F[13] = function(first, last, permit, isFresh, receiptUs, number, ttlUs, asked, hash, isReserved, waiter) -- take
-                  if number and values[number] and F[85](number, first, last, permit, asked, hash) then return end -- repeatAnswer
+                  if number and values[number] and F[86](number, first, last, permit, asked, hash) then return end -- repeatAnswer
                   permit = permit ~= '' and permit
-                  if permit and not isFresh and F[86](first, last, permit) then return end -- answerHeld
+                  if permit and not isFresh and F[87](first, last, permit) then return end -- answerHeld
                   local longest, delays = F[14](first, last, waiter) -- peekAll
-                  if waiter then F[75](waiter, longest == 0) end -- recordWaiter
+                  if waiter then F[76](waiter, longest == 0) end -- recordWaiter
                   local parts, denialUs = number and { nil }, 10000000
                   F[11](longest == 0 and 1 or 0) -- push
                   for i = first, last, 3 do
@@ -1832,7 +1832,10 @@ if nextKey or list and list[nextCommand] then
                         reply[filled] = F[19](state) -- latestStart
                         F[22](state, reply[filled], now + ttlUs, ttlUs, cost) -- changeHold
                       end
-                    elseif F[12](state, 0, wait, waits, nil, nil, delay and delay.blockedUs) then denialUs = 1000000 end -- append
+                    else
+                      local flags = waiter and wait > 0 and F[75](waiter, (i - first) / 3 + 1) and 16 or 0 -- isBehind
+                      if F[12](state, flags, wait, waits, nil, nil, delay and delay.blockedUs) then denialUs = 1000000 end -- append
+                    end
                     if number then parts[#parts + 1] = F[16](state.key, state.policy.rules, cost, from) end -- partText
                   end
                   if not number then return longest, delays end
@@ -1861,7 +1864,7 @@ if nextKey or list and list[nextCommand] then
                     if common then common.ahead = 0 end
                   end
                   if not delays then return 0 end
-                  if isJoined then F[77](first, last, delays) end -- joinUnits
+                  if isJoined then F[78](first, last, delays) end -- joinUnits
                   for i = first, last, 3 do
                     if delays[i] and not list[i + 2] then longest = math.max(longest, delays[i].wait) end
                   end
@@ -1877,7 +1880,7 @@ if nextKey or list and list[nextCommand] then
                     if taken then taken[i], taken.isCovered = units, isCovered or nil end
                   end
                   if policy.common and cost > 0 then F[63](policy.common, s) end -- publish
-                  if state.extras ~= policy.extras and cost > 0 and (permit or policy.hasCounts) then F[117](state) end -- choose
+                  if state.extras ~= policy.extras and cost > 0 and (permit or policy.hasCounts) then F[118](state) end -- choose
                 end
               else
                 F[16] = function(key, rules, cost, first) -- partText
@@ -1922,7 +1925,7 @@ if nextKey or list and list[nextCommand] then
               end
               F[21] = function(state) -- ledgerOf
                 local ledger = state.ledger or { ends = 0, resetAt = 0, holds = '', refunds = false }
-                if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[124](state, ledger.refunds) end -- readRefunds
+                if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[125](state, ledger.refunds) end -- readRefunds
                 state.ledger = ledger
                 return ledger
               end
@@ -1990,16 +1993,16 @@ if nextKey or list and list[nextCommand] then
                 if not actual or actual == cost then return end
                 local state = F[4](list[i]) -- stateOf
                 if actual > cost then return F[67](state, actual - cost) end -- charge
-                local layout = rules == state.policy.rules and state.policy or F[99](rules) -- layoutOf
+                local layout = rules == state.policy.rules and state.policy or F[100](rules) -- layoutOf
                 if not layout then return end
                 local marks, lacking = F[30](layout, cost, number, flags, from) -- receiptOf
-                if layout ~= state.policy then marks, lacking = F[100](layout, state.policy, cost, marks, lacking) end -- carryReceipt
+                if layout ~= state.policy then marks, lacking = F[101](layout, state.policy, cost, marks, lacking) end -- carryReceipt
                 F[68](state, cost - actual, at, marks, lacking) -- giveBack
               end
               F[27] = function(position, permit) -- release
                 local state = F[36](position) -- peekState
                 if not state.policy.hasPermits and state.extras.isShared then return false end
-                if state.policy.hasPermits and F[127](state) then -- isCurrent
+                if state.policy.hasPermits and F[128](state) then -- isCurrent
                   if not F[69](state, 'release', permit) then return false end -- onPermit
                   for i = 1, #state.limits do
                     if state.limits[i].entries then state.limits[i].skip = false end
@@ -2007,7 +2010,7 @@ if nextKey or list and list[nextCommand] then
                   states[position] = state
                   return true
                 end
-                return F[126](state, 'find', permit) and F[126](F[4](position), 'release', permit) -- onAnyPermit, onAnyPermit, stateOf
+                return F[127](state, 'find', permit) and F[127](F[4](position), 'release', permit) -- onAnyPermit, onAnyPermit, stateOf
               end
               F[28] = function(number, position) -- readPart
                 local key, rules, cost, count, flags, after = unpackNumbers('<Hc0sdHd', values[number], position)
@@ -2697,7 +2700,7 @@ if nextKey or list and list[nextCommand] then
           end
         elseif n <= 67 then
           F[67] = function(state, units, storesChoice) -- charge
-            if storesChoice and state.policy.hasCounts then F[117](state) end -- choose
+            if storesChoice and state.policy.hasCounts then F[118](state) end -- choose
             local s, kinds, ats = state.s, state.policy.kinds, state.policy.ats
             for i, limit in ipairs(state.limits) do
               kinds[i].advance(limit, s, ats[i])
@@ -2716,12 +2719,12 @@ if nextKey or list and list[nextCommand] then
               kind.advance(limit, s, at)
               if own > 0 and ledger and limit.isBucket then
                 local refunds, full = ledger.refunds and ledger.refunds[i], s[at] > now and s[at] or now
-                local last = refunds and F[118](refunds, full) or full -- positionOf
-                local size = kind.give(limit, s, at, own, mark and (refunds and F[120](refunds, mark) or mark) or takenAt) -- instantOf
+                local last = refunds and F[119](refunds, full) or full -- positionOf
+                local size = kind.give(limit, s, at, own, mark and (refunds and F[121](refunds, mark) or mark) or takenAt) -- instantOf
                 local isLast = mark == last and limit.whole > 0 and not (refunds and refunds.list[1])
                 if size > 0 and not isLast then
-                  ledger.refunds = ledger.refunds or F[124](state, '') -- readRefunds
-                  F[122](ledger.refunds[i], mark or last - size, size) -- addRefund
+                  ledger.refunds = ledger.refunds or F[125](state, '') -- readRefunds
+                  F[123](ledger.refunds[i], mark or last - size, size) -- addRefund
                 end
               elseif own > 0 then kind.give(limit, s, at, own, mark or takenAt, isUndone) end
             end
@@ -2787,7 +2790,12 @@ if nextKey or list and list[nextCommand] then
         end
       elseif n <= 77 then
         if n <= 75 then
-          F[75] = function(waiter, isAllowed) -- recordWaiter
+          F[75] = function(waiter, part) -- isBehind
+            local id, since = F[73](waiter[2 * part + 2]) -- readOldest
+            return id and id ~= waiter[1] and since <= now - waiter[2]
+          end
+        elseif n <= 76 then
+          F[76] = function(waiter, isAllowed) -- recordWaiter
             for at = 4, #waiter, 2 do
               local number, keepUs, own = waiter[at], waiter[at + 1], now - waiter[2]
               local id, since = F[73](number) -- readOldest
@@ -2800,22 +2808,24 @@ if nextKey or list and list[nextCommand] then
               end
             end
           end
-        elseif n <= 76 then
-          F[76] = function(state) -- readUnusual
-            local policy, value, position = state.policy, state.value, F[111](state) -- readExtras
+        else
+          F[77] = function(state) -- readUnusual
+            local policy, value, position = state.policy, state.value, F[112](state) -- readExtras
             if not position then return nil end
             local offset = position + #policy.rules + 1
             local after = offset + 8 * policy.width
             if #value < after - 1 or string.sub(value, position, offset - 1) ~= policy.rules .. '|' then
-              state.s, after = F[98](state, position) -- carryOver
+              state.s, after = F[99](state, position) -- carryOver
             else
               state.s = F[6](policy.width, value, offset) -- readNumbers
             end
             if state.s and after <= #value then F[20](state, after) end -- loadLedger
             return state.s
           end
-        else
-          F[77] = function(first, last, delays) -- joinUnits
+        end
+      elseif n <= 79 then
+        if n <= 78 then
+          F[78] = function(first, last, delays) -- joinUnits
             local waits, blocks = {}, {}
             local nameAt = function(i)
               return string.match(F[4](list[i]).key, '({[^}]*})[^}]*$') -- stateOf
@@ -2824,24 +2834,22 @@ if nextKey or list and list[nextCommand] then
               local name = nameAt(i)
               delays[i] = delays[i] or { wait = 0 }
               waits[name] = math.max(waits[name] or 0, delays[i].wait)
-              blocks[name] = math.max(blocks[name] or 0, F[115](F[4](list[i]))) -- blockedFor, stateOf
+              blocks[name] = math.max(blocks[name] or 0, F[116](F[4](list[i]))) -- blockedFor, stateOf
             end
             for i = first, last, 3 do
               local state, delay, isShadow = F[4](list[i]), delays[i], list[i + 2] -- stateOf
               local wait, blockedUs, blockUs = waits[nameAt(i)], blocks[nameAt(i)], state.policy.blockUs
               if wait > 0 and (isShadow or blockUs > 0) then
                 if blockUs > 0 and blockedUs == 0 and wait < 2 ^ 1024 then
-                  F[116](state, blockUs) -- block
+                  F[117](state, blockUs) -- block
                   blockedUs = blockUs
                 end
                 delay.wait, delay.blockedUs = math.max(isShadow and wait or delay.wait, blockedUs), blockedUs
               end
             end
           end
-        end
-      elseif n <= 79 then
-        if n <= 78 then
-          F[78] = function(i) -- takeShare
+        else
+          F[79] = function(i) -- takeShare
             local position, cost = list[i], list[i + 1]
             local policy, value = policyOf[position], values[position]
             local header, s = policy.header, nil
@@ -2861,24 +2869,24 @@ if nextKey or list and list[nextCommand] then
             values[position] = (value or s[10] > now) and pack('<c0dddddddddd', header, 0, 0, 0, 0, 0, unpack(s, 6))
             if values[position] ~= value then F[9](KEYS[position], values[position], s[10] > now and s[10] or now, before) end -- write
           end
-        else
-          F[79] = function(first, last) -- takeOrCharge
-            local start = filled
-            local longest, delays = F[13](first, last) -- take
-            for i = first, delays and last or 0, 3 do
-              local isLeft = longest > 0 or delays[i] and delays[i].wait > 0
-              if isLeft and list[i + 1] > 0 then F[67](F[4](list[i]), list[i + 1], true) end -- charge, stateOf
-            end
-            if longest == 0 then return end
-            for n2 = start + 1, filled do
-              reply[n2] = nil
-            end
-            filled = start
-            F[35](0, first, last, true) -- answerStanding
-          end
         end
       elseif n <= 80 then
-        F[80] = function(text) -- readLeaseRequest
+        F[80] = function(first, last) -- takeOrCharge
+          local start = filled
+          local longest, delays = F[13](first, last) -- take
+          for i = first, delays and last or 0, 3 do
+            local isLeft = longest > 0 or delays[i] and delays[i].wait > 0
+            if isLeft and list[i + 1] > 0 then F[67](F[4](list[i]), list[i + 1], true) end -- charge, stateOf
+          end
+          if longest == 0 then return end
+          for n2 = start + 1, filled do
+            reply[n2] = nil
+          end
+          filled = start
+          F[35](0, first, last, true) -- answerStanding
+        end
+      else
+        F[81] = function(text) -- readLeaseRequest
           requests = requests or {}
           local request = requests[text]
           if not request then
@@ -2889,30 +2897,30 @@ if nextKey or list and list[nextCommand] then
           end
           return request
         end
-      else
-        F[81] = function(value, first, last, request) -- otherHolds
-          local total, others, count, kept, from = request.want, 0, 0, '', first
-          for at = first, last, 40 do
-            local instant, units, own, ends, name = unpackNumbers('<ddddc8', value, at)
-            local isKept = name ~= request.node and ends > now and units >= 0 and units < 2 ^ 53 and own >= 0 and own < 2 ^ 53
-            if isKept and count < 127 then
-              others, count = others + own, count + 1
-              if instant <= now and now - instant < 1000000 then total = total + units end
-            else
-              if from < at then kept = kept .. string.sub(value, from, at - 1) end
-              from = at + 40
-            end
-          end
-          if from < last then kept = kept .. string.sub(value, from, last) end
-          return total, others, kept
-        end
       end
     elseif n <= 107 then
       if n <= 94 then
         if n <= 87 then
           if n <= 84 then
             if n <= 82 then
-              F[82] = function(room, request, demand) -- grantOf
+              F[82] = function(value, first, last, request) -- otherHolds
+                local total, others, count, kept, from = request.want, 0, 0, '', first
+                for at = first, last, 40 do
+                  local instant, units, own, ends, name = unpackNumbers('<ddddc8', value, at)
+                  local isKept = name ~= request.node and ends > now and units >= 0 and units < 2 ^ 53 and own >= 0 and own < 2 ^ 53
+                  if isKept and count < 127 then
+                    others, count = others + own, count + 1
+                    if instant <= now and now - instant < 1000000 then total = total + units end
+                  else
+                    if from < at then kept = kept .. string.sub(value, from, at - 1) end
+                    from = at + 40
+                  end
+                end
+                if from < last then kept = kept .. string.sub(value, from, last) end
+                return total, others, kept
+              end
+            elseif n <= 83 then
+              F[83] = function(room, request, demand) -- grantOf
                 local want, least, most = request.want, request.least, request.most
                 if want == 0 or room <= 0 or room < request.smallest then return 0 end
                 local granted = room > demand and want + math.floor(request.spare * (room - demand)) or math.floor(room * want / demand)
@@ -2920,24 +2928,24 @@ if nextKey or list and list[nextCommand] then
                 if granted < least and room >= least then granted = least end
                 return granted < request.smallest and request.smallest or granted
               end
-            elseif n <= 83 then
-              F[83] = function(request, granted) -- holdOf
+            else
+              F[84] = function(request, granted) -- holdOf
                 local units = request.held + granted
                 if units == 0 and request.want == 0 then return '', 0 end
                 local last = now + (units > 0 and request.keepUs > 1000000 and request.keepUs or 1000000)
                 if units >= request.waiting then units = units - request.waiting end
                 return pack('<ddddc8', now, request.want, units, last, request.node), last
               end
-            else
-              F[84] = function(status, instant, units, ends) -- pushLongStatus
-                F[11](status) -- push
-                F[11](instant) -- push
-                F[11](units or 0) -- push
-                F[11](units and ends - now or 0) -- push
-              end
             end
           elseif n <= 85 then
-            F[85] = function(number, first, last, permit, asked, hash) -- repeatAnswer
+            F[85] = function(status, instant, units, ends) -- pushLongStatus
+              F[11](status) -- push
+              F[11](instant) -- push
+              F[11](units or 0) -- push
+              F[11](units and ends - now or 0) -- push
+            end
+          elseif n <= 86 then
+            F[86] = function(number, first, last, permit, asked, hash) -- repeatAnswer
               local status, recordEnds, _2, at, from, to, ownAsked, ownHash = F[31](number) -- readRecord
               if not status then return false end
               if ownAsked ~= asked then
@@ -2958,11 +2966,11 @@ if nextKey or list and list[nextCommand] then
               end
               local isAllowed = not isOver and status ~= 'D'
               if isOver or ownHash ~= hash then
-                F[84](isAllowed and 4 or 3, isAllowed and at or recordEnds, isAllowed and units, ends) -- pushLongStatus
+                F[85](isAllowed and 4 or 3, isAllowed and at or recordEnds, isAllowed and units, ends) -- pushLongStatus
                 F[35](nil, first, last, string.sub(asked, 1, 1) ~= '-') -- answerStanding
                 return true
               end
-              F[84](isAllowed and 7 or 6, at, units, ends) -- pushLongStatus
+              F[85](isAllowed and 7 or 6, at, units, ends) -- pushLongStatus
               while from < to do
                 local after, _3, _4, _5, _6, numbers = F[28](number, from) -- readPart
                 for offset = numbers, after - 8, 8 do
@@ -2972,8 +2980,8 @@ if nextKey or list and list[nextCommand] then
               end
               return true
             end
-          elseif n <= 86 then
-            F[86] = function(first, last, permit) -- answerHeld
+          else
+            F[87] = function(first, last, permit) -- answerHeld
               local units, ends = nil, 2 ^ 1024
               for i = first, last, 3 do
                 local own, its = nil, nil
@@ -2981,19 +2989,19 @@ if nextKey or list and list[nextCommand] then
                 if own and its < ends then units, ends = own, its end
               end
               if not units then return false end
-              F[84](5, now, units, ends) -- pushLongStatus
+              F[85](5, now, units, ends) -- pushLongStatus
               F[35](nil, first, last) -- answerStanding
               return true
-            end
-          else
-            F[87] = function(count) -- endOf
-              local limit = count.limit
-              return limit.kind and math.max(F[3](limit.kind).unusedFrom(limit, count.s, 1), now) or now -- kindOf
             end
           end
         elseif n <= 90 then
           if n <= 88 then
-            F[88] = function(count) -- usedOf
+            F[88] = function(count) -- endOf
+              local limit = count.limit
+              return limit.kind and math.max(F[3](limit.kind).unusedFrom(limit, count.s, 1), now) or now -- kindOf
+            end
+          elseif n <= 89 then
+            F[89] = function(count) -- usedOf
               local limit, s = count.limit, { unpack(count.s) }
               if limit.kind == 'sl' then return now - s[2] < limit.window and s[1] or 0 end
               if limit.kind == 'cc' or not limit.kind then return 0 end
@@ -3001,14 +3009,16 @@ if nextKey or list and list[nextCommand] then
               F[3](limit.kind).advance(limit, s, 1) -- kindOf
               return F[3](limit.kind).consumed(limit, s, 1) -- kindOf
             end
-          elseif n <= 89 then
-            F[89] = function(merged) -- mergedUnits
+          else
+            F[90] = function(merged) -- mergedUnits
               local units, from, ends = unpack(merged)
               if now >= ends then return 0 end
               return now <= from and units or math.ceil(units * ((ends - now) / (ends - from)))
             end
-          else
-            F[90] = function(limit, s, at, used) -- raise
+          end
+        elseif n <= 92 then
+          if n <= 91 then
+            F[91] = function(limit, s, at, used) -- raise
               if used == 0 or limit.kind == 'cc' then return end
               local kind = F[3](limit.kind) -- kindOf
               kind.advance(limit, s, at)
@@ -3018,49 +3028,47 @@ if nextKey or list and list[nextCommand] then
               used, s[at] = math.min(used, F[54](limit)), 0 -- unitsMax
               F[55](limit, s, at, used, used) -- overdraw
             end
-          end
-        elseif n <= 92 then
-          if n <= 91 then
-            F[91] = function(way, limit, old, isSamePosition) -- continues
+          else
+            F[92] = function(way, limit, old, isSamePosition) -- continues
               if way == 1 then return limit.name and limit.name == old.name end
               if way == 4 then return isSamePosition and not (limit.name and old.name) end
               return (way == 3 or isSamePosition) and not limit.name and not old.name and limit.rule == old.rule
             end
-          else
-            F[92] = function(present, limits) -- continuedCounts
-              local from, isUsed = {}, {}
-              for way = 1, 4 do
-                for i = 1, #limits do
-                  for n2 = 1, from[i] and 0 or #present do
-                    if not isUsed[n2] and F[91](way, limits[i], present[n2].limit, i == n2) then -- continues
-                      from[i], isUsed[n2] = present[n2], true
-                      break
-                    end
+          end
+        elseif n <= 93 then
+          F[93] = function(present, limits) -- continuedCounts
+            local from, isUsed = {}, {}
+            for way = 1, 4 do
+              for i = 1, #limits do
+                for n2 = 1, from[i] and 0 or #present do
+                  if not isUsed[n2] and F[92](way, limits[i], present[n2].limit, i == n2) then -- continues
+                    from[i], isUsed[n2] = present[n2], true
+                    break
                   end
                 end
               end
-              return from
             end
-          end
-        elseif n <= 93 then
-          F[93] = function(limit) -- withoutStart
-            return (string.gsub(limit.rule, '^6c[wp],(%l+),[^,]*', '%1'))
+            return from
           end
         else
-          F[94] = function(old, limit) -- isMoved
-            return old.rule ~= limit.rule and F[93](old) == F[93](limit) -- withoutStart, withoutStart
+          F[94] = function(limit) -- withoutStart
+            return (string.gsub(limit.rule, '^6c[wp],(%l+),[^,]*', '%1'))
           end
         end
       elseif n <= 100 then
         if n <= 97 then
           if n <= 95 then
-            F[95] = function(limit, other, own) -- isCopied
-              if not other or F[93](other.limit) ~= F[93](limit) then return false end -- withoutStart, withoutStart
-              if F[94](other.limit, limit) and F[87](other) <= now then return false end -- isMoved, endOf
-              return not own or limit.kind == 'cc' and other.s[1] > own.s[1]
+            F[95] = function(old, limit) -- isMoved
+              return old.rule ~= limit.rule and F[94](old) == F[94](limit) -- withoutStart, withoutStart
             end
           elseif n <= 96 then
-            F[96] = function(limit, from) -- copyEntries
+            F[96] = function(limit, other, own) -- isCopied
+              if not other or F[94](other.limit) ~= F[94](limit) then return false end -- withoutStart, withoutStart
+              if F[95](other.limit, limit) and F[88](other) <= now then return false end -- isMoved, endOf
+              return not own or limit.kind == 'cc' and other.s[1] > own.s[1]
+            end
+          else
+            F[97] = function(limit, from) -- copyEntries
               if from == limit.entries then return end
               if limit.skip then
                 limit.entries, limit.skip = from or limit.entries, from and 0 or 2 ^ 31
@@ -3079,71 +3087,71 @@ if nextKey or list and list[nextCommand] then
                 end
               end
             end
-          else
-            F[97] = function(extras, absent, merged) -- setAbsent
-              local rankOf = function(count)
-                return count.limit.kind == 'cc' and 2 ^ 53 or F[87](count) -- endOf
-              end
-              while #absent > 16 do
-                local first = 1
-                for i = 2, #absent do
-                  if rankOf(absent[i]) < rankOf(absent[first]) then first = i end
-                end
-                local count = table.remove(absent, first)
-                local from = count.limit.kind == 'tb' and now or F[87](count) -- endOf
-                merged = { math.max(F[89](merged), F[88](count)), math.max(merged[2], from), math.max(merged[3], F[87](count)) } -- mergedUnits, usedOf, endOf
-              end
-              extras.absent, extras.merged, extras.absentUntil = absent, merged, merged[3]
-              for _2, count in ipairs(absent) do
-                extras.absentUntil = math.max(extras.absentUntil, F[87](count)) -- endOf
-              end
-            end
           end
         elseif n <= 98 then
-          F[98] = function(state, position) -- carryOver
-            local counts, after = F[112](state.value, position, state.key) -- readCounts
-            if not counts or #counts == 0 then return nil end
-            F[133](state.policy) -- nameLimits
-            local limits, s, isInForce, present = state.limits, {}, {}, #counts
-            local continued = F[92](counts, limits) -- continuedCounts
-            local absent, merged = F[113](state) -- absentOf
+          F[98] = function(extras, absent, merged) -- setAbsent
+            local rankOf = function(count)
+              return count.limit.kind == 'cc' and 2 ^ 53 or F[88](count) -- endOf
+            end
+            while #absent > 16 do
+              local first = 1
+              for i = 2, #absent do
+                if rankOf(absent[i]) < rankOf(absent[first]) then first = i end
+              end
+              local count = table.remove(absent, first)
+              local from = count.limit.kind == 'tb' and now or F[88](count) -- endOf
+              merged = { math.max(F[90](merged), F[89](count)), math.max(merged[2], from), math.max(merged[3], F[88](count)) } -- mergedUnits, usedOf, endOf
+            end
+            extras.absent, extras.merged, extras.absentUntil = absent, merged, merged[3]
             for _2, count in ipairs(absent) do
-              if F[87](count) > now then counts[#counts + 1] = count end -- endOf
+              extras.absentUntil = math.max(extras.absentUntil, F[88](count)) -- endOf
+            end
+          end
+        elseif n <= 99 then
+          F[99] = function(state, position) -- carryOver
+            local counts, after = F[113](state.value, position, state.key) -- readCounts
+            if not counts or #counts == 0 then return nil end
+            F[134](state.policy) -- nameLimits
+            local limits, s, isInForce, present = state.limits, {}, {}, #counts
+            local continued = F[93](counts, limits) -- continuedCounts
+            local absent, merged = F[114](state) -- absentOf
+            for _2, count in ipairs(absent) do
+              if F[88](count) > now then counts[#counts + 1] = count end -- endOf
             end
             for i, limit in ipairs(limits) do
-              local id, at, placed, own, named, isPresent = F[132](limits, i), #s + 1, continued[i], nil, nil, false -- countId
+              local id, at, placed, own, named, isPresent = F[133](limits, i), #s + 1, continued[i], nil, nil, false -- countId
               local moved
               for n2, count in ipairs(counts) do
                 if count.id == id then own, isPresent = count, n2 <= present end
                 if not named and limit.name and count.limit.name == limit.name then named = count end
-                moved = moved or count.limit.name == limit.name and F[94](count.limit, limit) and F[87](count) > now and count -- isMoved, endOf
+                moved = moved or count.limit.name == limit.name and F[95](count.limit, limit) and F[88](count) > now and count -- isMoved, endOf
               end
-              local copied = F[95](limit, placed, own) and placed or F[95](limit, named, own) and named or own or moved -- isCopied, isCopied
-              local used = own and 0 or F[89](merged) -- mergedUnits
+              local copied = F[96](limit, placed, own) and placed or F[96](limit, named, own) and named or own or moved -- isCopied, isCopied
+              local used = own and 0 or F[90](merged) -- mergedUnits
               for n2 = 1, state.policy.kinds[i].width do
                 s[at + n2 - 1] = copied and copied.s[n2] or 0
               end
-              if copied and F[94](copied.limit, limit) then -- isMoved
+              if copied and F[95](copied.limit, limit) then -- isMoved
                 F[3]('cw').advance(limit, s, at) -- kindOf
                 F[3]('cw').move(limit, s, at) -- kindOf
                 if copied.limit.name == limit.name then copied.isReplaced = true end
               end
-              if limit.entries then F[96](limit, copied and copied.limit.entries) end -- copyEntries
-              if placed and placed ~= copied then used = math.max(used, F[88](placed)) end -- usedOf
-              if named and named ~= copied then used = math.max(used, F[88](named)) end -- usedOf
-              if not isPresent then F[90](limit, s, at, used) end -- raise
+              if limit.entries then F[97](limit, copied and copied.limit.entries) end -- copyEntries
+              if placed and placed ~= copied then used = math.max(used, F[89](placed)) end -- usedOf
+              if named and named ~= copied then used = math.max(used, F[89](named)) end -- usedOf
+              if not isPresent then F[91](limit, s, at, used) end -- raise
               isInForce[id] = true
             end
             absent = {}
             for _2, count in ipairs(counts) do
-              if not isInForce[count.id] and not count.isReplaced and F[87](count) > now then absent[#absent + 1] = count end -- endOf
+              if not isInForce[count.id] and not count.isReplaced and F[88](count) > now then absent[#absent + 1] = count end -- endOf
             end
-            F[97](state.extras, absent, merged) -- setAbsent
+            F[98](state.extras, absent, merged) -- setAbsent
             return s, after
           end
-        elseif n <= 99 then
-          F[99] = function(rules) -- layoutOf
-            local counts = F[112](rules .. '|' .. string.rep('\000', 512), 1, '') -- readCounts
+        else
+          F[100] = function(rules) -- layoutOf
+            local counts = F[113](rules .. '|' .. string.rep('\000', 512), 1, '') -- readCounts
             local layout = { counts = counts, limits = {}, marks = {}, width = 0 }
             for i, count in ipairs(counts or {}) do
               local limit = count.limit
@@ -3153,35 +3161,35 @@ if nextKey or list and list[nextCommand] then
             end
             return counts and layout
           end
-        else
-          F[100] = function(layout, policy, cost, marks, lacking) -- carryReceipt
-            F[133](policy) -- nameLimits
+        end
+      elseif n <= 103 then
+        if n <= 101 then
+          F[101] = function(layout, policy, cost, marks, lacking) -- carryReceipt
+            F[134](policy) -- nameLimits
             local limits = policy.limits
-            local continued, newMarks, newLacking = F[92](layout.counts, limits), {}, {} -- continuedCounts
+            local continued, newMarks, newLacking = F[93](layout.counts, limits), {}, {} -- continuedCounts
             for i, limit in ipairs(limits) do
               local from = continued[i]
-              from = from and F[93](from.limit) == F[93](limit) and from -- withoutStart, withoutStart
+              from = from and F[94](from.limit) == F[94](limit) and from -- withoutStart, withoutStart
               newMarks[i] = from and marks[from.index] or 0
-              if newMarks[i] > 0 and F[94](from.limit, limit) then newMarks[i] = -newMarks[i] end -- isMoved
+              if newMarks[i] > 0 and F[95](from.limit, limit) then newMarks[i] = -newMarks[i] end -- isMoved
               newLacking[i] = not from and cost or lacking and lacking[from.index] or 0
             end
             return newMarks, newLacking
           end
-        end
-      elseif n <= 103 then
-        if n <= 101 then
-          F[101] = function(state, held, withChoice) -- pushReplyPrefix
-            local chosen = withChoice and state.policy.choice == '' and state.extras.choice or ''
-            if chosen == '' and held == 0 and F[115](state) == 0 then return end -- blockedFor
-            F[11](string.format('!%.0f %.0f ', F[115](state), held) .. chosen) -- push, blockedFor
-          end
         elseif n <= 102 then
-          F[102] = function(position, costs) -- checkAny
+          F[102] = function(state, held, withChoice) -- pushReplyPrefix
+            local chosen = withChoice and state.policy.choice == '' and state.extras.choice or ''
+            if chosen == '' and held == 0 and F[116](state) == 0 then return end -- blockedFor
+            F[11](string.format('!%.0f %.0f ', F[116](state), held) .. chosen) -- push, blockedFor
+          end
+        else
+          F[103] = function(position, costs) -- checkAny
             for _2, cost in ipairs(type(costs) == 'table' and costs or { costs == true and 1 or costs }) do
               local state = (cost > 0 and F[4] or F[36])(position) -- stateOf, peekState
               local s, ats, levels = state.s, state.policy.ats, state.policy.isWatched and F[71](nil, position) -- addLevels
               local isTaken = F[10](state, cost) == 0 and cost >= 0 -- peek
-              F[101](state, not isTaken and state.ledger and F[37](state) or 0) -- pushReplyPrefix, heldOf
+              F[102](state, not isTaken and state.ledger and F[37](state) or 0) -- pushReplyPrefix, heldOf
               if isTaken then F[15](state, cost) end -- takeFrom
               for i, limit in ipairs(state.limits) do
                 F[11](2 * (s[ats[i]] - now) + (isTaken and i == 1 and 1 or 0)) -- push
@@ -3192,11 +3200,13 @@ if nextKey or list and list[nextCommand] then
               if levels then F[72](F[71](levels, position)) end -- pushLevels, addLevels
             end
           end
-        else
-          F[103] = function(i, _2, takenAt, marks, lacking, undone, deniedUs, hold, number, ttlUs, asked, hash) -- give
+        end
+      elseif n <= 105 then
+        if n <= 104 then
+          F[104] = function(i, _2, takenAt, marks, lacking, undone, deniedUs, hold, number, ttlUs, asked, hash) -- give
             local status, ends = F[31](undone) -- readRecord
             if status then F[29](undone, 'U', math.min(ends, now + deniedUs)) end -- changeRecord
-            if number and F[85](number, i, i, '', asked, hash) then return end -- repeatAnswer
+            if number and F[86](number, i, i, '', asked, hash) then return end -- repeatAnswer
             local state, from = F[4](list[i]), filled + 2 -- stateOf
             local done = F[68](state, list[i + 1], takenAt < 0 and 2 ^ 1024 or takenAt, marks, lacking, undone) -- giveBack
             if done and hold then F[22](state, hold[1], takenAt + hold[2], hold[2], -list[i + 1]) end -- changeHold
@@ -3204,27 +3214,25 @@ if nextKey or list and list[nextCommand] then
             local parts = number and F[16](state.key, state.policy.rules, 0, from) -- partText
             if number then F[17](number, done and 'A' or 'D', ttlUs, asked, hash, parts) end -- writeRecord
           end
-        end
-      elseif n <= 105 then
-        if n <= 104 then
-          F[104] = function(state, text, returned) -- lease
-            local request, limits = F[80](text), state.limits -- readLeaseRequest
+        else
+          F[105] = function(state, text, returned) -- lease
+            local request, limits = F[81](text), state.limits -- readLeaseRequest
             for _2, back in ipairs(returned or {}) do
               if now - back[2] <= request.keepUs or not state.policy.hasBucket then F[68](state, unpack(back)) end -- giveBack
             end
-            local room, kinds, ats = F[115](state) > 0 and 0 or 2 ^ 1024, state.policy.kinds, state.policy.ats -- blockedFor
+            local room, kinds, ats = F[116](state) > 0 and 0 or 2 ^ 1024, state.policy.kinds, state.policy.ats -- blockedFor
             for i = 1, #limits do
               kinds[i].advance(limits[i], state.s, ats[i])
               room = math.min(room, limits[i].capacity - kinds[i].consumed(limits[i], state.s, ats[i]))
             end
             local ledger = F[21](state) -- ledgerOf
-            local demand, held, holds = F[81](ledger.holds, 1, #ledger.holds, request) -- otherHolds
-            local granted = F[82](room, request, demand) -- grantOf
-            local hold, ends = F[83](request, granted) -- holdOf
+            local demand, held, holds = F[82](ledger.holds, 1, #ledger.holds, request) -- otherHolds
+            local granted = F[83](room, request, demand) -- grantOf
+            local hold, ends = F[84](request, granted) -- holdOf
             ledger.holds, ledger.ends = holds .. hold, math.max(ledger.ends, ends)
             local refunds = granted > 0 and ledger.refunds
             if granted > 0 then F[15](state, granted) end -- takeFrom
-            F[101](state, 0) -- pushReplyPrefix
+            F[102](state, 0) -- pushReplyPrefix
             F[11](2 * granted + (refunds and 1 or 0)) -- push
             F[11](held) -- push
             for i = 1, #limits do
@@ -3235,39 +3243,39 @@ if nextKey or list and list[nextCommand] then
             end
             for i = 1, refunds and #limits or 0 do
               local first = state.s[ats[i]]
-              F[11](limits[i].isBucket and F[119](refunds[i], first) - first or 0) -- push, positionTaken
+              F[11](limits[i].isBucket and F[120](refunds[i], first) - first or 0) -- push, positionTaken
             end
-          end
-        else
-          F[105] = function(i) -- reset
-            local ledger = F[21](F[4](list[i])) -- ledgerOf, stateOf
-            ledger.resetAt, ledger.holds, ledger.ends = now, '', math.max(ledger.ends, now + 86400000000)
-            values[list[i]], states[list[i]] = false, nil
-            F[4](list[i]).ledger = ledger -- stateOf
-            call('DEL', KEYS[list[i]])
-            F[35](1, i, i) -- answerStanding
           end
         end
       elseif n <= 106 then
-        F[106] = function(i, _2, ...) -- leaseListed
-          F[104](F[4](list[i]), ...) -- lease, stateOf
+        F[106] = function(i) -- reset
+          local ledger = F[21](F[4](list[i])) -- ledgerOf, stateOf
+          ledger.resetAt, ledger.holds, ledger.ends = now, '', math.max(ledger.ends, now + 86400000000)
+          values[list[i]], states[list[i]] = false, nil
+          F[4](list[i]).ledger = ledger -- stateOf
+          call('DEL', KEYS[list[i]])
+          F[35](1, i, i) -- answerStanding
         end
       else
-        F[107] = function(i, _2, us) -- blockKey
-          F[116](F[4](list[i]), us) -- block, stateOf
-          F[35](1, i, i) -- answerStanding
+        F[107] = function(i, _2, ...) -- leaseListed
+          F[105](F[4](list[i]), ...) -- lease, stateOf
         end
       end
     elseif n <= 120 then
       if n <= 113 then
         if n <= 110 then
           if n <= 108 then
-            F[108] = function(i) -- peekKey
-              F[35](0, i, i, true) -- answerStanding
+            F[108] = function(i, _2, us) -- blockKey
+              F[117](F[4](list[i]), us) -- block, stateOf
+              F[35](1, i, i) -- answerStanding
             end
           elseif n <= 109 then
-            F[109] = function(i) -- readUsage
-              F[101](F[36](list[i]), 0, true) -- pushReplyPrefix, peekState
+            F[109] = function(i) -- peekKey
+              F[35](0, i, i, true) -- answerStanding
+            end
+          else
+            F[110] = function(i) -- readUsage
+              F[102](F[36](list[i]), 0, true) -- pushReplyPrefix, peekState
               F[35](1, i, i) -- answerStanding
               F[11](0) -- push
               local count = filled
@@ -3281,56 +3289,56 @@ if nextKey or list and list[nextCommand] then
                 F[11](waits and waits[n2] ~= 2 ^ 1024 and waits[n2] or 0) -- push
               end
             end
-          else
-            F[110] = function(state) -- ownExtras
-              if state.extras.isShared then state.extras = { choice = state.extras.choice, blockedUntil = 0, blockUs = 0, absentUntil = 0, text = '' } end
-              return state.extras
-            end
           end
         elseif n <= 111 then
-          F[111] = function(state) -- readExtras
+          F[111] = function(state) -- ownExtras
+            if state.extras.isShared then state.extras = { choice = state.extras.choice, blockedUntil = 0, blockUs = 0, absentUntil = 0, text = '' } end
+            return state.extras
+          end
+        elseif n <= 112 then
+          F[112] = function(state) -- readExtras
             local value, position = state.value, 1
             if string.sub(value, 1, 1) == '!' then
               local head = #value > 33 and F[6](4, value, 2) -- readNumbers
               if not head or head[4] % 1 ~= 0 or head[4] > #value then return nil end
-              local extras = F[110](state) -- ownExtras
+              local extras = F[111](state) -- ownExtras
               position = 34 + head[4]
               if head[1] > now then extras.blockedUntil, extras.blockUs = math.min(head[1], now + head[2]), head[2] end
               if head[3] > now then extras.absentUntil, extras.text = head[3], string.sub(value, 34, position - 1) end
             end
             local choice, after = string.match(value, '^([^@|]+)@()', position)
-            if choice then F[110](state).choice = choice end -- ownExtras
+            if choice then F[111](state).choice = choice end -- ownExtras
             return after or position
           end
-        elseif n <= 112 then
-          F[112] = function(text, position, key) -- readCounts
+        else
+          F[113] = function(text, position, key) -- readCounts
             local ids, at = string.match(text, '^([%w,;/_+.=#-]*)|()', position)
             if not ids then return nil end
             local counts, limits = {}, {}
             for id in string.gmatch(ids, '[^;]+') do
               local rule = string.match(id, '^(.*)#%d$')
-              local limit, i = F[131](rule or id), #counts + 1 -- limitOf
+              local limit, i = F[132](rule or id), #counts + 1 -- limitOf
               local s = limit and i <= 64 and #text >= at - 1 + 8 * limit.width and F[6](limit.width, text, at) -- readNumbers
               if not s then return nil end
               limits[i], at = limit, at + 8 * limit.width
-              counts[i] = { id = rule and id or F[132](limits, i), limit = limit, s = s } -- countId
+              counts[i] = { id = rule and id or F[133](limits, i), limit = limit, s = s } -- countId
               if limit.kind == 'sl' or limit.kind == 'cc' then limit.entries = key .. ':' .. counts[i].id end
             end
             return counts, at
           end
-        else
-          F[113] = function(state) -- absentOf
-            local extras = F[110](state) -- ownExtras
-            if not extras.absent then
-              extras.merged = #extras.text > 24 and F[6](3, extras.text, 1) or { 0, 0, 0 } -- readNumbers
-              extras.absent = F[112](extras.text, 25, state.key) or {} -- readCounts
-            end
-            return extras.absent, extras.merged
-          end
         end
       elseif n <= 116 then
         if n <= 114 then
-          F[114] = function(state) -- headOf
+          F[114] = function(state) -- absentOf
+            local extras = F[111](state) -- ownExtras
+            if not extras.absent then
+              extras.merged = #extras.text > 24 and F[6](3, extras.text, 1) or { 0, 0, 0 } -- readNumbers
+              extras.absent = F[113](extras.text, 25, state.key) or {} -- readCounts
+            end
+            return extras.absent, extras.merged
+          end
+        elseif n <= 115 then
+          F[115] = function(state) -- headOf
             local extras, policy = state.extras, state.policy
             local ends = extras.blockedUntil > extras.absentUntil and extras.blockedUntil or extras.absentUntil
             if ends == 0 and extras.choice == policy.choice then return policy.header, 0 end
@@ -3345,60 +3353,60 @@ if nextKey or list and list[nextCommand] then
             if ends > 0 then head = '!' .. pack('<dddd', extras.blockedUntil, extras.blockUs, extras.absentUntil, #text) .. text .. head end
             return head, ends
           end
-        elseif n <= 115 then
-          F[115] = function(state) -- blockedFor
+        else
+          F[116] = function(state) -- blockedFor
             local left = state.extras.blockedUntil - now
             return left > 0 and left or 0
-          end
-        else
-          F[116] = function(state, us) -- block
-            local extras = F[110](state) -- ownExtras
-            if now + us > extras.blockedUntil then extras.blockedUntil, extras.blockUs = now + us, us end
           end
         end
       elseif n <= 118 then
         if n <= 117 then
-          F[117] = function(state) -- choose
+          F[117] = function(state, us) -- block
+            local extras = F[111](state) -- ownExtras
+            if now + us > extras.blockedUntil then extras.blockedUntil, extras.blockUs = now + us, us end
+          end
+        else
+          F[118] = function(state) -- choose
             if state.extras.isShared then
               state.extras = state.policy.extras
             else
               state.extras.choice = state.policy.choice
             end
           end
-        else
-          F[118] = function(refunds, instant) -- positionOf
-            local total = refunds.passed
-            for i = 2, #refunds.list, 2 do
-              total = total + refunds.list[i]
-            end
-            return instant + total
-          end
         end
       elseif n <= 119 then
-        F[119] = function(refunds, instant) -- positionTaken
-          local position, last = F[118](refunds, instant), refunds.list[#refunds.list - 1] -- positionOf
-          if last and last > position then refunds.passed, refunds.list = F[118](refunds, 0), {} end -- positionOf
-          return position
+        F[119] = function(refunds, instant) -- positionOf
+          local total = refunds.passed
+          for i = 2, #refunds.list, 2 do
+            total = total + refunds.list[i]
+          end
+          return instant + total
         end
       else
-        F[120] = function(refunds, position) -- instantOf
-          local instant, list2 = position - refunds.passed, refunds.list
-          for i = 1, #list2, 2 do
-            if list2[i] > position then break end
-            instant = instant - list2[i + 1]
-          end
-          return instant
+        F[120] = function(refunds, instant) -- positionTaken
+          local position, last = F[119](refunds, instant), refunds.list[#refunds.list - 1] -- positionOf
+          if last and last > position then refunds.passed, refunds.list = F[119](refunds, 0), {} end -- positionOf
+          return position
         end
       end
-    elseif n <= 126 then
+    elseif n <= 127 then
       if n <= 123 then
         if n <= 121 then
-          F[121] = function(list2, index) -- removeRefund
+          F[121] = function(refunds, position) -- instantOf
+            local instant, list2 = position - refunds.passed, refunds.list
+            for i = 1, #list2, 2 do
+              if list2[i] > position then break end
+              instant = instant - list2[i + 1]
+            end
+            return instant
+          end
+        elseif n <= 122 then
+          F[122] = function(list2, index) -- removeRefund
             table.remove(list2, index)
             return table.remove(list2, index)
           end
-        elseif n <= 122 then
-          F[122] = function(refunds, position, size) -- addRefund
+        else
+          F[123] = function(refunds, position, size) -- addRefund
             local list2, index = refunds.list, 1
             while list2[index] and list2[index] <= position do
               index = index + 2
@@ -3406,51 +3414,53 @@ if nextKey or list and list[nextCommand] then
             table.insert(list2, index, position)
             table.insert(list2, index + 1, size)
             while list2[1] and list2[1] - refunds.passed - list2[2] <= now do
-              refunds.passed = refunds.passed + F[121](list2, 1) -- removeRefund
+              refunds.passed = refunds.passed + F[122](list2, 1) -- removeRefund
             end
             if #list2 <= 128 then return end
             local nearest = 3
             for i = 5, #list2, 2 do
               if list2[i] - list2[i - 2] < list2[nearest] - list2[nearest - 2] then nearest = i end
             end
-            list2[nearest - 1] = list2[nearest - 1] + F[121](list2, nearest) -- removeRefund
+            list2[nearest - 1] = list2[nearest - 1] + F[122](list2, nearest) -- removeRefund
           end
-        else
-          F[123] = function(policy) -- idOf
+        end
+      elseif n <= 125 then
+        if n <= 124 then
+          F[124] = function(policy) -- idOf
             policy.id = policy.id or string.sub(redis.sha1hex(policy.rules), 1, 8)
             return policy.id
           end
-        end
-      elseif n <= 124 then
-        F[124] = function(state, value) -- readRefunds
-          local width = (#value - 8) / 8
-          local numbers, all, n2, most = width > 0 and F[6](width, value, 9) or {}, {}, 1, 0 -- readNumbers
-          while numbers[n2 + 1] and numbers[n2 + 1] % 1 == 0 and n2 + 1 + 2 * numbers[n2 + 1] <= width do
-            local last = n2 + 1 + 2 * numbers[n2 + 1]
-            local refunds = { passed = numbers[n2], list = { unpack(numbers, n2 + 2, last) } }
-            all[#all + 1], n2, most = refunds, last + 1, math.max(most, F[118](refunds, 0)) -- positionOf
+        else
+          F[125] = function(state, value) -- readRefunds
+            local width = (#value - 8) / 8
+            local numbers, all, n2, most = width > 0 and F[6](width, value, 9) or {}, {}, 1, 0 -- readNumbers
+            while numbers[n2 + 1] and numbers[n2 + 1] % 1 == 0 and n2 + 1 + 2 * numbers[n2 + 1] <= width do
+              local last = n2 + 1 + 2 * numbers[n2 + 1]
+              local refunds = { passed = numbers[n2], list = { unpack(numbers, n2 + 2, last) } }
+              all[#all + 1], n2, most = refunds, last + 1, math.max(most, F[119](refunds, 0)) -- positionOf
+            end
+            if #all == #state.limits and string.sub(value, 1, 8) == F[124](state.policy) then return all end -- idOf
+            all = {}
+            for i = 1, #state.limits do
+              all[i] = { passed = most, list = {} }
+            end
+            return all
           end
-          if #all == #state.limits and string.sub(value, 1, 8) == F[123](state.policy) then return all end -- idOf
-          all = {}
-          for i = 1, #state.limits do
-            all[i] = { passed = most, list = {} }
-          end
-          return all
         end
-      elseif n <= 125 then
-        F[125] = function(all, policy) -- refundsText
+      elseif n <= 126 then
+        F[126] = function(all, policy) -- refundsText
           local text, isAny = '', false
           for i = 1, #all do
             local passed, list2 = all[i].passed, all[i].list
             isAny = isAny or passed > 0 or #list2 > 0
             text = text .. pack('<dd' .. string.rep('d', #list2), passed, #list2 / 2, unpack(list2))
           end
-          return isAny and F[123](policy) .. text or '' -- idOf
+          return isAny and F[124](policy) .. text or '' -- idOf
         end
       else
-        F[126] = function(state, action, permit) -- onAnyPermit
+        F[127] = function(state, action, permit) -- onAnyPermit
           local isHeld = state.policy.hasPermits and F[69](state, action, permit) ~= nil -- onPermit
-          for _2, count in ipairs(state.extras.absentUntil > now and F[113](state) or {}) do -- absentOf
+          for _2, count in ipairs(state.extras.absentUntil > now and F[114](state) or {}) do -- absentOf
             local isDone, units = pcall(function()
               if count.limit.kind ~= 'cc' then return nil end
               if action ~= 'find' then F[3]('cc').advance(count.limit, count.s, 1) end -- kindOf
@@ -3461,9 +3471,9 @@ if nextKey or list and list[nextCommand] then
           return isHeld
         end
       end
-    elseif n <= 129 then
-      if n <= 127 then
-        F[127] = function(state) -- isCurrent
+    elseif n <= 130 then
+      if n <= 128 then
+        F[128] = function(state) -- isCurrent
           if state.extras ~= state.policy.extras then return false end
           local limits, s, ats = state.policy.limits, state.s, state.policy.ats
           for i = 1, #limits do
@@ -3472,11 +3482,11 @@ if nextKey or list and list[nextCommand] then
           end
           return true
         end
-      elseif n <= 128 then
-        F[128] = function(first, last, permit, hasOnlyPermits) -- extend
+      elseif n <= 129 then
+        F[129] = function(first, last, permit, hasOnlyPermits) -- extend
           local held, isFound, isLost, isWhole = {}, false, false, hasOnlyPermits
           for i = first, last, 3 do
-            held[i] = F[126](F[36](list[i]), 'find', permit) and F[69](F[4](list[i]), 'extend', permit) or nil -- onAnyPermit, peekState, onPermit, stateOf
+            held[i] = F[127](F[36](list[i]), 'find', permit) and F[69](F[4](list[i]), 'extend', permit) or nil -- onAnyPermit, peekState, onPermit, stateOf
             if not held[i] and list[i + 1] > 0 then isWhole = false end
           end
           local extendPart = function(i, _2, _3, ttlUs, _4, _5, flags)
@@ -3494,28 +3504,28 @@ if nextKey or list and list[nextCommand] then
           F[35](done and 1 or 0, first, last) -- answerStanding
         end
       else
-        F[129] = function(number) -- isRuleNumber
+        F[130] = function(number) -- isRuleNumber
           return number > 0 and number < 2 ^ 53
         end
       end
-    elseif n <= 131 then
-      if n <= 130 then
-        F[130] = function(limit, text) -- named
+    elseif n <= 132 then
+      if n <= 131 then
+        F[131] = function(limit, text) -- named
           local equals = find(text, '=', 1, true)
           limit.name, limit.rule = equals and string.sub(text, 1, equals - 1), equals and string.sub(text, equals + 1) or text
           return limit
         end
       else
-        F[131] = function(text) -- limitOf
+        F[132] = function(text) -- limitOf
           local rule = string.match(text, '^[^=]*=(.*)$') or text
           local kind, first, second = string.match(rule, '^(%l%l),(%d+),(%d+)$')
           if not kind then kind, first = string.match(rule, '^(%l%l),(%d+)$') end
           first, second = tonumber(first), tonumber(second)
           local limit
           if kind == 'tb' or kind == 'lb' then
-            limit = second and F[129](first) and F[129](second) and F[3]('tb').create(0, first, second) -- isRuleNumber, isRuleNumber, kindOf
+            limit = second and F[130](first) and F[130](second) and F[3]('tb').create(0, first, second) -- isRuleNumber, isRuleNumber, kindOf
           elseif kind == 'fw' and second == 1 or (kind == 'fw' or kind == 'sw' or kind == 'sl') and not second then
-            limit = F[129](first) and F[3](kind).create(0, first, second) -- isRuleNumber, kindOf
+            limit = F[130](first) and F[3](kind).create(0, first, second) -- isRuleNumber, kindOf
           elseif find(rule, '^6c[wp],%l+,[%w/_+-]+$') then
             limit = F[3]('cw').create(0, 0, 0, 0, find(rule, '^6cp')) -- kindOf
           elseif rule == 'cc' then
@@ -3524,11 +3534,11 @@ if nextKey or list and list[nextCommand] then
             limit = { kind = 'fs' }
           elseif find(rule, '^%d%d?%l') then limit, reply.hasSkipped = { width = tonumber(string.match(rule, '^%d+')) }, true end
           if limit and limit.kind then limit.width = F[3](limit.kind).width end -- kindOf
-          return limit and F[130](limit, text) -- named
+          return limit and F[131](limit, text) -- named
         end
       end
-    elseif n <= 132 then
-      F[132] = function(limits, i) -- countId
+    elseif n <= 133 then
+      F[133] = function(limits, i) -- countId
         local limit, same = limits[i], 1
         if limit.name then return limit.name .. '=' .. limit.rule end
         for n2 = 1, i - 1 do
@@ -3537,10 +3547,10 @@ if nextKey or list and list[nextCommand] then
         return same > 1 and limit.rule .. '#' .. same or limit.rule
       end
     else
-      F[133] = function(policy) -- nameLimits
+      F[134] = function(policy) -- nameLimits
         local nextText = not policy.limits[1].rule and string.gmatch(policy.rules, '[^;]+')
         for i = 1, nextText and #policy.limits or 0 do
-          F[130](policy.limits[i], nextText()) -- named
+          F[131](policy.limits[i], nextText()) -- named
         end
       end
     end
@@ -3552,4 +3562,4 @@ elseif mayPack and filled < 7000 then return pack(string.rep('<d', filled), unpa
 return reply
 
 -- Written by `npm run lua`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script 582cb590e3db1f251b29c7362751d152392f7aba and "user_script:12", see line 12.
+-- If an error of Redis names the script 59545476d10cd0f89be1c53f7a300e099a2857e8 and "user_script:12", see line 12.

@@ -3,6 +3,7 @@
 import type { Held, Reservation, Settlement, Used } from "tidegate";
 import {
   createSystemId,
+  isReported,
   isUnavailable,
   type Reservations,
   runCall,
@@ -48,8 +49,7 @@ export function createReservations(
         );
         const reservation = await answer;
         if (signal?.aborted) end(reservation, 0);
-        const isRepeated = hints.waiter?.deniedMs !== undefined && !reservation.allowed;
-        return isRepeated || "provisional" in reservation
+        return !isReported(reservation, hints.waiter) || "provisional" in reservation
           ? reservation
           : remote.reported(reservation, asked);
       }),

@@ -132,6 +132,8 @@ class Decision:
     """For a peek: every limit."""
     _held: list[Any] = field(default_factory=list, repr=False)
     """Until it is settled: the Held of the service, or the function that settles it in memory."""
+    _rest: float = field(default=0, repr=False)
+    """The least pause of a job that waits behind an older one."""
     _settling: list[Any] = field(default_factory=list, repr=False)
     """The futures of AsyncClient.settle()."""
 
@@ -153,6 +155,7 @@ def read_decision(answer: Json) -> Decision:
         delay=result["delayMs"] / 1000,
         headers=answer.get("headers", {}),
         problem=answer.get("denial"),
+        _rest=result.get("restMs", 0) / 1000,
         only_held=result.get("onlyHeld", False),
         crossed=read_crossed(result),
         parts=[part and read_decision({"result": part}) for part in result.get("parts", ())],

@@ -54,11 +54,12 @@ class Job:
                     break
                 yield min(self._left(), 60)
             now = time.monotonic()
-            waited_ms, left_ms = (now - self.since) * 1000, self._left() * 1000
-            keep_ms = min(10 + (math.sqrt(waited_ms) / 2 if only_held else waited_ms / 4), MAX_PAUSE_MS, left_ms)
+            waited_ms, left = (now - self.since) * 1000, self._left()
+            keep_ms = min(10 + (math.sqrt(waited_ms) / 2 if only_held else waited_ms / 4), MAX_PAUSE_MS, left * 1000)
             hint |= {"waitedMs": waited_ms, "keepMs": [keep_ms if now < until else 0 for until in kept_until]}
+            hint |= present(leftMs=left * 1000 if left < math.inf else None)
             decision = yield from self._ask({"waiter": hint | present(deniedMs=denied_at and (now - denied_at) * 1000)})
-            left, only_held = self._left(), decision.only_held
+            only_held = decision.only_held
             if decision.allowed or decision.retry_after is None or left <= (0 if only_held else decision.retry_after):
                 return decision
             self._wait_for(decision)
@@ -66,7 +67,7 @@ class Job:
             for index, part in enumerate(decision.parts):
                 if part is not None and not part.allowed:
                     kept_until[index] = max(kept_until[index], time.monotonic() + POSITION_SECONDS)
-            yield min(decision.retry_after, keep_ms / 1000, left)
+            yield min(max(min(decision.retry_after, keep_ms / 1000), decision._rest), self._left())
 
     def _ask(self, hint: Json) -> Steps:
         """Reserves. Under a fast pace the slot may be a few milliseconds away, and the next job asks meanwhile."""

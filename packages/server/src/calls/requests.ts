@@ -144,9 +144,10 @@ const waiter = resource(
       boundedList(v.number("a number"), MAX_LIST_REQUESTS, "numbers"),
       "By request: if the call is denied, the time until the next one, at most 10,000. With 0, it keeps no position",
     ),
-    deniedMs: optionalOf(
+    deniedMs: optionalOf(v.number("a number"), "The time since its first denial"),
+    leftMs: optionalOf(
       v.number("a number"),
-      "The time since its first denial. Further denials are not reported",
+      "How much longer it may wait; by default for ever. A denial is reported if it ends the wait",
     ),
   },
   "The caller waits after a denial, which then starts no `blockFor`. It yields to older waiters of other " +

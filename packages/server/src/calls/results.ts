@@ -164,6 +164,9 @@ export const reservation = resource(
     ...decision.entries,
     id: text(),
     requests,
+    restMs: v.optional(
+      count("Only for a `waiter` behind an older one: the least pause before its next call"),
+    ),
     provisional: v.optional(
       flag("Only with `awaitsPermit`: this denial is not reported, and starts no `blockFor`"),
     ),

@@ -11,6 +11,7 @@ import {
   validateId,
   type WaiterHint,
 } from "../policy/request.ts";
+import type { Random } from "../ports/random.ts";
 import type { Group, TakeWaiter } from "../ports/store.ts";
 import { createSystemId } from "../runtime/system.ts";
 
@@ -110,6 +111,19 @@ export function reserveQueuePositions(
       if (part.cost > 0 && !part.policy.shadow) part.keepUs ||= toUs(keepMs[index], MAX_KEEP_MS);
   const headStartUs = deniedMs < HEAD_START_MS ? 1_000 * HEAD_START_MS : 0;
   return { id, waitedUs: toUs(waitedMs, MAX_WAIT_MS), headStartUs };
+}
+
+/**
+ * Returns the least pause of a waiter behind an older one. It is short beside its wait, so that the order stays fair,
+ * and beside a fast pace. It is random, because waiters that rest in step would leave permits idle.
+ */
+export function restMsOf(
+  { waitedMs }: WaiterHint,
+  { retryAfterMs }: Decision,
+  random: Random,
+): number {
+  const mostMs = Math.min(Math.max(waitedMs, 0) / 6, 20 * (retryAfterMs ?? 0), LARGE_PAUSE_MS);
+  return Math.floor((mostMs * (1 + random.next())) / 2);
 }
 
 class Pace {

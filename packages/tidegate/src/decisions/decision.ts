@@ -104,6 +104,8 @@ export interface StoreDecision extends Decision {
    * for a backoff or for other keys of its list.
    */
   readonly earliestUs?: number;
+  /** In the denial of a waiter: another limiter has an older one for this key. */
+  readonly isBehind?: true;
 }
 
 /** The numbers of one limit of a policy, all at the instant of the decision. */
@@ -273,8 +275,9 @@ export function withUnreached(
 
 /** Removes the fields that no caller may see. */
 export function withoutStoreFields(decision: StoreDecision): Decision {
-  if (decision.unreached === undefined && decision.earliestUs === undefined) return decision;
-  const { unreached: _unreached, earliestUs: _earliestUs, ...rest } = decision;
+  if (decision.unreached === undefined && decision.earliestUs === undefined && !decision.isBehind)
+    return decision;
+  const { unreached: _unreached, earliestUs: _earliestUs, isBehind: _isBehind, ...rest } = decision;
   return rest;
 }
 

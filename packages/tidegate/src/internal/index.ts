@@ -10,6 +10,7 @@ export { readingAll } from "../calls/read-all.ts";
 export { Resender } from "../calls/resender.ts";
 export type { Reservations } from "../calls/reservations.ts";
 export { Turns } from "../calls/schedule.ts";
+export { isReported } from "../calls/waits-on.ts";
 export { CallQueue, type QueuedKind } from "../coordination/central/call-queue.ts";
 export { Circuit } from "../coordination/central/circuit.ts";
 export { FailureAnswers } from "../coordination/central/failure-answers.ts";

@@ -71,8 +71,10 @@ export interface WaiterHint {
   readonly waitedMs: number;
   /** By request: if the call is denied, the time until the next one. With 0, it keeps no position at that key. */
   readonly keepMs: readonly number[];
-  /** The time since its first denial, if it had one. Further denials are not reported. */
+  /** The time since its first denial, if it had one. */
   readonly deniedMs?: number | undefined;
+  /** How much longer it may wait. Default: for ever. */
+  readonly leftMs?: number | undefined;
 }
 
 /**

@@ -20,11 +20,12 @@ import { crossingsOf, type KeyLevels } from "../policy/crossings.ts";
 import type { Policy } from "../policy/policy.ts";
 import type { Outcome, Part } from "../ports/store.ts";
 
-/** Flags: the cost was taken; details follow; the part holds a permit; a number about holds follows. */
+/** Flags: the cost was taken; details follow; the part holds a permit; a number about holds follows; `isBehind`. */
 const TAKEN = 1;
 const DETAILS = 2;
 const HAS_PERMIT = 4;
 const HAS_HOLD = 8;
+const BEHIND = 16;
 
 /** A list of numbers, and the position of the next one. */
 export interface NumberReader {
@@ -44,6 +45,8 @@ export interface PartAnswer {
   readonly holdsPermit: boolean;
   /** If the part has a wait: the units of its key that are held. Else 0. */
   readonly held: number;
+  /** See StoreDecision. */
+  readonly isBehind?: boolean;
 }
 
 export function next(reader: NumberReader): number {
@@ -62,7 +65,9 @@ export function writePart(numbers: number[], { limits, width }: Policy, answer: 
   const taken = receipt === undefined ? 0 : TAKEN;
   const hold = receipt?.holdAt ?? (answer.held || undefined);
   const more = (hasDetails ? DETAILS : 0) + (hold === undefined ? 0 : HAS_HOLD);
-  numbers.push(taken + more + (answer.holdsPermit ? HAS_PERMIT : 0));
+  numbers.push(
+    taken + more + (answer.holdsPermit ? HAS_PERMIT : 0) + (answer.isBehind ? BEHIND : 0),
+  );
   for (let index = 0; index < width; index += 1) numbers.push(state.numbers[state.at + index]!);
   if (hasDetails) numbers.push(wait, answer.blockedUs);
   for (const index of hasDetails ? limits.keys() : []) {
@@ -98,7 +103,8 @@ export function readPart(
   const taken = holdAt === undefined ? { cost, units, marks } : { cost, units, marks, holdAt };
   const receipt = flags & TAKEN ? taken : undefined;
   const held = receipt === undefined ? (holdAt ?? 0) : 0;
-  return { state, wait, waits, blockedUs, receipt, held, holdsPermit: (flags & HAS_PERMIT) !== 0 };
+  const [holdsPermit, isBehind] = [(flags & HAS_PERMIT) !== 0, (flags & BEHIND) !== 0];
+  return { state, wait, waits, blockedUs, receipt, held, holdsPermit, isBehind };
 }
 
 function nextWait(reader: NumberReader): number {
@@ -119,7 +125,7 @@ export function outcomeOf(
   let longest = 0;
   for (let index = 0; index < parts.length; index += 1) {
     const { policy, key, cost } = parts[index]!;
-    const { state, wait, waits, blockedUs, receipt, held } = answers[index]!;
+    const { state, wait, waits, blockedUs, receipt, held, isBehind } = answers[index]!;
     const taken = receipt !== undefined;
     const verdict = { cost, wait, taken, waits, blockedUs, source };
     const decision = createHinted(policy, key, state, verdict, held);
@@ -128,6 +134,7 @@ export function outcomeOf(
       const earliestUs = waitFairShare(policy.fairShare, state, cost, 0, false);
       decisions[index] = { ...decision, earliestUs: Math.max(earliestUs, blockedUs) };
     }
+    if (isBehind) decisions[index] = { ...decisions[index]!, isBehind };
     receipts[index] = receipt;
     const partWait = decision.retryAfterMs ?? wait;
     if (partWait > longest) {

@@ -175,14 +175,14 @@ test("a check does not yield to a waiter, also after a younger waiter has", asyn
   assert.equal((await nodes[1]!.limiter.check(request)).allowed, true);
 });
 
-test("a waiter is reported once as denied, and asks rarely if its own process holds the permits", async () => {
+test("a waiter is not reported as denied, and asks rarely if its own process holds the permits", async () => {
   const { timer, store, nodes, run } = create([slots(1)], 5_000);
   run(0);
   run(0);
   await timer.advanceMs(5_000);
   assert.deepEqual(
     nodes[0]!.told.map(({ allowed }) => allowed),
-    [true, false, true],
+    [true, true],
   );
   assert.ok(store.works.length <= 15, `${store.works.length} calls`);
 });
@@ -207,4 +207,33 @@ test("a job behind one that lacks held units learns that its wait is a hint", as
   const last = run(0, request, { maxWait: "50ms" });
   await timer.advanceMs(100);
   assert.partialDeepStrictEqual(await last, { retryAfterMs: 1_000, onlyHeld: true });
+});
+
+test("a waiter that gives up is reported once, and its denial has no internal fields", async () => {
+  const { timer, nodes, run } = create([slots(1)], 5_000);
+  run(0);
+  run(1);
+  await timer.advanceMs(10);
+  const last = run(2, [request], { maxWait: "1s" });
+  await timer.advanceMs(1_000);
+  assert.doesNotMatch(JSON.stringify([await last, nodes[2]!.told]), /restMs|isBehind/);
+  assert.deepEqual(
+    nodes[2]!.told.map(({ allowed }) => allowed),
+    [false],
+  );
+});
+
+test("waiters behind an older one add few calls, and still get their turns", async () => {
+  const callsOf = async (nodes: number[]) => {
+    const { timer, store, starts, run } = create([slots(1)], 8_000);
+    for (const node of nodes) run(node);
+    await timer.advanceMs(4_000);
+    const before = store.works.length;
+    await timer.advanceMs(3_000);
+    const calls = store.works.length - before;
+    await timer.advanceMs(17_500);
+    assert.equal(starts.length, nodes.length);
+    return calls;
+  };
+  assert.ok((await callsOf([0, 1, 2, 3])) < 1.25 * (await callsOf([0, 1])));
 });

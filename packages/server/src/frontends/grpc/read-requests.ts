@@ -36,6 +36,7 @@ const AMOUNT = varintTag(2);
 const KEEP_MS = varintTag(3);
 const REQUEST_INDEX = varintTag(4);
 const DENIED_MS = varintTag(5);
+const LEFT_MS = varintTag(6);
 
 /** All fields of all requests. An absent field is undefined, except `key`, which is empty. */
 interface RequestFields {
@@ -76,6 +77,7 @@ function readWaiter(reader: WireReader, requests: number): WaiterHint {
   let waitedMs = 0;
   let keepMs = 0;
   let index = 0;
+  let leftMs: number | undefined;
   let deniedMs: number | undefined;
   reader.readNested((field) => {
     if (field === FIRST) id = reader.string("waiter.id");
@@ -83,9 +85,10 @@ function readWaiter(reader: WireReader, requests: number): WaiterHint {
     else if (field === KEEP_MS) keepMs = reader.int64();
     else if (field === REQUEST_INDEX) index = reader.int64();
     else if (field === DENIED_MS) deniedMs = reader.int64();
+    else if (field === LEFT_MS) leftMs = reader.int64();
   });
   const byRequest = Array.from({ length: requests }, (_, at) => (at === index ? keepMs : 0));
-  return { id, waitedMs, keepMs: byRequest, deniedMs };
+  return { id, waitedMs, keepMs: byRequest, deniedMs, leftMs };
 }
 
 export function decodeRefundRequest(bytes: Buffer) {

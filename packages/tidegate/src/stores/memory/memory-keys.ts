@@ -46,6 +46,7 @@ export interface Located extends PartAnswer {
   receipt: PartAnswer["receipt"];
   holdsPermit: boolean;
   held: number;
+  isBehind?: boolean;
   readonly location: KeyLocation;
   /** Whether the key is new in the store. */
   readonly inserted: boolean;

@@ -24,6 +24,8 @@ export function takeParts(keys: MemoryKeys, command: Take, now: number): Located
     const part = parts[index]!;
     if (command.waiter !== undefined) keys.waiters.record(command.waiter, part, isAllowed, now);
     const found = located[index]!;
+    if (command.waiter !== undefined && found.wait > 0)
+      found.isBehind = keys.waiters.isBehind(command.waiter, part, now);
     const { table, slot } = found.location;
     // In shadow mode, a part with a wait is allowed, but not taken.
     const isCharged = isAllowed && found.wait === 0 && takePart(keys, command, part, found, now);

@@ -33,6 +33,12 @@ export class OldestWaiters {
     return Math.min(Math.max(backUs, LEAST_YIELD_US), MOST_YIELD_US);
   }
 
+  /** Whether another limiter has recorded a waiter for a part that is at least as old. */
+  isBehind({ id, waitedUs }: TakeWaiter, part: Part, now: number): boolean {
+    const oldest = part.keepUs === undefined ? undefined : this.#find(nameOfWaiter(part), now);
+    return oldest !== undefined && oldest.id !== id && oldest.since <= now - waitedUs;
+  }
+
   /** Records a denied waiter, unless an older one is recorded. Removes an allowed one. */
   record(
     { id, waitedUs, headStartUs }: TakeWaiter,

@@ -4,7 +4,7 @@ local max, min, now, reply, filled, NEVER, blockedFor, choose, positionOf, posit
   ledgerOf, readRefunds, heldOf, publish, waitForSlot = ...
 
 -- Flags of the answer for a part. stores/part-answer.ts documents its numbers.
-local TAKEN, DETAILS, HAS_PERMIT, HAS_HOLD = 1, 2, 4, 8
+local TAKEN, DETAILS, HAS_PERMIT, HAS_HOLD, BEHIND = 1, 2, 4, 8, 16
 -- For `storesChoice` of charge().
 local STORE_CHOICE = true
 
@@ -139,4 +139,4 @@ local function append(state, flags, wait, waits, units, refunds, blockedUs)
 end
 
 return TAKEN, DETAILS, HAS_PERMIT, HAS_HOLD, peek, takeFrom, charge, giveBack, keepRefunds, onPermit, append,
-  STORE_CHOICE
+  STORE_CHOICE, BEHIND

@@ -25,6 +25,12 @@ local function yieldFor(waiter, part)
   return min(max(ends - LATE_US - now, 5000), 100000)
 end
 
+-- Whether another limiter has recorded a waiter for a part that is at least as old.
+local function isBehind(waiter, part)
+  local id, since = readOldest(waiter[2 * part + 2])
+  return id and id ~= waiter[1] and since <= now - waiter[2]
+end
+
 -- Records a denied waiter, unless an older one is recorded. Removes an allowed one.
 local function recordWaiter(waiter, isAllowed)
   for at = 4, #waiter, 2 do
@@ -40,4 +46,4 @@ local function recordWaiter(waiter, isAllowed)
   end
 end
 
-return yieldFor, recordWaiter
+return yieldFor, isBehind, recordWaiter

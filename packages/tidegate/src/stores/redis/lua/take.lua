@@ -3,7 +3,7 @@
 local now, reply, filled, pack, find, ceil, max, min, list, values, write, NEVER, readNumbers, blockedFor, block,
   policyOf, states, peeked, stateOf, TAKEN, HAS_PERMIT, peek, takeFrom, charge, keepRefunds, append, commons, publish,
   partText, writeRecord, push, answerStanding, repeatAnswer, answerHeld, yieldFor, recordWaiter, HAS_HOLD, changeHold,
-  latestStart, AT_THEIR_COSTS, STORE_CHOICE = ...
+  latestStart, AT_THEIR_COSTS, STORE_CHOICE, BEHIND, isBehind = ...
 
 -- Longest life of the record of a denial, in microseconds. Twin of decision.ts, which says why.
 local DENIAL_US = 10000000
@@ -91,8 +91,9 @@ local function take(first, last, permit, isFresh, receiptUs, number, ttlUs, aske
         reply[filled] = latestStart(state)
         changeHold(state, reply[filled], now + ttlUs, ttlUs, cost)
       end
-    elseif append(state, 0, wait, waits, nil, nil, delay and delay.blockedUs) then
-      denialUs = HELD_RETRY_US
+    else
+      local flags = waiter and wait > 0 and isBehind(waiter, (i - first) / 3 + 1) and BEHIND or 0
+      if append(state, flags, wait, waits, nil, nil, delay and delay.blockedUs) then denialUs = HELD_RETRY_US end
     end
     if number then parts[#parts + 1] = partText(state.key, state.policy.rules, cost, from) end
   end
