@@ -131,7 +131,9 @@ export function outcomeOf(
     const decision = createHinted(policy, key, state, verdict, held);
     decisions[index] = decision;
     if (policy.fairShare && wait > 0) {
-      const earliestUs = waitFairShare(policy.fairShare, state, cost, 0, false);
+      // After a refund, a blocked key has a wait, although the share has denied no cost.
+      const earliestUs =
+        waits[0] === 0 ? 0 : waitFairShare(policy.fairShare, state, cost, 0, false);
       decisions[index] = { ...decision, earliestUs: Math.max(earliestUs, blockedUs) };
     }
     if (isBehind) decisions[index] = { ...decisions[index]!, isBehind };
