@@ -7,6 +7,7 @@ package tidegate
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"crypto/tls"
 	"errors"
 	"log/slog"
@@ -51,6 +52,7 @@ func (o Options) validate() error {
 
 // A Client calls a Tidegate service. It is safe for concurrent use: create one for the application.
 type Client struct {
+	id       string // of all its waiters, so that none yields to a cancelled one
 	remote   *remote
 	fallback *fallback
 	queues   queues
@@ -68,7 +70,7 @@ func New(options Options) (*Client, error) {
 	if err := options.validate(); err != nil {
 		return nil, err
 	}
-	client := &Client{remote: newRemote(options), fallback: newFallback(options)}
+	client := &Client{id: rand.Text(), remote: newRemote(options), fallback: newFallback(options)}
 	client.queues.byName = map[queueName]*queue{}
 	client.open, client.close = context.WithCancel(context.Background())
 	return client, nil

@@ -2,7 +2,6 @@ package tidegate
 
 import (
 	"context"
-	"crypto/rand"
 	"math"
 	"slices"
 	"time"
@@ -65,7 +64,7 @@ func (c *Client) Schedule(ctx context.Context, maxWait time.Duration, requests .
 
 // findTurn returns a reservation whose delay has passed, or a denial.
 func (j *job) findTurn(ctx context.Context) (*Reservation, error) {
-	id, onlyHeld := rand.Text(), false
+	onlyHeld := false
 	var firstDenial time.Time
 	lastDenials := make([]time.Time, len(j.requests))
 	for {
@@ -78,7 +77,7 @@ func (j *job) findTurn(ctx context.Context) (*Reservation, error) {
 			// Without a denial, the queue waits only for an answer, and there may be room for this job too.
 			return &Reservation{Decision: *denial}, nil
 		}
-		hint := waiter{ID: id, WaitedMs: milliseconds(time.Since(j.since)), KeepMs: make([]float64, len(j.requests))}
+		hint := waiter{ID: j.client.id, WaitedMs: milliseconds(time.Since(j.since)), KeepMs: make([]float64, len(j.requests))}
 		left := j.left()
 		hint.LeftMs = milliseconds(left)
 		pauseMs := min(10+hint.WaitedMs/4, maxPauseMs)

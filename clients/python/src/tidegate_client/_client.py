@@ -69,6 +69,7 @@ class Process:
 
     def __init__(self, remote: Remote, fallback: Fallback) -> None:
         self.remote, self.fallback, self.queues = remote, fallback, WaitQueues()
+        self.id = os.urandom(12).hex()
         self.keeper = Keeper(remote, self.queues.wake)
         self.jobs: set[OpenJob] = set()
         # By event loop and policy: the calls of the current tick.
@@ -307,6 +308,7 @@ class Client:
         self, body: Json, max_wait: float, *, wake: Callable[[], object], abandon: Callable[[Decision], object]
     ) -> Steps:
         return Job(
+            client_id=self._own.id,
             body=body,
             max_wait=max_wait,
             waiter=Waiter([(request["policy"], request["key"]) for request in requests_in(body)], wake),

@@ -1,7 +1,6 @@
 """Waits for a turn, as clients/README.md describes it. The callers do the waiting, so it serves threads and tasks."""
 
 import math
-import os
 import time
 from collections.abc import Callable, Generator
 from dataclasses import dataclass, field, replace
@@ -20,6 +19,8 @@ Steps = Generator[float, None, Decision]
 class Job:
     """One call of schedule()."""
 
+    client_id: str
+    """The same for all jobs of a client, so that none yields to a cancelled one."""
     body: Json
     max_wait: float
     waiter: Waiter
@@ -39,7 +40,7 @@ class Job:
             self.queues.leave(self.waiter)
 
     def _poll(self) -> Steps:
-        hint: Json = {"id": os.urandom(12).hex()}
+        hint: Json = {"id": self.client_id}
         count = len(self.waiter.names)
         kept_until = [math.inf if count == 1 else 0.0] * count
         denied_at, only_held = None, False
