@@ -218,22 +218,44 @@ describe("retries of limitFetch", { concurrency: true }, () => {
     );
   });
 
-  test("the retries of an SDK are added to ours", async (t) => {
-    const { fetch, url, calls, answerAll } = await setUp(t, "client");
+  test("trap 64: a call has its retries, although an equal one has given up", async (t) => {
+    const { fetch, url, calls, answerAll } = await setUp(t, "client", { retries: 1 });
     answerAll(429, { "Retry-After-Ms": 5 });
-    await assert.rejects(new OpenAI({ apiKey: "key", baseURL: url, fetch }).models.list(), {
-      status: 429,
-    });
-    assert.equal(calls.length, 1 + 2 + 2);
+    await fetch(url);
+    await fetch(url);
+    assert.equal(calls.length, 4);
   });
 
-  test("equal calls that an SDK retries at the same time are each sent once", async (t) => {
-    const { fetch, url, calls, answerAll } = await setUp(t, "library", { retries: 1 });
+  for (const [method, expected] of [
+    ["POST", "POST GET"],
+    ["GET", "GET GET GET"],
+  ] as const)
+    test(`a ${method} with a denial after its redirect sends ${expected}`, async (t) => {
+      const { fetch, url, calls, pauses, received, answerAll } = await setUp(t, "library", {
+        retries: 1,
+      });
+      const pending = fetch(url, { method });
+      (await received(0)).writeHead(303, { Location: "/result" }).end();
+      answerAll(429, { "Retry-After-Ms": 5 });
+      assert.deepEqual([(await pending).status, pauses[0]], [429, 5]);
+      assert.equal(calls.map(({ response }) => response.req.method).join(" "), expected);
+    });
+
+  test("a Request is retried with its body and headers", async (t) => {
+    const { fetch, url, calls, answerAll } = await setUp(t, "library");
     answerAll(429, { "Retry-After-Ms": 5 });
-    for (const total of [6, 9]) {
-      await Promise.all([1, 2, 3].map(() => fetch(url)));
-      assert.equal(calls.length, total);
-    }
+    await fetch(new Request(url, { method: "POST", body: "x", headers: { account: "a" } }));
+    const seen = calls.map(({ body, response }) => ({ body, ...response.req.headers }));
+    assert.deepEqual(seen, Array(3).fill({ ...seen[0], body: "x", account: "a" }));
+  });
+
+  test("with deniedStatus, nginx's bare 503 is a denial", async (t) => {
+    const { fetch, url, pauses, answerAll } = await setUp(t, "library", {
+      deniedStatus: 503,
+      retries: 1,
+    });
+    answerAll(503);
+    assert.deepEqual([(await fetch(url)).status, pauses], [503, [1_000, 2_000]]);
   });
 
   for (const exempt of [{ shadow: true }, { overrides: [{ key: "us", unlimited: true }] }] as const)
@@ -314,6 +336,7 @@ test("a wrong option of limitFetch is rejected by name", () => {
     key: "",
     policy: "apo",
     retries: -1,
+    deniedStatus: 200,
     maxPause: "2d",
     maxWait: "soon",
     readQuota: 1,

@@ -2,6 +2,10 @@
 
 export type FetchArguments = Parameters<typeof fetch>;
 
+/** The global `fetch`, or that of a library such as undici or node-fetch. */
+// biome-ignore lint/suspicious/noExplicitAny: each library has its own types for a request.
+export type AnyFetch = (input: any, init?: any) => Promise<Pick<Response, "status" | "ok">>;
+
 /** `fetch` reads its arguments at once, so a caller may change them for its next call while this one waits. */
 export function copyOf(input: FetchArguments[0], init?: FetchArguments[1]): FetchArguments {
   const target = input instanceof URL ? new URL(input) : input;

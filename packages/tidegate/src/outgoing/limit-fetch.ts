@@ -1,5 +1,6 @@
 // A fetch for somebody else's API: it waits for its turn, follows the API's headers, and retries a denial.
 
+import { untilAborted } from "../calls/call-context.ts";
 import type { CheckRequest, KeyRequest, Reservation } from "../limiter.ts";
 import type { ByRequest } from "../middleware/core/options.ts";
 import { denialProblem, PROBLEM_HEADERS } from "../middleware/core/problem-details.ts";
@@ -7,8 +8,8 @@ import { MAX_WAIT_MS, validateDuration } from "../options/duration.ts";
 import { systemRandom } from "../runtime/system.ts";
 import { copyOf, requestOf } from "./fetch-arguments.ts";
 import { type LimitFetchOptions, validateFetchOptions } from "./options.ts";
-import { nameOf, nowMs, PAUSED, Pauses, sleep, UP_TO_A_DAY } from "./pauses.ts";
-import { watch, withBody } from "./watch.ts";
+import { nowMs, PAUSED, Pauses, sleep, UP_TO_A_DAY } from "./pauses.ts";
+import { isWebStream, watch, withBody } from "./watch.ts";
 
 interface Call {
   readonly key: KeyRequest;
@@ -27,12 +28,11 @@ interface Attempt {
 
 /** Doubles with each retry. */
 const FIRST_BACKOFF_MS = 1_000;
-const MAX_GIVEN_UP = 10_000;
 
 /**
  * Creates a `fetch` for somebody else's API. Each call waits for its turn under a policy, and holds its permit until
  * the body has arrived or is cancelled. If the API denies a call, or its headers show that the calls in flight use up
- * the quota, the key is blocked until the reset, in all processes. It reads `Retry-After` (RFC 9110), the fields of
+ * the quota, the key is blocked until it has room, in all processes. It reads `Retry-After` (RFC 9110), the fields of
  * draft-ietf-httpapi-ratelimit-headers, and the common forms of `X-RateLimit-Remaining` and `-Reset`.
  *
  * A call that gets no turn within `maxWait` is not sent. It resolves with status 429, or 503 if the limiter is
@@ -50,7 +50,7 @@ export function limitFetch<Name extends string>(options: LimitFetchOptions<Name>
       ? maxWait
       : validateDuration("maxWait", maxWait, UP_TO_A_DAY);
   const attempt = createAttempt(options);
-  const givenUp = new GivenUp();
+  const send = (options.fetch ?? fetch) as typeof fetch;
 
   return async (...given) => {
     const [input, init] = copyOf(...given);
@@ -63,7 +63,10 @@ export function limitFetch<Name extends string>(options: LimitFetchOptions<Name>
             new Request(url, { method, headers, body: text }),
           )
         : option;
-    const { fetch: send = fetch } = options;
+    // Sending a Request uses up its body, so the retries take that of a copy.
+    const spare =
+      retries > 0 && !init?.body && isWebStream(body) ? (input as Request).clone() : undefined;
+    let sentInit = init;
     const call: Call = {
       key: {
         policy: await choose<string | undefined>(options.policy),
@@ -71,43 +74,25 @@ export function limitFetch<Name extends string>(options: LimitFetchOptions<Name>
       },
       cost: await choose<Call["cost"]>(options.cost),
       signal,
-      send: () => send(input, init),
+      send: () => send(input, sentInit),
       leftMs: () => Math.max(untilMs - nowMs(), 0),
     };
-    const fingerprint = `${method} ${url} ${text?.length} ${nameOf(call.key)}`;
-    const maxRetries = isStream(body) || givenUp.take(fingerprint) ? 0 : retries;
+    const maxRetries = isStream(body) && !spare ? 0 : retries;
     for (let retry = 0; ; retry++) {
-      const backoffMs = FIRST_BACKOFF_MS * 2 ** retry;
-      const { response, retryAfterMs } = await attempt(call, backoffMs);
-      if (retryAfterMs === undefined) return response;
+      const { response, retryAfterMs } = await attempt(call);
+      if (retryAfterMs === undefined || retry === maxRetries) return response;
+      // The API may have carried out the request, and denied only the one after its redirect.
+      if (response.redirected && !/^(GET|HEAD)$/i.test(method)) return response;
       // The key is blocked for `retryAfterMs`, so the rest of that time passes in the wait queue.
-      const sleepMs = backoffMs * (0.5 + systemRandom.next());
-      if (retry === maxRetries || Math.max(retryAfterMs, sleepMs) > call.leftMs()) {
-        givenUp.add(fingerprint);
-        return response;
-      }
-      await response.body?.cancel().catch(() => undefined);
+      const sleepMs = FIRST_BACKOFF_MS * 2 ** retry * (0.5 + systemRandom.next());
+      if (Math.max(retryAfterMs, sleepMs) > call.leftMs()) return response;
+      const discarded = isWebStream(response.body) ? response.body!.cancel() : response.text();
+      discarded.catch(() => undefined);
+      if (spare && retry === 0)
+        sentInit = { ...init, body: await untilAborted(spare.blob(), signal) };
       await sleep(options.limiter, sleepMs, signal);
     }
   };
-}
-
-/** Counts the requests that were denied to the end. An SDK's retry of one is sent once, so retries do not multiply. */
-class GivenUp {
-  readonly #counts = new Map<string, number>();
-
-  add(fingerprint: string): void {
-    const counts = this.#counts;
-    counts.set(fingerprint, (counts.get(fingerprint) ?? 0) + 1);
-    if (counts.size > MAX_GIVEN_UP) counts.delete(counts.keys().next().value!);
-  }
-
-  take(fingerprint: string): boolean {
-    const count = this.#counts.get(fingerprint) ?? 0;
-    if (count > 1) this.#counts.set(fingerprint, count - 1);
-    else this.#counts.delete(fingerprint);
-    return count > 0;
-  }
 }
 
 /** Returns a function that waits for a turn and sends a call once. It resolves with the headers; the turn goes on. */
@@ -116,7 +101,7 @@ function createAttempt(options: LimitFetchOptions) {
   const timeoutMs = validateDuration("readTimeout", readTimeout, UP_TO_A_DAY);
   const pauses = new Pauses(options);
 
-  return async function attempt(call: Call, backoffMs: number): Promise<Attempt> {
+  return async function attempt(call: Call): Promise<Attempt> {
     const { key, cost, signal } = call;
     const pauseMs = pauses.localMs(key);
     if (pauseMs > call.leftMs()) return notSent({ status: 429, detail: PAUSED }, pauseMs);
@@ -131,16 +116,17 @@ function createAttempt(options: LimitFetchOptions) {
       const sent = pauses.begin(key);
       try {
         const response = await call.send();
-        const askedMs = await sent.follow(response, backoffMs);
+        const askedMs = await sent.follow(response, FIRST_BACKOFF_MS);
         const retryAfterMs = isExempt ? undefined : askedMs;
         const arrived = Promise.withResolvers<void>();
         const end = async () => arrived.resolve();
+        // A response of node-fetch is passed on as it is, so its turn ends here.
         const body =
-          response.body &&
-          watch(response.body, { signal, timeoutMs, size: (chunk) => chunk.length, end });
+          isWebStream(response.body) &&
+          watch(response.body!, { signal, timeoutMs, size: (chunk) => chunk.length, end });
         answered.resolve({ response: body ? withBody(response, body) : response, retryAfterMs });
         if (body) await arrived.promise;
-        return response;
+        return "sent";
       } finally {
         sent.end();
       }
@@ -150,15 +136,15 @@ function createAttempt(options: LimitFetchOptions) {
       .schedule({ ...key, cost }, work, { maxWait, ...(signal && { signal }) })
       .then((turn) => {
         if (!turn.allowed) return notSent(denialProblem(turn), turn.retryAfterMs);
-        return turn.value === undefined ? attempt(call, backoffMs) : answered.promise;
+        return turn.value === "sent" ? answered.promise : attempt(call);
       });
     return Promise.race([answered.promise, scheduled]);
   };
 }
 
-/** A stream can be sent only once. The body of a Request is always one. */
+/** A stream can be sent only once. */
 function isStream(body: unknown): boolean {
-  return body instanceof ReadableStream || Symbol.asyncIterator in Object(body);
+  return isWebStream(body) || Symbol.asyncIterator in Object(body);
 }
 
 function notSent(

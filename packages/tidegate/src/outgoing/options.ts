@@ -4,6 +4,7 @@ import type { Cost, Limiter } from "../limiter.ts";
 import { type ByRequest, requireFunction } from "../middleware/core/options.ts";
 import { optionError, validateNumber, validateOptions, validatePort } from "../options/options.ts";
 import type { Warning } from "../runtime/warnings.ts";
+import type { AnyFetch } from "./fetch-arguments.ts";
 import type { ApiQuota } from "./quota-headers.ts";
 
 /** Options of `limitFetch`. A function receives a copy of the request, which has the body only if that is a string. */
@@ -22,12 +23,14 @@ export interface LimitFetchOptions<Name extends string = string> {
   readonly maxPause?: string | number;
   /** How often a call that the API denied is sent again, from 0 to 10. Default 2. */
   readonly retries?: number;
+  /** A status besides 429 with which the API denies a call without running it, such as 503 for nginx. */
+  readonly deniedStatus?: number;
   /** Reads the quota of an API with headers of its own. If it returns undefined, the common headers apply. */
   readonly readQuota?: (headers: Headers) => ApiQuota | undefined;
   /** A body of more than 1 MiB is cancelled, and its permit released, if nobody reads for this long. Default "1m". */
   readonly readTimeout?: string | number;
-  /** Sends the requests. Default: the global `fetch`. */
-  readonly fetch?: typeof fetch;
+  /** Sends the requests. Default: the global `fetch` as it is now, so the result can replace it. */
+  readonly fetch?: AnyFetch;
   /** Receives the errors of `block` and `readQuota`, which fail no call. Default: the console. */
   readonly onError?: (error: unknown) => void;
   /** Called once for each policy whose API exceeds `maxPause`. Default: a process warning. */
@@ -42,6 +45,7 @@ const VALUES = [
   "maxWait",
   "maxPause",
   "retries",
+  "deniedStatus",
   "readTimeout",
 ];
 const FUNCTIONS = ["readQuota", "fetch", "onError", "onWarning"] as const;
@@ -49,7 +53,7 @@ const FUNCTIONS = ["readQuota", "fetch", "onError", "onWarning"] as const;
 /** Durations are validated when they are read. */
 export function validateFetchOptions(options: LimitFetchOptions): void {
   validateOptions("limitFetch", options, [...VALUES, ...FUNCTIONS]);
-  const { limiter, policy, key, retries = 0 } = options;
+  const { limiter, policy, key, retries = 0, deniedStatus = 429 } = options;
   validatePort("limiter", limiter ?? null, "schedule");
   if (typeof key !== "function" && (typeof key !== "string" || key === ""))
     throw optionError("key", 'a string such as "our-account", or a function of the request', key);
@@ -57,6 +61,7 @@ export function validateFetchOptions(options: LimitFetchOptions): void {
   if (typeof policy !== "function")
     limiter.describe(policy!, policy === undefined ? "any" : undefined);
   validateNumber("retries", retries, { least: 0, most: 10, whole: true });
+  validateNumber("deniedStatus", deniedStatus, { least: 400, most: 599, whole: true });
   for (const name of FUNCTIONS)
     if (options[name] !== undefined) requireFunction(name, options[name]);
 }

@@ -11,20 +11,19 @@ import { systemTimer } from "../runtime/system.ts";
 import { dateAfter } from "../runtime/system-clock.ts";
 import { emitWarning } from "../runtime/warnings.ts";
 import type { LimitFetchOptions } from "./options.ts";
-import { type ApiQuota, readQuotas, readWaitMs } from "./quota-headers.ts";
-
-export type ResponseHead = Pick<Response, "status" | "headers">;
+import { type ResponseHead, readQuotas, readWaitMs, type StatedQuota } from "./quota-headers.ts";
+import { Refill, ROUNDING_MS, SHORTEST_PAUSE_MS } from "./refill.ts";
 
 type PauseOptions = Pick<
   LimitFetchOptions,
-  "limiter" | "maxPause" | "readQuota" | "onError" | "onWarning"
+  "limiter" | "maxPause" | "deniedStatus" | "readQuota" | "onError" | "onWarning"
 >;
 
 /** A call that was sent to the API. */
 export interface SentCall {
   /**
    * Pauses the key if need be. Call it before the permit is released, because that wakes the next call. Never rejects.
-   * @param backoffMs the pause after a denial that states no time.
+   * @param backoffMs the pause after a denial that states no time. It doubles while the API denies all calls.
    * @returns the milliseconds until a retry can succeed, if the API denied the call and that is within `maxPause`.
    */
   follow(response: ResponseHead, backoffMs?: number): Promise<number | undefined>;
@@ -33,83 +32,110 @@ export interface SentCall {
 }
 
 /** The calls of one key in this process. */
-interface Traffic {
-  readonly unanswered: Set<SentCall>;
+class Traffic {
+  readonly unanswered = new Set<SentCall>();
+  /** By the id of the quota. */
+  readonly refills = new Map<string | undefined, Refill>();
   /** When the newest call was sent that the API has served. */
-  servedAt: number;
+  servedAt = 0;
+  /** Denials in a row. Calls that were in flight together count once. */
+  denials = 0;
+  /** The end of a pause whose `block` failed. */
+  pausedUntil = 0;
 }
 
 export const UP_TO_A_DAY = { leastMs: 1, mostMs: 86_400_000, range: "from 1ms to 1d" };
 export const PAUSED = "The API has asked for a pause.";
-const MAX_LOCAL_PAUSES = 10_000;
+const MAX_KEYS = 10_000;
+const MAX_QUOTAS = 16;
+const MAX_DOUBLINGS = 5;
 
 /** By limiter, since an application may create a client of its SDK, with a new `fetch`, for each job. */
-const states = new WeakMap<
-  Limiter,
-  { traffic: Map<string, Traffic>; pausedUntil: Map<string, number> }
->();
+const states = new WeakMap<Limiter, Map<string, Traffic>>();
 
 export class Pauses {
   readonly #options: PauseOptions;
   readonly #maxPauseMs: number;
   readonly #traffic: Map<string, Traffic>;
-  /** Pauses whose `block` failed. They apply to this process only. */
-  readonly #pausedUntil: Map<string, number>;
 
   constructor(options: PauseOptions) {
     this.#options = options;
     this.#maxPauseMs = validateDuration("maxPause", options.maxPause ?? "1h", UP_TO_A_DAY);
-    const state = states.get(options.limiter) ?? { traffic: new Map(), pausedUntil: new Map() };
-    states.set(options.limiter, state);
-    this.#traffic = state.traffic;
-    this.#pausedUntil = state.pausedUntil;
+    this.#traffic = states.get(options.limiter) ?? new Map();
+    states.set(options.limiter, this.#traffic);
   }
 
   /** Returns the rest of a pause that the limiter does not enforce, because `block` failed. */
   localMs(key: KeyRequest): number {
-    const leftMs = (this.#pausedUntil.get(nameOf(key)) ?? 0) - nowMs();
-    if (leftMs <= 0) this.#pausedUntil.delete(nameOf(key));
-    return Math.max(leftMs, 0);
+    return Math.max((this.#traffic.get(nameOf(key))?.pausedUntil ?? 0) - nowMs(), 0);
   }
 
   begin(key: KeyRequest): SentCall {
-    const name = nameOf(key);
-    const traffic = this.#traffic.get(name) ?? { unanswered: new Set(), servedAt: 0 };
+    const traffic = touch(this.#traffic, nameOf(key), Traffic, MAX_KEYS);
+    const { unanswered, refills, denials } = traffic;
     const sentAt = nowMs();
+    // The wall clock may have been set back.
+    traffic.servedAt = Math.min(traffic.servedAt, sentAt - 1);
     const call: SentCall = {
-      follow: async ({ status, headers }, backoffMs = 0) => {
+      follow: async (response, backoffMs = 0) => {
         call.end();
-        const waitMs = status >= 400 ? readWaitMs(headers, nowMs()) : 0;
-        const quotas = this.#quotasOf(headers);
-        // GitHub denies with 403.
-        const isDenied =
-          status === 429 ||
-          (status === 403 && (waitMs > 0 || quotas.some(({ remaining }) => remaining < 1)));
+        const quotas = this.#quotasOf(response);
+        const { isDenied, waitMs } = this.#verdictOf(response, quotas);
         // A late response describes a window that is over, if the API has served a call from after its reset.
         const current = quotas.filter(
           ({ resetAfterMs }) => sentAt + resetAfterMs > traffic.servedAt,
         );
-        if (status < 400) traffic.servedAt = Math.max(traffic.servedAt, sentAt);
+        if (response.status < 400) traffic.servedAt = Math.max(traffic.servedAt, sentAt);
+        traffic.denials = isDenied ? denials + 1 : 0;
+        for (const quota of isDenied ? [] : current)
+          if (quota.id) touch(refills, quota.id, Refill, MAX_QUOTAS).record(quota, sentAt, nowMs());
+        const untilRoom = async () => {
+          const inFlight = await this.#countInFlight(key, current, {
+            here: unanswered.size,
+            sentAt,
+          });
+          const waits = current.map((quota) => {
+            const { id, remaining, resetAfterMs } = quota;
+            const missing = inFlight + 1 - Math.floor(remaining);
+            if (missing <= 0) return 0;
+            if (isDenied) return resetAfterMs;
+            // A reset that was rounded down can be in the past.
+            if (resetAfterMs === 0 && remaining === 0) return SHORTEST_PAUSE_MS;
+            // A reset of exactly maxPause must not cause a warning.
+            const mostMs = Math.max(resetAfterMs, this.#maxPauseMs);
+            return Math.min(refills.get(id)?.waitMs(quota, missing) ?? resetAfterMs, mostMs);
+          });
+          return Math.max(0, ...waits);
+        };
+        const unstatedMs = isDenied ? backoffMs * 2 ** Math.min(denials, MAX_DOUBLINGS) : 0;
         // Retry-After takes precedence over a reset, as the IETF draft says.
-        const statedMs =
-          isDenied && waitMs > 0
-            ? waitMs
-            : await this.#untilReset(key, current, traffic.unanswered.size);
-        const pauseMs = statedMs || (isDenied ? Math.min(backoffMs, this.#maxPauseMs) : 0);
-        if (pauseMs > 0) await this.#pause(key, Math.ceil(pauseMs));
+        const pauseMs = waitMs || (await untilRoom()) || Math.min(unstatedMs, this.#maxPauseMs);
+        if (pauseMs > 0) await this.#pause(key, traffic, Math.ceil(pauseMs));
         return isDenied && pauseMs <= this.#maxPauseMs ? pauseMs : undefined;
       },
-      end: () => {
-        if (traffic.unanswered.delete(call) && traffic.unanswered.size === 0)
-          this.#traffic.delete(name);
-      },
+      end: () => void unanswered.delete(call),
     };
-    traffic.unanswered.add(call);
-    this.#traffic.set(name, traffic);
+    unanswered.add(call);
     return call;
   }
 
-  #quotasOf(headers: Headers): readonly ApiQuota[] {
+  /** Returns whether the API has denied the call, and the wait that it asks of all calls, or 0. */
+  #verdictOf({ status, headers }: ResponseHead, quotas: readonly StatedQuota[]) {
+    const isDenied = status === 429 || status === this.#options.deniedStatus;
+    if (!isDenied && status !== 403 && status !== 503) return { isDenied, waitMs: 0 };
+    const statedMs = readWaitMs(headers, nowMs());
+    // Flask-Limiter repeats its reset as Retry-After in every response, also if the quota has room.
+    const isEcho = readQuotas(headers, nowMs()).some(
+      ({ remaining, resetAfterMs }) =>
+        remaining > 0 && Math.abs(resetAfterMs - statedMs) <= ROUNDING_MS,
+    );
+    const waitMs = isEcho && status !== 429 ? 0 : statedMs;
+    // GitHub denies with 403. A 503 is no denial, because the call may have run.
+    const isLimited = waitMs > 0 || quotas.some(({ remaining }) => remaining < 1);
+    return { isDenied: isDenied || (status === 403 && isLimited), waitMs };
+  }
+
+  #quotasOf({ status, headers }: ResponseHead): readonly StatedQuota[] {
     // A response from a cache has the numbers of an earlier call.
     if (Number(headers.get("age")) > 0) return [];
     try {
@@ -126,40 +152,43 @@ export class Pauses {
     } catch (error) {
       this.#report(error);
     }
-    return readQuotas(headers, nowMs());
+    return readQuotas(headers, nowMs(), status);
   }
 
-  /** Returns the time until the reset of all quotas that the calls in flight will use up; 0 if there are none. */
-  async #untilReset(
+  /** Returns the other calls, of all processes, that the API may not have counted when it wrote these quotas. */
+  async #countInFlight(
     key: KeyRequest,
-    quotas: readonly ApiQuota[],
-    inFlightHere: number,
+    quotas: readonly StatedQuota[],
+    { here, sentAt }: { here: number; sentAt: number },
   ): Promise<number> {
-    const undecided = quotas
-      .map(({ remaining }) => remaining)
-      .filter((left) => left > inFlightHere);
-    // If the limiter fails, the calls of this process are all that can be counted.
-    const permits = await this.#countPermits(key, Math.min(...undecided)).catch(() => 0);
-    const inFlight = Math.max(inFlightHere, permits - 1);
-    const usedUp = quotas.filter(({ remaining }) => Math.floor(remaining) <= inFlight);
-    return Math.max(0, ...usedUp.map(({ resetAfterMs }) => resetAfterMs));
-  }
-
-  /** Returns the permits that all processes hold. Asks the store only if they can be more than `remaining`. */
-  async #countPermits(key: KeyRequest, remaining: number): Promise<number> {
     const { limiter } = this.#options;
-    const permits = limiter
-      .describe(key.policy!, key.key, key)
-      .limits.find((limit) => isPermits(limit) && !limit.unit);
-    if (permits === undefined || permits.limit <= remaining) return 0;
-    const status = (await limiter.peek(key)).limits.find(({ name }) => name === permits.name);
-    if (status === undefined) return 0;
-    // If nearly all permits are taken, the free ones are most likely on their way to waiting calls.
-    return status.remaining <= status.limit / 4 ? status.limit : status.limit - status.remaining;
+    try {
+      const limits = limiter.describe(key.policy!, key.key, key).limits.filter(({ unit }) => !unit);
+      const permits = limits.find(isPermits);
+      // The store is asked only if its answer can cause a pause.
+      if (
+        !permits ||
+        !quotas.some(({ remaining }) => remaining > here && remaining < permits.limit)
+      )
+        return here;
+      const { limit, remaining } = (await limiter.peek(key)).limits.find(
+        ({ name }) => name === permits.name,
+      ) ?? { limit: 0, remaining: 0 };
+      // If nearly all permits are taken, the free ones are most likely on their way to waiting calls.
+      const held = remaining <= limit / 4 ? limit : limit - remaining;
+      // Earlier calls are counted already, although their bodies may still stream. A pace bounds the later ones.
+      const begun = limits
+        .filter(({ algorithm }) => algorithm === "leaky-bucket")
+        .map((pace) => Math.round(((nowMs() - sentAt) * pace.limit) / pace.windowMs));
+      return Math.max(here, Math.min(held - 1, ...begun));
+    } catch {
+      // If the limiter fails, the calls of this process are all that can be counted.
+      return here;
+    }
   }
 
   /** A pause only grows, so no response can undo that of another. */
-  async #pause(key: KeyRequest, askedMs: number): Promise<void> {
+  async #pause(key: KeyRequest, traffic: Traffic, askedMs: number): Promise<void> {
     const { limiter, onWarning = emitWarning } = this.#options;
     const pauseMs = Math.min(askedMs, this.#maxPauseMs);
     if (askedMs > pauseMs) {
@@ -171,9 +200,7 @@ export class Pauses {
     try {
       await limiter.block(key, pauseMs);
     } catch (cause) {
-      const paused = this.#pausedUntil;
-      paused.set(nameOf(key), nowMs() + Math.max(pauseMs, this.localMs(key)));
-      if (paused.size > MAX_LOCAL_PAUSES) paused.delete(paused.keys().next().value!);
+      traffic.pausedUntil = Math.max(traffic.pausedUntil, nowMs() + pauseMs);
       this.#report(
         new Error(`${PAUSED} Only this process pauses, because block() failed.`, { cause }),
       );
@@ -183,7 +210,21 @@ export class Pauses {
   readonly #report = (error: unknown): void => void reportError(this.#options, error, undefined);
 }
 
-export const nameOf = ({ policy = "", key }: KeyRequest): string => `${policy}:${key}`;
+/** Returns the entry for a name, which may be new. Beyond `most` entries, the least recently used one is dropped. */
+function touch<Name, Entry>(
+  map: Map<Name, Entry>,
+  name: Name,
+  Kind: new () => Entry,
+  most: number,
+): Entry {
+  const entry = map.get(name) ?? new Kind();
+  map.delete(name);
+  map.set(name, entry);
+  if (map.size > most) map.delete(map.keys().next().value!);
+  return entry;
+}
+
+const nameOf = ({ policy = "", key }: KeyRequest): string => `${policy}:${key}`;
 
 export const nowMs = (): number => dateAfter(0).getTime();
 

@@ -15,30 +15,51 @@ export interface ApiQuota {
   readonly resetAfterMs: number;
 }
 
-/** Matches "x-ratelimit-remaining", "x-ratelimit-remaining-tokens" and "anthropic-ratelimit-requests-remaining". */
-const REMAINING = /^(x-|anthropic-)?rate-?limit-(.+-)?remaining(-|$)/;
+export type ResponseHead = Pick<Response, "status" | "headers">;
+
+export interface StatedQuota extends ApiQuota {
+  /** Identifies the quota in later responses. Absent if the reset needs no interpretation. */
+  readonly id?: string | undefined;
+  readonly limit?: number;
+}
+
+/** Matches "x-ratelimit-userremaining", "x-ratelimit-remaining-tokens" and "anthropic-ratelimit-requests-remaining". */
+const REMAINING = /^(x-|anthropic-)?rate-?limit-.*remaining(-|$)/;
+
+/** Nest appends the name of its throttler. */
+const RETRY_AFTER = /^retry-after($|-(?!ms$))/;
 
 /** The headers of a wait in milliseconds. They are more exact than a Retry-After in the same response. */
 const WAITS_IN_MS = ["retry-after-ms", "x-ms-retry-after-ms"];
 
 /** Returns each quota that has a valid remainder and a valid reset. `nowMs` is the wall-clock time. */
-export function readQuotas(headers: Headers, nowMs: number): ApiQuota[] {
+export function readQuotas(headers: Headers, nowMs: number, status = 200): StatedQuota[] {
   const serverNowMs = serverTime(headers, nowMs);
-  const quotas: ApiQuota[] = [];
-  headers.forEach((value, name) => {
-    if (name === "ratelimit") quotas.push(...readIetfField(value, serverNowMs));
-    else if (REMAINING.test(name)) quotas.push(...readPair(headers, name, serverNowMs));
-  });
-  return withoutRepeats(quotas.filter((quota) => quota.remaining >= 0 && quota.resetAfterMs >= 0));
+  const isValid = (quota: ApiQuota) => quota.remaining >= 0 && quota.resetAfterMs >= 0;
+  const standard = readIetfField(headers.get("ratelimit") ?? "", serverNowMs).filter(isValid);
+  // Beside RateLimit, an older header may state when the same quota is full again.
+  const isRepeat = (pair: ApiQuota) =>
+    standard.some(
+      ({ remaining, resetAfterMs }) =>
+        remaining === pair.remaining && resetAfterMs <= pair.resetAfterMs,
+    );
+  const pairs = namesOf(headers, REMAINING)
+    .flatMap((name) => readPair({ headers, status }, name, serverNowMs))
+    .filter((pair) => isValid(pair) && !isRepeat(pair));
+  return withoutRepeats([...standard, ...pairs]);
+}
+
+function namesOf(headers: Headers, pattern: RegExp): string[] {
+  return [...headers.keys()].filter((name) => pattern.test(name));
 }
 
 /** Returns the wait that the response asks for, or 0. If the header is repeated, the longest wait applies. */
 export function readWaitMs(headers: Headers, nowMs: number): number {
   const serverNowMs = serverTime(headers, nowMs);
   const exact = WAITS_IN_MS.flatMap((name) => splitHeader(headers.get(name))).map(readDecimal);
-  const usual = splitHeader(headers.get("retry-after")).map((text) =>
-    readHeaderTime(text, serverNowMs),
-  );
+  const usual = namesOf(headers, RETRY_AFTER)
+    .flatMap((name) => splitHeader(headers.get(name)))
+    .map((text) => readHeaderTime(text, serverNowMs));
   return roundWait(longest(exact)) || longest(usual);
 }
 
@@ -57,24 +78,36 @@ function serverTime(headers: Headers, nowMs: number): number {
 }
 
 /** Reads a header of remaining units, and the header of its reset. */
-function readPair(headers: Headers, name: string, nowMs: number): ApiQuota[] {
+function readPair({ headers, status }: ResponseHead, name: string, nowMs: number): StatedQuota[] {
   const sibling = (word: string) => headers.get(name.replace("remaining", word));
   // Discord sends both, and Reset-After does not depend on a clock.
   const resets = splitHeader(sibling("reset-after") ?? sibling("reset"));
-  return splitHeader(headers.get(name)).map((remaining, index) =>
-    quotaOf([remaining, resets[index] ?? resets[0]], nowMs),
-  );
+  const limits = splitHeader(sibling("limit")).map(readDecimal);
+  return splitHeader(headers.get(name)).map((text, index) => {
+    // hapi counts below 0 in a denial. In other responses, Azure's -1 means no limit.
+    const remaining = status === 429 ? text.replace(/^-\d+$/, "0") : text;
+    const limit = limits[index] ?? 0;
+    // A server with several limits may show a different one in each response.
+    const id = `${name} ${index} ${limit}`;
+    return { ...quotaOf([remaining, resets[index] ?? resets[0]], nowMs), limit, id };
+  });
 }
 
 /** Reads `limit=9, remaining=5, reset=30` of draft 7, and `"minute";r=5;t=30, "day";r=80;t=900` of later drafts. */
-function readIetfField(value: string, nowMs: number): ApiQuota[] {
+function readIetfField(value: string, nowMs: number): StatedQuota[] {
   // A quoted name may contain commas and semicolons.
   const field = value.replace(/\\./g, "").replace(/"[^"]*"/g, "");
   const resets = parameters(field, "reset");
-  return [
-    ...parameters(field, "remaining").map((remaining, index) => [remaining, resets[index]]),
-    ...field.split(",").map((item) => [parameters(item, "r")[0], parameters(item, "t")[0]]),
-  ].map((pair) => quotaOf(pair, nowMs));
+  const older = parameters(field, "remaining").map((remaining, index) => {
+    const limit = Number(parameters(field, "limit")[index]);
+    return { ...quotaOf([remaining, resets[index]], nowMs), limit, id: `${index} ${limit}` };
+  });
+  const newer = field.split(",").map((item, index) => {
+    const quota = quotaOf([parameters(item, "r")[0], parameters(item, "t")[0]], nowMs);
+    // By these drafts, `r=0` means that no call passes before `t`.
+    return { ...quota, id: quota.remaining > 0 ? `${index}` : undefined };
+  });
+  return [...older, ...newer];
 }
 
 function parameters(text: string, name: string): string[] {
@@ -93,7 +126,7 @@ function quotaOf(
 }
 
 /** A server may state one quota in two forms, each rounded up to a second. The earlier reset is the more exact. */
-function withoutRepeats(quotas: ApiQuota[]): ApiQuota[] {
+function withoutRepeats(quotas: StatedQuota[]): StatedQuota[] {
   quotas.sort((a, b) => a.remaining - b.remaining || a.resetAfterMs - b.resetAfterMs);
   return quotas.filter(({ remaining, resetAfterMs }, index) => {
     const previous = quotas[index - 1];

@@ -16,6 +16,8 @@ export interface Watcher<Chunk> {
   end(isComplete: boolean): Promise<void>;
 }
 
+export const isWebStream = (body: unknown): boolean => "getReader" in Object(body);
+
 /** Returns a response with another body, and with the fields that the constructor of Response cannot set. */
 export function withBody(response: Response, body: ReadableStream<Uint8Array>): Response {
   const fields = (["status", "statusText", "ok", "url", "redirected", "type"] as const).map(

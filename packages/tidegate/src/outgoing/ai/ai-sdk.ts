@@ -1,6 +1,6 @@
 // The adapter for the Vercel AI SDK.
 
-import type { ResponseHead } from "../pauses.ts";
+import type { ResponseHead } from "../quota-headers.ts";
 import { textsOf } from "./apis.ts";
 import { Budget, type Turn } from "./budget.ts";
 import { DeniedCall, type Failure } from "./denied-call.ts";

@@ -8,7 +8,8 @@ import { type MisuseCode, reportOnce } from "../../middleware/core/misuse.ts";
 import { validateDuration } from "../../options/duration.ts";
 import { show } from "../../options/problem.ts";
 import { emitWarning } from "../../runtime/warnings.ts";
-import { PAUSED, Pauses, type ResponseHead, sleep, UP_TO_A_DAY } from "../pauses.ts";
+import { PAUSED, Pauses, sleep, UP_TO_A_DAY } from "../pauses.ts";
+import type { ResponseHead } from "../quota-headers.ts";
 import { watch } from "../watch.ts";
 import { DeniedCall, denialOf, type Failure } from "./denied-call.ts";
 import {

@@ -2,8 +2,8 @@
 
 import { requireFunction } from "../../middleware/core/options.ts";
 import { validateWord } from "../../options/options.ts";
-import { copyOf, requestOf } from "../fetch-arguments.ts";
-import { withBody } from "../watch.ts";
+import { type AnyFetch, copyOf, requestOf } from "../fetch-arguments.ts";
+import { isWebStream, withBody } from "../watch.ts";
 import { APIS, type Api, FREE_PATH, outputOf } from "./apis.ts";
 import { Budget } from "./budget.ts";
 import { DeniedCall, type Failure } from "./denied-call.ts";
@@ -18,8 +18,8 @@ export interface HttpBudgetOptions<Name extends string = string> extends BudgetO
 
 /** Options of `limitModelFetch`. */
 export interface ModelFetchOptions<Name extends string = string> extends HttpBudgetOptions<Name> {
-  /** Sends the requests. Default: the global `fetch`. */
-  readonly fetch?: typeof fetch;
+  /** Sends the requests. Default: the global `fetch` as it is now, so the result can replace it. */
+  readonly fetch?: AnyFetch;
 }
 
 /** The fields of a request of Anthropic's client that the middleware reads. */
@@ -48,8 +48,8 @@ export function limitModelFetch<Name extends string>(
 ): typeof fetch {
   const exchange = createExchange("limitModelFetch", options, ["fetch"]);
   if (options.fetch !== undefined) requireFunction("fetch", options.fetch);
+  const send = (options.fetch ?? fetch) as typeof fetch;
   return async (...given) => {
-    const send = options.fetch ?? fetch;
     const [input, init] = copyOf(...given);
     const { body, headers, ...target } = requestOf(input, init);
     const request = { ...target, headers: new Headers(headers) };
@@ -125,7 +125,7 @@ async function sendCounted(
   const turn = await budget.open({ call, prompt: body, ...output, signal });
   if (turn instanceof DeniedCall) return turn.toResponse(api.isOllama);
   try {
-    const response = await send();
+    const response = withWebBody(await send());
     await turn.follow(response);
     if (!response.ok || response.body === null) {
       const responseBody = await response.clone().text().catch(String);
@@ -145,6 +145,12 @@ async function sendCounted(
     await turn.end(false, error as Failure);
     throw error;
   }
+}
+
+/** The body of node-fetch is a stream of Node, which the constructor of Response converts. */
+function withWebBody(response: Response): Response {
+  const { body } = response;
+  return !body || isWebStream(body) ? response : withBody(response, body);
 }
 
 /** Returns a function for the chunks of a body; without a chunk, the body is over. A stream has an event a line. */

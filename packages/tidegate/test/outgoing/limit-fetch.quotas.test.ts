@@ -1,0 +1,150 @@
+// How much of a quota limitFetch uses, and how often it is denied: four minutes of simulated time for each server.
+
+import assert from "node:assert/strict";
+import { type TestContext, test } from "node:test";
+import {
+  concurrency,
+  createLimiter,
+  leakyBucket,
+  slidingLog,
+  slidingWindow,
+  tokenBucket,
+} from "tidegate";
+import { limitFetch } from "tidegate/fetch";
+import {
+  type Api,
+  bucketApi,
+  fixedApi,
+  httprateApi,
+  legacy,
+  nestApi,
+  respond,
+  secondsUntil,
+  tidegateApi,
+} from "./api-models.ts";
+
+const STEP_MS = 100;
+const MINUTE = { limit: 60, window: "1m" };
+
+/** Runs two processes with two callers each. */
+async function run(t: TestContext, api: Api, { rate = "1/s", permits = 5 } = {}) {
+  t.mock.timers.enable({ apis: ["Date", "setTimeout"], now: Date.UTC(2026, 9, 21, 7, 28, 10) });
+  const limits = [leakyBucket({ rate, queue: 100 }), concurrency({ limit: permits, ttl: "30s" })];
+  const limiter = createLimiter({ policies: { api: { limits } } });
+  const counts = { served: 0, denied: 0, longestStopMs: 0 };
+  let sentAt = Date.now();
+  const fetch = async () => {
+    sentAt = Date.now();
+    const response = await api();
+    counts[response.ok ? "served" : "denied"] += 1;
+    return response;
+  };
+  const abort = new AbortController();
+  const processes = [limiter, Object.create(limiter)];
+  const callers = [...processes, ...processes].map(async (limiter) => {
+    const limited = limitFetch({ limiter, policy: "api", key: "us", fetch });
+    for (;;) await limited("https://api.example.com", { signal: AbortSignal.any([abort.signal]) });
+  });
+  for (let ms = 0; ms < 240_000; ms += STEP_MS) {
+    await new Promise(setImmediate);
+    t.mock.timers.tick(STEP_MS);
+    counts.longestStopMs = Math.max(counts.longestStopMs, Date.now() - sentAt);
+  }
+  abort.abort();
+  await Promise.all(callers.map((caller) => assert.rejects(caller, { name: "AbortError" })));
+  t.diagnostic(JSON.stringify(counts));
+  return counts;
+}
+
+const inSeconds = () => fixedApi((left, endsAt) => legacy(left, secondsUntil(endsAt)));
+
+const SERVERS: Record<string, () => Api> = {
+  "a fixed window, as of Fastify": inSeconds,
+  "express-rate-limit": () =>
+    fixedApi((left, endsAt) => ({
+      RateLimit: `"minute";r=${Math.max(left, 0)};t=${secondsUntil(endsAt)}`,
+      ...legacy(left, Math.ceil(endsAt / 1_000)),
+    })),
+  "Flask-Limiter": () =>
+    fixedApi((left, endsAt) => ({
+      ...legacy(left, Math.ceil(endsAt / 1_000)),
+      "Retry-After": secondsUntil(endsAt),
+    })),
+  "hapi-rate-limit": () =>
+    fixedApi((left, endsAt) => ({
+      "X-RateLimit-UserRemaining": left,
+      "X-RateLimit-UserReset": endsAt,
+    })),
+  httprate: httprateApi,
+  "our slidingWindow": () => tidegateApi(slidingWindow(MINUTE)),
+  "our slidingLog": () => tidegateApi(slidingLog(MINUTE)),
+};
+
+for (const [rate, servers] of [
+  ["1/s", { ...SERVERS, Nest: nestApi }],
+  ["2/s", SERVERS],
+] as const)
+  for (const [name, createApi] of Object.entries(servers))
+    test(`trap 70: a policy of ${rate} uses 85 % of the quota, without a denial: ${name}`, async (t) => {
+      const { served, denied } = await run(t, createApi(), { rate });
+      assert.ok(served >= 0.85 * 240, `${served} calls`);
+      assert.equal(denied, 0);
+    });
+
+for (const [name, createApi] of Object.entries({
+  throttled: () => bucketApi("full"),
+  "our tokenBucket": () => tidegateApi(tokenBucket({ capacity: 60, refill: "1/s" })),
+}))
+  test(`an empty bucket stops the calls for two units, not until it is full: ${name}`, async (t) => {
+    const { longestStopMs, denied } = await run(t, createApi(), { rate: "2/s" });
+    assert.ok(longestStopMs < 3_000, `${longestStopMs} ms`);
+    assert.equal(denied, 0);
+  });
+
+test("if the reset means the next unit, each process calls too early only twice", async (t) => {
+  const { served, denied } = await run(t, bucketApi("next unit", 10_000), { rate: "5/s" });
+  assert.ok(served >= 80 && denied <= 4, `${served} calls, ${denied} denials`);
+});
+
+test("bodies that still stream do not count as calls in flight", async (t) => {
+  const api = inSeconds();
+  const stream = async () => {
+    const body = new ReadableStream({
+      pull: (output) => new Promise((done) => setTimeout(done, 20_000)).then(() => output.close()),
+    });
+    return new Response(body, await api());
+  };
+  const { served, denied } = await run(t, stream, { permits: 30 });
+  assert.ok(served >= 0.85 * 240 && denied === 0, `${served} calls, ${denied} denials`);
+});
+
+test("denials without a time back off across calls, up to half a minute", async (t) => {
+  const { denied, longestStopMs } = await run(t, () => respond(429));
+  assert.ok(denied <= 20 && longestStopMs < 35_000, `${denied} denials, ${longestStopMs} ms`);
+});
+
+for (const [name, status, fields, pauseMs] of [
+  ["Flask-Limiter's ordinary 403", 403, { ...legacy(50, 3_000), "Retry-After": 2_999 }, 0],
+  ["Flask-Limiter's ordinary 503", 503, { ...legacy(50, 3_000), "Retry-After": 2_999 }, 0],
+  ["GitHub's secondary limit", 403, { ...legacy(50, 3_000), "Retry-After": 60 }, 60_000],
+  ["Vault's block", 429, { ...legacy(0, 1), "Retry-After": 90 }, 90_000],
+  ["a named throttler of Nest", 429, { "Retry-After-long": 60 }, 60_000],
+  ["hapi's denial", 429, { "X-RateLimit-UserRemaining": -1, "X-RateLimit-UserReset": 9 }, 9_000],
+  ["koa-ratelimit's reset in the past", 200, legacy(0, 1_700_000_000), 1_000],
+  [
+    "a full bucket's reset beside RateLimit",
+    200,
+    { ...legacy(0, 60), RateLimit: '"a";r=0;t=2' },
+    2_000,
+  ],
+  ["a 503 with a wait", 503, { "Retry-After": 30 }, 30_000],
+  ["a bare 503", 503, {}, 0],
+] as const)
+  test(`${name} pauses for ${pauseMs} ms`, async (t) => {
+    t.mock.timers.enable({ apis: ["Date"], now: Date.UTC(2026, 9, 21) });
+    const limiter = createLimiter({ policies: { api: { limits: [slidingLog(MINUTE)] } } });
+    const key = { policy: "api", key: "us" } as const;
+    const fetch = async () => respond(status, fields);
+    await limitFetch({ limiter, ...key, fetch, retries: 0 })("https://api.example.com");
+    assert.equal((await limiter.peek(key)).retryAfterMs, pauseMs);
+  });

@@ -1,0 +1,54 @@
+// limitFetch and limitModelFetch in the place of the global fetch, and around a fetch with streams of Node.
+
+import assert from "node:assert/strict";
+import { Readable } from "node:stream";
+import { text } from "node:stream/consumers";
+import { test } from "node:test";
+import { createLimiter, tokenBucket } from "tidegate";
+import { limitModelFetch } from "tidegate/ai";
+import { limitFetch } from "tidegate/fetch";
+
+const KEY = { policy: "api", key: "us" } as const;
+const CHAT = "https://api.example.com/v1/chat/completions";
+const POST = { method: "POST", body: '{"messages":[],"max_tokens":50}' };
+const ANSWER = '{"choices":[],"usage":{"prompt_tokens":3,"completion_tokens":4}}';
+const limits = [
+  tokenBucket({ unit: "tokens", capacity: 100, refill: "1/1d" }),
+  tokenBucket({ name: "calls", capacity: 5, refill: "1/1d" }),
+];
+const open = () => createLimiter({ policies: { api: { limits } } });
+
+/** Responds like node-fetch. */
+const nodeFetch =
+  (...statuses: number[]) =>
+  async () => {
+    const status = statuses.shift()!;
+    const body = Readable.from([Buffer.from(ANSWER)]);
+    return { status, ok: status === 200, headers: new Headers(), body, text: () => text(body) };
+  };
+
+test("both can replace the global fetch, also one around the other", async (t) => {
+  const limiter = open();
+  const native = t.mock.method(globalThis, "fetch", async () => new Response(ANSWER));
+  globalThis.fetch = limitFetch({ limiter, ...KEY, maxWait: 0 });
+  globalThis.fetch = limitModelFetch({ limiter, budgets: KEY });
+  assert.deepEqual([await (await fetch(CHAT, POST)).text(), native.mock.callCount()], [ANSWER, 1]);
+});
+
+test("limitFetch retries and passes on a response with a stream of Node", async () => {
+  const response = await limitFetch({ limiter: open(), ...KEY, fetch: nodeFetch(429, 200) })(
+    CHAT,
+    POST,
+  );
+  assert.deepEqual([response.status, await response.text()], [200, ANSWER]);
+});
+
+test("limitModelFetch counts the tokens in a stream of Node", async () => {
+  const limiter = open();
+  const response = await limitModelFetch({ limiter, budgets: KEY, fetch: nodeFetch(200) })(
+    CHAT,
+    POST,
+  );
+  assert.equal(await response.text(), ANSWER);
+  assert.equal((await limiter.usage(KEY)).limits.find(({ unit }) => unit)!.used, 7);
+});
