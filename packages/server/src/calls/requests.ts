@@ -188,7 +188,7 @@ export const ttlMs = about(v.custom<number>(isTtl, `a number from 0 to ${MAX_REC
 /** The other fields of a reservation, so that a caller can send it back as it is. */
 const ECHOED = (
   "allowed limitName limit remaining retryAfterMs resetAfterMs delayMs soft nearLimit shadow source parts problem " +
-  "permitTtlMs onlyHeld crossed"
+  "permitTtlMs onlyHeld crossed nextUnitAfterMs"
 ).split(" ");
 const ignored = optionalOf(v.unknown(), "Ignored");
 

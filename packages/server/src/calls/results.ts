@@ -32,6 +32,11 @@ export const decisionEntries = {
     ),
   ),
   resetAfterMs: count("Milliseconds until the limit is unused again"),
+  nextUnitAfterMs: v.optional(
+    count(
+      "Only if an allowed request leaves nothing of a sliding window or log: milliseconds until its next unit",
+    ),
+  ),
   delayMs: count("Milliseconds that an allowed request must wait; 0 except with leaky buckets"),
   soft: flag("Whether the request was allowed above a soft limit"),
   nearLimit: flag("Whether a limit is now used up to the nearLimit of the policy or more"),

@@ -282,6 +282,15 @@ export function resetAfterUs(limit: CompiledLimit, state: State): number {
   }
 }
 
+/** Returns the microseconds until a used-up sliding limit has a unit again; else 0. Needs no entries of a log. */
+export function nextUnitAfterUs(limit: CompiledLimit, state: State): number {
+  if (limit.algorithm === "sliding-window") return waitSlidingWindow(limit, state, 1);
+  const { numbers, at, now } = state;
+  // In debt, more than the oldest entry may have to expire.
+  const isFullLog = limit.algorithm === "sliding-log" && numbers[at] === limit.limit;
+  return isFullLog ? numbers[at + 2]! + limit.windowUs - now : 0;
+}
+
 /**
  * Returns the units in use at `now`, to carry them over to another algorithm. The state can be at any time, and its
  * entries are not needed. Held permits do not count.

@@ -1,6 +1,12 @@
 // Decision, the result of a check. A denial is a value, not an error.
 
-import { consumed, remainingOf, resetAfterUs, waitFor } from "../algorithms/dispatch.ts";
+import {
+  consumed,
+  nextUnitAfterUs,
+  remainingOf,
+  resetAfterUs,
+  waitFor,
+} from "../algorithms/dispatch.ts";
 import { HELD_RETRY_US, takesBack } from "../algorithms/holds.ts";
 import { delayLeakyBucket } from "../algorithms/leaky-bucket/arithmetic.ts";
 import { mapLimits, type State, stateOfLimit } from "../algorithms/state.ts";
@@ -69,6 +75,8 @@ export interface Decision {
   readonly onlyHeld?: true;
   /** Milliseconds, rounded up, until the limit is unused again. */
   readonly resetAfterMs: number;
+  /** Only if an allowed request leaves nothing of a sliding window or log: milliseconds until its next unit. */
+  readonly nextUnitAfterMs?: number;
   /**
    * Milliseconds, rounded up, that an allowed request must wait before it proceeds. Only leaky buckets set it above 0.
    */
@@ -172,7 +180,7 @@ export function createDecision(
   const boundState = stateOfLimit(limits, state, bound);
   const allowed = wait === 0 || policy.shadow;
   const isDelayed = policy.delays && wait === 0 && !policy.shadow;
-  return {
+  const decision = {
     allowed,
     policy: policy.name,
     key,
@@ -187,6 +195,16 @@ export function createDecision(
     shadow: wait > 0 && policy.shadow,
     source,
   };
+  return remaining > 0 || wait > 0
+    ? decision
+    : withNextUnit(decision, nextUnitAfterUs(limit, boundState));
+}
+
+/** Adds the time of the next unit to a decision, if there is one. */
+export function withNextUnit(decision: Decision, afterUs: number): Decision {
+  return afterUs > 0 && Number.isFinite(afterUs)
+    ? { ...decision, nextUnitAfterMs: Math.ceil(afterUs / 1_000) }
+    : decision;
 }
 
 function toRetryAfterMs(waitUs: number): number | null {

@@ -7,6 +7,7 @@ export { chargeAfterwards, peekBeforeCharge } from "../calls/pay-later.ts";
 export { awaitPermit } from "../calls/permit-wait.ts";
 export { rememberedChoice } from "../calls/usage.ts";
 export { denialPage, PAGE_HEADERS, wantsPage } from "../middleware/core/denial-page.ts";
+export { resetSeconds } from "../middleware/core/rate-limit-headers.ts";
 export { looksLikePattern } from "../policy/exact-key.ts";
 export type { SavedLines } from "../ports/gossip-context.ts";
 export { unwrapGossip, unwrapStore, wrapGossip, wrapStore } from "../ports/handles.ts";

@@ -8,6 +8,7 @@ import {
   rateLimitHeaders,
 } from "tidegate";
 import { MAX_WAIT_MS } from "tidegate/internal/options";
+import { resetSeconds } from "tidegate/internal/service";
 import { writer } from "../../net/protobuf/wire-writer.ts";
 import { MAX_UINT32, UNITS } from "./units.ts";
 
@@ -48,7 +49,7 @@ export function writeResponse(
     if (!names || !bound || (!isDenied && bound.description.limits.length === 0)) return;
     writeHeader(names.limit, bound.decision.limit);
     writeHeader(names.remaining, bound.decision.remaining);
-    writeHeader(names.reset, Math.ceil(bound.decision.resetAfterMs / 1_000));
+    writeHeader(names.reset, resetSeconds(bound.decision, bound.description));
   });
 }
 
@@ -85,7 +86,7 @@ function writeStatus({ isDenied, decision, description }: DescriptorStatus): voi
       if (limit !== undefined) writeWindow(limit, decision.policy);
     });
     writer.int64(3, Math.min(decision.remaining, MAX_UINT32));
-    resetMs = decision.resetAfterMs;
+    resetMs = description ? 1_000 * resetSeconds(decision, description) : decision.resetAfterMs;
   }
   // Envoy's own headers turn the reset of a denial into a wait, and a missing one into a second.
   if (isDenied && decision?.retryAfterMs === null) resetMs = MAX_WAIT_MS;

@@ -14,7 +14,8 @@ export function decisionsJson(decisions: readonly Decision[]): string {
 
 /** Only the key can contain characters that JSON must escape. Names are validated in the configuration. */
 export function decisionJson(decision: Decision): string {
-  if (decision.parts || decision.onlyHeld || decision.crossed) return JSON.stringify(decision);
+  if (decision.parts || decision.onlyHeld || decision.crossed || decision.nextUnitAfterMs)
+    return JSON.stringify(decision);
   return (
     `{"allowed":${decision.allowed},"policy":"${decision.policy}",` +
     `"key":${JSON.stringify(decision.key)},"limitName":"${decision.limitName}",` +

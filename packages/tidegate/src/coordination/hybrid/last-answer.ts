@@ -1,9 +1,14 @@
 // The store's last answer about a key, and the decisions that a node derives from it until the next answer.
 
 import { longestReset } from "../../algorithms/decide.ts";
-import { waitFor } from "../../algorithms/dispatch.ts";
-import { createState, mapLimits, type State } from "../../algorithms/state.ts";
-import { createHinted, type Decision, withUnreached } from "../../decisions/decision.ts";
+import { nextUnitAfterUs, waitFor } from "../../algorithms/dispatch.ts";
+import { createState, mapLimits, type State, stateOfLimit } from "../../algorithms/state.ts";
+import {
+  createHinted,
+  type Decision,
+  withNextUnit,
+  withUnreached,
+} from "../../decisions/decision.ts";
 import { type Crossing, unreachedOf } from "../../policy/crossings.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Outcome } from "../../ports/store.ts";
@@ -48,6 +53,7 @@ export class LastAnswer {
   /** The key's numbers after the grant. */
   readonly #decision: Decision;
   readonly #nearRemaining: number;
+  readonly #nextUnitUs: number = 0;
   /** Length of the backoff, in which the store is not asked and costs beyond the held units are denied. */
   #backoffUs = 0;
   /** Cached for the last cost. Undefined until needed, since most answers never need it. */
@@ -66,7 +72,13 @@ export class LastAnswer {
     this.#blockedUs = lease!.blockedUs;
     this.#heldByOthers = lease!.heldByOthers;
     const state = createState(lease!.numbers, at);
-    this.#nearRemaining = policy.nearRemaining[policy.limitNames.indexOf(decision.limitName)] ?? 0;
+    const bound = policy.limitNames.indexOf(decision.limitName);
+    this.#nearRemaining = policy.nearRemaining[bound] ?? 0;
+    if (bound >= 0 && decision.remaining === 0)
+      this.#nextUnitUs = nextUnitAfterUs(
+        policy.limits[bound]!,
+        stateOfLimit(policy.limits, state, bound),
+      );
     this.resetUs = longestReset(policy.limits, state);
     if (backoff === 0) return;
     this.#state = state;
@@ -92,7 +104,7 @@ export class LastAnswer {
   allow(held: number, now: number): Decision {
     const { policy, key, limitName, limit, resetAfterMs } = this.#decision;
     const remaining = Math.min(limit, this.#decision.remaining + held);
-    return {
+    const decision: Decision = {
       allowed: true,
       policy,
       key,
@@ -107,6 +119,8 @@ export class LastAnswer {
       shadow: false,
       source: "lease",
     };
+    if (remaining > 0 || this.#nextUnitUs === 0) return decision;
+    return withNextUnit(decision, Math.max(this.#nextUnitUs - (now - this.receivedAt), 1));
   }
 
   /**

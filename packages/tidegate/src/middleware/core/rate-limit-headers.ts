@@ -81,7 +81,7 @@ function writeOlder(
   if (newest.RateLimit === undefined || decision.retryAfterMs === null) return retry;
   const limit = String(decision.limit);
   const remaining = String(decision.remaining);
-  const reset = retry["Retry-After"] ?? String(Math.ceil(decision.resetAfterMs / 1_000));
+  const reset = retry["Retry-After"] ?? String(resetSeconds(decision, description));
   const three = (prefix: string) => ({
     [`${prefix}-Limit`]: limit,
     [`${prefix}-Remaining`]: remaining,
@@ -97,6 +97,15 @@ function writeOlder(
       : { RateLimit: `limit=${limit}, remaining=${remaining}, reset=${reset}` }),
     ...retry,
   };
+}
+
+/** Returns the reset for the older formats. If nothing is left, clients wait for it, so it is the time to call again. */
+export function resetSeconds(decision: Decision, { limits }: PolicyDescription): number {
+  const unused = Math.ceil(decision.resetAfterMs / 1_000);
+  if (decision.remaining > 0) return unused;
+  const bound = limits.find(({ name }) => name === decision.limitName);
+  const more = secondsUntilMore(decision, bound) ?? unused;
+  return Math.min(Math.max(more, wholeSeconds(decision.retryAfterMs ?? 0)), unused);
 }
 
 /**
@@ -204,7 +213,8 @@ function secondsUntilMore(
 
 /** Returns the milliseconds until the limit has one more unit; the longest, if the decision leaves several possible. */
 function untilMoreMs(bound: LimitDescription, decision: Decision): number {
-  const { limit, remaining, resetAfterMs } = decision;
+  const { limit, remaining, resetAfterMs, nextUnitAfterMs } = decision;
+  if (nextUnitAfterMs !== undefined) return nextUnitAfterMs;
   const used = limit - remaining;
   switch (bound.algorithm) {
     case "token-bucket":
@@ -225,13 +235,12 @@ function untilMoreMs(bound: LimitDescription, decision: Decision): number {
  * assumed.
  */
 function untilMoreOfCountersMs(
-  { windowMs, soft }: LimitDescription,
-  { allowed, remaining, resetAfterMs }: Decision,
+  { windowMs }: LimitDescription,
+  { remaining, resetAfterMs }: Decision,
   used: number,
 ): number {
-  // The key may be in debt, which `used` does not show. An allowed decision with nothing left may be a check with cost
-  // 0 on a key in debt. Its time is then too short, and a client that retries is denied with the right time.
-  if (remaining === 0 && (soft || !allowed)) return resetAfterMs;
+  // The key may be in debt, which `used` does not show.
+  if (remaining === 0) return resetAfterMs;
   const endsMs = resetAfterMs - windowMs;
   return endsMs > 0 ? endsMs + windowMs / used : resetAfterMs / used;
 }

@@ -12,7 +12,6 @@ import {
   fixedWindow,
   type Held,
   type Limit,
-  type LimitDescription,
   type Limiter,
   leakyBucket,
   memoryStore,
@@ -213,7 +212,7 @@ function check(
     assert.ok(Number(t ?? 0) <= most);
     return [];
   }
-  const peeks = t === undefined ? [] : checkMore(description, decision, cost, t);
+  const peeks = t === undefined ? [] : checkMore(description, decision, t);
   const retryAfter = headers["Retry-After"];
   if (retryAfter === undefined) return peeks;
   assert.match(retryAfter, /^[1-9]\d{0,14}$/);
@@ -266,12 +265,7 @@ function validatePolicy(field: string, { limits: described }: PolicyDescription)
 }
 
 /** After `t` there are more units. If the decision's numbers allow an exact answer, there are none a second earlier. */
-function checkMore(
-  description: PolicyDescription,
-  decision: Decision,
-  cost: number,
-  t: unknown,
-): Peek[] {
+function checkMore(description: PolicyDescription, decision: Decision, t: unknown): Peek[] {
   validateSeconds(t);
   const { limitName, remaining, resetAfterMs } = decision;
   assert.ok(Number(t) <= Math.ceil(resetAfterMs / 1_000));
@@ -284,12 +278,10 @@ function checkMore(
     };
     if (afterUs > 0) peeks.push({ afterUs, cost: 0, verify: verifySame });
   };
-  if (!mayBeInHiddenDebt(bound, decision, cost)) {
-    peek(Number(t) * 1_000_000 + ROUNDING_US, (then) => {
-      assert.ok(then > remaining, "more at t");
-    });
-  }
-  if (EXACT.has(bound.algorithm)) {
+  peek(Number(t) * 1_000_000 + ROUNDING_US, (then) => {
+    assert.ok(then > remaining, "more at t");
+  });
+  if (EXACT.has(bound.algorithm) || decision.nextUnitAfterMs) {
     peek((Number(t) - 1) * 1_000_000 - ROUNDING_US, (then) => {
       assert.ok(then <= remaining, "no more before t");
     });
@@ -303,15 +295,6 @@ const EXACT: ReadonlySet<string> = new Set([
   "fixed-window",
   "calendar-window",
 ]);
-
-/** Returns whether counters may have a debt that no number shows: after a free peek at counters with nothing left. */
-function mayBeInHiddenDebt(
-  { algorithm, soft }: LimitDescription,
-  { remaining }: Decision,
-  cost: number,
-): boolean {
-  return algorithm === "sliding-window" && !soft && remaining === 0 && cost === 0;
-}
 
 function validateSeconds(value: unknown): void {
   assert.ok(typeof value === "number" && Number.isInteger(value) && value >= 1);

@@ -130,8 +130,8 @@ describe("rateLimitHeaders", () => {
     ["fixed-window", 5, 60_000, 5, 0, 60, undefined],
     ["fixed-window", 10, 200, 9, 150, 1, 1],
     ["fixed-window", 10, 1_500, 9, 1_200, 2, 2],
-    // This window ends in 20 s; then one of 5 fades every 12 s.
-    ["sliding-window", 5, 60_000, 0, 80_000, 60, 32],
+    // This window ends in 20 s; then one of 4 fades every 15 s.
+    ["sliding-window", 5, 60_000, 1, 80_000, 60, 35],
     ["sliding-window", 5, 60_000, 4, 80_000, 60, 80],
     // One of the 4 units of the previous window returns after a quarter of the remaining time at the latest.
     ["sliding-window", 5, 60_000, 1, 40_000, 60, 10],

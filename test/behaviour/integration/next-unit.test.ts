@@ -1,0 +1,23 @@
+// The headers of a used-up sliding limit state the time of its next unit: in memory and on a real Redis.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { rateLimitHeaders, slidingLog, slidingWindow } from "tidegate";
+import { inEveryWorld } from "../traps/worlds.ts";
+
+const key = { policy: "api", key: "k" };
+
+inEveryWorld("the next unit", (world) => {
+  for (const algorithm of [slidingWindow, slidingLog])
+    test(`the last allowed request has the wait of the next one: ${algorithm.name}`, async () => {
+      const limiter = world.open({ api: { limits: [algorithm({ limit: 60, window: "1m" })] } });
+      await world.pass(90_000 - (world.nowMs() % 60_000));
+      await limiter.check({ ...key, cost: 30 });
+      await world.pass(58_000);
+      const last = await limiter.check({ ...key, cost: (await limiter.peek(key)).remaining });
+      assert.equal(last.nextUnitAfterMs, (await limiter.check(key)).retryAfterMs);
+      const description = limiter.describe("api");
+      assert.equal(rateLimitHeaders(last, description).RateLimit, '"api";r=0;t=2');
+      assert.equal(rateLimitHeaders(last, description, "legacy")["X-RateLimit-Reset"], "2");
+    });
+});
