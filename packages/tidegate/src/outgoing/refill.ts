@@ -17,7 +17,7 @@ export class Refill {
   #limit = 0;
   /** The longest time to a reset so far. */
   #windowMs = 0;
-  /** Undefined until the reset has changed once. */
+  /** Undefined if the last reset has shown neither. */
   #isGradual: boolean | undefined;
   /** Resets since a gradual quota last had a unit back early. If the reset means the next unit, none ever does. */
   #misses = 0;
@@ -29,6 +29,8 @@ export class Refill {
     this.#windowMs = Math.max(this.#windowMs, resetAfterMs);
     const isBeforeReset = now < this.#resetAt - ROUNDING_MS;
     if (isBeforeReset && remaining >= this.#remaining) this.#misses = 0;
+    // After an idle or lightly used window, every kind of quota has room.
+    const wasUsed = this.#remaining < this.#limit / 2 && now < this.#resetAt + this.#windowMs / 2;
     this.#remaining = remaining;
     if (sentAt + resetAfterMs < this.#resetAt + ROUNDING_MS) return;
     this.#resetAt = now + resetAfterMs;
@@ -36,7 +38,8 @@ export class Refill {
     // Late in a new window, other callers may have taken the units that came back.
     const isStillUsed =
       remaining + 1 <= this.#limit / 2 && (this.#isGradual || resetAfterMs > this.#windowMs / 2);
-    this.#isGradual = isBeforeReset || isStillUsed;
+    if (isBeforeReset || isStillUsed) this.#isGradual = true;
+    else this.#isGradual = wasUsed ? false : undefined;
   }
 
   /** Returns the milliseconds until the missing units are back. */

@@ -11,6 +11,7 @@ import {
   tokenBucket,
 } from "tidegate";
 import { limitFetch } from "tidegate/fetch";
+import { systemTimer } from "../../src/runtime/system.ts";
 import {
   type Api,
   bucketApi,
@@ -27,8 +28,8 @@ const STEP_MS = 100;
 const MINUTE = { limit: 60, window: "1m" };
 
 /** Runs two processes with two callers each. */
-async function run(t: TestContext, api: Api, { rate = "1/s", permits = 5 } = {}) {
-  t.mock.timers.enable({ apis: ["Date", "setTimeout"], now: Date.UTC(2026, 9, 21, 7, 28, 10) });
+async function run(t: TestContext, api: Api, { rate = "1/s", permits = 5, second = 10 } = {}) {
+  t.mock.timers.enable({ apis: ["Date", "setTimeout"], now: Date.UTC(2026, 9, 21, 7, 28, second) });
   const limits = [leakyBucket({ rate, queue: 100 }), concurrency({ limit: permits, ttl: "30s" })];
   const limiter = createLimiter({ policies: { api: { limits } } });
   const counts = { served: 0, denied: 0, longestStopMs: 0 };
@@ -52,7 +53,6 @@ async function run(t: TestContext, api: Api, { rate = "1/s", permits = 5 } = {})
   }
   abort.abort();
   await Promise.all(callers.map((caller) => assert.rejects(caller, { name: "AbortError" })));
-  t.diagnostic(JSON.stringify(counts));
   return counts;
 }
 
@@ -101,6 +101,12 @@ for (const [name, createApi] of Object.entries({
     assert.equal(denied, 0);
   });
 
+for (const second of [0, 35, 45, 50, 55, 59])
+  test(`httprate denies no call of a fast policy that starts at second ${second} of a window`, async (t) => {
+    const { served, denied } = await run(t, httprateApi(), { rate: "2/s", second });
+    assert.ok(served >= 0.85 * 240 && denied === 0, `${served} calls, ${denied} denials`);
+  });
+
 test("if the reset means the next unit, each process calls too early only twice", async (t) => {
   const { served, denied } = await run(t, bucketApi("next unit", 10_000), { rate: "5/s" });
   assert.ok(served >= 80 && denied <= 4, `${served} calls, ${denied} denials`);
@@ -110,7 +116,7 @@ test("bodies that still stream do not count as calls in flight", async (t) => {
   const api = inSeconds();
   const stream = async () => {
     const body = new ReadableStream({
-      pull: (output) => new Promise((done) => setTimeout(done, 20_000)).then(() => output.close()),
+      start: (output) => systemTimer.after(20_000, () => output.close()),
     });
     return new Response(body, await api());
   };

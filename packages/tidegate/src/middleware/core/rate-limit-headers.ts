@@ -99,7 +99,7 @@ function writeOlder(
   };
 }
 
-/** Returns the reset for the older formats. If nothing is left, clients wait for it, so it is the time to call again. */
+/** Returns the reset of the older formats. If nothing is left, clients wait for it, so it is the time to call again. */
 export function resetSeconds(decision: Decision, { limits }: PolicyDescription): number {
   const unused = Math.ceil(decision.resetAfterMs / 1_000);
   if (decision.remaining > 0) return unused;

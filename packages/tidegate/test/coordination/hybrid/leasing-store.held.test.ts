@@ -116,3 +116,10 @@ test("a lease that ends with its period leaves the total of that period", async 
   assert.equal((await read()).previous, 5_000);
   await nodes.close();
 });
+
+test("the last unit of a lease has the time of the next one", async () => {
+  const nodes = createHybridNodes([slidingWindow({ limit: 600, window: "1m" })], {}, { count: 1 });
+  for (let taken = 1; taken < 600; taken += 1) await nodes.check("k", 1);
+  const { nextUnitAfterMs, resetAfterMs } = await nodes.check("k", 1);
+  assert.equal(nextUnitAfterMs, resetAfterMs - 60_000 + 100);
+});
