@@ -162,7 +162,14 @@ export const LAYERS: readonly Layer[] = [
   },
   {
     files: ["internal/service.ts"],
-    may: [...DOWN, "calls/", "stores/", "runtime/", "middleware/core/denial-page.ts"],
+    may: [
+      ...DOWN,
+      "calls/",
+      "stores/",
+      "runtime/",
+      "middleware/core/denial-page.ts",
+      "middleware/core/rate-limit-headers.ts",
+    ],
     packages: [],
   },
   {
