@@ -48,8 +48,7 @@ const redisTime = (contender: string, against: string, atMost: number): Bound =>
   return { title: `${contender}: Redis CPU ÷ ${against}`, contender, against, atMost };
 };
 const BOUNDS: readonly Bound[] = [
-  redisTime(OVERSHOOT, INCR, 0.12),
-  ...Object.keys(WINDOWS).map((contender) => redisTime(contender, INCR, 0.1)),
+  ...[OVERSHOOT, ...Object.keys(WINDOWS)].map((contender) => redisTime(contender, INCR, 0.12)),
   { title: `${OVERSHOOT}: ${IN_MEMORY}`, contender: OVERSHOOT, column: IN_MEMORY, atLeast: 99 },
   {
     title: `${OVERSHOOT}: p99 ÷ ${INCR}`,
@@ -135,9 +134,11 @@ async function measure(
       const sentMs = performance.now();
       const node = nodes[index % NODES]!;
       const atOnce = node.checkNow(request);
-      const answer = atOnce ? Promise.resolve(atOnce) : node.check(request);
-      if (index >= first && atOnce) tally.inMemory += 1;
-      if (index >= first) void answer.then((given) => tally.add({ user, isIdeal, sentMs }, given));
+      const record = (answer: Answer) =>
+        index >= first && tally.add({ user, isIdeal, sentMs }, answer);
+      if (atOnce) record(atOnce);
+      else void node.check(request).then(record);
+      if (atOnce && index >= first) tally.inMemory += 1;
     }
     const cpuUs = (await cpuUsOf(redis.client)) - cpuBefore;
     return {

@@ -10,6 +10,8 @@ import { CreditAccount } from "./credit-account.ts";
 
 /** Size of an account with the store's last answer, besides its name. */
 const ACCOUNT_BYTES = 500;
+/** The due accounts are not searched more often than this. */
+const ALONG_US = 20_000;
 /** A node that closes sends this many payments at once, for this long at most. */
 const CLOSE_BATCH = 400;
 const CLOSE_US = 1_000_000;
@@ -19,6 +21,12 @@ export interface CreditOptions extends StoreContext {
   readonly maxBytes: number;
 }
 
+interface DueAccounts {
+  readonly accounts: Set<CreditAccount>;
+  readonly since: number;
+  readonly cancel: () => void;
+}
+
 export class CreditAccounts {
   readonly #options: CreditOptions;
   readonly #accounts = new Map<string, CreditAccount>();
@@ -26,7 +34,7 @@ export class CreditAccounts {
   #bytes = 0;
   #isClosed = false;
   /** By `syncInterval`: the accounts that pay at its end. */
-  readonly #due = new Map<number, { accounts: Set<CreditAccount>; cancel: () => void }>();
+  readonly #due = new Map<number, DueAccounts>();
 
   constructor(options: CreditOptions) {
     this.#options = options;
@@ -75,18 +83,18 @@ export class CreditAccounts {
     const { syncIntervalMs } = account.policy;
     if (this.#isClosed || this.#due.get(syncIntervalMs)?.accounts.add(account)) return;
     const { timer, clock } = this.#options;
-    const accounts = new Set([account]);
-    const payDue = () => {
-      this.#due.delete(syncIntervalMs);
-      const now = clock.steady();
-      for (const due of accounts)
-        if (due.isBackingOff(now)) this.payLater(due);
-        else void this.#pay(due, now);
-    };
-    this.#due.set(syncIntervalMs, {
-      accounts,
-      cancel: timer.after(syncIntervalMs, payDue, BACKGROUND),
-    });
+    const cancel = timer.after(syncIntervalMs, () => this.#payDue(syncIntervalMs), BACKGROUND);
+    this.#due.set(syncIntervalMs, { accounts: new Set([account]), since: clock.steady(), cancel });
+  }
+
+  #payDue(intervalMs: number): void {
+    const { accounts, cancel } = this.#due.get(intervalMs)!;
+    cancel();
+    this.#due.delete(intervalMs);
+    const now = this.#options.clock.steady();
+    for (const account of accounts)
+      if (account.isBackingOff(now)) this.payLater(account);
+      else void this.#pay(account, now);
   }
 
   /**
@@ -98,7 +106,12 @@ export class CreditAccounts {
     if (account === undefined) return undefined;
     if (account.isOverdue && !(wantsCredit && account.couldCover(part))) return undefined;
     const now = this.#options.clock.steady();
-    return account.isBackingOff(now) ? undefined : this.#pay(account, now);
+    if (account.isBackingOff(now)) return undefined;
+    const paid = this.#pay(account, now);
+    // A call costs the store as much as dozens of payments, so this one takes the others along.
+    for (const [intervalMs, { since }] of this.#due)
+      if (now - since >= ALONG_US) this.#payDue(intervalMs);
+    return paid;
   }
 
   async #pay(account: CreditAccount, now: number): Promise<void> {

@@ -124,6 +124,16 @@ test("lists that wait for a lease cannot spend the same credit", async () => {
   await nodes.close();
 });
 
+test("a request that needs the store takes the due payments of other keys along", async () => {
+  const nodes = await createNodes();
+  await nodes.allowed(8, "other");
+  await nodes.timer.advanceMs(50);
+  assert.equal(await nodes.left("other"), 100);
+  await nodes.allowed(11);
+  assert.equal(await nodes.left("other"), 92);
+  await nodes.close();
+});
+
 test("close() pays all debts", async () => {
   const nodes = await createNodes();
   for (let key = 0; key < 1_000; key += 1)
