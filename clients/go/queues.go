@@ -17,7 +17,7 @@ type queue struct {
 	denial *Decision // the reason why the first job waits; nil while it calls the service
 }
 
-// queues has the jobs that wait. Each is in the queue of one of its keys: the last that denied or delayed it.
+// queues has the jobs that wait. Each is in the queue of one of its keys: the last that denied it.
 type queues struct {
 	arrivals atomic.Int64
 	mutex    sync.Mutex

@@ -65,6 +65,19 @@ class Mishaps(unittest.TestCase):
                 self.assertRaises(SystemExit, work, Client(URL, timeout=20))
                 self.assertTrue(client.check("jobs", "terminated"))
 
+    def test_a_job_behind_an_older_one_rests_but_not_beyond_max_wait(self):
+        own, body = Client(URL, timeout=20), {"policy": "jobs", "key": "rests"}
+        with client.reserve("jobs", "rests"):
+            for name, waited_ms in ("older", 600_000), ("younger", 60_000):
+                waiter = {"id": name, "waitedMs": waited_ms, "keepMs": [10_000]}
+                url, answer = own._own.remote.call("reserve", body | {"waiter": waiter})
+        own._own.remote.call = lambda *_: (url, answer)
+        for max_wait, pause in (math.inf, answer["result"]["restMs"] / 1000), (0.25, 0.25):
+            with mock.patch("tidegate_client._turns.Job._left", return_value=max_wait):
+                steps = own._find_turn(body, max_wait, wake=mock.Mock(), abandon=mock.Mock())
+                self.assertEqual([next(steps), next(steps)], [0, pause])
+                steps.close()
+
     def test_close_does_not_cut_short_a_job_of_its_own_thread(self):
         own = Client(URL, timeout=20)
         with own.schedule("jobs", "closing"):

@@ -1,4 +1,4 @@
-"""The jobs of a process that wait. Each is in the FIFO queue of one of its keys: the last that denied or delayed it."""
+"""The jobs of a process that wait. Each is in the FIFO queue of one of its keys: the last that denied it."""
 
 import itertools
 import threading
