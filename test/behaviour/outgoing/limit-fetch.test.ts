@@ -249,6 +249,19 @@ describe("retries of limitFetch", { concurrency: true }, () => {
     assert.deepEqual(seen, Array(3).fill({ ...seen[0], body: "x", account: "a" }));
   });
 
+  test("a retry keeps the method and headers of options that are a Request too", async (t) => {
+    const { fetch, url, calls, answerAll } = await setUp(t, "library", { retries: 1 });
+    answerAll(429, { "Retry-After-Ms": 5 });
+    const options = new Request(url, { method: "PUT", headers: { account: "a" } });
+    await fetch(new Request(url, { method: "POST", body: "x" }), options);
+    const seen = calls.map(({ body, response: { req } }) => [
+      req.method,
+      req.headers.account,
+      body,
+    ]);
+    assert.deepEqual(seen, Array(2).fill(["PUT", "a", "x"]));
+  });
+
   test("with deniedStatus, nginx's bare 503 is a denial", async (t) => {
     const { fetch, url, pauses, answerAll } = await setUp(t, "library", {
       deniedStatus: 503,

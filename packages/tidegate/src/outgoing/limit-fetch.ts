@@ -88,8 +88,11 @@ export function limitFetch<Name extends string>(options: LimitFetchOptions<Name>
       if (Math.max(retryAfterMs, sleepMs) > call.leftMs()) return response;
       const discarded = isWebStream(response.body) ? response.body!.cancel() : response.text();
       discarded.catch(() => undefined);
-      if (spare && retry === 0)
-        sentInit = { ...init, body: await untilAborted(spare.blob(), signal) };
+      if (spare && retry === 0) {
+        const copy = await untilAborted(spare.blob(), signal);
+        // If `init` is a Request too, its fields are getters, which the spread loses.
+        sentInit = { ...init, method, headers, signal: signal ?? null, body: copy };
+      }
       await sleep(options.limiter, sleepMs, signal);
     }
   };
