@@ -93,7 +93,8 @@ func (j *job) findTurn(ctx context.Context) (*Reservation, error) {
 		if !firstDenial.IsZero() {
 			hint.DeniedMs = milliseconds(time.Since(firstDenial))
 		}
-		turn, err := j.ask(ctx, &hint)
+		// Close must wait for this answer, to return its permits.
+		turn, err := j.client.decide(j.caller, "reserve", &hint, j.requests...)
 		if err != nil || turn.Allowed || turn.RetryAfter == Never {
 			return turn, err
 		}
@@ -123,19 +124,4 @@ func (j *job) waitFor(denial Decision) {
 	})
 	denial.Parts, denial.Crossed = nil, nil
 	j.client.queues.waitFor(j, j.requests[max(at, 0)], denial)
-}
-
-// ask reserves. Under a fast pace the slot may be a few milliseconds away, and the next job asks meanwhile.
-func (j *job) ask(ctx context.Context, hint *waiter) (*Reservation, error) {
-	// Close must wait for this answer, to return its permits.
-	turn, err := j.client.decide(j.caller, "reserve", hint, j.requests...)
-	if err != nil || !turn.Allowed {
-		return turn, err
-	}
-	j.client.queues.leave(j)
-	if err := turn.awaitStart(ctx); err != nil {
-		return nil, err
-	}
-	turn.Delay = 0
-	return turn, nil
 }

@@ -2637,7 +2637,7 @@ if nextKey or list and list[nextCommand] then
             if n <= 56 then
               F[56] = function(limit, s, at, cost) -- waitForSlot
                 local delay = s[at] - now + (s[at + 1] % limit.units > 0 and 1 or 0)
-                return math.max(delay - (cost * limit.whole < 100000 and 10000 or 0), 0)
+                return math.max(delay - (cost * limit.whole < 100000 and 5000 or 0), 0)
               end
             elseif n <= 57 then
               F[57] = function(_2, s, at, units) -- chargeCount
@@ -3562,4 +3562,4 @@ elseif mayPack and filled < 7000 then return pack(string.rep('<d', filled), unpa
 return reply
 
 -- Written by `npm run lua`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script 59545476d10cd0f89be1c53f7a300e099a2857e8 and "user_script:12", see line 12.
+-- If an error of Redis names the script e91ea5c2f079f634a17eea56a356158a72a20bc9 and "user_script:12", see line 12.

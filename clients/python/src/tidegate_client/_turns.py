@@ -31,7 +31,7 @@ class Job:
     since: float = field(default_factory=time.monotonic)
 
     def find_turn(self) -> Steps:
-        """Returns a reservation whose delay has passed, or a denial."""
+        """Returns a reservation, or a denial."""
         try:
             self.queues.line_up(self.waiter)
             yield 0
@@ -59,7 +59,7 @@ class Job:
             keep_ms = min(10 + (math.sqrt(waited_ms) / 2 if only_held else waited_ms / 4), MAX_PAUSE_MS, left * 1000)
             hint |= {"waitedMs": waited_ms, "keepMs": [keep_ms if now < until else 0 for until in kept_until]}
             hint |= present(leftMs=left * 1000 if left < math.inf else None)
-            decision = yield from self._ask({"waiter": hint | present(deniedMs=denied_at and (now - denied_at) * 1000)})
+            decision = self._ask({"waiter": hint | present(deniedMs=denied_at and (now - denied_at) * 1000)})
             only_held = decision.only_held
             if decision.allowed or decision.retry_after is None or left <= (0 if only_held else decision.retry_after):
                 return decision
@@ -70,16 +70,10 @@ class Job:
                     kept_until[index] = max(kept_until[index], time.monotonic() + POSITION_SECONDS)
             yield min(max(min(decision.retry_after, keep_ms / 1000), decision._rest), self._left())
 
-    def _ask(self, hint: Json) -> Steps:
-        """Reserves. Under a fast pace the slot may be a few milliseconds away, and the next job asks meanwhile."""
+    def _ask(self, hint: Json) -> Decision:
         self._raise_if_closed()
         turn = self.decide("reserve", self.body | hint)
         try:
-            if turn.allowed:
-                self.queues.leave(self.waiter)
-                start = time.monotonic() + turn.delay
-                while (left := start - time.monotonic()) > 0:
-                    yield left
             self._raise_if_closed()
         except BaseException:
             self.abandon(turn)

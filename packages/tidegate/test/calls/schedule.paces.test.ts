@@ -55,6 +55,23 @@ for (const where of ["memory", "one slot", "several slots"]) {
       assert.equal(starts.filter((ms) => ms > 5_000).length, 50);
     });
 
+    for (const [perSecond, gapMs] of [
+      [20, 33],
+      [100, 7],
+      [500, 1],
+    ] as const) {
+      test(`jobs that time out do not stall a pace of ${perSecond}/s`, async () => {
+        const { timer, starts, run } = create(where, [pace(`${perSecond}/s`)]);
+        for (let ms = 0; ms < 1_000; ms += gapMs) {
+          const timeout = new AbortController();
+          timer.after(100, () => timeout.abort());
+          run(ALL, timeout.signal).catch(() => undefined);
+          await timer.advanceMs(gapMs);
+        }
+        assert.equal(starts.filter((ms) => ms >= 500 && ms < 1_000).length, perSecond / 2);
+      });
+    }
+
     test("jobs that wait for their own pace hold no common permits", async () => {
       const { timer, starts, run } = create(where, [FIVE], [pace("1/10s")]);
       for (let page = 0; page < 40; page += 1) run([each(page >> 2), ALL]);
@@ -103,14 +120,16 @@ for (const where of ["memory", "one slot", "several slots"]) {
   });
 }
 
-test("a fast pace is reached, and is even, with a store that is a millisecond away", async () => {
+test("a fast pace is reached, at most 5 ms early, with a store that is a millisecond away", async () => {
   const { store, timer, starts, sleep, run } = create("one slot", [pace("500/s")]);
   const send = store!.run;
   store!.run = (command) => sleep(1).then(() => send(command));
   for (let count = 0; count < 100; count += 1) run(ALL);
   await timer.advanceMs(400);
-  assert.deepEqual(
-    starts,
-    Array.from({ length: 100 }, (_, index) => 1 + 2 * index),
+  assert.equal(starts.length, 100);
+  const earlyMs = starts.map((ms, index) => 1 + 2 * index - ms);
+  assert.ok(
+    earlyMs.every((ms) => ms >= 0 && ms <= 5),
+    earlyMs.join(),
   );
 });

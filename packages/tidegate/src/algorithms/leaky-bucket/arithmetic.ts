@@ -35,11 +35,11 @@ export function delayLeakyBucket(
 }
 
 /**
- * A waiter whose cost takes less than FAST_US may take its slot LEAD_US early. Otherwise each gap would grow by a round
- * trip and a late timer, which halves a pace of 500/s.
+ * A waiter whose cost takes less than FAST_US may start LEAD_US before its slot. Otherwise each gap would grow by a
+ * round trip and a late timer, which halves a pace of 500/s.
  */
 const FAST_US = 100_000;
-const LEAD_US = 10_000;
+const LEAD_US = 5_000;
 
 /** Returns the microseconds until a waiter may take its slot. It does not queue, because it might give up meanwhile. */
 export function waitForSlot(limit: LeakyBucketLimit, state: State, cost: number): number {

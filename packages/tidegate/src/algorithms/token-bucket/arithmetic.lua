@@ -6,7 +6,7 @@ local MAX_EXACT = 2 ^ 52
 local MAX_FILL_US = 36500 * 86400000000
 -- Twins of those in leaky-bucket/arithmetic.ts.
 local FAST_US = 100000
-local LEAD_US = 10000
+local LEAD_US = 5000
 
 -- Returns the most units in use that a state can hold.
 local function unitsMax(limit)
