@@ -62,7 +62,7 @@ func (c *Client) Schedule(ctx context.Context, maxWait time.Duration, requests .
 	return nil, ErrClosed
 }
 
-// findTurn returns a reservation whose delay has passed, or a denial.
+// findTurn returns a reservation, or a denial.
 func (j *job) findTurn(ctx context.Context) (*Reservation, error) {
 	onlyHeld := false
 	var firstDenial time.Time

@@ -4,6 +4,7 @@ export type { KeyFunction } from "./middleware/core/options.ts";
 export type { WebOutcome } from "./middleware/core/web-exchange.ts";
 export { clientIp, decisionOf, type RateLimitOptions } from "./middleware/core/web-handler.ts";
 export { withRateLimit } from "./middleware/fetch.ts";
+export type { AnyFetch } from "./outgoing/fetch-arguments.ts";
 export { limitFetch } from "./outgoing/limit-fetch.ts";
 export type { LimitFetchOptions } from "./outgoing/options.ts";
 export type { ApiQuota } from "./outgoing/quota-headers.ts";

@@ -68,7 +68,7 @@ test("simulation: prints a line for each configuration, and no broken promise", 
   const [allow, deny, , hybrid] = figures;
   assert.ok(allow![1] > deny![1], "fail-open allows more than deny");
   assert.ok(deny![1] > 1, "units lost by the failover are allowed again");
-  assert.ok(hybrid![2] < deny![2] / 2, "leases need few calls");
+  assert.ok(hybrid![2] < deny![2] / 2, "credit needs few calls");
 });
 
 test("express: responds with the tightest limit, and denies the fourth login", async (context) => {

@@ -109,9 +109,13 @@ test("nodes that a DNS name gets later are ready only with the counts, and outla
     }
     const [first, ...added] = nodes as [ClusterNode, ...ClusterNode[]];
     for (const node of added) {
-      await eventually(() => assert.ok(node.log(REJECTED).length > 0));
       // The port of the peers opens before that of HTTP.
-      assert.equal((await eventually(() => node.ready())).status, 503);
+      await eventually(() => node.ready());
+      const rejected = async () =>
+        (await first.metric('rate_limiter_gossip_rejected_total{reason="unlisted"}')) ?? 0;
+      const before = await rejected();
+      await eventually(async () => assert.ok((await rejected()) > before));
+      assert.equal((await node.ready()).status, 503);
     }
     writeFileSync(`${directory}/hosts`, "127.0.0.2 127.0.0.3 127.0.0.4");
     for (const node of added) {
