@@ -1,7 +1,6 @@
 """Calls of clients/python that are wrong, interrupted or abandoned. python.test.ts starts the service."""
 
 import asyncio
-import dataclasses
 import decimal
 import gc
 import math
@@ -48,10 +47,10 @@ class Mishaps(unittest.TestCase):
         self.assertTrue(client.check("jobs", "interrupted"))
 
     def test_a_forked_worker_that_is_terminated_releases_its_permit(self):
-        def in_delay(own):
-            decide, requests = own._decide, [{"policy": "jobs", "key": "terminated"}]
-            own._decide = lambda *call: dataclasses.replace(decide(*call), delay=60)
-            with mock.patch("tidegate_client._client.pause", side_effect=[None, SystemExit]), own.schedule(requests):
+        def before_work(own):
+            # The second of these checks follows the reservation.
+            terminated = mock.patch("tidegate_client._turns.Job._raise_if_closed", side_effect=[None, SystemExit])
+            with terminated, own.schedule("jobs", "terminated"):
                 pass
 
         def in_settlement(own):
@@ -59,7 +58,7 @@ class Mishaps(unittest.TestCase):
             with own.reserve("jobs", "terminated"):
                 remote._post = mock.Mock(wraps=remote._post, side_effect=[SystemExit, mock.DEFAULT])
 
-        for work in in_delay, in_settlement:
+        for work in before_work, in_settlement:
             # Such a worker ends before the thread of the keeper runs again.
             with self.subTest(work.__name__), mock.patch("tidegate_client._keeper.Keeper._run"):
                 self.assertRaises(SystemExit, work, Client(URL, timeout=20))
