@@ -25,6 +25,7 @@ export async function startProxies(servicePort: number, tlsFiles: string) {
     `daemon off; pid nginx.pid; events { worker_connections 2048; }
     http {
       access_log off; ${paths.join(" ")}
+      limit_req_zone $server_port zone=calls:1m rate=1r/s;
       server {
         listen 127.0.0.1:${port};
         listen 127.0.0.1:${tlsPort} ssl;
@@ -32,6 +33,7 @@ export async function startProxies(servicePort: number, tlsFiles: string) {
         ssl_certificate_key ${tlsFiles}key.pem;
         keepalive_requests 3;
         location / { ${pass} }
+        location /limited/ { ${pass} limit_req zone=calls; limit_req_log_level info; }
         location /chunked/ { ${pass} ${filter} }
         location /unframed/ { ${pass} ${filter} chunked_transfer_encoding off; }
       }
