@@ -116,6 +116,16 @@ for (const where of ["memory", "one slot", "several slots"]) {
         await timer.advanceMs(1_000);
         assert.equal(starts.length, 2);
       });
+
+      test(`an override wakes a job that waits under a ${limitOf("1/m").algorithm}`, async () => {
+        const { limiter, timer, starts, run } = create(where, [limitOf("1/m")]);
+        run(ALL);
+        run(ALL);
+        await timer.advanceMs(2_500);
+        limiter.setOverride("all", ALL.key, { unlimited: true });
+        await timer.advanceMs(1);
+        assert.equal(starts.length, 2);
+      });
     }
   });
 }
