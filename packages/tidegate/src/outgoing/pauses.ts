@@ -171,15 +171,19 @@ export class Pauses {
         !quotas.some(({ remaining }) => remaining > here && remaining < permits.limit)
       )
         return here;
-      const { limit, remaining } = (await limiter.peek(key)).limits.find(
-        ({ name }) => name === permits.name,
-      ) ?? { limit: 0, remaining: 0 };
-      // If nearly all permits are taken, the free ones are most likely on their way to waiting calls.
-      const held = remaining <= limit / 4 ? limit : limit - remaining;
-      // Earlier calls are counted already, although their bodies may still stream. A pace bounds the later ones.
+      const state = await limiter.peek(key);
+      const { limit = 0, remaining = 0 } =
+        state.limits.find(({ name }) => name === permits.name) ?? {};
+      // If nearly all permits are taken, or the pace holds calls back, the free ones will most likely be taken before
+      // the next response arrives.
+      const isBusy = remaining <= limit / 4 || !state.allowed || state.delayMs > 0;
+      const held = isBusy ? limit : limit - remaining;
+      // Earlier calls are counted already, although their bodies may still stream. A pace bounds the later ones,
+      // and those that start until the next response, which takes about as long as this one.
+      const unseenMs = 2 * (nowMs() - sentAt);
       const begun = limits
         .filter(({ algorithm }) => algorithm === "leaky-bucket")
-        .map((pace) => Math.round(((nowMs() - sentAt) * pace.limit) / pace.windowMs));
+        .map((pace) => Math.round((unseenMs * pace.limit) / pace.windowMs));
       return Math.max(here, Math.min(held - 1, ...begun));
     } catch {
       // If the limiter fails, the calls of this process are all that can be counted.

@@ -124,6 +124,19 @@ test("bodies that still stream do not count as calls in flight", async (t) => {
   assert.ok(served >= 0.85 * 240 && denied === 0, `${served} calls, ${denied} denials`);
 });
 
+test("while the pace holds calls back, a unit is left for a call that no response has shown yet", async (t) => {
+  const api = inSeconds();
+  const shared = async () => {
+    const response = await api();
+    // A foreign caller takes the last unit.
+    if (response.headers.get("X-RateLimit-Remaining") === "1") await api();
+    await new Promise<void>((resolve) => systemTimer.after(300, resolve));
+    return response;
+  };
+  const { served, denied } = await run(t, shared, { rate: "2/s" });
+  assert.ok(served >= 0.85 * 240 && denied === 0, `${served} calls, ${denied} denials`);
+});
+
 test("denials without a time back off across calls, up to half a minute", async (t) => {
   const { denied, longestStopMs } = await run(t, () => respond(429));
   assert.ok(denied <= 20 && longestStopMs < 35_000, `${denied} denials, ${longestStopMs} ms`);
