@@ -3031,7 +3031,7 @@ if nextKey or list and list[nextCommand] then
           else
             F[92] = function(way, limit, old, isSamePosition) -- continues
               if way == 1 then return limit.name and limit.name == old.name end
-              if way == 4 then return isSamePosition and not (limit.name and old.name) end
+              if way == 4 then return isSamePosition and limit.ownPeriod == old.ownPeriod and not (limit.name and old.name) end
               return (way == 3 or isSamePosition) and not limit.name and not old.name and limit.rule == old.rule
             end
           end
@@ -3312,7 +3312,7 @@ if nextKey or list and list[nextCommand] then
           end
         else
           F[113] = function(text, position, key) -- readCounts
-            local ids, at = string.match(text, '^([%w,;/_+.=#-]*)|()', position)
+            local ids, at = string.match(text, '^([%w,;/_+.=#~-]*)|()', position)
             if not ids then return nil end
             local counts, limits = {}, {}
             for id in string.gmatch(ids, '[^;]+') do
@@ -3513,6 +3513,7 @@ if nextKey or list and list[nextCommand] then
         F[131] = function(limit, text) -- named
           local equals = find(text, '=', 1, true)
           limit.name, limit.rule = equals and string.sub(text, 1, equals - 1), equals and string.sub(text, equals + 1) or text
+          if string.sub(text, 1, 1) == '~' then limit.ownPeriod, limit.name = limit.name, nil end
           return limit
         end
       else
@@ -3562,4 +3563,4 @@ elseif mayPack and filled < 7000 then return pack(string.rep('<d', filled), unpa
 return reply
 
 -- Written by `npm run lua`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script e91ea5c2f079f634a17eea56a356158a72a20bc9 and "user_script:12", see line 12.
+-- If an error of Redis names the script a6814c2058297e73a8ad9daa71c15d742a10d5fe and "user_script:12", see line 12.

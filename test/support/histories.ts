@@ -12,7 +12,6 @@ import {
   slidingWindow,
   tokenBucket,
 } from "tidegate";
-import { windowFromFirstRequest } from "../../packages/tidegate/src/algorithms/fixed-window/definition.ts";
 import { MAX_UNITS } from "../../packages/tidegate/src/options/options.ts";
 import { createPolicy, type Policy } from "../../packages/tidegate/src/policy/policy.ts";
 import type { PolicyOptions } from "../../packages/tidegate/src/policy/policy-options.ts";
@@ -155,7 +154,9 @@ function limitArbitraries(name: fc.Arbitrary<{ readonly name?: string }>, isLate
     }),
     "fixed-window": fc
       .tuple(windowRule, fc.nat(3))
-      .map(([rule, kind]) => (kind === 3 ? windowFromFirstRequest(rule) : fixedWindow(rule))),
+      .map(([rule, kind]) =>
+        kind === 3 ? fixedWindow({ ...rule, start: "first-request" }) : fixedWindow(rule),
+      ),
     "sliding-window": windowRule.map((rule) => slidingWindow(rule)),
     "sliding-log": named(windowRuleArbitrary).map((rule) => slidingLog(rule)),
     "calendar-window": named<CalendarWindowOptions>(

@@ -8,6 +8,7 @@ import { after, before, type TestContext, test } from "node:test";
 import { createLimiter, type Limit, type Limiter, type PolicyOptions } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { ROOT } from "../tidy/repository-files.ts";
+import { codeBlocks } from "./code-blocks.ts";
 import { Terminal } from "./terminal.ts";
 
 /** Three seconds after a whole hour, so that windows by the clock differ from those by a first request. */
@@ -32,6 +33,14 @@ export function rowsOf(page: string, notRun: readonly string[] = []) {
     tested.push(...[own].flat());
     test([own].flat().join("; "), run);
   };
+}
+
+/** Imports the first code block of a page. */
+export function importWrapper(page: string) {
+  const code = codeBlocks(page)[0]!.code.replace(/"(tidegate[\w/]*)"/g, (_, name) =>
+    JSON.stringify(import.meta.resolve(name)),
+  );
+  return import(`data:text/javascript,${encodeURIComponent(code)}`);
 }
 
 /** Installs packages that the repository lacks. Returns their `require`. */

@@ -195,7 +195,7 @@ export class ApplicationNode {
 
 const JOINED_TWICE =
   "another limiter with the same policies has joined in this process, as happens with bundles and hot reloads; " +
-  'pass singleton: "app" to createLimiter(), so that there is only one';
+  "pass a name as singleton to createLimiter(), so that there is only one";
 
 /** The connection and the timers of a node keep no process alive, but an application awaits its start. */
 const keepProcessAlive = () => timers.after(60 * MINUTE_MS, () => {});

@@ -17,6 +17,7 @@ import {
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
 import { unpack } from "tidegate-control";
 import { joinDashboard } from "tidegate-dashboard-agent";
+import { asDevServer } from "tidegate-test-support/dev-server";
 import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { onlyLong } from "tidegate-test-support/size";
@@ -199,6 +200,7 @@ describe("code below the changes", together, () => {
 
   test("a changed policy outlives a hot reload, until it is reverted", async (t) => {
     const { join, admin, set, warns } = await setUp(t);
+    asDevServer(t);
     const limiter = await join({ singleton: "app" });
     await set("eve", { blocked: true });
     await admin.call("PUT", "/policies/api", { definition: { ...api, limits: upTo(30) } });

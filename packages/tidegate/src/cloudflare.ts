@@ -4,6 +4,7 @@ import { shareStore } from "./coordination/share-store.ts";
 import { optionError, positiveInteger, validateOptions } from "./options/options.ts";
 import { invalid } from "./options/problem.ts";
 import { type Store, wrapStore } from "./ports/handles.ts";
+import type { SharedStoreOptions } from "./ports/shared-store.ts";
 import type { StoreContext } from "./ports/store.ts";
 import { microtaskScheduler } from "./runtime/system.ts";
 import { type ObjectStorage, TidegateCounts } from "./stores/cloudflare/counts-object.ts";
@@ -22,7 +23,7 @@ export interface ObjectBinding {
 }
 
 /** Options of the store in Durable Objects. */
-export interface DurableObjectStoreOptions {
+export interface DurableObjectStoreOptions extends SharedStoreOptions {
   /** The binding of the class TidegateCounts, such as `env.COUNTS`. */
   readonly binding: ObjectBinding;
   /** `waitUntil` of "cloudflare:workers". It lets calls and leases finish after the response. */
@@ -55,7 +56,12 @@ const MESSAGES = {
  * @experimental
  */
 export function durableObjectStore(options: DurableObjectStoreOptions): Store {
-  validateOptions("durableObjectStore", options, ["binding", "waitUntil", "objects"]);
+  validateOptions("durableObjectStore", options, [
+    "binding",
+    "waitUntil",
+    "objects",
+    "cacheDenials",
+  ]);
   const { binding, waitUntil, objects = 16 } = options;
   if (typeof binding?.getByName !== "function") {
     const remedy = "add the class TidegateCounts to durable_objects.bindings in the wrangler file";
@@ -72,6 +78,7 @@ export function durableObjectStore(options: DurableObjectStoreOptions): Store {
   const shared = shareStore(remote, {
     defaults: DEFAULTS,
     messages: MESSAGES,
+    cacheDenials: options.cacheDenials,
     createLeaseHolder: () => remote.nextLeaseHolder(),
   });
   function open(context: StoreContext) {

@@ -12,9 +12,10 @@ export interface LimiterOptions<Name extends string = string> {
   /** The policies by name; at least one. */
   readonly policies: Readonly<Record<Name, PolicyOptions>>;
   /**
-   * A name, such as "app", under which the process has only one limiter. Set it if a bundler or a dev server may run
-   * your module again. A later call returns the same limiter, with its counts and its connection, and applies edited
-   * policies and hooks. Other changes need a restart, and cause a warning. close() frees the name. Default: none.
+   * A name that no other limiter has, such as "login". Set it if a bundler or a dev server may run your module again. A
+   * later call returns the same limiter, with its counts and its connection. If its policies differ, a dev server
+   * applies them as an edit, and any other process rejects them. Changes to the store and to other options need a
+   * restart, and cause a warning. close() frees the name. Default: none.
    */
   readonly singleton?: string | undefined;
   /** Decides requests that name no policy or an unknown one. By default, such requests are rejected. */
@@ -27,7 +28,7 @@ export interface LimiterOptions<Name extends string = string> {
   readonly telemetry?: Telemetry | undefined;
   /**
    * Clock of the limiter and of the memory store that it creates, such as manualClock() in tests. A store passed in
-   * `store` has its own. Default: the system's clock.
+   * `store` has its own. With a clock, the limiter counts as a node of its own. Default: the system's clock.
    */
   readonly clock?: Clock | undefined;
   /**
@@ -37,7 +38,7 @@ export interface LimiterOptions<Name extends string = string> {
    */
   readonly maxBytes?: number | undefined;
   /**
-   * Number of nodes that share the store, 1 to 10,000; default 1. While the store is unavailable, policies with
+   * Number of processes that share the store, 1 to 10,000; default 1. While the store is unavailable, policies with
    * `onStoreFailure: "local"` divide their limits by it, unless the store has already returned the true number.
    * Rejected without a shared store.
    */

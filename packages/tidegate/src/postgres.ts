@@ -5,12 +5,13 @@ import { optionError, validateOptions } from "./options/options.ts";
 import { invalid } from "./options/problem.ts";
 import { IS_WORKER } from "./platform/node-module.ts";
 import { type Store, wrapStore } from "./ports/handles.ts";
+import type { SharedStoreOptions } from "./ports/shared-store.ts";
 import { InPostgres } from "./stores/sql/in-postgres.ts";
 import { PostgresTable } from "./stores/sql/postgres-statements.ts";
 import { InRows } from "./stores/sql/sql-store.ts";
 
 /** Options of the PostgreSQL store: a `url` or a `config`. */
-export interface PostgresStoreOptions {
+export interface PostgresStoreOptions extends SharedStoreOptions {
   /** Such as "postgres://user:password@host/database?sslmode=verify-full". The package `pg` connects to it. */
   readonly url?: string | undefined;
   /** The options of a `pg.Client`, for settings that do not fit into a URL, such as a function as the `password`. */
@@ -41,7 +42,11 @@ export function postgresStore(options: PostgresStoreOptions): Store {
   const database = new InPostgres(configOf(options), validateTable(options.table));
   // The application's own queries can make its database unavailable. With "allow", a flood would keep it that way.
   const defaults = { timeout: database.timeoutMs, onStoreFailure: "local" } as const;
-  const store = shareStore(new InRows(database), { defaults, messages: MESSAGES });
+  const store = shareStore(new InRows(database), {
+    defaults,
+    messages: MESSAGES,
+    cacheDenials: options.cacheDenials,
+  });
   return wrapStore(store, { ...options.config, ...options });
 }
 
@@ -63,7 +68,7 @@ function configOf(options: PostgresStoreOptions): object {
     const remedy = "pass a url; in tests with PGlite, leave out the store to count in memory";
     throw invalid({ path: [name], wrong, remedy });
   }
-  validateOptions("postgresStore", options, ["url", "config", "table"]);
+  validateOptions("postgresStore", options, ["url", "config", "table", "cacheDenials"]);
   const { url, config } = options;
   if (IS_WORKER) {
     throw invalid({

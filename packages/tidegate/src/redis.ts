@@ -8,7 +8,7 @@ import { IS_WORKER } from "./platform/node-module.ts";
 import { type Store, wrapStore } from "./ports/handles.ts";
 import type { Random } from "./ports/random.ts";
 import type { Scheduler } from "./ports/scheduler.ts";
-import type { StoreLink } from "./ports/shared-store.ts";
+import type { SharedStoreOptions, StoreLink } from "./ports/shared-store.ts";
 import { microtaskScheduler, systemScheduler, systemTimer } from "./runtime/system.ts";
 import { createSystemClock, watchPauses } from "./runtime/system-clock.ts";
 import { adaptSend, type RedisSend } from "./stores/redis/any-client.ts";
@@ -34,7 +34,7 @@ export type { RedisTls } from "./stores/redis/redis-tls.ts";
 export type { UpstashLike } from "./stores/redis/upstash.ts";
 
 /** Options of the Redis store: a `url`, a `client` or `send`. */
-export interface RedisStoreOptions {
+export interface RedisStoreOptions extends SharedStoreOptions {
   /**
    * URL of Redis or Valkey. ioredis connects to it: redis://, rediss:// (TLS), unix:///path,
    * redis+cluster://host,host or redis+sentinel://host,host/master-name.
@@ -101,6 +101,7 @@ export function redisStore(options: RedisStoreOptions): Store {
     "hashTag",
     "maxBatch",
     "replicas",
+    "cacheDenials",
     "internal",
   ]);
   const { url, tls, send, hashTag, prefix = DEFAULT_KEY_PREFIX } = options;
@@ -146,7 +147,11 @@ export function redisStore(options: RedisStoreOptions): Store {
       return () => store.detach(telemetry);
     },
   };
-  const shared = shareStore(store, { current, link: store.isServerless ? undefined : link });
+  const shared = shareStore(store, {
+    cacheDenials: options.cacheDenials,
+    current,
+    link: store.isServerless ? undefined : link,
+  });
   return wrapStore(shared, options);
 }
 

@@ -3,6 +3,8 @@
 import { contextOf } from "./calls/call-context.ts";
 import type { Limiter } from "./limiter.ts";
 import type { LimiterOptions } from "./limiter-options.ts";
+import { invalid, show } from "./options/problem.ts";
+import { isDevServer } from "./platform/dev-server.ts";
 import { sharedByCopies } from "./platform/shared-by-copies.ts";
 import { identityOf, unwrapStore } from "./ports/handles.ts";
 import { HOOKS, type InternalTelemetry } from "./ports/telemetry.ts";
@@ -40,10 +42,10 @@ export function singletonOf(
       store.remote.attach(undefined);
       void store.remote.detach(undefined);
     }
-    if (!Object.keys(options.policies).some((policy) => written.has(policy))) {
-      const message = `All policies of the singleton "${name}" were replaced. Two limiters need different names.`;
-      contextOf(limiter).warn({ code: "TIDEGATE_SINGLETON_REPLACED", message });
-    }
+    const changed = [...new Set([...written.keys(), ...Object.keys(options.policies)])].filter(
+      (policy) => JSON.stringify(options.policies[policy]) !== written.get(policy),
+    );
+    if (changed.length > 0) reportEdit(limiter, name, changed);
     updatePolicies(limiter, options, written);
     hooks = options.telemetry;
     for (const [option, value] of Object.entries(fixedOptions(options))) {
@@ -60,6 +62,22 @@ export function singletonOf(
     return close(options);
   };
   return limiter;
+}
+
+/** An edit looks just like a second limiter with the same name, which would lift the limits of the first. */
+function reportEdit(limiter: Limiter, name: string, changed: readonly string[]): void {
+  const policies = changed.map(show).join(", ");
+  if (!isDevServer())
+    throw invalid({
+      path: ["singleton"],
+      wrong: `${show(name)} is already the name of a limiter with other policies (${policies})`,
+      remedy:
+        "give each limiter its own name; to apply edits in a dev server, set NODE_ENV=development",
+    });
+  const message =
+    `The singleton "${name}" has new policies (${policies}). ` +
+    "If that was no edit, two limiters have this name: give each its own.";
+  contextOf(limiter).warn({ code: "TIDEGATE_SINGLETON_REPLACED", message });
 }
 
 /**

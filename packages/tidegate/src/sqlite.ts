@@ -5,12 +5,13 @@ import { resolve } from "node:path";
 import { shareStore } from "./coordination/share-store.ts";
 import { optionError, validateOptions } from "./options/options.ts";
 import { type Store, wrapStore } from "./ports/handles.ts";
+import type { SharedStoreOptions } from "./ports/shared-store.ts";
 import { createWallClock } from "./runtime/system-clock.ts";
 import { InSqlite } from "./stores/sql/in-sqlite.ts";
 import { InRows } from "./stores/sql/sql-store.ts";
 
 /** Options of the SQLite store. */
-export interface SqliteStoreOptions {
+export interface SqliteStoreOptions extends SharedStoreOptions {
   /**
    * A directory on a local disk. It is created on first use. The store keeps its own database there,
    * tidegate-counts.db, and opens no database of your application.
@@ -27,7 +28,7 @@ export interface SqliteStoreOptions {
  * const limiter = createLimiter({ store, policies });
  */
 export function sqliteStore(options: SqliteStoreOptions): Store {
-  validateOptions("sqliteStore", options, ["directory"]);
+  validateOptions("sqliteStore", options, ["directory", "cacheDenials"]);
   const { directory } = options;
   const expected = 'the path of a directory, such as "limits"';
   if (typeof directory !== "string" || directory === "" || directory === ":memory:")
@@ -48,6 +49,10 @@ export function sqliteStore(options: SqliteStoreOptions): Store {
   };
   const database = new InSqlite(path, createWallClock());
   const defaults = { timeout: database.timeoutMs };
-  const store = shareStore(new InRows(database), { defaults, messages });
+  const store = shareStore(new InRows(database), {
+    defaults,
+    messages,
+    cacheDenials: options.cacheDenials,
+  });
   return wrapStore(store, options);
 }

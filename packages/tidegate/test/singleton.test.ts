@@ -12,6 +12,7 @@ import {
 import { betterAuthStorage } from "tidegate/drop-in";
 import { type clientIp, withRateLimit } from "tidegate/fetch";
 import { redisStore } from "tidegate/redis";
+import { asDevServer } from "tidegate-test-support/dev-server";
 import { eventually } from "tidegate-test-support/eventually";
 import { patient } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
@@ -28,7 +29,8 @@ function load(options: Partial<LimiterOptions> = {}, create = copy.createLimiter
   return last;
 }
 
-test("edits of policies and hooks apply, and the counts stay", async () => {
+test("edits of policies and hooks apply, and the counts stay", async (t) => {
+  asDevServer(t);
   const limiter = load(
     { policies: { api: policyOf(10), old: policyOf(1) }, defaultPolicy: "old" },
     createLimiter,
@@ -46,7 +48,8 @@ test("edits of policies and hooks apply, and the counts stay", async () => {
   await assert.rejects(limiter.check({ ...ann, policy: "old" }), { code: "UNKNOWN_POLICY" });
 });
 
-test("a late bundle undoes no change at run time, and a wrong edit leaves the limiter working", async () => {
+test("a late bundle undoes no change at run time, and a wrong edit leaves the limiter working", async (t) => {
+  asDevServer(t);
   const limiter = load();
   limiter.setPolicy("api", policyOf(5));
   limiter.setPolicy("other", policyOf(2));
@@ -67,10 +70,21 @@ test("a change that needs a restart is reported once", () => {
   assert.match(messages[0]!, /^2097152 .*keeps its earlier store/);
 });
 
-test("two different limiters with one name are reported", () => {
+test("a second limiter with the same name cannot lift the limits of the first", async () => {
+  const login = load({ policies: { api: policyOf(5) } });
+  for (const policies of [{ api: policyOf(200) }, { other: policyOf(5) }])
+    assert.throws(() => load({ policies }), {
+      field: "singleton",
+      message: /"app".*"api".*own name/,
+    });
+  assert.equal((await login.check(ann)).limit, 5);
+});
+
+test("a dev server reports each replaced policy", (t) => {
+  asDevServer(t);
   const codes: string[] = [];
   load({ telemetry: { onWarning: ({ code }) => codes.push(code) } });
-  load({ policies: { login: policyOf(1) } });
+  load({ policies: { api: policyOf(200) } });
   assert.deepEqual(codes, ["TIDEGATE_SINGLETON_REPLACED"]);
 });
 
@@ -113,6 +127,7 @@ test("a middleware works with the limiter and the helpers of another copy", asyn
 test("after 20 edits, Redis has one connection and one node", { skip: withoutRedis }, async (t) => {
   const { url, client, stop } = await startRedis();
   t.after(stop);
+  asDevServer(t);
   for (let edit = 1; edit <= 20; edit += 1) {
     const policies = patient({ api: { ...policyOf(edit), onStoreFailure: "local" } });
     await load({ store: redisStore({ url }), policies }).check(ann);

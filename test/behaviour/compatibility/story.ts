@@ -27,7 +27,7 @@ const BILLED = {
 export const DIVISIBLE: Record<string, PolicyOptions> = {
   bucket: { limits: [{ algorithm: "token-bucket", capacity: 10, refill: "7/d" }] },
   fixed: { limits: [FIXED] },
-  sliding: { limits: [{ algorithm: "sliding-window", ...DAY }] },
+  sliding: { limits: [{ algorithm: "sliding-window", ...DAY, limit: 30 }] },
   month: {
     limits: [{ algorithm: "calendar-window", limit: 10, per: "month", timeZone: "Europe/Berlin" }],
   },

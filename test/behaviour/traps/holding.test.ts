@@ -173,17 +173,19 @@ inEveryWorld("holding over a stepped clock", (world) => {
   ] as const) {
     test(`trap 15: a clock step between taking and giving back fills no limit above its maximum: ${name}`, async () => {
       const { limitOf } = ALGORITHMS.find((one) => one.name === name)!;
+      // A smaller sliding window would be a log.
+      const more = name === "sliding-window" ? 20 : 0;
       for (const [index, stepMs] of [-5_000, -3_600_000, 5_000, 61_000].entries()) {
         const lefts: number[] = [];
         for (const isSettled of [true, false]) {
-          const limiter = world.open({ api: { limits: [limitOf(10)] } });
+          const limiter = world.open({ api: { limits: [limitOf(10 + more)] } });
           await world.pass(30_000);
           const reservation = await limiter.reserve({ ...request, cost: 6 }, { ttl: "10m" });
           await world.pass(stepMs);
           const { remaining } = isSettled
             ? await limiter.settle(reservation, 2)
             : await limiter.refund({ ...request, cost: 4 });
-          lefts.push(remaining);
+          lefts.push(remaining - more);
           assert.equal((await limiter.check({ ...request, cost: remaining + 1 })).allowed, false);
           await world.pass(-stepMs - 30_000);
         }

@@ -1,13 +1,14 @@
 // docs/coming-from/upstash-ratelimit.md, beside @upstash/ratelimit with its own client and scripts on a real Redis.
 
 import assert from "node:assert/strict";
-import { after, before, beforeEach, type TestContext } from "node:test";
+import { after, before, beforeEach, type TestContext, test } from "node:test";
 import { fixedWindow, type Limit, slidingWindow, tokenBucket } from "tidegate";
 import { freePort } from "tidegate-test-support/free-port";
 import { type RedisServer, startRedis } from "tidegate-test-support/redis-server";
 import {
   ADA,
   fakeDate,
+  importWrapper,
   inTurn,
   limiterOf,
   rowsOf,
@@ -85,17 +86,38 @@ row(['`fixedWindow(10, "10 s")`', "`success`"], async (t) => {
 });
 
 row('`slidingWindow(10, "10 s")`', async (t) => {
-  const sliding = slidingWindow({ limit: 10, window: "10s" });
-  const lefts = await compare(
-    t,
-    [["slidingWindow", 10, "10 s"], sliding],
-    [10, 1, [12_000, 1], [500, 1]],
-  );
-  // 4.5 units of the previous window count as 4 there, and as 5 here.
-  assert.deepEqual(lefts, [
-    [0, "no", 4, 4],
-    [0, "no", 4, 3],
+  const leftsOf = (limit: number) =>
+    compare(
+      t,
+      [["slidingWindow", limit, "10 s"], slidingWindow({ limit, window: "10s" })],
+      [limit, 1, [9_200, 1]],
+    );
+  assert.deepEqual(await leftsOf(30), [
+    [0, "no", 6],
+    [0, "no", 5],
   ]);
+  assert.deepEqual(await leftsOf(10), [
+    [0, "no", 2],
+    [0, "no", "no"],
+  ]);
+});
+
+test("the wrapper allows as many calls as the original: even ones, and under two rules", async (t) => {
+  const pass = fakeDate(t);
+  const { createRatelimit } = await importWrapper("docs/coming-from/upstash-ratelimit.md");
+  const original = (...rule: unknown[]) =>
+    upstash(["slidingWindow", ...rule], { ephemeralCache: false });
+  for (const create of [original, createRatelimit]) {
+    const [three, minute, day] = [create(3, "1 m"), create(5, "1 m"), create(10, "1 d")];
+    const allowed = { even: 0, both: 0 };
+    for (let call = 0; call < 60; call += 1) {
+      pass(21_000);
+      if ((await three.limit("ada")).success) allowed.even += 1;
+      if ((await minute.limit("bob")).success && (await day.limit("bob")).success)
+        allowed.both += 1;
+    }
+    assert.deepEqual(allowed, { even: 60, both: 10 });
+  }
 });
 
 row('`tokenBucket(5, "10 s", 20)`', async (t) => {

@@ -87,7 +87,7 @@ row("`windowMs`, `limit`", async (t) => {
   pass(30_000);
   assert.deepEqual((await statusesOf(gets, [200, 200])).toSpliced(1, 1), [
     [200, 200],
-    [200, 429],
+    [200, 200],
   ]);
 });
 

@@ -1,15 +1,18 @@
 // docs/coming-from/rate-limiter-flexible.md, beside rate-limiter-flexible. Both get the same calls.
 
 import assert from "node:assert/strict";
+import { test } from "node:test";
 import { Redis } from "ioredis";
 import flexible from "rate-limiter-flexible";
 import { fixedWindow, type Limiter, leakyBucket, slidingLog, tokenBucket } from "tidegate";
+import { redisStore } from "tidegate/redis";
 import { freePort } from "tidegate-test-support/free-port";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import {
   ADA,
   fakeDate,
   fakeTime,
+  importWrapper,
   inTurn,
   limiterOf,
   rowsOf,
@@ -57,11 +60,34 @@ row(["`points: 5, duration: 60`", "`consume(key, 2)`"], async (t) => {
 
 row("a window that starts with the first request of a key", async (t) => {
   const pass = fakeDate(t);
-  const limiter = limiterOf([fixedWindow({ limit: 5, window: "60s" })]);
+  const limiter = limiterOf([fixedWindow({ limit: 5, window: "60s", start: "first-request" })]);
   const old = new RateLimiterMemory(FIVE);
   await both(old, limiter, 5);
-  pass(57_000);
-  assert.equal(await both(old, limiter), "no yes");
+  pass(59_999);
+  assert.equal(await both(old, limiter), "no no");
+  pass(1);
+  assert.equal(await both(old, limiter, 5), "yes yes");
+});
+
+test("the wrapper answers as the original does, and rejects with an Error in an outage", async (t) => {
+  const { createRateLimiter } = await importWrapper("docs/coming-from/rate-limiter-flexible.md");
+  const store = redisStore({ url: `redis://127.0.0.1:${await freePort()}` });
+  await assert.rejects(createRateLimiter({ ...FIVE, store }).consume("ada"), Error);
+  const pass = fakeDate(t);
+  const answerOf = (limiter: flexible.RateLimiterMemory) =>
+    limiter.consume("ada").then(
+      ({ remainingPoints, msBeforeNext }) => [remainingPoints, msBeforeNext],
+      (denial) => [denial instanceof Error, denial.msBeforeNext],
+    );
+  for (const blockDuration of [0, 100]) {
+    const options = { ...FIVE, blockDuration, keyPrefix: "a:b/c" };
+    const [old, wrapper] = [new RateLimiterMemory(options), createRateLimiter(options)];
+    for (let call = 0; call < 60; call += 1) {
+      pass(7_000);
+      if (call === 33) await Promise.all([old.delete("ada"), wrapper.delete("ada")]);
+      assert.deepEqual(await answerOf(wrapper), await answerOf(old), `call ${call}`);
+    }
+  }
 });
 
 row("`keyPrefix`", async () => {

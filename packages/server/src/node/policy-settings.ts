@@ -175,7 +175,7 @@ function warnAboutPolicy(
 
 function warnAboutWindows(path: string, limits: readonly Limit[], loading: Loading): void {
   for (const [index, limit] of limits.entries()) {
-    if (limit.algorithm !== "fixed-window") continue;
+    if (limit.algorithm !== "fixed-window" || limit.start === "first-request") continue;
     const days = parseDuration("window", limit.window) / 86_400_000;
     const [, , period, problem] =
       PERIODS.find(([least, most]) => days >= least && days <= most) ?? [];

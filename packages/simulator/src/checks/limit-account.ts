@@ -77,6 +77,7 @@ function usedOf(
     case "fair-share":
       return bucketUse(limit.periodUs / limit.units, startUs, holdUs, most);
     case "fixed-window":
+      return limit.gridUs === 1 ? ownWindowUse(limit.windowUs) : windowUse(limit);
     case "calendar-window":
       return windowUse(limit);
     case "sliding-window":
@@ -122,6 +123,17 @@ function windowUse(limit: CompiledLimit) {
     const now = windowOf(limit, atUs);
     count = now === window ? count + cost : cost;
     window = now;
+    return count;
+  };
+}
+
+function ownWindowUse(windowUs: number) {
+  let endUs = 0;
+  let count = 0;
+  return ({ atUs, cost }: AllowedRequest) => {
+    if (atUs >= endUs) count = 0;
+    if (count === 0) endUs = atUs + windowUs;
+    count += cost;
     return count;
   };
 }

@@ -13,7 +13,11 @@ import {
   type ConcurrencyOptions,
 } from "./concurrency/definition.ts";
 import { FAIR_SHARE, FAIR_SHARE_WORDS, type FairShareOptions } from "./fair-share/definition.ts";
-import { FIXED_WINDOW, FIXED_WINDOW_WORDS } from "./fixed-window/definition.ts";
+import {
+  FIXED_WINDOW,
+  FIXED_WINDOW_WORDS,
+  type FixedWindowOptions,
+} from "./fixed-window/definition.ts";
 import {
   LEAKY_BUCKET,
   LEAKY_BUCKET_WORDS,
@@ -34,7 +38,7 @@ import {
  */
 export type Limit =
   | ({ readonly algorithm: "token-bucket" } & TokenBucketOptions)
-  | ({ readonly algorithm: "fixed-window" } & WindowOptions)
+  | ({ readonly algorithm: "fixed-window" } & FixedWindowOptions)
   | ({ readonly algorithm: "sliding-window" } & WindowOptions)
   | ({ readonly algorithm: "sliding-log" } & WindowOptions)
   | ({ readonly algorithm: "leaky-bucket" } & LeakyBucketOptions)

@@ -155,7 +155,10 @@ export function sameRules(a: readonly CompiledLimit[], b: readonly CompiledLimit
   if (a === b) return true;
   return (
     a.length === b.length &&
-    a.every(({ name, rule }, index) => name === b[index]!.name && rule === b[index]!.rule)
+    a.every(
+      ({ name, ownPeriod, rule }, index) =>
+        ownPeriod === b[index]!.ownPeriod && name === b[index]!.name && rule === b[index]!.rule,
+    )
   );
 }
 

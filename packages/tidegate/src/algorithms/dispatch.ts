@@ -28,7 +28,11 @@ import {
   takeFairShare,
   waitFairShare,
 } from "./fair-share/arithmetic.ts";
-import { advanceFixedWindow, type FixedWindowLimit } from "./fixed-window/arithmetic.ts";
+import {
+  advanceFixedWindow,
+  type FixedWindowLimit,
+  startsOnRequest,
+} from "./fixed-window/arithmetic.ts";
 import type { LeakyBucketLimit } from "./leaky-bucket/arithmetic.ts";
 import { Permits } from "./permits.ts";
 import {
@@ -332,7 +336,7 @@ export function followClock(limit: CompiledLimit, state: State, step: ClockStep)
       if (undoneTo <= from || numbers[at]! > from) break;
       advance(limit, { ...state, now: from });
       // A window that starts with its first request is not tied to the wall clock.
-      if ((limit as FixedWindowLimit).gridUs === 1) numbers[at]! += undoneTo - from;
+      if (startsOnRequest(limit)) numbers[at]! += undoneTo - from;
       else numbers[at] = undoneTo - (undoneTo % limit.windowUs);
       break;
     case "calendar-window":

@@ -3,6 +3,11 @@
 export interface LimitBase {
   /** Name in decisions and headers. If undefined, it is derived from the policy's. */
   readonly name: string | undefined;
+  /**
+   * Only if a request brings it without a name, and its policy has another period in that position: "~" and its period
+   * in milliseconds. It is then a rule of its own, and takes over no units from a limit with another period.
+   */
+  readonly ownPeriod?: string | undefined;
   /** The unit of a cost that it counts. Absent if it has none. */
   readonly unit?: string;
   /**
@@ -38,7 +43,9 @@ export function suffixOf({ unit = "", apart }: LimitBase): string {
 
 /** Returns the format of a policy's states: the rules of its limits, with their names if the application set them. */
 export function rulesOf(limits: readonly LimitBase[]): string {
-  return limits.map(textOf).join(";");
+  return limits
+    .map((limit) => (limit.ownPeriod ? `${limit.ownPeriod}=${limit.rule}` : textOf(limit)))
+    .join(";");
 }
 
 function textOf({ name, rule }: LimitBase): string {
@@ -63,7 +70,9 @@ const CONTINUES: readonly ((
   (limit, old, isSamePosition) => isSamePosition && isSameRule(limit, old),
   (limit, old) => isSameRule(limit, old),
   (limit, old, isSamePosition) =>
-    isSamePosition && (limit.name === undefined || old.name === undefined),
+    isSamePosition &&
+    limit.ownPeriod === old.ownPeriod &&
+    (limit.name === undefined || old.name === undefined),
 ];
 
 function isSameRule(limit: LimitBase, old: LimitBase): boolean {
@@ -72,7 +81,8 @@ function isSameRule(limit: LimitBase, old: LimitBase): boolean {
 
 /**
  * Returns, for each limit, the index of the earlier limit whose count it continues: the one of the same name, or else
- * of the same kind and window, or else in the same position, unless both have names. -1 if there is none.
+ * of the same kind and window, or else in the same position, unless both have names or their `ownPeriod` differs. -1 if
+ * there is none.
  */
 export function continuedLimits(
   before: readonly LimitBase[],

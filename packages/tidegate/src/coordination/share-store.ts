@@ -1,18 +1,21 @@
 // Lets limiters use a store that nodes share: each call ends within its timeout, and nodes can lease units.
 
+import { validateFlag } from "../options/options.ts";
 import { invalid } from "../options/problem.ts";
 import { memoize } from "../policy/memoize.ts";
 import type { SteadyClock } from "../ports/clock.ts";
-import type { RemoteStore, SharedStore } from "../ports/shared-store.ts";
+import type { RemoteStore, SharedStore, SharedStoreOptions } from "../ports/shared-store.ts";
 import type { InternalTelemetry } from "../ports/telemetry.ts";
 import { createSystemId } from "../runtime/system.ts";
 import { type OutageMessages, withWarnings } from "../runtime/warnings.ts";
-import { defaultMaxBytes, InMemory } from "../stores/memory/memory-store.ts";
+import { defaultMaxBytes } from "../stores/memory/memory-store.ts";
 import { GuardedStore } from "./central/guarded-store.ts";
 import { CreditStore } from "./hybrid/credit-store.ts";
 import { LeasingStore } from "./hybrid/leasing-store.ts";
 
-export interface ShareOptions extends Partial<Pick<SharedStore, "defaults" | "link">> {
+export interface ShareOptions
+  extends SharedStoreOptions,
+    Partial<Pick<SharedStore, "defaults" | "link">> {
   /** The warnings at the start and the end of an outage. Default: those for Redis. */
   readonly messages?: OutageMessages;
   /** Returns the store for a new limiter, if that may be a replacement. */
@@ -21,10 +24,13 @@ export interface ShareOptions extends Partial<Pick<SharedStore, "defaults" | "li
   readonly createLeaseHolder?: () => string;
 }
 
+const NO_HOOKS = {};
+
 /** Joins a remote store to the coordinations "central" and "hybrid". */
 export function shareStore(remote: RemoteStore, options: ShareOptions = {}): SharedStore {
   const { defaults = {}, link, messages, current = () => remote } = options;
   const { createLeaseHolder = remote.isServerless ? rejectHybrid : createSystemId } = options;
+  const cacheDenials = validateFlag("cacheDenials", options.cacheDenials ?? true);
   // Limiters with the same hooks get the same telemetry, so that the hooks receive each event of the store once.
   const telemetryOf = memoize((hooks: InternalTelemetry, clock: SteadyClock) =>
     withWarnings(hooks, clock, messages),
@@ -34,16 +40,15 @@ export function shareStore(remote: RemoteStore, options: ShareOptions = {}): Sha
     remote,
     defaults,
     link,
-    telemetryOf: (hooks, clock) => telemetryOf(hooks ?? {}, clock),
+    telemetryOf: (hooks, clock) => telemetryOf(hooks ?? NO_HOOKS, clock),
     open(context) {
-      const memory = new InMemory(context);
-      // A Worker has no random numbers while it loads, and a serverless node never announces its id.
-      const id = remote.isServerless ? "" : createSystemId();
-      const guarded = new GuardedStore({ ...context, store: current(), memory, id });
+      let guarded: GuardedStore | undefined;
       return (coordination) => {
+        const id = coordination === "hybrid" ? createLeaseHolder() : "";
+        guarded ??= new GuardedStore({ ...context, store: current(), cacheDenials });
         if (coordination === "central") return guarded;
         const { maxBytes = defaultMaxBytes() } = context;
-        const hybrid = { ...context, maxBytes, store: guarded, id: createLeaseHolder() };
+        const hybrid = { ...context, maxBytes, store: guarded, id };
         return new CreditStore(new LeasingStore(hybrid), hybrid);
       };
     },

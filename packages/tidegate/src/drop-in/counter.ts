@@ -1,7 +1,7 @@
 // The limiter behind a drop-in store. The other library passes its numbers with each call, so they are its `limits`.
 
 import type { Limit } from "../algorithms/algorithms.ts";
-import { windowFromFirstRequest } from "../algorithms/fixed-window/definition.ts";
+import { fixedWindow } from "../algorithms/fixed-window/definition.ts";
 import { slidingLog } from "../algorithms/sliding-log/definition.ts";
 import { slidingWindow } from "../algorithms/sliding-window/definition.ts";
 import { createLimiter } from "../create-limiter.ts";
@@ -143,7 +143,7 @@ export class Counter {
 
 function limitOf({ limit = MAX_UNITS, windowMs, slides }: HitRule): Limit {
   const options = { limit: Math.min(Math.floor(limit), MAX_UNITS), window: durationOf(windowMs) };
-  if (!slides || limit >= MAX_UNITS) return windowFromFirstRequest(options);
+  if (!slides || limit >= MAX_UNITS) return fixedWindow({ ...options, start: "first-request" });
   return limit <= MAX_LOGGED ? slidingLog(options) : slidingWindow(options);
 }
 

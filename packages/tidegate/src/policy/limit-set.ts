@@ -75,7 +75,9 @@ export function replaceLimits(set: LimitSet, others: readonly CompiledLimit[]): 
   for (const [index, position] of positionsOf(set, others).entries()) {
     const limit = others[index]!;
     // With the same name, or none again, it continues the count.
-    if (position >= 0) limits[position] = Object.freeze({ ...limit, name: limits[position]!.name });
+    const { name, ownPeriod } = limits[position] ?? {};
+    if (position >= 0)
+      limits[position] = Object.freeze({ ...limit, name, ...(ownPeriod && { ownPeriod }) });
     else names[limits.push(limit) - 1] = limit.name ?? `${set.base.name}-${limits.length}`;
   }
   return { limits, names };

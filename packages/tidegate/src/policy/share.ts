@@ -24,7 +24,7 @@ export function partOfLimit(limit: CompiledLimit, weight: number, whole: number)
   }
   if (!("periodUs" in limit)) return Object.freeze({ ...limit, limit: units });
   const bucket = partOfBucket(limit, units, weight, whole);
-  return Object.freeze({ algorithm: limit.algorithm, ...bucket });
+  return Object.freeze({ ...limit, ...bucket });
 }
 
 /**

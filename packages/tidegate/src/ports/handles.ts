@@ -31,8 +31,9 @@ const PROTOCOL_VERSION = 1;
 export function wrapStore(protocol: AnyStore, options: object = {}): Store {
   // A function, so that a log of the handle shows no password.
   const identity = () =>
-    JSON.stringify(options, (key, value) =>
-      key === "" || Object(value) !== value ? value : typeof value,
+    JSON.stringify(
+      Object.fromEntries(Object.entries(options).sort(([a], [b]) => (a < b ? -1 : 1))),
+      (key, value) => (key === "" || Object(value) !== value ? value : typeof value),
     );
   return { "~store": { version: PROTOCOL_VERSION, protocol, identity } };
 }

@@ -4,11 +4,14 @@ import type { InternalTelemetry, Warning } from "./telemetry.ts";
 export class Listeners {
   /** Each telemetry once, even if limiters share it. */
   all: readonly InternalTelemetry[] = [];
-  readonly #ofUsers: InternalTelemetry[] = [];
+  readonly #users = new Map<InternalTelemetry, number>();
 
-  add(telemetry: InternalTelemetry | undefined): void {
-    if (telemetry !== undefined) this.#ofUsers.push(telemetry);
-    this.all = [...new Set(this.#ofUsers)];
+  add(telemetry: InternalTelemetry | undefined, step = 1): void {
+    if (telemetry === undefined) return;
+    const users = (this.#users.get(telemetry) ?? 0) + step;
+    if (users > 0) this.#users.set(telemetry, users);
+    else this.#users.delete(telemetry);
+    this.all = [...this.#users.keys()];
   }
 
   readonly warn = (warning: Warning): void => {
@@ -17,8 +20,6 @@ export class Listeners {
 
   /** Removes a user of `telemetry`, and the telemetry with its last user. */
   remove(telemetry: InternalTelemetry | undefined): void {
-    const index = this.#ofUsers.indexOf(telemetry!);
-    if (index !== -1) this.#ofUsers.splice(index, 1);
-    this.all = [...new Set(this.#ofUsers)];
+    this.add(telemetry, -1);
   }
 }

@@ -6,6 +6,15 @@ import type { SteadyClock } from "./clock.ts";
 import type { PolicyStore, StoreContext, StoreProtocol } from "./store.ts";
 import type { InternalTelemetry } from "./telemetry.ts";
 
+/** Options of all stores that nodes share. */
+export interface SharedStoreOptions {
+  /**
+   * Whether a node repeats a denial from its memory, for up to a second. Turn it off in tests that empty the store.
+   * Default true.
+   */
+  readonly cacheDenials?: boolean | undefined;
+}
+
 /** The connection to one or more servers, as timeouts and circuit breakers use it. */
 export interface StoreConnection {
   /**
@@ -34,10 +43,10 @@ export interface RemoteStore extends Omit<StoreProtocol, "ping">, StoreConnectio
   /** Names the server that holds a key; "" if there is only one. */
   nodeOf(policy: Policy, key: string): string;
   /**
-   * Registers `limiter` as a user of the store for the next `ttlMs`; 0 removes it.
-   * @returns the number of registered limiters.
+   * Registers `node` as a user of the store for the next `ttlMs`; 0 removes it.
+   * @returns the number of registered nodes.
    */
-  announce(limiter: string, ttlMs: number): Promise<number>;
+  announce(node: string, ttlMs: number): Promise<number>;
 }
 
 /** A remote store with its coordinations. */

@@ -9,6 +9,8 @@ export type { Warning };
 
 /** Shortest time between two reports of an unavailable store, for a store that fails again and again. */
 const QUIET_US = 10_000_000;
+/** Far longer than the time between two probes. */
+const GONE_US = 60_000_000;
 
 const OVERLOADED: Warning = {
   code: "TIDEGATE_OVERLOADED",
@@ -76,8 +78,8 @@ export function createWarningTelemetry(
   warn = emitWarning,
   messages = MESSAGES,
 ): InternalTelemetry {
-  /** Circuits that are not closed, by node and timeout. */
-  const open = new Set<string>();
+  /** Circuits that are not closed, by node and timeout: when each last opened. */
+  const open = new Map<string, number>();
   let isReported = false;
   let quietUntil = Number.NEGATIVE_INFINITY;
   let shedQuietUntil = Number.NEGATIVE_INFINITY;
@@ -90,13 +92,16 @@ export function createWarningTelemetry(
     },
     onCircuitChange({ node, timeoutMs, state, reason }) {
       const circuit = `${timeoutMs} ${node}`;
+      // Limiters share these hooks, and the circuit of a closed limiter never reports again.
+      for (const [name, at] of open) if (clock.steady() - at > GONE_US) open.delete(name);
       if (state === "closed") {
         open.delete(circuit);
         if (open.size > 0 || !isReported) return;
         isReported = false;
         warn({ code: "TIDEGATE_STORE_BACK", message: messages.back });
       } else if (state === "open") {
-        open.add(circuit);
+        isReported &&= open.size > 0;
+        open.set(circuit, clock.steady());
         // The circuit opens again after each failed probe, so one of these reports an outage from the quiet time.
         if (isReported || clock.steady() < quietUntil) return;
         isReported = true;

@@ -203,7 +203,7 @@ test("a debt ends with its window or is refilled in time", async () => {
     [fixedWindow({ limit: 10, window: "1m" }), 60_000],
     [tokenBucket({ capacity: 10, refill: "1/s" }), 20_000],
     [slidingLog({ limit: 10, window: "1m" }), 60_000],
-    [slidingWindow({ limit: 10, window: "1m" }), 120_000],
+    [slidingWindow({ limit: 30, window: "1m" }), 120_000],
   ];
   for (const [limit, overMs] of table) {
     const { limiter, clock } = create(limit);

@@ -1,7 +1,7 @@
-// Fixed window: at most `limit` units per window, with windows aligned to the epoch. Any span of n windows' length
-// allows at most n + 1 times the limit; even a short one allows twice the limit if there is a burst on each side of a
-// boundary. If the clock is stepped back, no units become free, and no key is locked out for more than one extra
-// window. Lua twin: arithmetic.lua.
+// Fixed window: at most `limit` units per window, with windows aligned to the epoch or started by a request. Any span
+// of n windows' length allows at most n + 1 times the limit; even a short one allows twice the limit if there is a
+// burst on each side of a boundary. If the clock is stepped back, no units become free, and no key is locked out for
+// more than one extra window. Lua twin: arithmetic.lua.
 
 import type { LimitBase } from "../limit-base.ts";
 import type { State } from "../state.ts";
@@ -12,6 +12,11 @@ export interface FixedWindowLimit extends LimitBase {
   readonly algorithm: "fixed-window";
   /** Windows start at a multiple of this: `windowUs`, or 1 if a key's first request starts its window. */
   readonly gridUs: number;
+}
+
+/** Whether each key has windows of its own. Nodes that decide from memory cannot agree on those. */
+export function startsOnRequest(limit: LimitBase): boolean {
+  return "gridUs" in limit && limit.gridUs === 1;
 }
 
 // State: numbers[at] = start of the window in microseconds, numbers[at + 1] = units taken in it.

@@ -1,46 +1,59 @@
 // The options and words of the fixed window, and its factory.
 
+import { validateWord } from "../../options/options.ts";
 import { type AlgorithmWords, compileWith, defineAlgorithm } from "../algorithm.ts";
 import { WINDOW_OPTIONS, WINDOW_WORDS, type WindowOptions } from "../number-options.ts";
 import type { FixedWindowLimit } from "./arithmetic.ts";
 
-/**
- * Marks a window that starts with a key's first request. Only the drop-in stores can set it, because leases and gossip
- * need the same windows on all nodes.
- */
-const FROM_FIRST_REQUEST = Symbol("from first request");
+/** Options of fixedWindow(). */
+export interface FixedWindowOptions<Unit extends string = string> extends WindowOptions<Unit> {
+  /**
+   * "clock" starts the windows of all keys together, at multiples of their length. With "first-request", a key's window
+   * starts with its first request after the last window; "hybrid" and "gossip" reject that. Default "clock".
+   */
+  readonly start?: "clock" | "first-request" | undefined;
+}
+
+const STARTS = ["clock", "first-request"] as const;
 
 export const FIXED_WINDOW = defineAlgorithm({
   leasable: true,
-  options: WINDOW_OPTIONS,
-  compile({ limit, window: windowUs, name, soft }, written): FixedWindowLimit {
-    const [gridUs, suffix] = FROM_FIRST_REQUEST in written ? [1, ",1"] : [windowUs, ""];
+  options: {
+    ...WINDOW_OPTIONS,
+    start: {
+      kind: "text",
+      required: false,
+      choices: STARTS,
+      read: (field, value = "clock") => validateWord(field, value, STARTS),
+    },
+  },
+  compile({ limit, window: windowUs, start, name, soft }): FixedWindowLimit {
+    const [gridUs, suffix] = start === "first-request" ? [1, ",1"] : [windowUs, ""];
     const rule = `fw,${windowUs}${suffix}`;
     return { algorithm: "fixed-window", limit, windowUs, soft, name, rule, width: 2, gridUs };
   },
 });
 
 export const FIXED_WINDOW_WORDS: AlgorithmWords<typeof FIXED_WINDOW> = {
-  options: WINDOW_WORDS,
-  describe: ({ limit, window }) => `${limit} per ${window}`,
+  options: {
+    ...WINDOW_WORDS,
+    start: ["Whether the clock starts a window (default), or the first request of a key", "clock"],
+  },
+  describe: ({ limit, window }, { gridUs }) =>
+    `${limit} per ${window}${gridUs === 1 ? " from the first request" : ""}`,
 };
 
 /**
- * Creates a fixed window: at most `limit` units per window. Windows are aligned to the epoch, so "1w" starts on
- * Thursdays; calendarWindow() has weeks and months. Bursts on both sides of a boundary can take 2 × limit within one
- * window's length.
+ * Creates a fixed window: at most `limit` units per window. By default, windows are aligned to the epoch, so "1w"
+ * starts on Thursdays; calendarWindow() has weeks and months. Bursts on both sides of a boundary can take 2 × limit
+ * within one window's length.
  * @throws TidegateError INVALID_OPTION naming the option.
  * @example
  * const policy = { limits: [fixedWindow({ limit: 100, window: "1m" })] };
  */
 export function fixedWindow<Unit extends string = never>(
-  options: WindowOptions<Unit>,
-): { readonly algorithm: "fixed-window" } & WindowOptions<NoInfer<Unit>> {
+  options: FixedWindowOptions<Unit>,
+): { readonly algorithm: "fixed-window" } & FixedWindowOptions<NoInfer<Unit>> {
   compileWith(FIXED_WINDOW, "fixedWindow", options);
   return { algorithm: "fixed-window", ...options };
-}
-
-/** Like fixedWindow(), but a key's first request starts its window. Only for the drop-in stores. */
-export function windowFromFirstRequest(options: WindowOptions): ReturnType<typeof fixedWindow> {
-  return Object.assign(fixedWindow(options), { [FROM_FIRST_REQUEST]: true });
 }

@@ -1,7 +1,9 @@
 // The options and words of the sliding window counter, and its factory.
 
 import { type AlgorithmWords, compileWith, defineAlgorithm } from "../algorithm.ts";
+import type { CompiledLimit } from "../dispatch.ts";
 import { WINDOW_OPTIONS, WINDOW_WORDS, type WindowOptions } from "../number-options.ts";
+import { SLIDING_LOG } from "../sliding-log/definition.ts";
 import type { SlidingWindowLimit } from "./arithmetic.ts";
 
 export const SLIDING_WINDOW = defineAlgorithm({
@@ -13,6 +15,19 @@ export const SLIDING_WINDOW = defineAlgorithm({
   },
 });
 
+/**
+ * The counters can deny the last unit of an even caller. Up to this limit, that is 5 % or more, and a log takes little
+ * memory.
+ */
+const MAX_LOGGED = 20;
+
+/** Returns a sliding log in place of a small sliding window, and any other limit as it is. */
+export function logIfSmall(compiled: CompiledLimit): CompiledLimit {
+  const { algorithm, limit, windowUs: window, name, unit, soft } = compiled;
+  if (algorithm !== "sliding-window" || limit > MAX_LOGGED) return compiled;
+  return { ...compiled, ...SLIDING_LOG.compile({ limit, window, name, unit, soft }, {}) };
+}
+
 export const SLIDING_WINDOW_WORDS: AlgorithmWords<typeof SLIDING_WINDOW> = {
   options: WINDOW_WORDS,
   describe: ({ limit, window }) => `about ${limit} in any ${window}`,
@@ -21,7 +36,7 @@ export const SLIDING_WINDOW_WORDS: AlgorithmWords<typeof SLIDING_WINDOW> = {
 /**
  * Creates a sliding window counter: at most `limit` units in the last window. The previous clock-aligned window counts
  * in proportion to its overlap, which is exact for evenly spread traffic. Any span of one window's length allows less
- * than 2 × limit.
+ * than 2 × limit. A limit of up to 20 is counted exactly, as by slidingLog(), except with gossip or `maxOvershoot`.
  * @throws TidegateError INVALID_OPTION naming the option.
  * @example
  * const policy = { limits: [slidingWindow({ limit: 100, window: "1m" })] };

@@ -54,7 +54,7 @@ export class DenialCache {
    * @param askedAt when the store was called, in microseconds.
    */
   add(policy: Policy, key: string, cost: number, decision: StoreDecision, askedAt: number): void {
-    if (decision.allowed || policy.hasPermits) return;
+    if (decision.allowed || policy.hasPermits || this.#half === 0) return;
     const retryMs = decision.retryAfterMs ?? Number.POSITIVE_INFINITY;
     const until = askedAt + (decision.earliestUs ?? retryMs * 1_000);
     // The keys of a list can exceed a fair share together, although each of them fits.

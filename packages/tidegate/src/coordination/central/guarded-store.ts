@@ -9,7 +9,6 @@ import { mayBeRecorded, nameOfPart, withoutUnit } from "../../ports/parts.ts";
 import type { RemoteStore } from "../../ports/shared-store.ts";
 import type {
   Command,
-  LocalStore,
   Outcome,
   Part,
   PolicyStore,
@@ -24,7 +23,8 @@ import { DenialCache } from "./denial-cache.ts";
 import { FailureAnswers, shed, uncountedOutcome } from "./failure-answers.ts";
 import { GuardedChanges } from "./guarded-changes.ts";
 import { LateTakes } from "./late-takes.ts";
-import { LiveNodes } from "./live-nodes.ts";
+import { type LiveNodes, liveNodesOf } from "./live-nodes.ts";
+import { joinNode, type ProcessNode } from "./process-node.ts";
 import { NoAnswerError, type TimedCall, withinTimeout } from "./timeout.ts";
 
 /** Timeout of a ping, because a client that the application provides may wait for ever. */
@@ -33,10 +33,7 @@ const PING_MS = 1_000;
 export interface GuardOptions extends StoreContext {
   /** The store that all nodes share. */
   readonly store: RemoteStore;
-  /** Counts this node's share of each limit while the shared store is unavailable. */
-  readonly memory: LocalStore;
-  /** Unique ID of this node. */
-  readonly id: string;
+  readonly cacheDenials: boolean;
 }
 
 /** A check or a peek. */
@@ -72,9 +69,12 @@ export class GuardedStore implements PolicyStore {
   readonly #options: GuardOptions;
   readonly #store: RemoteStore;
   readonly #clock: Clock;
-  readonly #denials = new DenialCache();
+  readonly #denials: DenialCache;
   readonly #circuits: Circuits;
-  readonly #nodes: LiveNodes;
+  readonly #node: ProcessNode;
+  #nodes: LiveNodes;
+  #isCounted = false;
+  readonly #isDown = () => this.#users > 0 && this.#circuits.down !== undefined;
   readonly #answers: FailureAnswers;
   readonly #changes: GuardedChanges;
   readonly #late: LateTakes;
@@ -84,7 +84,7 @@ export class GuardedStore implements PolicyStore {
   #ping: TimedCall<void> | undefined;
 
   constructor(options: GuardOptions) {
-    const { store, memory, clock } = options;
+    const { store, clock } = options;
     this.#options = options;
     this.#store = store;
     this.#clock = clock;
@@ -92,12 +92,10 @@ export class GuardedStore implements PolicyStore {
       ...options,
       shortestTimeoutMs: () => this.#shortestTimeoutMs,
     });
-    this.#nodes = new LiveNodes({
-      ...options,
-      clock: { now: clock.steady.bind(clock) },
-      isDown: () => this.#circuits.down !== undefined,
-    });
-    this.#answers = new FailureAnswers(memory, clock, () => this.#nodes.count);
+    this.#denials = new DenialCache(options.cacheDenials ? undefined : 0);
+    this.#node = joinNode(options);
+    this.#nodes = liveNodesOf(options);
+    this.#answers = new FailureAnswers(this.#node.memory, clock, () => this.#nodes.count);
     this.#changes = new GuardedChanges({
       store,
       clock,
@@ -113,7 +111,25 @@ export class GuardedStore implements PolicyStore {
   use(policy: Policy): void {
     this.#store.use(policy);
     this.#shortestTimeoutMs = Math.min(this.#shortestTimeoutMs, policy.timeoutMs);
-    if (policy.onStoreFailure === "local" || policy.maxOvershoot > 0) this.#nodes.start();
+    if (this.#store.isServerless || this.#options.onlyWatches) return;
+    if (policy.maxOvershoot > 0) this.#claimCredit(policy);
+    else if (policy.onStoreFailure !== "local") return;
+    if (!this.#isCounted) this.#nodes.join(this.#options.expectedNodes, this.#isDown);
+    this.#isCounted = true;
+  }
+
+  /** Each limiter has credit of its own, so a second one with the same policy must count as a node of its own. */
+  #claimCredit({ name }: Policy): void {
+    const { creditHolders } = this.#node;
+    if (!creditHolders.has(name)) creditHolders.set(name, this);
+    if (creditHolders.get(name) === this || this.#nodes !== liveNodesOf(this.#options)) return;
+    this.#leaveCount();
+    this.#nodes = liveNodesOf({ ...this.#options, nodeName: undefined });
+  }
+
+  #leaveCount(): void {
+    if (this.#isCounted) this.#nodes.leave(this.#isDown);
+    this.#isCounted = false;
   }
 
   decide(
@@ -122,7 +138,7 @@ export class GuardedStore implements PolicyStore {
     cost: number,
     consume: boolean,
   ): Decision | Promise<Decision> {
-    this.#nodes.wake();
+    this.#nodes.wake(this.#isDown);
     const circuit = this.#circuits.of(policy, key);
     const check = { policy, key, cost, consume, circuit };
     const known = this.#decideKnown(check, circuit.state !== "closed");
@@ -169,7 +185,7 @@ export class GuardedStore implements PolicyStore {
   };
 
   run(command: Command): Outcome | Promise<Outcome> {
-    this.#nodes.wake();
+    this.#nodes.wake(this.#isDown);
     switch (command.kind) {
       case "take":
         return this.#take(command);
@@ -194,7 +210,7 @@ export class GuardedStore implements PolicyStore {
 
   /** Whether that number is certain, and all nodes have it. Like a call, it keeps this node counted. */
   hasCountedNodes(now: number): boolean {
-    this.#nodes.wake();
+    this.#nodes.wake(this.#isDown);
     return this.#nodes.certainAt(now) !== undefined;
   }
 
@@ -249,20 +265,21 @@ export class GuardedStore implements PolicyStore {
   attach(telemetry: InternalTelemetry | undefined): void {
     this.#users += 1;
     this.#store.attach(telemetry);
-    this.#options.memory.attach(telemetry);
+    this.#node.memory.attach(telemetry);
   }
 
   async detach(telemetry: InternalTelemetry | undefined): Promise<void> {
+    if (this.#users === 1) this.#leaveCount();
     this.#users -= 1;
     if (this.#users === 0) {
-      this.#nodes.stop();
+      this.#node.leave(this);
       this.#circuits.stop();
       this.#late.stop();
       this.#denials.clear();
       const message = "the limiter was closed before the store answered";
       this.#ping?.end(new TidegateError("STORE_UNAVAILABLE", message));
     }
-    this.#options.memory.detach(telemetry);
+    this.#node.memory.detach(telemetry);
     await this.#store.detach(telemetry);
   }
 

@@ -1,9 +1,12 @@
-// Counts the nodes that share the store. Each limiter announces itself about once a second. While the store is
+// Counts the nodes that share the store. Each announces itself about once a second. While the store is
 // unavailable, the last count stays in use.
 
 import type { Random } from "../../ports/random.ts";
 import type { RemoteStore } from "../../ports/shared-store.ts";
+import type { StoreContext } from "../../ports/store.ts";
 import { BACKGROUND } from "../../ports/timer.ts";
+import { createSystemId } from "../../runtime/system.ts";
+import { processId } from "./process-node.ts";
 import { type TimedCall, type Timing, withinTimeout } from "./timeout.ts";
 
 /** Longest time between announcements, and the silence after which a node is no longer counted. */
@@ -27,14 +30,28 @@ const IDLE_ANNOUNCEMENTS = 6;
 
 export interface LiveNodesOptions extends Timing {
   readonly store: RemoteStore;
-  /** Unique ID of this limiter. */
-  readonly id: string;
+  /** Called only for an announcement, because a Worker has no random numbers while it loads. */
+  readonly createId: () => string;
   /** Number of nodes to assume until the store has reported it. */
   readonly expectedNodes: number;
-  readonly onlyWatches?: boolean | undefined;
   readonly random: Random;
-  /** Whether the store is unavailable. Announcements are then skipped. */
-  readonly isDown: () => boolean;
+}
+
+/** Whether a limiter finds the store unavailable. Announcements are then skipped. */
+type IsDown = () => boolean;
+
+const ofProcess = new WeakMap<RemoteStore, LiveNodes>();
+
+/** Returns the count for a limiter. Those of one node share it, and so the announcements, on each connection. */
+export function liveNodesOf(context: StoreContext & { readonly store: RemoteStore }): LiveNodes {
+  const { store, nodeName, timer, scheduler, random, expectedNodes } = context;
+  const clock = { now: context.clock.steady.bind(context.clock) };
+  const options = { store, timer, scheduler, random, expectedNodes, clock };
+  if (nodeName === undefined || store.isServerless)
+    return new LiveNodes({ ...options, createId: createSystemId });
+  if (!ofProcess.has(store))
+    ofProcess.set(store, new LiveNodes({ ...options, createId: processId }));
+  return ofProcess.get(store)!;
 }
 
 export class LiveNodes {
@@ -49,11 +66,14 @@ export class LiveNodes {
   readonly #options: LiveNodesOptions;
   #cancelNext: (() => void) | undefined;
   #announcement: TimedCall<number> | undefined;
-  #started = false;
-  #stopped = false;
+  #id = "";
+  #limiters = 0;
+  #hasAnswer = false;
+  /** Of the limiter that has made the last call. */
+  #isDown: IsDown | undefined;
   /** Announcements since the last call. */
   #sinceCall = 0;
-  #isResting = false;
+  #isResting = true;
 
   constructor(options: LiveNodesOptions) {
     this.#options = options;
@@ -70,57 +90,58 @@ export class LiveNodes {
     return age >= 0 && age < FRESH_US;
   }
 
-  /** Starts the announcements, unless this node cannot or must not be counted. */
-  start(): void {
-    const { store, onlyWatches } = this.#options;
-    if (this.#started || onlyWatches || store.isServerless) return;
-    this.#started = true;
-    void this.#announce();
+  /** Adds a limiter. The first one starts the announcements. */
+  join(expectedNodes: number, isDown: IsDown): void {
+    if (!this.#hasAnswer) this.count = Math.max(this.count, expectedNodes);
+    this.#id ||= this.#options.createId();
+    this.#limiters += 1;
+    this.wake(isDown);
   }
 
-  /** Call it with each call of the limiter. A node that has rested joins like a new one, but with its last count. */
-  wake(): void {
+  /** Call it with each call of a limiter. A node that has rested joins like a new one, but with its last count. */
+  wake(isDown: IsDown): void {
+    this.#isDown = isDown;
     this.#sinceCall = 0;
-    if (!this.#isResting || this.#stopped) return;
+    if (!this.#isResting || this.#limiters === 0) return;
     this.#isResting = false;
     this.#lower = [];
     void this.#announce();
   }
 
-  /** Announces that this node leaves, without waiting for an answer. */
-  stop(): void {
-    this.#stopped = true;
+  /** Removes a limiter. After the last one, announces that this node leaves, without waiting for an answer. */
+  leave(isDown: IsDown): void {
+    this.#limiters -= 1;
+    if (this.#limiters > 0 || this.#isResting) return;
+    this.#isResting = true;
+    this.#answered = 0;
     this.#cancelNext?.();
     this.#announcement?.end(new Error("the limiter was closed"));
-    if (!this.#started || this.#isResting || this.#options.isDown()) return;
-    const { store, id } = this.#options;
+    this.#announcement = undefined;
     // If this fails, the other nodes stop counting this one after GONE_MS.
-    store.announce(id, 0).catch(() => undefined);
+    if (!isDown()) this.#options.store.announce(this.#id, 0).catch(() => undefined);
   }
 
   async #announce(): Promise<void> {
-    const { store, id, timer, random, clock, isDown } = this.#options;
-    if (!isDown()) {
-      const askedAt = clock.now();
-      try {
-        const announce = () => store.announce(id, GONE_MS);
-        this.#announcement = withinTimeout(ANSWER_MS, this.#options, announce);
-        this.#update(await this.#announcement.answer);
-        if (!this.#isFresh(clock.now())) this.#answered = 0;
-        this.#answered += 1;
-        this.#askedAt = askedAt;
-      } catch {
-        // `count` stays as it is.
-        this.#lower = [];
-        this.#answered = 0;
-      }
-    } else {
+    const { store, timer, random, clock } = this.#options;
+    const askedAt = clock.now();
+    const announce = () => store.announce(this.#id, GONE_MS);
+    const call = this.#isDown?.() ? undefined : withinTimeout(ANSWER_MS, this.#options, announce);
+    this.#announcement = call;
+    const answer = call && (await call.answer.catch(() => undefined));
+    // The node has left meanwhile.
+    if (this.#announcement !== call) return;
+    if (answer === undefined) {
+      // `count` stays as it is.
       this.#lower = [];
       this.#answered = 0;
+    } else {
+      this.#update(answer);
+      this.#answered = this.#isFresh(clock.now()) ? this.#answered + 1 : 1;
+      this.#askedAt = askedAt;
     }
     this.#sinceCall += 1;
     this.#isResting = store.restsWhenIdle && this.#sinceCall >= IDLE_ANNOUNCEMENTS;
-    if (this.#stopped || this.#isResting) return;
+    if (this.#isResting) return;
     const delayMs = Math.ceil(ANNOUNCE_MS * (0.75 + 0.25 * random.next()));
     this.#cancelNext = timer.after(delayMs, () => void this.#announce(), BACKGROUND);
   }
@@ -128,6 +149,7 @@ export class LiveNodes {
   #update(answer: number): void {
     // Also rejects NaN.
     if (!(answer >= 1)) return;
+    this.#hasAnswer = true;
     if (answer < this.count && this.#lower.push(answer) < LOWER_ANSWERS) return;
     this.count = Math.max(answer, ...this.#lower);
     this.#lower = [];

@@ -17,6 +17,7 @@ import {
   type FairShareLimit,
 } from "../../algorithms/fair-share/arithmetic.ts";
 import { freshState } from "../../algorithms/key-state.ts";
+import { rulesOf } from "../../algorithms/limit-base.ts";
 import type { State } from "../../algorithms/state.ts";
 import type { RedisCommands } from "./client.ts";
 import { escapeChoice } from "./encode-policy.ts";
@@ -147,7 +148,8 @@ function argumentsOfSum(
   const byId = sums.map(({ id, numbers }) => [id, [...numbers]] as const);
   const inForce = counts.length - extras.absent.length;
   const absent = new Map([...others, ...byId.slice(inForce)]);
-  const value = writeValue({
+  const rules = rulesOf(counts.slice(0, inForce).map(({ limit }) => limit));
+  const value = writeValue(rules, {
     choice: before === "" ? escapeChoice(extras.choice) : stored.choice,
     blockedUntil,
     blockUs,

@@ -31,9 +31,9 @@ export function readValue(value: string): StoredValue {
   return { choice, blockedUntil, blockUs, absentUntil, merged, present, absent, ledger };
 }
 
-export function writeValue(value: StoredValue): string {
+/** @param rules those of the present counts, by rulesOf(). */
+export function writeValue(rules: string, value: StoredValue): string {
   const { choice, blockedUntil, blockUs, absentUntil, merged, present, absent, ledger } = value;
-  const rules = [...present.keys()].join(";").replace(/#\d+/g, "");
   const plain = `${choice && `${choice}@`}${rules}|${packDoubles([...present.values()].flat())}${ledger}`;
   if (blockedUntil === 0 && absentUntil === 0) return plain;
   const counts = `${[...absent.keys()].join(";")}|${packDoubles([...absent.values()].flat())}`;
@@ -45,7 +45,10 @@ export function writeValue(value: StoredValue): string {
 function readCounts(text: string): [Counts, string] {
   const counts = new Map<string, number[]>();
   let at = text.indexOf("|") + 1;
-  for (const first of text.slice(0, at).match(/[^;|]+/g) ?? []) {
+  for (const first of text
+    .slice(0, at)
+    .replace(/~\d+=/g, "")
+    .match(/[^;|]+/g) ?? []) {
     const rule = first.replace(/^.*=/, "");
     const end = at + 8 * (WIDTHS[rule.slice(0, 2)] ?? Number.parseInt(rule, 10));
     if (!(end <= text.length)) throw new Error("a count in Redis has an unknown format");

@@ -14,7 +14,12 @@ export const writeLimits = memoize((limits: readonly CompiledLimit[]): string =>
 
 /** The limits have no `unit`: it is part of the name of their counts. */
 export function readLimits(text: string): CompiledLimit[] {
-  return text.split(";").map((limitText) => Object.freeze(limitOf(limitText.split(" "))));
+  return text.split(";").map((limitText) => {
+    const limit = limitOf(limitText.split(" "));
+    return Object.freeze(
+      limit.name?.startsWith("~") ? { ...limit, name: undefined, ownPeriod: limit.name } : limit,
+    );
+  });
 }
 
 /** Returns the part of a policy that tables and records use. Decisions always use the policy of the request. */
@@ -26,7 +31,13 @@ export function storedPolicy(name: string, limits: readonly CompiledLimit[]): Po
 
 /** Returns the rule, and the properties that it leaves out. */
 function wordsOf(limit: CompiledLimit): unknown[] {
-  const words = [limit.algorithm, limit.rule, limit.limit, limit.name, limit.soft ? "soft" : ""];
+  const words = [
+    limit.algorithm,
+    limit.rule,
+    limit.limit,
+    limit.name ?? limit.ownPeriod,
+    limit.soft ? "soft" : "",
+  ];
   switch (limit.algorithm) {
     case "calendar-window":
       return [...words, limit.timeZone, limit.startsOn, limit.startsAt];
@@ -58,10 +69,8 @@ function limitOf([kind, rule = "", most, named, softness, ...more]: string[]): C
     }
     case "fixed-window":
     case "sliding-window":
-    case "sliding-log": {
-      const window = compile({ window: Number(first) });
-      return second ? Object.assign(window, { rule, gridUs: Number(second) }) : window;
-    }
+    case "sliding-log":
+      return compile({ window: Number(first), start: second ? "first-request" : "clock" });
     case "calendar-window": {
       const startsOn = numbers[1] || more[1] || undefined;
       const keepPrevious = rule.startsWith("6cp");

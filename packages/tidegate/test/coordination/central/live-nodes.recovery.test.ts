@@ -20,13 +20,12 @@ function start(expected: number) {
   };
   const nodes = new LiveNodes({
     store: { announce } as Partial<RemoteStore> as RemoteStore,
-    id: "a",
+    createId: () => "a",
     expectedNodes: expected,
     clock,
     timer,
     scheduler: { afterTick: setImmediate },
     random: { next: () => 1 },
-    isDown: () => world.isDown,
   });
   return { world, nodes };
 }
@@ -41,7 +40,7 @@ async function hear(world: { answer: number | Error }, answers: readonly (number
 test("a higher count applies at once, a lower one after a node would have expired", async () => {
   const { world, nodes } = start(1);
   world.answer = 3;
-  nodes.start();
+  nodes.join(1, () => world.isDown);
   await timer.advanceMs(0);
   assert.equal(nodes.count, 3);
   await hear(world, [1, 1, 2, 1, 1, 1]);
@@ -50,13 +49,13 @@ test("a higher count applies at once, a lower one after a node would have expire
   assert.equal(nodes.count, 2, "the most that were heard of meanwhile");
   await hear(world, [1, 1, 1, 1, 1, 1, 1]);
   assert.equal(nodes.count, 1);
-  nodes.stop();
+  nodes.leave(() => world.isDown);
 });
 
 test("the first node to reach a recovered store does not assume that it is alone", async () => {
   const { world, nodes } = start(1);
   world.answer = 5;
-  nodes.start();
+  nodes.join(1, () => world.isDown);
   await timer.advanceMs(0);
   world.isDown = true;
   await timer.advanceMs(60_000);
@@ -70,16 +69,16 @@ test("the first node to reach a recovered store does not assume that it is alone
   }
   await hear(world, [5, 1, 1]);
   assert.equal(nodes.count, 5);
-  nodes.stop();
+  nodes.leave(() => world.isDown);
 });
 
 test("after an outage expectedNodes applies until the others have had time to register", async () => {
   const { world, nodes } = start(4);
   world.answer = 1;
-  nodes.start();
+  nodes.join(1, () => world.isDown);
   await timer.advanceMs(0);
   assert.equal(nodes.count, 4);
   await hear(world, [1, 1, 1, 1, 1, 1]);
   assert.equal(nodes.count, 1);
-  nodes.stop();
+  nodes.leave(() => world.isDown);
 });

@@ -18,11 +18,12 @@ function createTestNodes({ random = 0, expected = 4 } = {}) {
     timer,
     scheduler: { afterTick: setImmediate },
     expectedNodes: expected,
-    id: "me",
+    createId: () => "me",
     random: { next: () => random },
-    isDown: () => state.down,
   });
-  return { nodes, clock, timer, store, state };
+  const isDown = () => state.down;
+  const calls = { start: () => nodes.join(expected, isDown), stop: () => nodes.leave(isDown) };
+  return { nodes: Object.assign(nodes, calls), clock, timer, store, state };
 }
 
 test("returns the expected count, and then the store's", async () => {
@@ -186,25 +187,4 @@ test("stop() does not call an unavailable store, or any store if it never starte
   down.nodes.stop();
   await settled();
   assert.deepEqual([one.store.announced.length, down.store.announced.length], [0, 1]);
-});
-
-test("a node that only watches keeps the expected count, without a timer", async () => {
-  const clock = createManualClock();
-  const timer = createManualTimer(clock);
-  const store = createFaultyStore(clock);
-  const nodes = new LiveNodes({
-    store,
-    onlyWatches: true,
-    clock,
-    timer,
-    scheduler: { afterTick: setImmediate },
-    expectedNodes: 3,
-    id: "me",
-    random: { next: () => 0 },
-    isDown: () => false,
-  });
-  nodes.start();
-  nodes.stop();
-  await settled();
-  assert.deepEqual([nodes.count, timer.size, store.announced], [3, 0, []]);
 });

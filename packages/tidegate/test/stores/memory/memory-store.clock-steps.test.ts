@@ -15,7 +15,6 @@ import {
   slidingWindow,
   tokenBucket,
 } from "tidegate";
-import { windowFromFirstRequest } from "../../../src/algorithms/fixed-window/definition.ts";
 import { splitId } from "../../support/split-id.ts";
 
 const START_US = Date.UTC(2026, 0, 1) * 1_000;
@@ -182,7 +181,7 @@ test("windows keep to the wall clock, and logs do not", async () => {
 const WINDOWS = [
   ["fixed", fixedWindow({ limit: 1, window: "10s" }), 10],
   ["sliding", slidingWindow({ limit: 1, window: "10s" }), 10],
-  ["from the first request", windowFromFirstRequest({ limit: 1, window: "10s" }), 10],
+  ["from the first request", fixedWindow({ limit: 1, window: "10s", start: "first-request" }), 10],
   ["calendar", calendarWindow({ limit: 1, per: "day" }), 86_400],
 ] as const;
 

@@ -32,7 +32,6 @@ import { withLists } from "tidegate-test-support/list-histories";
 import { MOVING_PERIODS } from "tidegate-test-support/moving-histories";
 import { chance, createSeededRandom } from "tidegate-test-support/seeded-random";
 import { sized } from "tidegate-test-support/size";
-import { windowFromFirstRequest } from "../../../src/algorithms/fixed-window/definition.ts";
 import { createPolicy, shareOfPolicy } from "../../../src/policy/policy.ts";
 import { readLimits, writeLimits } from "../../../src/stores/rows/limit-format.ts";
 import { createServerClock } from "../../support/manual-clock.ts";
@@ -97,7 +96,7 @@ test("the text of limits gives the same limits again, also those of a region", (
   const limits: Limit[] = [
     tokenBucket({ capacity: 10, refill: "3/s", name: "burst", soft: true }),
     leakyBucket({ rate: "7/m", queue: 4 }),
-    windowFromFirstRequest({ limit: 5, window: "1m" }),
+    fixedWindow({ limit: 5, window: "1m", start: "first-request" }),
     calendarWindow({ limit: 9, per: "month", startsOn: 15, timeZone: "UTC+05:30" }),
     calendarWindow({ limit: 9, per: "day", startsAt: "14:30:05", keepPrevious: true }),
     calendarWindow({ limit: 9, per: "year", startsOn: "04-01", timeZone: "America/Sao_Paulo" }),

@@ -43,7 +43,7 @@ end
 -- The four ways in which a limit can continue an earlier one, the best first. Twin of algorithms/limit-base.ts.
 local function continues(way, limit, old, isSamePosition)
   if way == 1 then return limit.name and limit.name == old.name end
-  if way == 4 then return isSamePosition and not (limit.name and old.name) end
+  if way == 4 then return isSamePosition and limit.ownPeriod == old.ownPeriod and not (limit.name and old.name) end
   return (way == 3 or isSamePosition) and not limit.name and not old.name and limit.rule == old.rule
 end
 

@@ -40,7 +40,7 @@ end
 -- Reads limits and their numbers as counts: { id, limit, s }. Also returns the position after them. Returns nil if the
 -- text is malformed.
 local function readCounts(text, position, key)
-  local ids, at = match(text, '^([%w,;/_+.=#-]*)|()', position)
+  local ids, at = match(text, '^([%w,;/_+.=#~-]*)|()', position)
   if not ids then return nil end
   local counts, limits = {}, {}
   for id in string.gmatch(ids, '[^;]+') do

@@ -5,10 +5,11 @@ local find, match, sub, LARGEST, kindOf, reply = ...
 
 local function isRuleNumber(number) return number > 0 and number < LARGEST end
 
--- Gives a limit the name and the rule of its text, such as "tb,period,units" or "burst=fw,window".
+-- Gives a limit the name or period and the rule of its text, such as "fw,window", "burst=fw,window" or "~9=fw,window".
 local function named(limit, text)
   local equals = find(text, '=', 1, true)
   limit.name, limit.rule = equals and sub(text, 1, equals - 1), equals and sub(text, equals + 1) or text
+  if sub(text, 1, 1) == '~' then limit.ownPeriod, limit.name = limit.name, nil end
   return limit
 end
 

@@ -1,0 +1,96 @@
+// An application with a limiter for each purpose, on a real Redis.
+
+import assert from "node:assert/strict";
+import { describe, type TestContext, test } from "node:test";
+import {
+  createLimiter,
+  type Limiter,
+  type LimiterOptions,
+  type PolicyOptions,
+  tokenBucket,
+} from "tidegate";
+import { redisStore } from "tidegate/redis";
+import { eventually } from "tidegate-test-support/eventually";
+import { patiently } from "tidegate-test-support/patient";
+import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+
+const limits = [tokenBucket({ capacity: 100, refill: "1/1d" })];
+
+async function setUp(t: TestContext) {
+  const redis = await startRedis();
+  t.after(redis.stop);
+  const codes: string[] = [];
+  const telemetry = { onWarning: ({ code }: { code: string }) => codes.push(code) };
+  function open(
+    { store = redisStore({ url: redis.url }), ...options }: Partial<LimiterOptions> = {},
+    more?: Partial<PolicyOptions>,
+  ) {
+    const policies = { api: patiently({ limits, onStoreFailure: "local", ...more }) };
+    const limiter = createLimiter<string>({ store, policies, telemetry, ...options });
+    t.after(() => limiter.close());
+    return limiter;
+  }
+  /** A ping follows the first announcement on its connection. */
+  async function nodesOf(limiters: Limiter[]) {
+    for (const limiter of [...limiters, ...limiters]) await eventually(() => limiter.ping());
+    return redis.client.zcard("tidegate:nodes");
+  }
+  return { redis, codes, open, nodesOf };
+}
+
+async function countAllowed(limiters: Limiter[], key: string) {
+  let allowed = 0;
+  for (let call = 0; call < 120; call += 1)
+    if ((await limiters[call % limiters.length]!.check({ policy: "api", key })).allowed)
+      allowed += 1;
+  return allowed;
+}
+
+describe("many limiters in one process", { skip: withoutRedis }, () => {
+  for (const stores of ["one store", "a store each"])
+    test(`are one node, and allow the whole limit once in an outage: ${stores}`, async (t) => {
+      const { redis, codes, open, nodesOf } = await setUp(t);
+      const store = stores === "one store" ? redisStore({ url: redis.url }) : undefined;
+      const limiters = Array.from({ length: 8 }, () => open({ store }));
+      assert.equal(await nodesOf(limiters), 1);
+      await redis.stop();
+      assert.equal(await countAllowed(limiters, "through all"), 100);
+      assert.equal(await countAllowed(limiters.slice(7), "through one"), 100);
+      assert.equal(await countAllowed([open({ store })], "through all"), 0);
+      if (store) assert.ok(codes.filter((code) => code.endsWith("UNAVAILABLE")).length <= 1);
+    });
+
+  test("further limiters on a store send nothing, and the node leaves with the last", async (t) => {
+    const { redis, open, nodesOf } = await setUp(t);
+    const sent = t.mock.fn((command: string, args: string[]) => redis.client.call(command, args));
+    const store = redisStore({ send: sent });
+    for (const _ of ["first", "again"]) {
+      const first = open({ store });
+      assert.equal(await nodesOf([first]), 1);
+      sent.mock.resetCalls();
+      const others = Array.from({ length: 200 }, () => open({ store }));
+      await first.close();
+      assert.equal(await nodesOf(others.slice(0, 1)), 1);
+      assert.ok(sent.mock.callCount() < 50, `${sent.mock.callCount()} commands`);
+      await Promise.all(others.map((limiter) => limiter.close()));
+      await eventually(async () => assert.equal(await nodesOf([]), 0));
+    }
+  });
+
+  test("a second limiter with credit for the same policy is a node, and one that only watches is none", async (t) => {
+    const { open, nodesOf } = await setUp(t);
+    assert.equal(await nodesOf([open({ internal: { onlyWatches: true } })]), 0);
+    const credit = { coordination: "hybrid", maxOvershoot: 0.25 } as const;
+    assert.equal(await nodesOf([open(), open({}, credit)]), 1);
+    assert.equal(await nodesOf([open({}, credit)]), 2);
+  });
+
+  test("with cacheDenials: false, an emptied Redis allows a denied key at once", async (t) => {
+    const { redis, open } = await setUp(t);
+    const limiter = open({ store: redisStore({ url: redis.url, cacheDenials: false }) });
+    for (const _ of ["first test", "next test"]) {
+      assert.equal(await countAllowed([limiter], "ada"), 100);
+      await redis.client.flushall();
+    }
+  });
+});

@@ -1,0 +1,10 @@
+import type { TestContext } from "node:test";
+
+/** Lets this process count as a dev server, which applies edits to a singleton, until the test ends. */
+export function asDevServer(t: TestContext): void {
+  const before = process.env.NODE_ENV ?? "";
+  process.env.NODE_ENV = "development";
+  t.after(() => {
+    process.env.NODE_ENV = before;
+  });
+}
