@@ -116,7 +116,7 @@ export function callProblems(path: string, text: string): string[] {
     }
   }
   if (!isCommandLine) {
-    if (path !== "packages/dashboard-agent/src/runtime/host.ts")
+    if (!path.endsWith("/src/runtime/host.ts"))
       forbid(
         /\bprocess\s*\.\s*(env|argv|exit)\b/,
         "process.env, argv or exit",

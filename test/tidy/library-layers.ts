@@ -78,7 +78,11 @@ export const LAYERS: readonly Layer[] = [
     ],
     packages: [],
   },
-  { files: ["coordination/central/"], may: DOWN, packages: [] },
+  {
+    files: ["coordination/central/"],
+    may: [...DOWN, "runtime/system.ts", "stores/memory/memory-store.ts"],
+    packages: [],
+  },
   { files: ["coordination/hybrid/"], may: [...DOWN, "coordination/central/"], packages: [] },
   {
     files: ["coordination/gossip/index.ts", "coordination/gossip/counts/counting-store.ts"],

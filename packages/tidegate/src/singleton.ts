@@ -4,10 +4,10 @@ import { contextOf } from "./calls/call-context.ts";
 import type { Limiter } from "./limiter.ts";
 import type { LimiterOptions } from "./limiter-options.ts";
 import { invalid, show } from "./options/problem.ts";
-import { isDevServer } from "./platform/dev-server.ts";
 import { sharedByCopies } from "./platform/shared-by-copies.ts";
 import { identityOf, unwrapStore } from "./ports/handles.ts";
 import { HOOKS, type InternalTelemetry } from "./ports/telemetry.ts";
+import { isDevServer } from "./runtime/host.ts";
 import { emitWarning } from "./runtime/warnings.ts";
 
 /** Applies the options of a later call, and returns the limiter. It is code of the copy that created the limiter. */
