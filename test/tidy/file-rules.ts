@@ -90,6 +90,8 @@ const CLOCKS_AND_CHANCE: readonly (readonly [RegExp, string])[] = [
   [/\bhrtime\b/, "process.hrtime"],
   [/\bAbortSignal\s*\.\s*timeout\b/, "AbortSignal.timeout"],
 ];
+/** The compiler rejects those that are newer than ES2024. */
+const AFTER_NODE_20 = /\.(withResolvers|groupBy|transferToFixedLength)\b/;
 const TIMER_MODULES = /^(node:)?(timers(\/promises)?|perf_hooks)$/;
 
 /** The files with the real clock, timers and random numbers. */
@@ -107,6 +109,9 @@ export function callProblems(path: string, text: string): string[] {
   };
   const [, scope, directory] = /^packages\/([^/]+)\/src\/(?:([^/]+)\/)?/.exec(path) ?? [];
   if (scope === undefined) return [];
+  // These packages run in applications, also on Node 20.
+  if (["tidegate", "client", "control", "dashboard-agent"].includes(scope))
+    forbid(AFTER_NODE_20, "a function that Node 20 lacks (see platform/es2024.ts)", "the service");
   const isCommandLine = scope === "server" && directory === "cli";
   if (!RUNTIME.test(path) && !isCommandLine) {
     for (const [pattern, what] of CLOCKS_AND_CHANCE) forbid(pattern, what, "runtime");

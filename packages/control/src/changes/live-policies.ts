@@ -3,6 +3,7 @@
 
 import type { CoordinationName, PolicyOptions } from "tidegate";
 import type { Joinable, PolicyEntries } from "tidegate/internal";
+import { groupBy } from "tidegate/internal";
 import { canonicalKey, messageOf, optionError, validateName } from "tidegate/internal/options";
 import { createQueue } from "../base/queue.ts";
 import { atOnce, inSlices, type Steps, type Timers } from "../base/timers.ts";
@@ -271,7 +272,7 @@ export class LivePolicies {
   }
 
   *#apply(targets: readonly ChangeTarget[]): Steps {
-    for (const [name, policyTargets] of Map.groupBy(targets, ({ policy }) => policy)) {
+    for (const [name, policyTargets] of groupBy(targets, ({ policy }) => policy)) {
       const build = this.#builds.get(name);
       if (build === undefined && this.#options.isApplication) continue;
       if (build?.policy === undefined || policyTargets.some(({ kind }) => kind === "policy"))

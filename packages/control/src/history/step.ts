@@ -6,7 +6,7 @@ import { promisify } from "node:util";
 import { brotliCompress, brotliDecompress, constants } from "node:zlib";
 import { inSlices, mapSteps, type Steps, type Timers } from "../base/timers.ts";
 import { VERSION_LENGTH } from "../cluster/cluster.ts";
-import { addTallies, groupBy, type PolicyTally, TALLY_KEYS, trimKeys } from "../traffic/tally.ts";
+import { addTallies, groupsOf, type PolicyTally, TALLY_KEYS, trimKeys } from "../traffic/tally.ts";
 
 export const MINUTE_MS = 60_000;
 const DAY_MS = 1_440 * MINUTE_MS;
@@ -76,7 +76,7 @@ export function expiryOf(name: string, keepMs: number): number {
 
 /** Keeps the latest state of each span. */
 export function addSpans(spans: readonly Span[]): Span[] {
-  return groupBy(spans, ({ kind, node, atMs }) => `${kind} ${node} ${atMs}`).map((same) =>
+  return groupsOf(spans, ({ kind, node, atMs }) => `${kind} ${node} ${atMs}`).map((same) =>
     same.reduce((a, b) => (a.isOver || a.seenMs > b.seenMs ? a : b)),
   );
 }
@@ -85,7 +85,7 @@ export function* addSteps(all: readonly Step[]): Steps<Step> {
   const tallies = all.flatMap((step) => step.tallies);
   return {
     tallies: yield* mapSteps(
-      groupBy(tallies, (tally) => tally.policy),
+      groupsOf(tallies, (tally) => tally.policy),
       addTallies,
     ),
     spans: addSpans(all.flatMap((step) => step.spans)),

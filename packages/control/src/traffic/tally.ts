@@ -1,5 +1,6 @@
 // The traffic of a policy in some period, for the status and the history. Tallies can be added in any order.
 
+import { groupBy } from "tidegate/internal";
 import { estimateOf, unionOf } from "./distinct-keys.ts";
 
 /** The most keys of a tally in the history, by denials and by units. */
@@ -69,8 +70,8 @@ export function vote(earlier: KeyDenials, later: KeyDenials): KeyDenials {
   return lead >= 0 ? { ...earlier, lead } : { ...later, lead: -lead };
 }
 
-export function groupBy<Item>(items: readonly Item[], nameOf: (item: Item) => string): Item[][] {
-  return [...Map.groupBy(items, nameOf).values()];
+export function groupsOf<Item>(items: readonly Item[], nameOf: (item: Item) => string): Item[][] {
+  return [...groupBy(items, nameOf).values()];
 }
 
 export function sumOf<Item>(items: readonly Item[], count: (item: Item) => number): number {
@@ -92,7 +93,7 @@ export function addTallies(all: readonly PolicyTally[]): PolicyTally {
     shadowDenied: sumOf(all, (tally) => tally.shadowDenied ?? 0),
     deniedBy: [...deniedBy],
     sketch: sketchToText(unionOf(all.map(({ sketch }) => sketchFromText(sketch)))),
-    keys: groupBy(keys, (keyTally) => keyTally.key).map((same) => same.reduce(addKeys)),
+    keys: groupsOf(keys, (keyTally) => keyTally.key).map((same) => same.reduce(addKeys)),
   };
 }
 

@@ -2,6 +2,7 @@
 
 import { TidegateError } from "../errors.ts";
 import type { Held, Limiter, Requests, Reservation, ScheduleOptions } from "../limiter.ts";
+import { type Resolvers, withResolvers } from "../platform/es2024.ts";
 import type { Warning } from "../ports/telemetry.ts";
 import { type Timer, waitAtMost } from "../ports/timer.ts";
 import { systemTimer } from "../runtime/system.ts";
@@ -39,7 +40,7 @@ export class OpenJobs {
   readonly #kept = new Map<string, Kept>();
   #count = 0;
   /** Set by drain(). */
-  #drained: PromiseWithResolvers<void> | undefined;
+  #drained: Resolvers<void> | undefined;
 
   constructor(calls: Pick<Limiter, "extend" | "settle">, timer: Timer) {
     this.#calls = calls;
@@ -98,7 +99,7 @@ export class OpenJobs {
 
   /** Cancels the jobs that have not started, and waits for the others. Returns undefined if there are no jobs. */
   drain(timeoutMs: number, warn: (warning: Warning) => void): Promise<unknown> | undefined {
-    this.#drained = Promise.withResolvers();
+    this.#drained = withResolvers();
     if (this.#count === 0) return undefined;
     for (const { job } of this.#kept.values()) job.waiter.wake();
     // Work takes real time, whatever the limiter's timer is. A timeout of 0 also works under fake timers.

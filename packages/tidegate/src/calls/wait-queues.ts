@@ -5,6 +5,7 @@
 
 import { LinkedList } from "../algorithms/linked-list.ts";
 import type { Decision } from "../decisions/decision.ts";
+import { withResolvers } from "../platform/es2024.ts";
 import type { Timer } from "../ports/timer.ts";
 
 export interface WaitQueue {
@@ -49,7 +50,7 @@ export class Waiter {
   /** Waits for `wake`, but no longer than `ms`. */
   async pause(timer: Timer, ms?: number): Promise<void> {
     if (!this.isWoken) {
-      const { promise, resolve } = Promise.withResolvers<void>();
+      const { promise, resolve } = withResolvers<void>();
       this.#resume = resolve;
       const cancel = ms === undefined ? undefined : timer.after(ms, resolve);
       await promise;

@@ -5,6 +5,7 @@ import type { CheckRequest, KeyRequest, Reservation } from "../limiter.ts";
 import type { ByRequest } from "../middleware/core/options.ts";
 import { denialProblem, PROBLEM_HEADERS } from "../middleware/core/problem-details.ts";
 import { MAX_WAIT_MS, validateDuration } from "../options/duration.ts";
+import { withResolvers } from "../platform/es2024.ts";
 import { systemRandom } from "../runtime/system.ts";
 import { copyOf, requestOf } from "./fetch-arguments.ts";
 import { type LimitFetchOptions, validateFetchOptions } from "./options.ts";
@@ -109,7 +110,7 @@ function createAttempt(options: LimitFetchOptions) {
     const pauseMs = pauses.localMs(key);
     if (pauseMs > call.leftMs()) return notSent({ status: 429, detail: PAUSED }, pauseMs);
     await sleep(limiter, pauseMs, signal);
-    const answered = Promise.withResolvers<Attempt>();
+    const answered = withResolvers<Attempt>();
     const work = async (reservation: Reservation) => {
       // A pause of this process began while the call waited. It needs a new turn after that.
       if (pauses.localMs(key) > 0) return void (await limiter.settle(reservation, 0));
@@ -121,7 +122,7 @@ function createAttempt(options: LimitFetchOptions) {
         const response = await call.send();
         const askedMs = await sent.follow(response, FIRST_BACKOFF_MS);
         const retryAfterMs = isExempt ? undefined : askedMs;
-        const arrived = Promise.withResolvers<void>();
+        const arrived = withResolvers<void>();
         const end = async () => arrived.resolve();
         // A response of node-fetch is passed on as it is, so its turn ends here.
         const body =

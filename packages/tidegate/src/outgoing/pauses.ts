@@ -7,6 +7,7 @@ import { reportError } from "../middleware/core/call-guard.ts";
 import { reportOnce } from "../middleware/core/misuse.ts";
 import { validateDuration } from "../options/duration.ts";
 import { optionError } from "../options/options.ts";
+import { withResolvers } from "../platform/es2024.ts";
 import { systemTimer } from "../runtime/system.ts";
 import { dateAfter } from "../runtime/system-clock.ts";
 import { emitWarning } from "../runtime/warnings.ts";
@@ -240,7 +241,7 @@ export async function sleep(
 ): Promise<void> {
   signal?.throwIfAborted();
   if (ms <= 0) return;
-  const { promise, resolve } = Promise.withResolvers<void>();
+  const { promise, resolve } = withResolvers<void>();
   await untilAborted(promise, signal)
     .finally(systemTimer.after(Math.ceil(ms), resolve))
     .finally(limiter.onClose?.(resolve));

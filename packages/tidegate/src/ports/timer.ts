@@ -1,3 +1,5 @@
+import { withResolvers } from "../platform/es2024.ts";
+
 /** Runs work after a delay. Tests decide when a delay is over. */
 export interface Timer {
   /** Runs `work` once, after `delayMs`. The returned function cancels it. */
@@ -9,7 +11,7 @@ export const BACKGROUND = { ref: false };
 
 /** Waits for `work`, but for no longer than `ms`. The work goes on after that. */
 export function waitAtMost(ms: number, timer: Timer, work: Promise<unknown>): Promise<unknown> {
-  const timeout = Promise.withResolvers<void>();
+  const timeout = withResolvers<void>();
   const cancel = timer.after(ms, timeout.resolve);
   return Promise.race([work, timeout.promise]).finally(cancel);
 }

@@ -2,6 +2,7 @@
 // be off. Further calls wait, those of quiet keys first. A call that gets no turn within its timeout is shed.
 
 import { OVERLOADED } from "../../errors.ts";
+import { groupBy } from "../../platform/es2024.ts";
 import type { Thenable } from "../../ports/eventual.ts";
 import type { StoreConnection } from "../../ports/shared-store.ts";
 import { STEPS } from "../../ports/timer.ts";
@@ -180,9 +181,9 @@ export class CallQueue implements Load {
   #sort(): void {
     const waiting = this.#waiting.filter(({ call }) => !call.isOver && call.age < TOO_OLD);
     const ranks = new Map<readonly string[], number>();
-    for (const calls of Map.groupBy(waiting, ({ callClass }) => callClass).values())
+    for (const calls of groupBy(waiting, ({ callClass }) => callClass).values())
       rankLists(calls, ranks);
-    const groups = Map.groupBy(waiting, ({ call, names }) => ranks.get(names)! + call.age);
+    const groups = groupBy(waiting, ({ call, names }) => ranks.get(names)! + call.age);
     this.#waiting = [...groups].sort(([a], [b]) => a - b).flatMap(([, calls]) => calls);
   }
 }

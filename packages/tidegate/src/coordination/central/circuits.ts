@@ -1,3 +1,4 @@
+import { groupBy } from "../../platform/es2024.ts";
 import { IS_WORKER } from "../../platform/node-module.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { RemoteStore } from "../../ports/shared-store.ts";
@@ -77,6 +78,6 @@ export class Circuits {
     // Their last calls may still fail, and would start probes that nobody stops.
     for (const circuit of dropped) circuit.stop();
     this.#all = this.#all.filter((circuit) => !dropped.has(circuit));
-    this.#byNode = Map.groupBy(this.#all, ({ node }) => node);
+    this.#byNode = groupBy(this.#all, ({ node }) => node);
   }
 }

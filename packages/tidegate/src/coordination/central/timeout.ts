@@ -2,6 +2,7 @@
 // share a timer, which is cheaper than a timer for each.
 
 import { isUnavailable, OVERLOADED, reasonOf, UnreadableError } from "../../errors.ts";
+import { withResolvers } from "../../platform/es2024.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Thenable } from "../../ports/eventual.ts";
 import type { Scheduler } from "../../ports/scheduler.ts";
@@ -288,7 +289,7 @@ export function withinTimeout<T>(
   { timer, scheduler }: Pick<Timing, "timer" | "scheduler">,
   call: () => T | Promise<T>,
 ): TimedCall<T> {
-  const { promise, resolve, reject } = Promise.withResolvers<T>();
+  const { promise, resolve, reject } = withResolvers<T>();
   const cancel = timer.after(timeoutMs, () => {
     // As above: read the answers that have arrived first.
     scheduler.afterTick(() => reject(new NoAnswerError(timeoutMs)));

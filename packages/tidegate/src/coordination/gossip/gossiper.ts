@@ -1,6 +1,7 @@
 // Runs the anti-entropy rounds of a node: chooses the peers to ask, answers their messages, joins the cluster and
 // leaves it.
 
+import { withResolvers } from "../../platform/es2024.ts";
 import { type Timer, waitAtMost } from "../../ports/timer.ts";
 import type { NodeContext } from "./counts/node-context.ts";
 import type { CheckedGossip } from "./gossip-options.ts";
@@ -64,7 +65,7 @@ export class Gossiper {
   #isLeaving = false;
   #nextFarAt = Number.NEGATIVE_INFINITY;
   /** Resolves when a peer confirms that this node has left. */
-  readonly #departure = Promise.withResolvers<void>();
+  readonly #departure = withResolvers<void>();
   /** While the node leaves: time of the last request or answer, by address. */
   readonly #contactedAt = new Map<string, number>();
   /** Follow-up requests in the present round, by address. */

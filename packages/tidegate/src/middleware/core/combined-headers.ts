@@ -2,6 +2,7 @@
 
 import type { Decision } from "../../decisions/decision.ts";
 import type { PolicyDescription } from "../../limiter.ts";
+import { groupBy } from "../../platform/es2024.ts";
 import type { RateLimitHeaders } from "./rate-limit-headers.ts";
 
 /** A decision and its header fields. */
@@ -36,7 +37,7 @@ export function combineHeaders(answers: readonly DecisionHeaders[]): RateLimitHe
     Object.assign({}, ...some.toSorted((a, b) => room(b) - room(a)).map(({ headers }) => headers));
   const lists = answers.filter(({ headers }) => headers.RateLimit?.startsWith('"'));
   if (lists.length === 0) return tightest(answers);
-  const byName = Map.groupBy(lists, ({ decision }) => decision.limitName);
+  const byName = groupBy(lists, ({ decision }) => decision.limitName);
   return {
     ...tightest(answers),
     "RateLimit-Policy": [...new Set(lists.map(({ headers }) => headers["RateLimit-Policy"]))].join(

@@ -7,6 +7,7 @@ import { reportError } from "../../middleware/core/call-guard.ts";
 import { type MisuseCode, reportOnce } from "../../middleware/core/misuse.ts";
 import { validateDuration } from "../../options/duration.ts";
 import { show } from "../../options/problem.ts";
+import { withResolvers } from "../../platform/es2024.ts";
 import { emitWarning } from "../../runtime/warnings.ts";
 import { PAUSED, Pauses, sleep, UP_TO_A_DAY } from "../pauses.ts";
 import type { ResponseHead } from "../quota-headers.ts";
@@ -107,13 +108,13 @@ export class Budget {
     const reject = () => (price ? undefined : this.#rejectUnpriced(call, describe()));
     const rejection = reject();
     if (rejection !== undefined) return rejection;
-    const opened = Promise.withResolvers<Turn | DeniedCall>();
+    const opened = withResolvers<Turn | DeniedCall>();
     const work = async (reservation: Reservation, costs: CallCost[]) => {
       // A client of the service has the key's override only now.
       const rejection = reject();
       if (rejection !== undefined)
         return limiter.settle(reservation, 0).finally(() => opened.resolve(rejection));
-      const ended = Promise.withResolvers<Parameters<Turn["end"]>>();
+      const ended = withResolvers<Parameters<Turn["end"]>>();
       const end: Turn["end"] = async (...ending) => {
         ended.resolve(ending);
         await scheduled;

@@ -3,6 +3,7 @@
 
 import type { Decision } from "../../decisions/decision.ts";
 import { messageOf, OVERLOADED, unavailable } from "../../errors.ts";
+import { groupBy } from "../../platform/es2024.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { partsOf } from "../../ports/parts.ts";
 import type { RemoteStore } from "../../ports/shared-store.ts";
@@ -61,7 +62,7 @@ export class InObjects implements RemoteStore {
   }
 
   split<P extends Part>(parts: readonly P[]): readonly (readonly P[])[] {
-    return [...Map.groupBy(parts, ({ policy, key }) => this.nodeOf(policy, key)).values()];
+    return [...groupBy(parts, ({ policy, key }) => this.nodeOf(policy, key)).values()];
   }
 
   ping(): Promise<void> {

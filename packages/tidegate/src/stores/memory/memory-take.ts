@@ -7,6 +7,7 @@ import { latestStart } from "../../algorithms/holds.ts";
 import { takeFrom } from "../../algorithms/key-state.ts";
 import { waitForSlot } from "../../algorithms/leaky-bucket/arithmetic.ts";
 import { stateOfLimit } from "../../algorithms/state.ts";
+import { groupBy } from "../../platform/es2024.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
 import { hasOnlyPermits, nameOfKey } from "../../ports/parts.ts";
 import type { Part, TakeCommand } from "../../ports/store.ts";
@@ -138,7 +139,7 @@ function peekShare(
  * unless the cost is above a limit: no wait would allow it. A shared location belongs to many keys.
  */
 function joinUnits(parts: readonly Part[], located: readonly Located[], now: number): void {
-  for (const indexes of Map.groupBy(parts.keys(), (index) => nameOfKey(parts[index]!)).values()) {
+  for (const indexes of groupBy(parts.keys(), (index) => nameOfKey(parts[index]!)).values()) {
     const wait = Math.max(...indexes.map((index) => located[index]!.wait));
     const blockedUs = Math.max(...indexes.map((index) => located[index]!.blockedUs));
     for (const index of indexes) {

@@ -3,6 +3,7 @@
 
 import type { Command } from "ioredis";
 import { invalid } from "../../options/problem.ts";
+import { type Resolvers, withResolvers } from "../../platform/es2024.ts";
 import type { Warning } from "../../ports/telemetry.ts";
 import { waitAtMost } from "../../ports/timer.ts";
 import { systemTimer } from "../../runtime/system.ts";
@@ -138,7 +139,7 @@ function followClient(client: RedisClient, commands: RedisCommands): RedisComman
   const isReady = () => client.status === "ready" || client.isReady === true;
   const watchers = new Set<ConnectionEvents>();
   let wasReady = isReady();
-  let attempt: PromiseWithResolvers<void> | undefined;
+  let attempt: Resolvers<void> | undefined;
   client.on?.("ready", () => {
     wasReady = true;
     attempt?.resolve();
@@ -156,7 +157,7 @@ function followClient(client: RedisClient, commands: RedisCommands): RedisComman
   return {
     ...commands,
     async whenReady(ping) {
-      attempt ??= Promise.withResolvers();
+      attempt ??= withResolvers();
       const { promise } = attempt;
       const answer = async (left: number): Promise<void> => {
         try {

@@ -2,6 +2,7 @@
 
 import type { Decision } from "../../decisions/decision.ts";
 import { OVERLOADED } from "../../errors.ts";
+import { groupBy } from "../../platform/es2024.ts";
 import { IS_WORKER } from "../../platform/node-module.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -273,7 +274,7 @@ export class InRedis implements RemoteStore {
     const { groupOf } = this.#shards;
     if (groupOf === undefined) return [parts];
     const { nameOf } = this.#options;
-    return [...Map.groupBy(parts, ({ policy, key }) => groupOf(nameOf(policy.name, key))).values()];
+    return [...groupBy(parts, ({ policy, key }) => groupOf(nameOf(policy.name, key))).values()];
   }
 
   /** Returns the name of a key's server, and keeps the key as a sample to probe that server with. */

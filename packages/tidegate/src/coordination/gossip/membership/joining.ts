@@ -2,6 +2,7 @@
 // peers. Otherwise it gives up after a time without progress: 2 s if they are absent, and 30 s if one is only slow.
 // Silence cannot tell the two apart, so the transport reports whether a process is listening.
 
+import { withResolvers } from "../../../platform/es2024.ts";
 import type { Transport } from "../../../ports/transport.ts";
 import type { NodeContext } from "../counts/node-context.ts";
 import type { Replica } from "../replication/replica.ts";
@@ -27,7 +28,7 @@ const SLOW_US = 30_000_000;
 const MEMBERS_US = 60_000_000;
 
 export class Joining {
-  readonly #joined = Promise.withResolvers<void>();
+  readonly #joined = withResolvers<void>();
   /** Resolves when the node has the existing counts, or has given up. */
   readonly joined = this.#joined.promise;
   /** Whether the node gave up. */

@@ -57,9 +57,8 @@ export class Publisher {
     const { keys, cluster } = this.#context;
     const room = Math.max(keys.room / cluster.nodes, 1);
     if (changed.length <= room) return changed;
-    const { added = [], continued = [] } = Object.groupBy(changed, ({ counted }) =>
-      counted.own === undefined ? "added" : "continued",
-    );
+    const added = changed.filter(({ counted }) => counted.own === undefined);
+    const continued = changed.filter(({ counted }) => counted.own !== undefined);
     return continued.concat(mostChanged(added, room));
   }
 

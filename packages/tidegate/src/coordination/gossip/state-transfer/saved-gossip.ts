@@ -59,9 +59,8 @@ export class SavedGossip implements SavedLines {
   load(lines: string[]): void {
     if (lines.length === 0) return;
     const { replica } = this.#options;
-    const { rows = [], messages = [] } = Object.groupBy(lines.splice(0), (line) =>
-      line.startsWith("[") ? "rows" : "messages",
-    );
+    const rows = lines.filter((line) => line.startsWith("["));
+    const messages = lines.splice(0).filter((line) => !line.startsWith("["));
     replica.start = "loading";
     let fault = loadLines(messages, this.#context, this.#options);
     replica.start = "loaded";
