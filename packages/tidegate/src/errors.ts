@@ -142,4 +142,12 @@ export function isUnavailable(error: unknown): error is TidegateError {
   return error instanceof TidegateError && error.code === "STORE_UNAVAILABLE";
 }
 
+/**
+ * Whether an error of Tidegate's own code is a programming error. It must reach the caller as it is: as an outage, it
+ * would switch the limits off and blame the store. Node's errors for wrong input have a code.
+ */
+export function isBug(error: unknown): boolean {
+  return (error instanceof TypeError || error instanceof ReferenceError) && !("code" in error);
+}
+
 export const MEMORY_FULL = "memory is full of rate-limited keys; raise maxBytes";

@@ -12,7 +12,12 @@ import type { SharedStoreOptions, StoreLink } from "./ports/shared-store.ts";
 import { microtaskScheduler, systemScheduler, systemTimer } from "./runtime/system.ts";
 import { createSystemClock, watchPauses } from "./runtime/system-clock.ts";
 import { adaptSend, type RedisSend } from "./stores/redis/any-client.ts";
-import { adaptClient, type RedisClient, type RedisCommands } from "./stores/redis/client.ts";
+import {
+  adaptClient,
+  keyPrefixOf,
+  type RedisClient,
+  type RedisCommands,
+} from "./stores/redis/client.ts";
 import { InRedis } from "./stores/redis/in-redis.ts";
 import { createKeyNames, type HashTag, withLastResult } from "./stores/redis/key.ts";
 import { OwnConnection } from "./stores/redis/own-connection.ts";
@@ -49,7 +54,7 @@ export interface RedisStoreOptions extends SharedStoreOptions {
    * client must not repeat a command whose reply was lost.
    */
   readonly send?: RedisSend;
-  /** Prefix of all Redis keys; default "tidegate". */
+  /** Prefix of all Redis keys; default "tidegate". The `keyPrefix` of a `client` comes before it. */
   readonly prefix?: string | undefined;
   /**
    * Returns the Cluster hash tag of a key. Keys with the same tag share a slot, and a list of them is decided in one
@@ -104,7 +109,7 @@ export function redisStore(options: RedisStoreOptions): Store {
     "cacheDenials",
     "internal",
   ]);
-  const { url, tls, send, hashTag, prefix = DEFAULT_KEY_PREFIX } = options;
+  const { url, tls, send, client, hashTag, prefix: ownPrefix = DEFAULT_KEY_PREFIX } = options;
   const given = (["url", "client", "send"] as const).filter((name) => options[name] !== undefined);
   if (given.length !== 1) {
     const sentence = "redisStore must be given one of url, client and send";
@@ -116,7 +121,8 @@ export function redisStore(options: RedisStoreOptions): Store {
       expected: "a function that takes a command and its arguments",
     });
   }
-  validateKeyPrefix("prefix", prefix);
+  validateKeyPrefix("prefix", ownPrefix);
+  const prefix = (isUpstash(client) ? "" : keyPrefixOf(Object(client))) + ownPrefix;
   if (hashTag !== undefined && typeof hashTag !== "function") {
     throw optionError(
       "hashTag",

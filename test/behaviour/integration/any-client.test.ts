@@ -9,6 +9,7 @@ import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts, patiently } from "tidegate-test-support/patient";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
+import { ScriptBatch } from "../../../packages/tidegate/src/stores/redis/batch.ts";
 import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
 import { SCRIPT } from "../../../packages/tidegate/src/stores/redis/script.ts";
 import { settled } from "../../../packages/tidegate/test/support/manual-timer.ts";
@@ -36,6 +37,22 @@ describe("any client", { skip: withoutRedis }, () => {
     const request = { policy: "api", key: t.name };
     return { limiter, warnings, request, check: () => limiter.check(request) };
   }
+
+  test("a bug of the store reaches the caller, but a TypeError of the client is an outage", async (t) => {
+    const { limiter, check, warnings } = open(t, { send });
+    const bug = new TypeError("a function is missing");
+    // The first is also needed to connect.
+    for (const method of ["write", "resolve"] as const) {
+      const { mock } = t.mock.method(ScriptBatch.prototype, method, () => assert.fail(bug));
+      await assert.rejects(check(), bug);
+      mock.restore();
+    }
+    assert.equal((await check()).source, "store");
+    await limiter.close();
+    assert.doesNotMatch(warnings.join(), /missing/);
+    const client = { evalSha: assert.fail, sendCommand: () => Promise.reject(bug), isReady: true };
+    assert.equal((await open(t, { client }).check()).source, "fail-closed");
+  });
 
   const widen = (reply: unknown): unknown =>
     Array.isArray(reply) ? reply.map(widen) : typeof reply === "number" ? BigInt(reply) : reply;

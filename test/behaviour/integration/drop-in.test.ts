@@ -28,6 +28,7 @@ import {
   createApplication,
   createController,
 } from "../../../packages/tidegate/test/middleware/nest-application.ts";
+import { expressContract, fastifyContract } from "./drop-in-contract.ts";
 
 /** No window ends during a test. */
 const CENTURY_MS = 36_500 * 86_400_000;
@@ -83,6 +84,9 @@ describe("drop-in stores on Redis", { skip: withoutRedis }, () => {
     redis = await startRedis();
   });
   after(() => redis.stop());
+
+  describe("express-rate-limit", () => expressContract({ rateLimit }));
+  describe("@fastify/rate-limit", () => fastifyContract(Fastify, fastifyRateLimit));
 
   for (const [name, start] of Object.entries(NODES)) {
     test(`${name} allows exactly its limit on three nodes`, async (t) => {
@@ -185,10 +189,13 @@ describe("drop-in stores on Redis", { skip: withoutRedis }, () => {
   });
 });
 
-test("express-rate-limit: middlewares with other numbers count apart", async (t) => {
+test("express-rate-limit: middlewares with other prefixes count apart", async (t) => {
   const store = new InMemory({ clock: manualClock() });
   const limits = [9, 1].map((limit) =>
-    rateLimit({ limit, store: expressRateLimitStore({ store: wrapStore(store) }) }),
+    rateLimit({
+      limit,
+      store: expressRateLimitStore({ store: wrapStore(store), prefix: `${limit}` }),
+    }),
   );
   const url = await serve(
     t,
@@ -331,6 +338,31 @@ describe("@nestjs/throttler", () => {
       assert.equal((await hit(String(limit), limit)).isBlocked, limit === 0);
     }
   });
+});
+
+test("the numbers of a host are validated, and may be digits", async () => {
+  const store = memoryStore({ clock: manualClock() });
+  const { increment } = nestThrottlerStorage({ store });
+  const hit = (...args: unknown[]) => Reflect.apply(increment, undefined, ["k", ...args]);
+  await assert.rejects(hit(60), { field: "limit", message: /version 6/ });
+  assert.equal((await hit("60000", "1", "60000", "default")).timeToExpire, 60);
+  const { consume } = betterAuthStorage({ store });
+  await assert.rejects(consume("k", { window: 10, max: Number.NaN }), { field: "max" });
+  const counts = expressRateLimitStore({ store });
+  assert.throws(() => counts.init({ windowMs: Number.NaN }), { field: "windowMs" });
+  await assert.rejects(counts.increment("k"), { field: "windowMs" });
+});
+
+test("two open stores with one name are reported once, but a reload and a restart are not", async (t) => {
+  const { mock } = t.mock.method(process, "emitWarning", () => {});
+  const store = memoryStore();
+  await betterAuthStorage({ store }).close();
+  const reloaded = { store, prefix: "dev", singleton: "dev" };
+  for (const options of [{ store }, { store: memoryStore() }, reloaded, reloaded])
+    t.after(betterAuthStorage(options).close);
+  assert.equal(mock.callCount(), 0);
+  for (const options of [{ store }, { store }]) t.after(betterAuthStorage(options).close);
+  assert.equal(mock.callCount(), 1);
 });
 
 test("the storage for better-auth counts in seconds, and accepts any key and limit", async () => {

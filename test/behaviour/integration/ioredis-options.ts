@@ -82,6 +82,9 @@ export function ioredisOptions(
         };
         const before = await redirections();
         await checkEach(2);
+        const names = await Promise.all(servers.map(({ client }) => client.keys("*")));
+        const name = redisKey(`${options.keyPrefix ?? ""}tidegate`, "api", requests[0]!.key);
+        assert.ok(names.flat().includes(name), name);
         // See findings/ioredis-string-numbers-lose-slots.sh.
         if (!options.stringNumbers) assert.deepEqual(await redirections(), before);
         await Promise.all(servers.map((server) => server.client.script("FLUSH")));

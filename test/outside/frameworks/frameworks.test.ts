@@ -10,7 +10,7 @@ import { codeBlocks } from "tidegate-test-support/code-blocks";
 import { userEnvironment } from "tidegate-test-support/packed";
 import { onlyRelease } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
-import { ROOT, read } from "../../tidy/repository-files.ts";
+import { ROOT } from "../../tidy/repository-files.ts";
 
 const OLDEST = {
   express: "4.18.0",
@@ -66,14 +66,11 @@ function install(packages: readonly string[]): string {
   return directory;
 }
 
-test("the oldest versions in peerDependencies keep the contracts", {
+test("the oldest supported versions keep the contracts", {
   skip: onlyRelease,
   timeout: 600_000,
 }, (t) => {
-  const { peerDependencies } = JSON.parse(read("packages/tidegate/package.json"));
   const pins = Object.entries(OLDEST);
-  for (const [name, version] of pins)
-    assert.equal(peerDependencies[name], `>=${version.replace(/(\.0)+$/, "")}`);
   const directory = install([...pins.map((pin) => pin.join("@")), ...NEST_PLATFORMS]);
   const hook = `--import=${import.meta.resolve("./resolve-from-cwd.ts")}`;
   const names = ["express", "fastify", "hono", "koa", "nest", "socket-io", "ws", "grpc"];

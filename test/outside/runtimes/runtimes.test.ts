@@ -10,9 +10,9 @@ import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import { launchChromium } from "tidegate-test-support/launch-chromium";
 import { startRedis } from "tidegate-test-support/redis-server";
 import { startTidegate, type TidegateProcess } from "tidegate-test-support/tidegate-process";
-import { BUN, bin, install, project, run, serve, serveWorker, WORKERD } from "./project.ts";
+import { BUN, bin, env, install, project, run, serve, serveWorker, WORKERD } from "./project.ts";
 
-const PROGRAMS = ["node@22.18.0", BUN, "deno@2.9.6", ...WORKERD];
+const PROGRAMS = ["node@20.16.0", BUN, "deno@2.9.6", ...WORKERD];
 const LIBRARIES = [
   "jest@30.5.2",
   "jest-environment-jsdom@30.5.2",
@@ -198,6 +198,12 @@ test("Jest runs a CommonJS test without options, and the test of a Nest applicat
   // Nest 12 consists of ES modules, and its own test script has this option.
   await run(process.execPath, "--experimental-vm-modules", ...jest, "app");
   await run(process.execPath, bin("tsc"), "--project", "nest", "--noEmit");
+});
+
+test("under Jest with jsdom, the entry points load and Redis decides", async () => {
+  env.REDIS_URL = redis.url;
+  const jest = [bin("jest"), "--config=nest/package.json", "--cacheDirectory=.jest", "--runInBand"];
+  await run(process.execPath, ...jest, "--env=jsdom", "redis.spec");
 });
 
 test("the fake timers of Jest and of Vitest move a limiter, and leave it working", async () => {

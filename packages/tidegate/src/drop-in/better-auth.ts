@@ -1,6 +1,6 @@
 // A storage for the rate limiter of better-auth. It counts the allowed requests of a sliding window.
 
-import { Counter, type DropInOptions } from "./counter.ts";
+import { Counter, type DropInOptions, hostNumber } from "./counter.ts";
 
 /** The `rateLimit.customStorage` of better-auth. */
 export interface BetterAuthStorage {
@@ -27,12 +27,15 @@ export interface BetterAuthStorage {
  * const authOptions = { rateLimit: { enabled: true, customStorage } };
  */
 export function betterAuthStorage(options: DropInOptions): BetterAuthStorage {
-  const counter = new Counter("better-auth", options, "local");
+  const counter = new Counter("better-auth", options, { defaultOnFailure: "local" });
+  counter.claim();
   return {
-    async consume(key, { window, max }) {
+    async consume(key, given) {
+      const window = hostNumber("window", given.window);
+      const max = hostNumber("max", given.max);
       if (max < 1) return { allowed: false, retryAfter: Math.ceil(window) };
       const rule = { windowMs: 1_000 * window, limit: max, slides: true };
-      const { allowed, retryAfterMs } = await counter.call("check", [window, key], rule);
+      const { allowed, retryAfterMs } = await counter.call("check", [key], rule);
       const waitMs = retryAfterMs ?? rule.windowMs;
       return { allowed, retryAfter: allowed ? null : Math.ceil(waitMs / 1_000) };
     },

@@ -6,12 +6,13 @@ import { slidingLog } from "../algorithms/sliding-log/definition.ts";
 import { slidingWindow } from "../algorithms/sliding-window/definition.ts";
 import { createLimiter } from "../create-limiter.ts";
 import type { Decision } from "../decisions/decision.ts";
-import { TidegateError } from "../errors.ts";
+import { isUnavailable, OVERLOADED, TidegateError } from "../errors.ts";
 import type { CheckRequest, Limiter } from "../limiter.ts";
 import { MAX_DURATION_MS } from "../options/duration.ts";
 import { MAX_UNITS, optionError, validateOptions, validateWord } from "../options/options.ts";
 import type { PolicyOptions } from "../policy/policy-options.ts";
-import type { Store } from "../ports/handles.ts";
+import { identityOf, type Store, unwrapStore } from "../ports/handles.ts";
+import { emitWarning } from "../runtime/warnings.ts";
 
 /** Options of all drop-in stores. */
 export interface DropInOptions {
@@ -19,7 +20,7 @@ export interface DropInOptions {
   readonly store: Store;
   /** As in createLimiter(): a name of its own, so that a dev server opens only one connection. Default: none. */
   readonly singleton?: string | undefined;
-  /** Separates the counts of limiters that have the same numbers. It must be equal on all nodes. Default "". */
+  /** The name of the counts. Give each store its own, which must be equal on all nodes. Default "". */
   readonly prefix?: string;
   /** Timeout of a call to the store, "1ms" to "1s". Default "1s". */
   readonly timeout?: string | number;
@@ -48,17 +49,35 @@ const MAX_RULES = 1_000;
 /** Above this limit, a log of all hits would take too much memory. */
 const MAX_LOGGED = 10_000;
 
+interface HostTraits {
+  readonly defaultOnFailure?: "error" | "local";
+  /**
+   * Whether the library removes hits again, as after a correct login. The fallback of a limiter can neither refund nor
+   * reset, so "local" then counts in a second limiter.
+   */
+  readonly removesHits?: boolean;
+}
+
+/** The last open counter that has claimed each name. */
+type Claims = Map<string, { readonly counter: Counter; readonly isReported: boolean }>;
+/** Shared stores with equal options have the same counts, but each store in memory has its own. */
+const sharedClaims: Claims = new Map();
+const memoryClaims = new WeakMap<Store, Claims>();
+
 export class Counter {
   readonly #name: string;
   readonly #options: DropInOptions;
   readonly #policy: PolicyOptions;
   #limiter!: Limiter;
+  readonly #needsMemory: boolean;
+  #memory: Limiter | undefined;
   #isOpen = false;
   readonly #limits = new Map<string, readonly Limit[]>();
   readonly #blockingPolicies = new Set<string>();
 
   /** @param name of the other library; it becomes the name of the policy. */
-  constructor(name: string, options: DropInOptions, defaultOnFailure: "error" | "local" = "error") {
+  constructor(name: string, options: DropInOptions, traits: HostTraits = {}) {
+    const { defaultOnFailure = "error", removesHits = false } = traits;
     validateOptions(`the store for ${name}`, options, [
       "store",
       "singleton",
@@ -72,10 +91,11 @@ export class Counter {
     validateWord("onStoreFailure", onStoreFailure, ["error", "allow", "local"]);
     this.#name = name;
     this.#options = { store, prefix, onStoreFailure, singleton: options.singleton };
+    this.#needsMemory = onStoreFailure === "local" && removesHits;
     this.#policy = {
       limits: [limitOf({ windowMs: 60_000 })],
       timeout,
-      onStoreFailure: onStoreFailure === "local" ? "local" : "allow",
+      onStoreFailure: onStoreFailure === "local" && !removesHits ? "local" : "allow",
     };
     this.open();
   }
@@ -88,8 +108,27 @@ export class Counter {
       store: this.#options.store,
       policies: { [this.#name]: this.#policy },
     });
+    if (this.#needsMemory)
+      this.#memory = createLimiter({
+        policies: { [this.#name]: { limits: this.#policy.limits! } },
+      });
     this.#blockingPolicies.clear();
     this.#isOpen = true;
+  }
+
+  /** Registers a limiter of the other library. Warns once if another one in this process uses the same counts. */
+  claim(scope = "", remedy = "Give each a store with its own prefix."): void {
+    const { store, prefix, singleton } = this.#options;
+    const claims = claimsOf(store);
+    const name = JSON.stringify([identityOf(store), this.#name, prefix, scope]);
+    const last = claims.get(name);
+    const isReload =
+      last && last.counter !== this && singleton && last.counter.#options.singleton === singleton;
+    const isTaken = last !== undefined && !isReload;
+    if (last || claims.size < MAX_RULES) claims.set(name, { counter: this, isReported: isTaken });
+    if (!isTaken || last.isReported) return;
+    const message = `Two limiters of ${this.#name} have the prefix "${prefix}", and share their counts. ${remedy}`;
+    emitWarning({ code: "TIDEGATE_SHARED_COUNTS", message });
   }
 
   /** Adds a hit, reads the count, or removes a hit. `key` has the parts that identify the count. */
@@ -98,9 +137,15 @@ export class Counter {
     key: readonly unknown[],
     rule: HitRule,
   ): Promise<Decision & { readonly hits: number }> {
-    const decision = await this.#limiter[method](this.#requestOf(key, rule));
-    if (decision.source === "fail-open" && this.#options.onStoreFailure === "error") {
-      throw new TidegateError("STORE_UNAVAILABLE", "the store of the rate limiter does not answer");
+    const request = this.#requestOf(key, rule);
+    let decision = await this.#limiter[method](request).catch(this.#ignoreOutage);
+    if (decision === undefined || decision.source === "fail-open") {
+      if (this.#options.onStoreFailure === "error")
+        throw new TidegateError(
+          "STORE_UNAVAILABLE",
+          "the store of the rate limiter does not answer",
+        );
+      decision = await (this.#memory?.[method](request) ?? decision ?? this.#limiter.peek(request));
     }
     // A hit that the store has missed counts as the first.
     return {
@@ -109,14 +154,25 @@ export class Counter {
     };
   }
 
-  reset(key: readonly unknown[]): Promise<void> {
-    return this.#limiter.reset({ policy: this.#name, key: this.#keyOf(key) });
+  async reset(key: readonly unknown[]): Promise<void> {
+    const request = { policy: this.#name, key: this.#keyOf(key) };
+    await Promise.all([
+      this.#memory?.reset(request),
+      this.#limiter.reset(request).catch(this.#ignoreOutage),
+    ]);
   }
 
-  close(): Promise<void> {
+  async close(): Promise<void> {
     this.#isOpen = false;
-    return this.#limiter.close();
+    const claims = claimsOf(this.#options.store);
+    for (const [name, { counter }] of claims) if (counter === this) claims.delete(name);
+    await Promise.all([this.#limiter.close(), this.#memory?.close()]);
   }
+
+  readonly #ignoreOutage = (error: unknown): undefined => {
+    if (!isUnavailable(error) || error === OVERLOADED || this.#options.onStoreFailure === "error")
+      throw error;
+  };
 
   #keyOf(parts: readonly unknown[]): string {
     return JSON.stringify([this.#options.prefix, ...parts.map(String)]);
@@ -139,6 +195,22 @@ export class Counter {
     }
     return { policy, key: this.#keyOf(key), cost, limits: this.#limits.get(numbers)! };
   }
+}
+
+/**
+ * Validates a number that the other library passes. Those libraries also work with digits from the environment.
+ * @throws TidegateError INVALID_OPTION
+ */
+export function hostNumber(field: string, value: unknown, remedy?: string): number {
+  const number = typeof value === "string" && value !== "" ? Number(value) : value;
+  if (typeof number === "number" && number >= 0) return number;
+  throw optionError(field, "a number, at least 0", value, remedy);
+}
+
+function claimsOf(store: Store): Claims {
+  if (unwrapStore(store).isShared) return sharedClaims;
+  if (!memoryClaims.has(store)) memoryClaims.set(store, new Map());
+  return memoryClaims.get(store)!;
 }
 
 function limitOf({ limit = MAX_UNITS, windowMs, slides }: HitRule): Limit {

@@ -1,7 +1,9 @@
 // A store for express-rate-limit. That library compares the count with its limit, so denied hits are counted too.
 
+import { isUnavailable } from "../errors.ts";
 import { dateAfter } from "../runtime/system-clock.ts";
-import { Counter, type DropInOptions } from "./counter.ts";
+import { logError } from "../runtime/warnings.ts";
+import { Counter, type DropInOptions, hostNumber } from "./counter.ts";
 
 interface Count {
   totalHits: number;
@@ -12,7 +14,7 @@ interface Count {
 export interface ExpressRateLimitStore {
   /** Identifies the counts, for the library's check against counting twice. */
   prefix: string;
-  init(options: { readonly windowMs: number; readonly limit?: unknown }): void;
+  init(options: { readonly windowMs: number }): void;
   increment(key: string): Promise<Count>;
   decrement(key: string): Promise<void>;
   get(key: string): Promise<Count | undefined>;
@@ -22,34 +24,45 @@ export interface ExpressRateLimitStore {
 }
 
 /**
- * Creates the option `store` of express-rate-limit; one for each middleware. Middlewares with the same `windowMs`,
- * `limit` and `prefix` share their counts.
+ * Creates the option `store` of express-rate-limit 6 or later. Create one for each middleware, with its own `prefix`.
  * @throws TidegateError INVALID_OPTION
  * @example
  * import { rateLimit } from "express-rate-limit";
- * const store = expressRateLimitStore({ store: redisStore({ url }) });
+ * const store = expressRateLimitStore({ store: redisStore({ url }), prefix: "api" });
  * app.use(rateLimit({ windowMs: 60_000, limit: 100, store }));
  */
 export function expressRateLimitStore(options: DropInOptions): ExpressRateLimitStore {
-  const counter = new Counter("express-rate-limit", options);
-  let rule = { windowMs: 60_000 };
-  let numbers = "";
+  const counter = new Counter("express-rate-limit", options, { removesHits: true });
+  let windowMs = 60_000;
+  // Version 8 only logs an error of init(), so each call must fail too.
+  const ruleOf = () => ({ windowMs: hostNumber("windowMs", windowMs) });
   async function call(method: "check" | "peek" | "refund", key: string): Promise<Count> {
-    const { hits, resetAfterMs } = await counter.call(method, [numbers, key], rule);
+    const { hits, resetAfterMs } = await counter.call(method, [key], ruleOf());
     return { totalHits: hits, resetTime: dateAfter(resetAfterMs) };
   }
   return {
-    prefix: "",
-    init({ windowMs, limit }) {
+    prefix: `${options.prefix ?? ""}:`,
+    init(settings) {
+      windowMs = settings.windowMs;
+      ruleOf();
       counter.open();
-      rule = { windowMs };
-      numbers = `${typeof limit === "number" ? limit : ""}/${windowMs}`;
-      this.prefix = `${options.prefix ?? ""}:${numbers}:`;
+      counter.claim();
     },
     increment: (key) => call("check", key),
-    decrement: async (key) => void (await call("refund", key)),
+    // The library calls it after the response, where a rejection would end the process.
+    decrement: (key) => call("refund", key).then(() => undefined, logUnexpected),
     get: (key) => call("peek", key).then((count) => (count.totalHits > 0 ? count : undefined)),
-    resetKey: (key) => counter.reset([numbers, key]),
+    resetKey(key) {
+      const reset = counter.reset([key]);
+      // The type of the middleware's resetKey() returns void, so few applications await it.
+      reset.catch(logUnexpected);
+      return reset;
+    },
     shutdown: () => counter.close(),
   };
+}
+
+/** The limiter reports outages itself. */
+function logUnexpected(error: unknown): void {
+  if (!isUnavailable(error)) logError(error);
 }

@@ -1,12 +1,12 @@
 // A store for @fastify/rate-limit. That plugin compares the count with `max` and `ban`, so denied hits are counted too.
 
 import { optionError } from "../options/options.ts";
-import { Counter, type DropInOptions } from "./counter.ts";
+import { Counter, type DropInOptions, hostNumber } from "./counter.ts";
 
 type CountFunction = (
   key: string,
   callback: (error: Error | null, count?: { current: number; ttl: number }) => void,
-  timeWindow: number,
+  timeWindow?: number,
 ) => void;
 
 interface Counts {
@@ -47,10 +47,12 @@ interface PluginSettings {
  * await app.register(fastifyRateLimit, { max: 100, timeWindow: 60_000, store });
  */
 export function fastifyRateLimitStore(options: DropInOptions): FastifyRateLimitStore {
-  const counter = new Counter("fastify-rate-limit", options);
+  const counter = new Counter("fastify-rate-limit", options, { removesHits: true });
   return class TidegateStore implements Counts {
     static close = () => counter.close();
     readonly #scope: string;
+    /** Undefined if a function chooses it. Only then is the argument read: before version 10, that is `max`. */
+    readonly #windowMs: number | undefined;
     readonly incr = this.#callOf("check");
     readonly read = this.#callOf("peek");
     readonly decr = this.#callOf("refund");
@@ -60,8 +62,13 @@ export function fastifyRateLimitStore(options: DropInOptions): FastifyRateLimitS
         const remedy = 'to prolong a denial, use blockFor with "tidegate/fastify"';
         if (settings[field]) throw optionError(field, "left out with this store", true, remedy);
       }
+      const { timeWindow, routeInfo, groupId } = settings;
+      if (typeof timeWindow !== "function") this.#windowMs = hostNumber("timeWindow", timeWindow);
       counter.open();
       this.#scope = scopeOf(settings);
+      if (routeInfo === undefined) counter.claim();
+      else if (routeInfo.url === undefined && !groupId)
+        counter.claim(this.#scope, "Give each call of rateLimit() or createRateLimit() a groupId.");
     }
 
     child(settings: PluginSettings): Counts {
@@ -69,13 +76,13 @@ export function fastifyRateLimitStore(options: DropInOptions): FastifyRateLimitS
     }
 
     #callOf(method: "check" | "peek" | "refund"): CountFunction {
-      return (key, callback, windowMs) => {
-        counter
-          .call(method, [this.#scope, key], { windowMs })
-          .then(
-            ({ hits, resetAfterMs }) => callback(null, { current: hits, ttl: resetAfterMs }),
-            callback,
-          );
+      const count = async (key: string, chosenMs: unknown) => {
+        const windowMs = this.#windowMs ?? hostNumber("timeWindow", chosenMs);
+        const { hits, resetAfterMs } = await counter.call(method, [this.#scope, key], { windowMs });
+        return { current: hits, ttl: resetAfterMs };
+      };
+      return (key, callback, chosenMs) => {
+        count(key, chosenMs).then((result) => callback(null, result), callback);
       };
     }
   };
@@ -87,7 +94,9 @@ function scopeOf({ routeInfo, groupId, max, timeWindow }: PluginSettings): strin
     typeof value === "number" ? value : "",
   );
   if (groupId) return `group ${window} ${groupId}`;
-  if (routeInfo?.url === undefined) return `${routeInfo ? "custom" : "global"} ${limit}/${window}`;
+  if (routeInfo === undefined) return "global";
+  // A limiter from rateLimit() has no name, so only its numbers can separate it from the others.
+  if (routeInfo.url === undefined) return `custom ${limit}/${window}`;
   const methods = [routeInfo.method].flat();
   return `${methods.includes("GET") || methods.includes("HEAD") ? "GET" : methods} ${routeInfo.url}`;
 }

@@ -1,8 +1,11 @@
 // A storage for @nestjs/throttler. Like its own storage, it counts the allowed hits of a sliding window.
 
 import { isCounted } from "../decisions/decision.ts";
-import { MAX_UNITS } from "../options/options.ts";
-import { Counter, type DropInOptions, type HitRule } from "./counter.ts";
+import { MAX_UNITS, optionError } from "../options/options.ts";
+import { nodeModule } from "../platform/node-module.ts";
+import { Counter, type DropInOptions, type HitRule, hostNumber } from "./counter.ts";
+
+const OLD_VERSION = 'with an older throttler than version 6, upgrade it or use "tidegate/nest"';
 
 /** Times are in milliseconds. */
 type Hit = [key: string, ttl: number, limit: number, blockDuration: number, throttlerName: string];
@@ -22,14 +25,19 @@ export interface NestThrottlerStorage {
 }
 
 /**
- * Creates the option `storage` of @nestjs/throttler. A denial blocks its key for `blockDuration`, on all nodes.
+ * Creates the option `storage` of @nestjs/throttler 6. A denial blocks its key for `blockDuration`, on all nodes.
  * @throws TidegateError INVALID_OPTION
  * @example
  * const storage = nestThrottlerStorage({ store: redisStore({ url }) });
  * const imports = [ThrottlerModule.forRoot({ throttlers: [{ ttl: 60_000, limit: 100 }], storage })];
  */
 export function nestThrottlerStorage(options: DropInOptions): NestThrottlerStorage {
+  // Versions 4 and 5 pass only a `ttl`, one in seconds and the other in milliseconds.
+  const version = installedVersion("@nestjs/throttler");
+  if (version !== undefined && Number.parseInt(version, 10) < 6)
+    throw optionError("@nestjs/throttler", "version 6 or later", version, OLD_VERSION);
   const counter = new Counter("nest-throttler", options);
+  counter.claim();
   let applications = 0;
 
   async function count(key: readonly string[], rule: Required<Omit<HitRule, "cost">>) {
@@ -47,7 +55,10 @@ export function nestThrottlerStorage(options: DropInOptions): NestThrottlerStora
   }
 
   return {
-    async increment(...[key, windowMs, limit, blockMs, throttlerName]) {
+    async increment(...[key, ttl, givenLimit, blockDuration, throttlerName]) {
+      const windowMs = hostNumber("ttl", ttl);
+      const limit = hostNumber("limit", givenLimit, OLD_VERSION);
+      const blockMs = hostNumber("blockDuration", blockDuration);
       const [{ allowed, hits, waitMs }, { resetAfterMs }] = await Promise.all([
         count([throttlerName, key], { windowMs, limit, blockMs, slides: true }),
         // The throttler's reset counts down from a first hit. After that hit, the cache of denials mostly answers.
@@ -69,4 +80,13 @@ export function nestThrottlerStorage(options: DropInOptions): NestThrottlerStora
       if (applications === 0) await counter.close();
     },
   };
+}
+
+/** Undefined in a bundle, which has no packages beside it. */
+function installedVersion(name: string): string | undefined {
+  try {
+    return nodeModule("module")?.createRequire(import.meta.url)(`${name}/package.json`).version;
+  } catch {
+    return undefined;
+  }
 }

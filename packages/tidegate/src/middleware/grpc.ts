@@ -8,6 +8,7 @@ import {
   status,
 } from "@grpc/grpc-js";
 import type { Decision } from "../decisions/decision.ts";
+import { TidegateError } from "../errors.ts";
 import { optionError } from "../options/options.ts";
 import { sharedByCopies } from "../platform/shared-by-copies.ts";
 import { dateAfter } from "../runtime/system-clock.ts";
@@ -68,6 +69,12 @@ const calls = sharedByCopies("grpcCalls", () => new WeakMap<Metadata, GrpcCall>(
  * const server = new grpc.Server({ interceptors: [rateLimit({ limiter, policy: "api" })] });
  */
 export function rateLimit<Name extends string>(options: RateLimitOptions<Name>): ServerInterceptor {
+  // An older server would ignore its option `interceptors`, and limit nothing.
+  if (ServerInterceptingCall === undefined)
+    throw new TidegateError(
+      "INVALID_OPTION",
+      "tidegate/grpc needs @grpc/grpc-js 1.10 or later; upgrade it",
+    );
   const { methods, ...defaults } = { ...options };
   const wrong = Object.keys(methods ?? {}).find((path) => !/^\/[^/]+\/[^/]+$/.test(path));
   if (wrong !== undefined)

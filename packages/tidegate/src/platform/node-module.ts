@@ -2,6 +2,7 @@
 
 interface NodeModules {
   readonly crypto: typeof import("node:crypto");
+  readonly module: typeof import("node:module");
   readonly os: typeof import("node:os");
   readonly perf_hooks: typeof import("node:perf_hooks");
   readonly timers: typeof import("node:timers");

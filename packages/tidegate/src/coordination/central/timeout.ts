@@ -1,7 +1,7 @@
 // Timeouts of calls to a store. Many calls can share a timeout: those that begin in one tick of the event loop then
 // share a timer, which is cheaper than a timer for each.
 
-import { isUnavailable, OVERLOADED, reasonOf, UnreadableError } from "../../errors.ts";
+import { isBug, isUnavailable, OVERLOADED, reasonOf, UnreadableError } from "../../errors.ts";
 import { withResolvers } from "../../platform/es2024.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Thenable } from "../../ports/eventual.ts";
@@ -121,7 +121,9 @@ export class Timeout {
 
   #connecting(): Promise<void> | undefined {
     const pending = this.#timing.store.connecting();
-    return pending?.catch((error: Error) => this.counter?.unreachable(reasonOf(error)));
+    return pending?.catch((error: Error) => {
+      if (!isBug(error)) this.counter?.unreachable(reasonOf(error));
+    });
   }
 
   #startTimer(tick: TickCalls, passed = 1): void {

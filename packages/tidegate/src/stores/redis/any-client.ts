@@ -1,5 +1,6 @@
 // Sends the store's commands through a function of the application, for clients that Tidegate does not know.
 
+import { Buffer } from "node:buffer";
 import { messageOf } from "../../errors.ts";
 import { IS_WORKER } from "../../platform/node-module.ts";
 import type { RedisCommands } from "./client.ts";
@@ -15,8 +16,6 @@ const GLIDE_ERROR = /^An error was signalled by the server:? - (\w+?)(?:Error)?:
 
 /** Words that a client puts before a lost script's error. They have no brace, so they end before any key. */
 const BEFORE_NOSCRIPT = /^[^{]*?(?=\bNOSCRIPT\b)/;
-
-const decoder = new TextDecoder();
 
 export function adaptSend(send: RedisSend): RedisCommands {
   return {
@@ -50,7 +49,7 @@ function codeOf(_prefix: string, name: string): string {
 /** Converts the types that clients choose for a reply. Throws if there is no reply, so that a ping fails too. */
 function plainReply(reply: unknown): unknown {
   if (Array.isArray(reply)) return reply.map(plainReply);
-  if (reply instanceof Uint8Array) return decoder.decode(reply);
+  if (ArrayBuffer.isView(reply)) return Buffer.from(reply as Uint8Array).toString();
   if (reply instanceof Error) throw reply;
   if (reply === undefined)
     throw new Error("send returned nothing; it must return the reply of Redis");

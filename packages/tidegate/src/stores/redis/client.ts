@@ -9,6 +9,7 @@ import { waitAtMost } from "../../ports/timer.ts";
 import { systemTimer } from "../../runtime/system.ts";
 import { rejectLostCalls, sendWithAsking } from "./ioredis-repeats.ts";
 import { slotOf } from "./key.ts";
+import { expireInIoredis, expireInNodeRedis } from "./offline-queues.ts";
 
 /** State of a client's connection: `status` in ioredis, `isReady` in redis. Both emit the same events. */
 interface ConnectionState {
@@ -17,7 +18,7 @@ interface ConnectionState {
   on?(event: "ready" | "reconnecting", listener: (delayMs?: unknown) => void): unknown;
 }
 
-/** A client of ioredis 5 or later: `Redis`, or `Cluster`, which has `isCluster`. */
+/** A client of ioredis 4 or later: `Redis`, or `Cluster`, which has `isCluster`. */
 export interface IoredisLike extends ConnectionState {
   call(command: string, ...args: string[]): Promise<unknown>;
   createBuiltinCommand?(name: string): { string?(): unknown };
@@ -34,7 +35,7 @@ export interface IoredisLike extends ConnectionState {
 
 /** A client of redis 4 or later made by createClient or createClientPool. */
 export interface NodeRedisLike extends ConnectionState {
-  sendCommand(args: string[]): Promise<unknown>;
+  sendCommand(args: string[], options?: never): Promise<unknown>;
   evalSha(...args: never[]): Promise<unknown>;
 }
 
@@ -44,14 +45,18 @@ export interface NodeRedisClusterLike extends ConnectionState {
     firstKey: string | undefined,
     isReadonly: boolean | undefined,
     args: string[],
+    options?: never,
   ): Promise<unknown>;
   evalSha(...args: never[]): Promise<unknown>;
-  readonly slots: readonly ({ readonly master?: { readonly address: string } } | undefined)[];
+  readonly slots: readonly (
+    | { readonly master?: { readonly address: string; readonly client?: object } }
+    | undefined
+  )[];
 }
 
 /** A client of redis 5 or later made by createSentinel. */
 export interface NodeRedisSentinelLike extends ConnectionState {
-  sendCommand(isReadonly: boolean | undefined, args: string[]): Promise<unknown>;
+  sendCommand(isReadonly: boolean | undefined, args: string[], options?: never): Promise<unknown>;
   evalSha(...args: never[]): Promise<unknown>;
   getMasterNode(): unknown;
 }
@@ -75,8 +80,7 @@ export interface RedisCommands {
   nodeOf?(slot: number): string;
   /**
    * Sends a command to the server that has `key`.
-   * @param waitMs longest wait for a connection; the command is not sent later. A client of the application follows its
-   *   own settings instead.
+   * @param waitMs longest wait for a connection; the command is not sent later. The option `send` ignores it.
    */
   send(key: string, args: string[], waitMs: number): Promise<unknown>;
   /** Like `send`, but the strings of the reply are Buffers. Without it, the script does not pack its reply. */
@@ -132,6 +136,12 @@ export function adaptClient(client: RedisClient): RedisCommands {
   const commands = adapted.get(client) ?? followClient(client, adapt(client));
   adapted.set(client, commands);
   return commands;
+}
+
+/** Returns the option `keyPrefix` of a client, unless the client adds it to the store's commands itself. */
+export function keyPrefixOf(client: Partial<IoredisLike> & { _keyPrefix?: unknown }): string {
+  // Of the clients of redis 6, only the plain one shows its options.
+  return String((commandClassOf(client) ? client.options?.keyPrefix : client._keyPrefix) ?? "");
 }
 
 /** Follows the connection of an application's client by its events. */
@@ -194,7 +204,10 @@ function adapt(client: RedisClient): RedisCommands {
   if (typeof seen?.evalSha === "function" && typeof seen.sendCommand === "function") {
     if (typeof seen.getMasterNode === "function") {
       const sentinel = client as NodeRedisSentinelLike;
-      const send: RedisCommands["send"] = (_key, args) => sentinel.sendCommand(false, args);
+      const send: RedisCommands["send"] = (_key, args, waitMs) =>
+        expireInNodeRedis(undefined, waitMs, (options) =>
+          sentinel.sendCommand(false, args, options),
+        );
       return { cluster: false, ordered: false, send };
     }
     if ("slots" in client) {
@@ -202,14 +215,19 @@ function adapt(client: RedisClient): RedisCommands {
       return {
         cluster: true,
         ordered: false,
-        send: (key, args) => cluster.sendCommand(key, false, args),
+        send: (key, args, waitMs) =>
+          expireInNodeRedis(cluster.slots[slotOf(key)]?.master?.client, waitMs, (options) =>
+            cluster.sendCommand(key, false, args, options),
+          ),
         nodeOf: (slot) => cluster.slots[slot]?.master?.address ?? "",
       };
     }
     const single = client as NodeRedisLike;
     // A pool sends each command on any of its connections.
     const ordered = !("execute" in client);
-    return { cluster: false, ordered, send: (_key, args) => single.sendCommand(args) };
+    const send: RedisCommands["send"] = (_key, args, waitMs) =>
+      expireInNodeRedis(single, waitMs, (options) => single.sendCommand(args, options));
+    return { cluster: false, ordered, send };
   }
   const expected = "an ioredis, redis or @upstash/redis client";
   const remedy = "for any other client, pass send instead";
@@ -222,21 +240,24 @@ function adapt(client: RedisClient): RedisCommands {
  */
 function sendThrough(ioredis: IoredisLike): Pick<RedisCommands, "send" | "sendForBytes"> {
   const Class = commandClassOf(ioredis);
-  if (Class === undefined) return { send: (_key, [name, ...args]) => ioredis.call(name!, ...args) };
+  // Older versions add their `keyPrefix` only to a command in lower case.
+  if (Class === undefined)
+    return { send: (_key, [name, ...args]) => ioredis.call(name!.toLowerCase(), ...args) };
   const hasLateAsking = ioredis.options?.redisOptions?.enableAutoPipelining === true;
-  const sendFor = (replyEncoding: "utf8" | null) => (key: string, args: string[]) => {
-    const keyPrefix = ioredis.options?.keyPrefix ?? "";
-    const command = new Class(args[0]!, args.slice(1), { replyEncoding, keyPrefix });
-    // ioredis 5 finds no key in a command in upper case, and would ask any node.
-    if (ioredis.isCluster && command.args[2] === key) command.getSlot = () => slotOf(key);
-    if (hasLateAsking) return sendWithAsking(ioredis as never, command) as Promise<unknown>;
-    return ioredis.sendCommand!(command as never) as Promise<unknown>;
-  };
+  const sendFor =
+    (replyEncoding: "utf8" | null) => (key: string, args: string[], waitMs: number) => {
+      const command = new Class(args[0]!, args.slice(1), { replyEncoding });
+      // ioredis 5 finds no key in a command in upper case, and would ask any node.
+      if (ioredis.isCluster) command.getSlot = () => slotOf(key);
+      expireInIoredis(ioredis as never, command, waitMs);
+      if (hasLateAsking) return sendWithAsking(ioredis as never, command) as Promise<unknown>;
+      return ioredis.sendCommand!(command as never) as Promise<unknown>;
+    };
   return { send: sendFor("utf8"), sendForBytes: sendFor(null) };
 }
 
 /** Returns the class `Command` of a client's version of ioredis; undefined for a wrapper with fewer methods. */
-function commandClassOf(ioredis: IoredisLike): typeof Command | undefined {
+function commandClassOf(ioredis: Partial<IoredisLike>): typeof Command | undefined {
   if (ioredis.sendCommand === undefined) return undefined;
   // A method of the client creates a command, and passes it to this receiver. Nothing is sent.
   const receiver = { options: {}, sendCommand: (command: Command) => command.constructor };

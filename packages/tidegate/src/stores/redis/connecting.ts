@@ -1,6 +1,7 @@
 // The time in which calls wait for a connection, before their timeout begins: at the start, after the server has
 // closed a working connection, and after this process was frozen. None of these is an outage.
 
+import { isBug } from "../../errors.ts";
 import { type Timer, waitAtMost } from "../../ports/timer.ts";
 import { storeUnavailable } from "./faults.ts";
 import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";
@@ -49,6 +50,7 @@ export class Connecting {
       failure = error;
     }
     this.pending = undefined;
+    if (isBug(failure)) throw failure;
     // Later failures may be those of one shard. The calls find that out themselves.
     if (failure !== undefined && !isAgain) throw storeUnavailable(failure, this.#isCluster);
   }

@@ -1,7 +1,7 @@
 // The store in Redis. lua/main.lua documents the call of its script.
 
 import type { Decision } from "../../decisions/decision.ts";
-import { OVERLOADED } from "../../errors.ts";
+import { isBug, OVERLOADED } from "../../errors.ts";
 import { groupBy } from "../../platform/es2024.ts";
 import { IS_WORKER } from "../../platform/node-module.ts";
 import type { Policy } from "../../policy/policy.ts";
@@ -257,7 +257,7 @@ export class InRedis implements RemoteStore {
         batch.resolve(reply);
       }
     } catch (error) {
-      batch.reject(storeUnavailable(error, this.#commands.cluster));
+      batch.reject(isBug(error) ? error : storeUnavailable(error, this.#commands.cluster));
     }
     this.#waitingCommands -= batch.size;
     this.#waitingCalls -= 1;

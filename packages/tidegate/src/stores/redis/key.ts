@@ -1,5 +1,6 @@
 // Names of keys in Redis, and their Cluster slots. Two different policy keys never share a name.
 
+import { Buffer } from "node:buffer";
 import { optionError } from "../../options/options.ts";
 import { countedKey, MAX_COUNTED } from "../../policy/counted-key.ts";
 import { withoutUnit } from "../../ports/parts.ts";
@@ -100,7 +101,7 @@ export function routeOf(name: string): string {
 export const slotOf: (name: string) => number = withLastResult((name) => {
   const tag = tagOf(name);
   // Encoding takes longer than all the rest.
-  const bytes = NOT_ASCII.test(tag) ? String.fromCharCode(...new TextEncoder().encode(tag)) : tag;
+  const bytes = NOT_ASCII.test(tag) ? Buffer.from(tag).toString("latin1") : tag;
   let crc = 0;
   for (let at = 0; at < bytes.length; at += 1)
     crc = ((crc << 8) ^ CRC16[((crc >> 8) ^ bytes.charCodeAt(at)) & 0xff]!) & 0xffff;

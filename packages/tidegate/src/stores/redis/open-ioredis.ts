@@ -1,9 +1,8 @@
 // Loads ioredis, and creates the client for a connection that Tidegate opens.
 
-import * as nodeModule from "node:module";
+import { createRequire } from "node:module";
 import type { ConnectionOptions } from "node:tls";
 import type * as Ioredis from "ioredis";
-// Not by name: applications bundled by esbuild often declare `createRequire` themselves, at the top of the bundle.
 import { invalid } from "../../options/problem.ts";
 import type { RedisUrl } from "../../options/redis-url.ts";
 import type { Random } from "../../ports/random.ts";
@@ -26,7 +25,8 @@ const TRY_AGAIN_MS = 5;
  */
 export function loadIoredis(): typeof Ioredis {
   try {
-    return nodeModule.createRequire(import.meta.url)("ioredis");
+    // webpack recognises this call, and bundles ioredis.
+    return createRequire(import.meta.url)("ioredis");
   } catch (cause) {
     try {
       // An application bundled into one file has no packages beside it. A bundler such as esbuild replaces the call
@@ -54,7 +54,14 @@ export function reconnectMs(failures: number, random: Random): number {
  * @param delayMs returns the time until the next attempt to connect.
  */
 export function openIoredis(address: RedisUrl, tls: ConnectionOptions, delayMs: () => number) {
-  const { Redis, Cluster } = loadIoredis();
+  const { default: Default, Cluster, Command } = loadIoredis();
+  // Early releases of version 5 do not export the class by name.
+  const Redis = Default as unknown as typeof Ioredis.Redis;
+  // Version 4 does not pass a command its connection, so OwnCall could not close one that hangs.
+  if (Command.prototype.toWritable.length === 0) {
+    const remedy = "upgrade ioredis, or pass a client";
+    throw invalid({ path: ["url"], wrong: "needs ioredis 5 or later", remedy });
+  }
   const { username, password, family, database: db } = address;
   const shared = {
     username,

@@ -19,7 +19,7 @@ export interface OwnCall extends Command {
 }
 
 /** Sent in place of an abandoned command, because ioredis expects one reply for each. */
-const NOTHING = "*1\r\n$4\r\nPING\r\n";
+export const NOTHING = "*1\r\n$4\r\nPING\r\n";
 
 /** Creates the class of such commands from ioredis' `Command`. */
 export function createOwnCallClass(): new (

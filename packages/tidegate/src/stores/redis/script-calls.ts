@@ -1,4 +1,4 @@
-import { messageOf } from "../../errors.ts";
+import { isBug, messageOf } from "../../errors.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Listeners } from "../../ports/listeners.ts";
 import type { Warning } from "../../ports/telemetry.ts";
@@ -122,12 +122,13 @@ export class ScriptCalls {
    * Repeats a call after Redis has restarted, or lost its scripts; it has done nothing then. If another call has sent
    * the long text since this one was sent, it tries the hash again. So each server gets the text once, also behind a
    * proxy: there all servers have the name "", and each round trip loads one more.
-   * @throws any other error of the call.
+   * @throws STORE_UNAVAILABLE for any other error of the client, even a TypeError.
    */
   async #recover(call: ScriptCall, error: unknown): Promise<unknown> {
     this.#report(call, "error");
     this.#data?.failed();
-    if (call.args[0] !== "EVALSHA" || !messageOf(error).startsWith("NOSCRIPT")) throw error;
+    if (call.args[0] !== "EVALSHA" || !messageOf(error).startsWith("NOSCRIPT"))
+      throw storeUnavailable(error, this.#commands.cluster);
     // A late ping does no harm, and the process may have been frozen while it connected.
     if (call.operation !== "ping") this.requireTime(call);
     const server = this.serverOf(call.args[3]!);
@@ -172,18 +173,19 @@ export class ScriptCalls {
       if (Array.isArray(reply)) this.#aheadUs = Number(reply[0]) - askedAt || 0;
       return reply;
     } catch (error) {
-      throw storeUnavailable(error, this.#commands.cluster);
+      throw isBug(error) ? error : storeUnavailable(error, this.#commands.cluster);
     }
   }
 }
 
 /** Returns the numbers of a packed reply. */
 function unpack(reply: unknown): number[] {
-  if (!(reply instanceof Uint8Array))
+  // Under jsdom, a Buffer is no instance of the global Uint8Array.
+  if (!ArrayBuffer.isView(reply))
     throw new Error(`the script returned ${typeof reply}, not a list`);
-  if (reply.length % 8 !== 0)
-    throw new Error(`the script returned ${reply.length} bytes, not numbers`);
-  const numbers = new Array<number>(reply.length / 8);
+  if (reply.byteLength % 8 !== 0)
+    throw new Error(`the script returned ${reply.byteLength} bytes, not numbers`);
+  const numbers = new Array<number>(reply.byteLength / 8);
   // Redis cuts off the fractions in a list too. Only a damaged value has any.
   for (let at = 0; at < numbers.length; at += 1)
     numbers[at] = Math.trunc((reply as Buffer).readDoubleLE(8 * at));

@@ -6,6 +6,7 @@ import { messageOf } from "../../errors.ts";
 import type { Warning } from "../../ports/telemetry.ts";
 import { type Timer, waitAtMost } from "../../ports/timer.ts";
 import type { RedisCommands } from "./client.ts";
+import { storeUnavailable } from "./faults.ts";
 import { routeOf, slotOf, tagOf } from "./key.ts";
 import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";
 
@@ -105,7 +106,7 @@ export class Shards {
     // CROSSSLOT comes through a proxy in front of a Cluster.
     if (new Set(names).size > 1 || errors.some((error) => /^CROSSSLOT\b/.test(messageOf(error))))
       return true;
-    if (errors.length > 0) throw errors[0];
+    if (errors.length > 0) throw storeUnavailable(errors[0], this.#commands.cluster);
     return false;
   }
 }

@@ -13,7 +13,8 @@ export function clampUnits(units: number): number {
   return Math.min(Math.max(units, -MAX_SENT_UNITS), MAX_SENT_UNITS);
 }
 
-const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+/** Created on first use, because jsdom has no TextDecoder. */
+let decoder: InstanceType<typeof TextDecoder> | undefined;
 
 /** Appends values to a buffer. */
 export class ByteWriter {
@@ -186,6 +187,7 @@ export class ByteReader {
 }
 
 function decode(bytes: Uint8Array): string {
+  decoder ??= new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
   try {
     return decoder.decode(bytes);
   } catch {

@@ -1,0 +1,190 @@
+// The contract of the drop-in stores with any version of their hosts. test/outside/versions runs it on older ones.
+
+import assert from "node:assert/strict";
+import { type TestContext, test } from "node:test";
+import type fastifyRateLimit from "@fastify/rate-limit";
+import express from "express";
+import type * as ExpressRateLimit from "express-rate-limit";
+import type Fastify from "fastify";
+import { type DropInOptions, expressRateLimitStore, fastifyRateLimitStore } from "tidegate/drop-in";
+import { redisStore } from "tidegate/redis";
+import { eventually } from "tidegate-test-support/eventually";
+import { startFaultProxy } from "tidegate-test-support/fault-proxy";
+import { extendTimeouts } from "tidegate-test-support/patient";
+import { startRedis } from "tidegate-test-support/redis-server";
+import { listen } from "../../../packages/tidegate/test/middleware/adapter.ts";
+
+export const HOUR_MS = 3_600_000;
+
+/** Starts a node that allows `max` requests in an hour, for each value of the header "user". Returns its URL. */
+type StartNode = (t: TestContext, options: DropInOptions, max: number) => Promise<string>;
+
+export const userOf = ({ headers }: { headers?: Record<string, unknown> }) => String(headers?.user);
+
+async function startScene(t: TestContext) {
+  t.after(extendTimeouts());
+  const redis = await startRedis();
+  const proxy = await startFaultProxy({ target: redis.port });
+  t.after(() => Promise.all([proxy.stop(), redis.stop()]));
+  const { mock } = t.mock.method(process, "emitWarning", () => {});
+  return {
+    proxy,
+    createStore: () => redisStore({ url: `redis://127.0.0.1:${proxy.port}` }),
+    reports: () =>
+      mock.calls.filter((call) => /share their counts/.test(`${call.arguments[0]}`)).length,
+  };
+}
+
+async function statuses(url: string, times: number, user = "ann"): Promise<string> {
+  const seen: number[] = [];
+  while (seen.length < times) seen.push((await fetch(url, { headers: { user } })).status);
+  return seen.join(" ");
+}
+
+export function hostContract(start: StartNode): void {
+  test("a count lasts for its window, and belongs to its prefix, whatever the limit is", async (t) => {
+    const { createStore, reports } = await startScene(t);
+    const node = (prefix: string, max: number) => start(t, { store: createStore(), prefix }, max);
+    assert.equal(await statuses(await node("a", 3), 3), "200 200 200");
+    assert.equal(await statuses(await node("b", 2), 3), "200 200 429");
+    assert.equal(reports(), 0);
+    const { status, headers } = await fetch(await node("a", 2), { headers: { user: "ann" } });
+    assert.deepEqual([status, Math.round(Number(headers.get("retry-after")) / 600)], [429, 6]);
+    assert.equal(reports(), 1);
+  });
+
+  for (const [onStoreFailure, expected] of [
+    ["error", "500 500 500"],
+    ["allow", "200 200 200"],
+    ["local", "200 200 429"],
+  ] as const) {
+    test(`"${onStoreFailure}" answers during an outage, and Redis is not charged for it`, async (t) => {
+      const { proxy, createStore } = await startScene(t);
+      const url = await start(t, { store: createStore(), onStoreFailure }, 2);
+      assert.equal(await statuses(url, 1), "200");
+      await proxy.turn({ kind: "refuse" });
+      assert.equal(await statuses(url, 3), expected);
+      await proxy.turn({ kind: "pass" });
+      // Only Redis can deny a user whose limit another node has used up.
+      const other = await start(t, { store: createStore() }, 2);
+      await eventually(async () => {
+        const user = crypto.randomUUID();
+        await statuses(other, 2, user);
+        assert.equal(await statuses(url, 1, user), "429");
+      });
+      assert.equal(await statuses(url, 2), "200 429");
+    });
+  }
+}
+
+export function expressContract({ rateLimit }: Pick<typeof ExpressRateLimit, "rateLimit">): void {
+  async function start(
+    t: TestContext,
+    options: DropInOptions,
+    max: number,
+    more = {},
+    work = async () => {},
+  ) {
+    const store = expressRateLimitStore(options);
+    const { mock } = t.mock.method(store, "decrement");
+    const limit = rateLimit({ windowMs: HOUR_MS, max, keyGenerator: userOf, store, ...more });
+    const app = express().set("env", "test").use(limit);
+    app.use((req, res) => work().then(() => res.sendStatus(req.path === "/wrong" ? 401 : 200)));
+    const { url, close } = await listen(app);
+    t.after(() => Promise.all([close(), store.shutdown()]));
+    /** Sends a request, and waits until its hit is removed. */
+    async function skipped(path: string) {
+      mock.resetCalls();
+      assert.notEqual(await statuses(url + path, 1), "429");
+      await eventually(() => assert.equal(mock.callCount(), 1));
+      await mock.calls[0]!.result;
+    }
+    return { url, limit, skipped };
+  }
+
+  hostContract(async (...args) => (await start(...args)).url);
+
+  test("a changed window keeps the count", async (t) => {
+    const store = (await startScene(t)).createStore();
+    assert.equal(await statuses((await start(t, { store }, 2)).url, 1), "200");
+    const { url } = await start(t, { store }, 2, { windowMs: 2 * HOUR_MS });
+    assert.equal(await statuses(url, 2), "200 429");
+  });
+
+  for (const kind of ["pass", "refuse"] as const) {
+    test(`hits are skipped and reset ${kind === "pass" ? "in Redis" : 'under "local"'}`, async (t) => {
+      const { proxy, createStore } = await startScene(t);
+      await proxy.turn({ kind });
+      const options = { store: createStore(), onStoreFailure: "local" } as const;
+      const { url, limit, skipped } = await start(t, options, 1, { skipSuccessfulRequests: true });
+      await skipped("/");
+      assert.equal(await statuses(`${url}/wrong`, 2), "401 429");
+      await limit.resetKey("ann");
+      await skipped("/");
+      const failing = await start(t, { ...options, prefix: "b" }, 1, { skipFailedRequests: true });
+      await failing.skipped("/wrong");
+      assert.equal(await statuses(failing.url, 1), "200");
+    });
+  }
+
+  // The test runner fails a test for an unhandled rejection.
+  test("if Redis fails during a login, only an awaited reset rejects", async (t) => {
+    const { proxy, createStore } = await startScene(t);
+    const fail = () => proxy.turn({ kind: "refuse" });
+    const { limit, skipped } = await start(
+      t,
+      { store: createStore() },
+      1,
+      { skipSuccessfulRequests: true },
+      fail,
+    );
+    await skipped("/");
+    limit.resetKey("ann");
+    await assert.rejects(async () => limit.resetKey("ann"), { code: "STORE_UNAVAILABLE" });
+  });
+}
+
+export function fastifyContract(
+  fastify: typeof Fastify,
+  plugin: typeof fastifyRateLimit,
+  hasWindowFunctions = true,
+): void {
+  const ok = async () => "ok";
+  const serve = (app: ReturnType<typeof Fastify>): Promise<string> =>
+    app.listen({ host: "127.0.0.1", port: 0 });
+  async function create(t: TestContext, options: DropInOptions, settings: object) {
+    const store = fastifyRateLimitStore(options);
+    const app = fastify({ forceCloseConnections: true });
+    t.after(() => Promise.all([app.close(), store.close()]));
+    await app.register(plugin, { timeWindow: "1 hour", keyGenerator: userOf, store, ...settings });
+    return { app };
+  }
+
+  hostContract(async (t, options, max) =>
+    serve((await create(t, options, { max })).app.get("/", ok)),
+  );
+
+  test("routes and rateLimit() have their own numbers, bans and skipOnError", async (t) => {
+    const { proxy, createStore, reports } = await startScene(t);
+    const { app } = await create(t, { store: createStore() }, { global: false, skipOnError: true });
+    const numbers = { max: async () => 1, ban: 1, timeWindow: 2 * HOUR_MS };
+    const route = (more = {}) => ({ config: { rateLimit: { ...numbers, ...more } } });
+    app.get("/route", route(), ok);
+    app.get("/function", route(hasWindowFunctions ? { timeWindow: () => 2 * HOUR_MS } : {}), ok);
+    for (const groupId of ["", "named"])
+      app.get(`/hook${groupId}`, { preHandler: app.rateLimit({ ...numbers, groupId }) }, ok);
+    assert.throws(() => app.get("/wrong", route({ timeWindow: "an hour" }), ok), {
+      field: "timeWindow",
+    });
+    assert.equal(reports(), 0);
+    app.rateLimit(numbers);
+    assert.equal(reports(), 1);
+    const url = await serve(app);
+    for (const path of ["/route", "/function", "/hook", "/hooknamed"]) {
+      assert.equal((await fetch(url + path)).headers.get("x-ratelimit-reset"), "7200", path);
+      assert.equal(await statuses(url + path, 3), "200 429 403", path);
+    }
+    await proxy.turn({ kind: "refuse" });
+    assert.equal(await statuses(`${url}/route`, 1), "200");
+  });
+}

@@ -1,0 +1,131 @@
+// An application's Redis client of any kind and version, through an outage.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+import type * as Ioredis from "ioredis";
+import type * as NodeRedis from "redis";
+import { createLimiter, tokenBucket } from "tidegate";
+import { type RedisClient, redisStore } from "tidegate/redis";
+import { eventually } from "tidegate-test-support/eventually";
+import { startFaultProxy } from "tidegate-test-support/fault-proxy";
+import { startRedis, startRedisCluster } from "tidegate-test-support/redis-server";
+import { startWatched } from "tidegate-test-support/sentinel";
+import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
+import { redisKey } from "../../../packages/tidegate/test/support/redis-key.ts";
+
+const host = "127.0.0.1";
+const ignore = () => {};
+
+/** Opens a client. `map` replaces the addresses that a Cluster or a Sentinel announces. */
+export type OpenClient = (
+  port: number,
+  options?: object,
+  map?: Record<string, { host: string; port: number }>,
+) => Promise<{ client: RedisClient; close(): unknown }>;
+
+export function ioredisClients({ Redis, Cluster }: Pick<typeof Ioredis, "Redis" | "Cluster">) {
+  const use = async (client: Ioredis.Redis | Ioredis.Cluster) => {
+    client.on("error", ignore);
+    return { client, close: () => client.disconnect() };
+  };
+  return {
+    server: (port, options) => use(new Redis({ host, port, ...options })),
+    cluster: (port, options, natMap = {}) =>
+      use(new Cluster([{ host, port }], { ...options, natMap })),
+    sentinel: (port, options, natMap = {}) =>
+      use(new Redis({ sentinels: [{ host, port }], name: "main", ...options, natMap })),
+  } satisfies Record<string, OpenClient>;
+}
+
+export function nodeRedisClients(redis: typeof NodeRedis) {
+  type Client = RedisClient &
+    NodeJS.EventEmitter & { connect(): unknown; destroy?(): unknown; disconnect?(): unknown };
+  const use = async (client: Client) => {
+    (client as NodeJS.EventEmitter).on("error", ignore);
+    await client.connect();
+    return { client, close: () => (client.destroy ?? client.disconnect)!.call(client) };
+  };
+  return {
+    server: (port, options) => use(redis.createClient({ socket: { host, port }, ...options })),
+    pool: (port, options) => use(redis.createClientPool({ socket: { host, port }, ...options })),
+    cluster: (port, options, nodeAddressMap = {}) =>
+      use(
+        redis.createCluster({
+          rootNodes: [{ socket: { host, port } }],
+          nodeAddressMap,
+          ...options,
+        }),
+      ),
+    sentinel: (port, options, nodeAddressMap = {}) =>
+      use(
+        redis.createSentinel({
+          sentinelRootNodes: [{ host, port }],
+          name: "main",
+          nodeAddressMap,
+          ...options,
+        }),
+      ),
+  } satisfies Record<string, OpenClient>;
+}
+
+/** Returns the server of a key, and the port at which a client finds that server, if it is another one. */
+async function startServers(kind: string, name: string) {
+  if (kind === "sentinel") {
+    const { master, sentinel, stop } = await startWatched(60_000);
+    return { owner: master, entry: sentinel.port, stop };
+  }
+  if (kind === "cluster") {
+    const { nodes, stop } = await startRedisCluster();
+    const place = Math.floor((3 * slotOf(name)) / 16_384);
+    return { owner: nodes[place]!, entry: nodes[(place + 1) % 3]!.port, stop };
+  }
+  const owner = await startRedis();
+  return { owner, entry: undefined, stop: owner.stop };
+}
+
+export function outageContract(
+  kind: string,
+  open: OpenClient,
+  options: Record<string, unknown> = {},
+) {
+  test(`${kind} with ${JSON.stringify(options)}: the checks of an outage are not charged after it`, async (t) => {
+    const name = redisKey(`${options.keyPrefix ?? ""}tidegate`, "login", "ann");
+    const { owner, entry, stop } = await startServers(kind, name);
+    const proxy = await startFaultProxy({ target: owner.port });
+    const map = { [`${host}:${owner.port}`]: { host, port: proxy.port } };
+    const { client, close } = await open(entry ?? proxy.port, options, map);
+    const limiter = createLimiter({
+      store: redisStore({ client }),
+      policies: { login: { limits: [tokenBucket({ capacity: 5, refill: "1/d" })], timeout: 100 } },
+      telemetry: { onWarning() {} },
+    });
+    t.after(() =>
+      limiter
+        .close()
+        .then(close)
+        .finally(() => Promise.all([proxy.stop(), stop()])),
+    );
+    const request = { policy: "login", key: "ann" };
+    const remaining = () =>
+      eventually(async () => {
+        const decision = await limiter.peek({ ...request, cost: 0 });
+        assert.equal(decision.source, "store");
+        return decision.remaining;
+      });
+    await remaining();
+    await limiter.check(request);
+    await eventually(async () => assert.equal(await owner.client.exists(name), 1));
+    await proxy.turn({ kind: "refuse" });
+    // A call in flight when the connection closes may always be charged, so the first one costs nothing.
+    await limiter.peek(request);
+    for (let login = 0; login < 3; login += 1)
+      assert.equal((await limiter.check(request)).source, "fail-open");
+    await sleep(100);
+    await proxy.turn({ kind: "pass" });
+    await remaining();
+    // A Cluster repeats a command after a pause.
+    await sleep(200);
+    assert.equal(await remaining(), 4);
+  });
+}

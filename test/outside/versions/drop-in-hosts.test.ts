@@ -1,0 +1,93 @@
+// The drop-in stores in older versions of their hosts. old-application.test.ts has the throttlers that are rejected.
+
+import assert from "node:assert/strict";
+import { describe, test } from "node:test";
+import express from "express";
+import { memoryStore } from "tidegate";
+import { betterAuthStorage, expressRateLimitStore, nestThrottlerStorage } from "tidegate/drop-in";
+import { onlyRelease as skip } from "tidegate-test-support/size";
+import { listen } from "../../../packages/tidegate/test/middleware/adapter.ts";
+import { createController } from "../../../packages/tidegate/test/middleware/nest-application.ts";
+import {
+  expressContract,
+  fastifyContract,
+  HOUR_MS,
+  hostContract,
+  userOf,
+} from "../../behaviour/integration/drop-in-contract.ts";
+import { install } from "./install.ts";
+
+for (const version of ["6.11.2", "7.5.1"]) {
+  describe(`express-rate-limit ${version}`, { skip }, () => {
+    expressContract(install(`express-rate-limit@${version}`).require("express-rate-limit"));
+  });
+}
+
+test("express-rate-limit 5 rejects the store at the start", { skip }, () => {
+  const rateLimit = install("express-rate-limit@5.5.1").require("express-rate-limit");
+  const store = expressRateLimitStore({ store: memoryStore() });
+  assert.throws(() => rateLimit({ store }), /The store is not valid/);
+});
+
+for (const [version, fastify] of [
+  ["8.1.1", "4.29.1"],
+  ["9.1.0", "4.29.1"],
+  ["10.0.1", "5.12.10"],
+  ["10.3.0", "5.12.10"],
+] as const) {
+  describe(`@fastify/rate-limit ${version}`, { skip }, () => {
+    const { require } = install(`@fastify/rate-limit@${version}`, `fastify@${fastify}`);
+    fastifyContract(require("fastify"), require("@fastify/rate-limit"), version.startsWith("10."));
+  });
+}
+
+for (const version of ["6.0.0", "6.8.0"]) {
+  describe(`@nestjs/throttler ${version}`, { skip }, () => {
+    const nest = ["common", "core", "platform-express"].map((name) => `@nestjs/${name}@10.4.22`);
+    const { require } = install(`@nestjs/throttler@${version}`, ...nest);
+    const { ThrottlerGuard, ThrottlerModule } = require("@nestjs/throttler");
+    const { APP_GUARD, NestFactory } = require("@nestjs/core");
+    hostContract(async (t, options, limit) => {
+      const throttlers = [{ ttl: HOUR_MS, limit, getTracker: userOf }];
+      const root = {
+        module: class Root {},
+        imports: [ThrottlerModule.forRoot({ throttlers, storage: nestThrottlerStorage(options) })],
+        controllers: [createController({ orders: [] })],
+        providers: [{ provide: APP_GUARD, useClass: ThrottlerGuard }],
+      };
+      const app = await NestFactory.create(root, { logger: false, abortOnError: false });
+      const { url, close } = await listen((await app.init()).getHttpServer());
+      t.after(() => close().then(() => app.close()));
+      return `${url}/orders`;
+    });
+  });
+}
+
+for (const version of ["1.7.0"]) {
+  describe(`better-auth ${version}`, { skip }, () => {
+    const { betterAuth } = install(`better-auth@${version}`).require("better-auth");
+    const users: string[] = [];
+    hostContract(async (t, options, max) => {
+      const customStorage = betterAuthStorage(options);
+      const rateLimit = { enabled: true, window: HOUR_MS / 1_000, max, customStorage };
+      const { handler } = betterAuth({
+        baseURL: "https://example.com",
+        logger: { disabled: true },
+        rateLimit,
+      });
+      const app = express().set("env", "test");
+      app.use(async (req, res) => {
+        if (!users.includes(userOf(req))) users.push(userOf(req));
+        const number = users.indexOf(userOf(req));
+        const headers = { "x-forwarded-for": `198.18.${number >> 8}.${number & 255}` };
+        const response = await handler(
+          new Request("https://example.com/api/auth/get-session", { headers }),
+        );
+        res.set("retry-after", response.headers.get("x-retry-after")).sendStatus(response.status);
+      });
+      const { url, close } = await listen(app);
+      t.after(() => Promise.all([close(), customStorage.close()]));
+      return url;
+    });
+  });
+}

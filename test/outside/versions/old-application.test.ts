@@ -1,0 +1,92 @@
+// The packed packages beside old dependencies, on old versions of Node, and in a bundle of webpack.
+
+import assert from "node:assert/strict";
+import { cpSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { after, before, describe, test } from "node:test";
+import { packPackages } from "tidegate-test-support/packed";
+import { type RedisServer, startRedis } from "tidegate-test-support/redis-server";
+import { onlyRelease } from "tidegate-test-support/size";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { install } from "./install.ts";
+
+describe("an application", { skip: onlyRelease }, () => {
+  const packed = temporaryFolder("packed");
+  let tarballs: string[];
+  let redis: RedisServer;
+  before(async () => {
+    tarballs = [...(await packPackages(packed, ["tidegate", "dashboard-agent"])).values()];
+    redis = await startRedis();
+  });
+  after(() => redis.stop());
+
+  function installApplication(...packages: string[]) {
+    const project = install(...tarballs, ...packages);
+    cpSync(new URL("application.mjs", import.meta.url), join(project.folder, "application.mjs"));
+    return project;
+  }
+
+  for (const throttler of ["4.2.1", "5.2.0"]) {
+    test(`installs beside throttler ${throttler} and other old packages, whose use is rejected at the start`, () => {
+      const old = ["ws@7.5.10", "@grpc/grpc-js@1.8.22", "ioredis@4.31.0", "pg@8.7.3"];
+      const { run } = install(...tarballs, ...old, `@nestjs/throttler@${throttler}`);
+      for (const flag of ["--experimental-require-module", "--no-experimental-require-module"]) {
+        const start = (code: string) => () => run(process.execPath, flag, "--eval", code);
+        assert.throws(
+          start('require("tidegate/drop-in").nestThrottlerStorage({})'),
+          /must be version 6 or later/,
+        );
+        assert.throws(
+          start(`require("tidegate/redis").redisStore({ url: "${redis.url}" })`),
+          /needs ioredis 5/,
+        );
+        assert.throws(
+          start('require("tidegate/grpc").rateLimit({})'),
+          /1\.10 or later|'ServerInterceptingCall'/,
+        );
+      }
+    });
+  }
+
+  for (const [node, ioredis] of [
+    ["20.16.0", "5.0.6"],
+    ["22.3.0", "6.2.0"],
+  ]) {
+    test(`runs on Node ${node} with ioredis ${ioredis}`, () => {
+      const binary = `node-${process.platform}-${process.arch}`;
+      const { run } = installApplication(`${binary}@${node}`, `ioredis@${ioredis}`);
+      assert.equal(run(`node_modules/${binary}/bin/node`, "application.mjs", redis.url), "done\n");
+    });
+  }
+
+  for (const version of ["5.90.3", "5.114.5"]) {
+    test(`runs as a bundle of webpack ${version}, without its packages`, async () => {
+      const { folder, run, require } = installApplication(`webpack@${version}`, "ioredis@5.11.1");
+      const bundle = (entry: string) =>
+        new Promise((resolve) => {
+          const options = {
+            context: folder,
+            entry,
+            target: "node",
+            optimization: { minimize: false },
+          };
+          require("webpack")(
+            { ...options, output: { path: folder, filename: `${entry}.cjs` } },
+            (error: unknown, stats: { toJson(): { errors: [] } }) =>
+              resolve(error ?? stats.toJson().errors),
+          );
+        });
+      assert.deepEqual(await bundle("./application.mjs"), []);
+      // An application with another client has no ioredis.
+      run("npm", "uninstall", "--prefix=.", "--no-audit", "--legacy-peer-deps", "ioredis");
+      writeFileSync(
+        join(folder, "other.js"),
+        'require("tidegate/redis").redisStore({ send() {} });',
+      );
+      assert.deepEqual(await bundle("./other.js"), []);
+      rmSync(join(folder, "node_modules"), { recursive: true });
+      assert.equal(run(process.execPath, "application.mjs.cjs", redis.url), "done\n");
+      run(process.execPath, "other.js.cjs");
+    });
+  }
+});

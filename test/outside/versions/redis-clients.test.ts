@@ -1,0 +1,65 @@
+// The last three major versions of each Redis client keep the store's contract, also through an outage.
+
+import { describe } from "node:test";
+import { redisStore } from "tidegate/redis";
+import { extendTimeouts } from "tidegate-test-support/patient";
+import { startRedis, startRedisCluster } from "tidegate-test-support/redis-server";
+import { onlyRelease } from "tidegate-test-support/size";
+import { protocolOf } from "tidegate-test-support/stores";
+import {
+  ioredisClients,
+  nodeRedisClients,
+  type OpenClient,
+  outageContract,
+} from "../../behaviour/integration/own-client-contract.ts";
+import { storeContract } from "../../behaviour/integration/store-contract.ts";
+import { install } from "./install.ts";
+
+function contracts(clients: Record<string, OpenClient>, options: Record<string, unknown>): void {
+  for (const [kind, open] of Object.entries(clients)) outageContract(kind, open, options);
+  for (const kind of ["server", "cluster"]) {
+    const start = async () => {
+      const restore = extendTimeouts();
+      const redis = await (kind === "server" ? startRedis() : startRedisCluster());
+      const { port } = "nodes" in redis ? redis.nodes[0]! : redis;
+      const { client, close } = await clients[kind]!(port, options);
+      return {
+        createStore: () => protocolOf(redisStore({ client })),
+        async close() {
+          restore();
+          await close();
+          await redis.stop();
+        },
+      };
+    };
+    storeContract(kind, start, { skip: false });
+  }
+}
+
+for (const version of ["4.31.0", "5.4.1", "6.2.0"]) {
+  describe(`ioredis ${version}`, { skip: onlyRelease }, () => {
+    const { default: Redis, Cluster } = install(`ioredis@${version}`).require("ioredis");
+    const clients = ioredisClients({ Redis, Cluster });
+    contracts(clients, { keyPrefix: "app:" });
+    outageContract("cluster", clients.cluster, { keyPrefix: "{app}:" });
+    for (const options of [
+      { enableOfflineQueue: false },
+      { lazyConnect: true, maxRetriesPerRequest: null },
+      { enableAutoPipelining: true, stringNumbers: true, commandTimeout: 5_000 },
+    ])
+      outageContract("server", clients.server, options);
+  });
+}
+
+for (const version of ["4.7.1", "5.12.5", "6.3.1"]) {
+  describe(`redis ${version}`, { skip: onlyRelease }, () => {
+    const clients = nodeRedisClients(install(`redis@${version}`).require("redis"));
+    const { server, cluster } = clients;
+    contracts(
+      version < "5" ? { server, cluster } : clients,
+      version < "6" ? {} : { keyPrefix: "app:" },
+    );
+    outageContract("server", server, { disableOfflineQueue: true });
+    if (version > "5") for (const RESP of [2, 3]) outageContract("server", server, { RESP });
+  });
+}
