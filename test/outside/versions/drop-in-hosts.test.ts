@@ -63,7 +63,7 @@ for (const version of ["6.0.0", "6.8.0"]) {
   });
 }
 
-for (const version of ["1.7.0"]) {
+for (const version of ["1.6.34", "1.7.0"]) {
   describe(`better-auth ${version}`, { skip }, () => {
     const { betterAuth } = install(`better-auth@${version}`).require("better-auth");
     const users: string[] = [];

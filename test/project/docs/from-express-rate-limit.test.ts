@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { EventEmitter, once } from "node:events";
+import { stripTypeScriptTypes } from "node:module";
 import type { AddressInfo } from "node:net";
 import { type TestContext, test } from "node:test";
 import express, { type Request, type RequestHandler, type Response } from "express";
@@ -10,6 +11,8 @@ import { parseList } from "structured-headers";
 import { fixedWindow, type Limiter, memoryStore, slidingWindow } from "tidegate";
 import { expressRateLimitStore } from "tidegate/drop-in";
 import { clientIp, rateLimit } from "tidegate/express";
+import { redisStore } from "tidegate/redis";
+import { codeBlocks } from "tidegate-test-support/code-blocks";
 import { freePort } from "tidegate-test-support/free-port";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import {
@@ -63,6 +66,31 @@ async function assertBoth(
 ) {
   assert.deepEqual(await statusesOf(gets, requests), [expected, expected]);
 }
+
+test("the two middlewares of the page answer as with their own stores, although Redis is down", async (t) => {
+  const { code } = codeBlocks("docs/coming-from/express-rate-limit.md")[0]!;
+  const body = stripTypeScriptTypes(code)
+    .replaceAll(/^import .*/gm, "")
+    .replace("6379", `${await freePort()}`);
+  const run = new Function(
+    "rateLimit",
+    "redisStore",
+    "expressRateLimitStore",
+    `${body}; return [api, login];`,
+  );
+  const dropIn: typeof expressRateLimitStore = (options) => {
+    const store = expressRateLimitStore(options);
+    t.after(store.shutdown);
+    return store;
+  };
+  const none = () => undefined;
+  const gets = [
+    await serve(t, run(theirs, none, none)),
+    await serve(t, run(theirs, redisStore, dropIn)),
+  ];
+  const logins = [...Array(6).fill(200), ...Array(5).fill(401)];
+  await assertBoth(gets, [...logins, 200], [...logins, 429]);
+});
 
 test("with the drop-in store, a window starts with the first request of a client", async (t) => {
   const pass = fakeDate(t);

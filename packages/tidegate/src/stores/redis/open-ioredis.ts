@@ -25,8 +25,9 @@ const TRY_AGAIN_MS = 5;
  */
 export function loadIoredis(): typeof Ioredis {
   try {
-    // webpack recognises this call, and bundles ioredis.
-    return createRequire(import.meta.url)("ioredis");
+    // webpack recognises this and bundles ioredis. Its older versions need the variable.
+    const load = createRequire(import.meta.url);
+    return load("ioredis");
   } catch (cause) {
     try {
       // An application bundled into one file has no packages beside it. A bundler such as esbuild replaces the call
