@@ -29,22 +29,9 @@ const common = {
   checks: { bundlerTimings: false },
 };
 
-/**
- * Applications that are bundled by esbuild often declare `createRequire` themselves, at the top of the bundle. webpack
- * follows only a named import of it, and tsdown would remove an alias in the source.
- */
-const renameCreateRequire = {
-  name: "rename-create-require",
-  renderChunk: (code) =>
-    code
-      .replace("import { createRequire }", "import { createRequire as requireFrom }")
-      .replaceAll(" createRequire(", " requireFrom("),
-};
-
 /** Code that several entry points use stands in shared chunks, so each class exists once. */
 const library = {
   ...common,
-  plugins: [renameCreateRequire],
   outputOptions: {
     chunkFileNames: "chunks/[name]-[hash].js",
     esModule: true,

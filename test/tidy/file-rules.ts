@@ -91,7 +91,7 @@ const CLOCKS_AND_CHANCE: readonly (readonly [RegExp, string])[] = [
   [/\bAbortSignal\s*\.\s*timeout\b/, "AbortSignal.timeout"],
 ];
 /** The compiler rejects those that are newer than ES2024. */
-const AFTER_NODE_20 = /\.(withResolvers|groupBy|transferToFixedLength)\b/;
+const AFTER_NODE_20 = /(?<!\.)\.(withResolvers|groupBy|transferToFixedLength)\b/;
 const TIMER_MODULES = /^(node:)?(timers(\/promises)?|perf_hooks)$/;
 
 /** The files with the real clock, timers and random numbers. */

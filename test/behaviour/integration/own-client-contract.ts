@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { setTimeout as sleep } from "node:timers/promises";
 import type * as Ioredis from "ioredis";
 import type * as NodeRedis from "redis";
 import { createLimiter, tokenBucket } from "tidegate";
@@ -121,11 +120,9 @@ export function outageContract(
     await limiter.peek(request);
     for (let login = 0; login < 3; login += 1)
       assert.equal((await limiter.check(request)).source, "fail-open");
-    await sleep(100);
+    // The outage outlasts the last check.
+    await limiter.peek(request);
     await proxy.turn({ kind: "pass" });
-    await remaining();
-    // A Cluster repeats a command after a pause.
-    await sleep(200);
     assert.equal(await remaining(), 4);
   });
 }

@@ -1,6 +1,7 @@
 // Loads ioredis, and creates the client for a connection that Tidegate opens.
 
-import { createRequire } from "node:module";
+// Not by name: applications bundled by esbuild often declare `createRequire` themselves, at the top of the bundle.
+import * as nodeModule from "node:module";
 import type { ConnectionOptions } from "node:tls";
 import type * as Ioredis from "ioredis";
 import { invalid } from "../../options/problem.ts";
@@ -25,14 +26,12 @@ const TRY_AGAIN_MS = 5;
  */
 export function loadIoredis(): typeof Ioredis {
   try {
-    // webpack recognises this and bundles ioredis. Its older versions need the variable.
-    const load = createRequire(import.meta.url);
-    return load("ioredis");
+    return nodeModule.createRequire(import.meta.url)("ioredis");
   } catch (cause) {
     try {
       // An application bundled into one file has no packages beside it. A bundler such as esbuild replaces the call
       // below with its copy of ioredis; within `try`, it also accepts that ioredis is not installed. Without a bundler,
-      // an ES module has no `require`.
+      // an ES module has no `require`. Nor has it one in webpack, so package.json gives that the CommonJS build.
       if (typeof require === "undefined") throw cause;
       return require("ioredis");
     } catch (error) {
