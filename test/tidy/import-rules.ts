@@ -255,12 +255,14 @@ export function entryPointProblems(manifest: Manifest, files: readonly string[])
       return [`${subpath} names ${source || "no source"}, which is not there`];
     if (typeof target === "string") return [];
     const built = source.replace(/^\.\/src\/(.*)\.ts$/, "$1");
+    // docs/decisions/0116-asking-less-of-the-application.md
+    const webpack = manifest.peerDependencies?.ioredis && { node: `./dist/cjs/${built}.js` };
     const esm = `./dist/${built}.js`;
     // Node and bundlers take the ES module also for require(), so that an application has one copy of the package.
     const others =
       manifest.main === undefined
         ? { types: `./dist/${built}.d.ts` }
-        : { "module-sync": esm, module: esm, require: `./dist/cjs/${built}.js` };
+        : { webpack, "module-sync": esm, module: esm, require: `./dist/cjs/${built}.js` };
     const expected = JSON.stringify({ [SOURCE]: source, ...others, default: esm });
     if (JSON.stringify(target) !== expected) return [`${subpath} must be ${expected}`];
     if (manifest.main === undefined || subpath === ".") return [];
