@@ -214,7 +214,12 @@ function claimsOf(store: Store): Claims {
 }
 
 function limitOf({ limit = MAX_UNITS, windowMs, slides }: HitRule): Limit {
-  const options = { limit: Math.min(Math.floor(limit), MAX_UNITS), window: durationOf(windowMs) };
+  // With a name, the count stays if the window changes.
+  const options = {
+    name: "hits",
+    limit: Math.min(Math.floor(limit), MAX_UNITS),
+    window: durationOf(windowMs),
+  };
   if (!slides || limit >= MAX_UNITS) return fixedWindow({ ...options, start: "first-request" });
   return limit <= MAX_LOGGED ? slidingLog(options) : slidingWindow(options);
 }
