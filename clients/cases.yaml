@@ -368,10 +368,10 @@ cases:
     - { check: { policy: api, key: "\"\\\r\n\0\ud800é😀" }, times: 6, expect: { allowed: false, source: local } }
     - { warnings: {}, expect: { count: 0 } }
 
-  a burst does not switch the limit off:
+  a burst neither switches the limit off nor denies other keys:
     - open: { url: [slow], timeoutMs: 2000 }
     - { check: { policy: api, cost: 2 }, expect: { allowed: true } }
-    - { burst: { policy: api, count: 2000 }, expect: { allowed: 0 } }
+    - { burst: { policy: api, count: 2000, others: 50 }, expect: { allowed: 50 } }
     - { warnings: {}, expect: { count: 0 } }
 
   large calls at the same time do not exceed the size of a request:

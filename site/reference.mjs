@@ -14,6 +14,7 @@ const OPAQUE = {
   tidegate: [
     "ByPolicy",
     "ByRequest",
+    "RefundWhen",
     "Count",
     "Counts",
     "Hit",

@@ -12,6 +12,12 @@ const (
 	maxGatherTime = time.Millisecond
 )
 
+// Only calls of one kind share a batch.
+type batchKind struct {
+	policy string // because an answer waits for the slowest call
+	isBusy bool
+}
+
 // A batch is the calls of one request.
 type batch struct {
 	calls [][]byte
@@ -28,61 +34,61 @@ func newBatch(first []byte) *batch { return &batch{calls: [][]byte{first}, done:
 type batches struct {
 	remote   *remote
 	mutex    sync.Mutex
-	open     map[string]*batch // by policy, because an answer waits for the slowest call
-	inFlight int               // without the calls that must go alone
+	open     map[batchKind]*batch
+	inFlight int // without the calls that must go alone
 }
 
 // add sends an encoded call. It returns the batch, and the index of the call in it.
-func (b *batches) add(policy string, encoded []byte, mayShare bool) (*batch, int) {
+func (b *batches) add(kind batchKind, encoded []byte, mayShare bool) (*batch, int) {
 	if !mayShare || len(encoded) > maxCallBytes/maxBatchCalls {
 		alone := newBatch(encoded)
 		go func() {
 			defer close(alone.done)
-			alone.reply, alone.err = b.remote.send(alone.calls, nil)
+			alone.reply, alone.err = b.remote.send(alone.calls, nil, kind.isBusy)
 		}()
 		return alone, 0
 	}
 	b.mutex.Lock()
 	defer b.mutex.Unlock()
-	if open := b.open[policy]; open != nil {
+	if open := b.open[kind]; open != nil {
 		if open.calls = append(open.calls, encoded); len(open.calls) == maxBatchCalls {
-			b.flush(policy)
+			b.flush(kind)
 		}
 		return open, len(open.calls) - 1
 	}
 	created := newBatch(encoded)
 	if b.inFlight == 0 {
-		b.send(created)
+		b.send(kind, created)
 		return created, 0
 	}
-	b.open[policy] = created
+	b.open[kind] = created
 	created.timer = time.AfterFunc(maxGatherTime, func() {
 		b.mutex.Lock()
 		defer b.mutex.Unlock()
-		if b.open[policy] == created {
-			b.flush(policy)
+		if b.open[kind] == created {
+			b.flush(kind)
 		}
 	})
 	return created, 0
 }
 
-// flush sends the open batch of a policy. Like send, it needs the mutex.
-func (b *batches) flush(policy string) {
-	b.open[policy].timer.Stop()
-	b.send(b.open[policy])
-	delete(b.open, policy)
+// flush sends the open batch of a kind. Like send, it needs the mutex.
+func (b *batches) flush(kind batchKind) {
+	b.open[kind].timer.Stop()
+	b.send(kind, b.open[kind])
+	delete(b.open, kind)
 }
 
-func (b *batches) send(closed *batch) {
+func (b *batches) send(kind batchKind, closed *batch) {
 	b.inFlight++
 	go func() {
-		closed.reply, closed.err = b.remote.send(closed.calls, nil)
+		closed.reply, closed.err = b.remote.send(closed.calls, nil, kind.isBusy)
 		defer close(closed.done)
 		b.mutex.Lock()
 		defer b.mutex.Unlock()
 		if b.inFlight--; b.inFlight == 0 {
-			for policy := range b.open {
-				b.flush(policy)
+			for kind := range b.open {
+				b.flush(kind)
 			}
 		}
 	}()

@@ -101,7 +101,7 @@ func (c *Client) Reserve(ctx context.Context, requests ...Request) (*Reservation
 
 // Ping returns an error unless an endpoint answers. It also fetches the policies, which decide during an outage.
 func (c *Client) Ping(ctx context.Context) error {
-	_, err := detach(ctx, func() (reply, error) { return c.remote.send(nil, nil) }, nil)
+	_, err := detach(ctx, func() (reply, error) { return c.remote.send(nil, nil, false) }, nil)
 	return err
 }
 
@@ -119,8 +119,10 @@ func (c *Client) decide(ctx context.Context, method string, hint *waiter, reques
 	}
 	// A call that may wait for a permit would hold up its batch.
 	isCheck := method == "check" || method == "guard" && !c.remote.catalog.Load().mayAwaitPermit(requests[0])
-	sent, index := c.remote.batches.add(requests[0].Policy, encoded, isCheck && len(requests) == 1)
+	isBusy, leave := c.remote.busyKeys.enter(requests)
+	sent, index := c.remote.batches.add(batchKind{requests[0].Policy, isBusy}, encoded, isCheck && len(requests) == 1)
 	return await(ctx, sent.done, func() (*Reservation, error) {
+		leave()
 		reservation, err := c.remote.reservation(sent, index)
 		if errors.Is(err, errOverload) {
 			c.remote.warn(`This process is too busy to make its calls in time. Some are denied with the source ` +

@@ -56,6 +56,8 @@ type remote struct {
 	transport *http.Transport
 	turns     chan struct{}
 	taking    chan struct{} // a FIFO lock for taking turns
+	busyGate  chan struct{} // the same, for the requests of busy keys to join that queue
+	busyKeys  busyKeys
 	batches   batches
 	catalog   atomic.Pointer[catalog]
 	rejection atomic.Pointer[Problem]   // the last status 401
@@ -68,7 +70,8 @@ type remote struct {
 
 func newRemote(options Options) *remote {
 	r := &remote{Options: options, turns: make(chan struct{}, maxInFlight), taking: make(chan struct{}, 1)}
-	r.batches = batches{remote: r, open: map[string]*batch{}}
+	r.batches = batches{remote: r, open: map[batchKind]*batch{}}
+	r.busyGate, r.busyKeys.open = make(chan struct{}, 1), map[string]int{}
 	r.failedAt.Store(&time.Time{})
 	r.crowdedAt.Store(&time.Time{})
 	// A Transport follows no redirect. This one uses no proxy, and only HTTP/1.1. It repeats a POST only if it has
@@ -153,7 +156,7 @@ func (r *remote) call(one call, granter *endpoint, result any) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	reply, err := r.send([][]byte{encoded}, granter)
+	reply, err := r.send([][]byte{encoded}, granter, false)
 	if err != nil {
 		return answer{}, err
 	}
@@ -176,7 +179,7 @@ func (r reply) read(index int, result any) (answer, error) {
 }
 
 // send posts the calls to the first endpoint that is available. A settlement or an extension tries its granter first.
-func (r *remote) send(calls [][]byte, granter *endpoint) (reply, error) {
+func (r *remote) send(calls [][]byte, granter *endpoint, isBusy bool) (reply, error) {
 	version, _ := text(cmp.Or(r.catalog.Load(), &catalog{}).Version).MarshalJSON()
 	body := fmt.Appendf(nil, `{"ready":true,"timeoutMs":%d,"catalogVersion":%s,"calls":[%s]}`,
 		r.Timeout.Milliseconds(), version, bytes.Join(calls, []byte(",")))
@@ -195,7 +198,7 @@ func (r *remote) send(calls [][]byte, granter *endpoint) (reply, error) {
 		at := slices.Index(endpoints, granter)
 		endpoints = slices.Concat(endpoints[at:at+1], endpoints[:at], endpoints[at+1:])
 	} else {
-		release := r.takeTurns(max(len(calls), 1))
+		release := r.takeTurns(max(len(calls), 1), isBusy)
 		defer release()
 	}
 	for _, e := range endpoints {
@@ -238,8 +241,18 @@ func (r *remote) send(calls [][]byte, granter *endpoint) (reply, error) {
 	return reply{}, r.outage()
 }
 
-// takeTurns takes one for each call. Without the lock, several batches could each hold a part, and wait for the rest.
-func (r *remote) takeTurns(count int) (release func()) {
+// takeTurns takes one for each call. Requests of busy keys join the queue one at a time, so others overtake a flood.
+// If such a request times out before, it takes no turn, and send ends it as late.
+func (r *remote) takeTurns(count int, isBusy bool) (release func()) {
+	if isBusy {
+		select {
+		case r.busyGate <- struct{}{}:
+			defer func() { <-r.busyGate }()
+		case <-time.After(r.Timeout):
+			return func() {}
+		}
+	}
+	// Without the lock, several batches could each hold a part, and wait for the rest.
 	r.taking <- struct{}{}
 	for range count {
 		r.takeTurn()

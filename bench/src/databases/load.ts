@@ -20,6 +20,7 @@ import {
 } from "tidegate-test-support/postgres-server";
 import type { Benchmark } from "../benchmark.ts";
 import type { Measurement } from "../report/section.ts";
+import { sharedQuota } from "./shared-quota.ts";
 
 const NODES = 30;
 const TWENTY = { limits: [slidingLog({ limit: 20, window: "1m" })] };
@@ -53,6 +54,7 @@ export const databaseLoadBenchmark: Benchmark = {
       await bouncer.stop();
       await server.stop();
     }
+    yield await sharedQuota();
   },
 };
 

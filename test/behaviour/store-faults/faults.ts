@@ -5,6 +5,7 @@ import { inspect } from "node:util";
 import type { TidegateError } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
 import { LIMIT, type Node, PASSWORD, type Scene } from "./scene.ts";
+import { servesWithinLimit } from "./within-limit.ts";
 
 export interface Fault<Effect> {
   /** The first two cells of its row in docs/store-faults.md. */
@@ -116,7 +117,10 @@ export const FAULTS = {
     async run(scene, cause: () => Promise<Outage>) {
       const node = scene.open();
       await node.ready();
-      await survives(node, await cause());
+      const outage = await cause();
+      // The circuit of a new node is closed, so its read reaches the replica.
+      await assert.rejects(scene.open().limiter.usage({ policy: "api", key: "k" }), isUnavailable);
+      await survives(node, outage);
     },
   }),
   slowStart: fault<() => unknown>({
@@ -219,8 +223,14 @@ export const FAULTS = {
       assert.equal(allowed, 10);
     },
   }),
+  withinLimit: fault({
+    title: "many nodes check one key that is far below its limit",
+    rule: "No check is denied",
+    pace: "heavy",
+    run: servesWithinLimit,
+  }),
   locked: fault<() => unknown>({
-    title: "other writers keep a key locked",
+    title: "other writers keep a key with a small limit locked",
     rule: "Its checks are denied as `overload`",
     pace: "waits",
     async run(scene, lock) {

@@ -66,6 +66,7 @@ export const NETWORK_CAUSES = {
   slow: delay,
   flood: ({ bypass }) => bypass(),
   hotKey: delay,
+  withinLimit: delay,
   idle: ({ pieces }) => pieces,
   reopened:
     ({ proxy }) =>

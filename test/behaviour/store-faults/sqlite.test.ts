@@ -80,6 +80,7 @@ faultSuite(
     slow: "a slow disk blocks the process",
     flood() {},
     hotKey() {},
+    withinLimit() {},
     // Another connection keeps committing, and takes the lock again at once.
     locked({ file }) {
       const writer = new DatabaseSync(file);

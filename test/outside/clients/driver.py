@@ -143,12 +143,13 @@ class Driver(logging.Handler):
     async def do_finish(self, job):
         self.jobs[job]["finished"].set()
 
-    async def do_burst(self, count, **request):
+    async def do_burst(self, count, key, others=0, **request):
+        keys = [f"{key}{at}" if others and (at + 1) % (count // others) == 0 else key for at in range(count)]
         if KIND == "wsgi":
             with ThreadPoolExecutor(200) as threads:
-                decisions = list(threads.map(lambda _: self.client.check(**request), range(count)))
+                decisions = list(threads.map(lambda one: self.client.check(key=one, **request), keys))
         else:
-            decisions = await asyncio.gather(*(self.client.check(**request) for _ in range(count)))
+            decisions = await asyncio.gather(*(self.client.check(key=one, **request) for one in keys))
         return {"allowed": sum(one.allowed for one in decisions)}
 
     async def do_warnings(self):

@@ -81,8 +81,12 @@ const STEPS: Record<string, (fields: any) => Promise<unknown>> = {
     client.close({ timeout: timeoutMs }).then(() => (isClosed = true));
   },
   closed: async () => ({ closed: isClosed }),
-  async burst({ count, ...request }) {
-    const all = await Promise.all(Array.from({ length: count }, () => client.check(request)));
+  async burst({ count, others = 0, ...request }) {
+    const keyOf = (at: number) =>
+      others > 0 && (at + 1) % (count / others) === 0 ? request.key + at : request.key;
+    const all = await Promise.all(
+      Array.from({ length: count }, (_, at) => client.check({ ...request, key: keyOf(at) })),
+    );
     return { allowed: all.filter(({ allowed }) => allowed).length };
   },
   warnings: async () => ({ count: warnings }),

@@ -4,6 +4,7 @@ import asyncio
 import decimal
 import gc
 import math
+import multiprocessing
 import os
 import subprocess
 import sys
@@ -104,6 +105,17 @@ class Mishaps(unittest.TestCase):
         subprocess.run([sys.executable, "-c", program], check=True)
         self.assertTrue(client.check("jobs", "exit"))
 
+    def test_the_end_of_a_child_of_multiprocessing_sends_a_pending_settlement(self):
+        def work():
+            mock.patch("tidegate_client._keeper.RESEND_SECONDS", 3600).start()
+            with client.reserve("jobs", "child") as reservation:
+                with mock.patch.object(client._own.remote, "_post", side_effect=OSError("cut")):
+                    assert client.settle(reservation).pending
+
+        (child := multiprocessing.get_context("fork").Process(target=work)).start()
+        child.join()
+        self.assertEqual((child.exitcode, client.check("jobs", "child").allowed), (0, True))
+
     def test_a_generator_may_be_collected_while_the_client_has_a_lock(self):
         def stream():
             with client.reserve("jobs", "collected"):
@@ -163,7 +175,7 @@ class Mishaps(unittest.TestCase):
             raise TimeoutError
 
         async def burst():
-            return await asyncio.gather(*(own.check("api", "hangs") for _ in range(MAX_IN_FLIGHT)))
+            return await asyncio.gather(*(own.check("api", f"hangs{at}") for at in range(MAX_IN_FLIGHT)))
 
         remote._post = hang
         self.assertEqual({one.source for one in asyncio.run(burst())}, {"overload"})

@@ -103,6 +103,11 @@ for (const [program, ...flags] of [["node"], ["bun"], ["deno", "run", ...PERMISS
   });
 }
 
+test("deno waits for a new SQLite store that another process is opening", async () => {
+  const output = await run(bin("deno"), "run", "--allow-all", "busy-sqlite.mjs", "busy-counts");
+  assert.equal(output.trim(), "store after 3 failures");
+});
+
 for (const [program, ...verb] of [
   ["bun", "run"],
   ["deno", "serve", "--host=127.0.0.1"],

@@ -28,7 +28,7 @@ type step struct {
 	URL                                                    []string
 	OnServiceFailure                                       tidegate.FailureMode
 	TimeoutMs, TTLMs, DurationMs                           time.Duration
-	ExpectedClients, Count, TrustProxy, IPv6Prefix         int
+	ExpectedClients, Count, Others, TrustProxy, IPv6Prefix int
 	Cost, Used                                             json.RawMessage
 }
 
@@ -138,9 +138,13 @@ func take(ctx context.Context, s step) (result any, err error) {
 	case "burst":
 		var allowed atomic.Int64
 		var group sync.WaitGroup
-		for range s.Count {
+		for index := range s.Count {
+			request := requests[0]
+			if s.Others > 0 && (index+1)%(s.Count/s.Others) == 0 {
+				request.Key += fmt.Sprint(index)
+			}
 			group.Go(func() {
-				if must(client.Check(ctx, requests...)).Allowed {
+				if must(client.Check(ctx, request)).Allowed {
 					allowed.Add(1)
 				}
 			})

@@ -4,13 +4,14 @@ import asyncio
 import math
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
-from concurrent.futures import Future, wait
+from concurrent.futures import Executor, Future, wait
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 from functools import wraps
 from ssl import SSLContext
 from typing import Any, Concatenate, ParamSpec, TypeVar, Unpack
 
 from ._batches import abandon, decide_in_batch
+from ._busy_keys import name_of
 from ._client import Client, Requests, advance, duration
 from ._decision import Cost, Decision, Fields, Json, OnFailure, Settlement, TidegateError, body_of, present
 from ._remote import queued
@@ -19,17 +20,17 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 
-def submit(client: Client, work: Callable[[], T], is_urgent: bool = False) -> Future[T]:
+def submit(threads: Executor, work: Callable[[], T]) -> Future[T]:
     since = time.monotonic()
 
     def run() -> T:
         queued.since = since
         return work()
 
-    return (client._own.settlers if is_urgent else client._own.callers).submit(run)
+    return threads.submit(run)
 
 
-async def hold(client: Client, take: Callable[[], T], cancelled: Callable[[], object] = lambda: None) -> T:
+async def hold(client: Client, body: Json, take: Callable[[], T], cancelled: Callable[[], object] = lambda: None) -> T:
     """Makes a call that may return a reservation. If the task is cancelled, it cannot settle that, so this does."""
 
     def undo(done: Future[T]) -> None:
@@ -37,7 +38,9 @@ async def hold(client: Client, take: Callable[[], T], cancelled: Callable[[], ob
             client._settle_later(result, used=0)
         cancelled()
 
-    future = submit(client, take)
+    own, name = client._own, name_of(body)
+    future = submit(own.busy_callers if own.busy_keys.enter(name) else own.callers, take)
+    future.add_done_callback(lambda _: own.busy_keys.leave(name))
     try:
         return await asyncio.wrap_future(future)
     except asyncio.CancelledError:
@@ -59,7 +62,7 @@ async def guard_request(client: Client, body: Json) -> Decision:
             # The answer may have brought a catalog without the plan.
             if not client._lacks_plan(body):
                 raise
-    return await hold(client, lambda: client._guard(body))
+    return await hold(client, body, lambda: client._guard(body))
 
 
 def awaitable(
@@ -67,7 +70,8 @@ def awaitable(
 ) -> Callable[Concatenate["AsyncClient", P], Coroutine[Any, Any, T]]:
     @wraps(method)
     async def call(self: "AsyncClient", /, *args: P.args, **kwargs: P.kwargs) -> T:
-        return await asyncio.wrap_future(submit(self._sync, lambda: method(self._sync, *args, **kwargs), is_urgent))
+        threads = self._sync._own.settlers if is_urgent else self._sync._own.callers
+        return await asyncio.wrap_future(submit(threads, lambda: method(self._sync, *args, **kwargs)))
 
     return call
 
@@ -101,7 +105,11 @@ class AsyncClient:
         """See Client.check(). Concurrent checks of a policy share a request."""
         return await decide_in_batch(self._sync, "check", body_of(policy, key, fields) | present(id=id))
 
-    peek = awaitable(Client.peek)
+    async def peek(self, policy: str, key: str, **fields: Unpack[Fields]) -> Decision:
+        """See Client.peek()."""
+        body = body_of(policy, key, fields)
+        return await hold(self._sync, body, lambda: self._sync._decide("peek", body))
+
     extend = awaitable(Client.extend, is_urgent=True)
     usage = awaitable(Client.usage)
     usage_all = awaitable(Client.usage_all)
@@ -119,7 +127,7 @@ class AsyncClient:
             wait(earlier)
             return self._sync.settle(reservation, used)
 
-        reservation._settling.append(future := submit(self._sync, settle, is_urgent=True))
+        reservation._settling.append(future := submit(self._sync._own.settlers, settle))
         return await asyncio.shield(asyncio.wrap_future(future))
 
     async def close(self, timeout: float = 5) -> None:  # noqa: ASYNC109 (it goes on after the timeout)
@@ -132,7 +140,7 @@ class AsyncClient:
     ) -> AbstractAsyncContextManager[Decision]:
         """See Client.reserve()."""
         body = body_of(policy, key, fields) | present(ttl=duration(ttl))
-        return self._holding(lambda: hold(self._sync, lambda: self._sync._decide("reserve", body)))
+        return self._holding(lambda: hold(self._sync, body, lambda: self._sync._decide("reserve", body)))
 
     def schedule(
         self,
@@ -159,7 +167,7 @@ class AsyncClient:
             )
             # The first step joins the queue. It runs here, because threads would change the order.
             next(steps)
-            while not isinstance(step := await hold(self._sync, lambda: advance(steps), steps.close), Decision):
+            while not isinstance(step := await hold(self._sync, body, lambda: advance(steps), steps.close), Decision):
                 timer = loop.call_later(step, woken.set)
                 try:
                     await woken.wait()

@@ -2,9 +2,11 @@
 
 import asyncio
 import time
+from collections.abc import Hashable
 from dataclasses import dataclass
 from functools import partial
 
+from ._busy_keys import name_of
 from ._client import Client
 from ._decision import Decision, Json, TidegateError
 from ._remote import MAX_BYTES, MAX_IN_FLIGHT, encode_call, queued, require_result
@@ -17,6 +19,7 @@ MAX_CALLS = MAX_IN_FLIGHT // 2
 class Call:
     method: str
     body: Json
+    name: Hashable
     encoded: str
     future: asyncio.Future[Decision]
 
@@ -24,7 +27,7 @@ class Call:
 def decide_in_batch(client: Client, method: str, body: Json) -> asyncio.Future[Decision]:
     """Each policy has its own batches, because an answer waits for the slowest call. Lists and large calls go alone."""
     loop, batches = asyncio.get_running_loop(), client._own.batches
-    call = Call(method, body, encode_call(method, body), loop.create_future())
+    call = Call(method, body, name_of(body), encode_call(method, body), loop.create_future())
     if "requests" in body or len(call.encoded) > MAX_BYTES // MAX_CALLS:
         start(client, [call])
     elif (name := (loop, body["policy"])) in batches:
@@ -37,23 +40,34 @@ def decide_in_batch(client: Client, method: str, body: Json) -> asyncio.Future[D
 
 def start(client: Client, calls: list[Call]) -> None:
     """The timeout begins here, so a blocked event loop does not use it up."""
-    for at in range(0, len(calls), MAX_CALLS):
-        batch = calls[at : at + MAX_CALLS]
-        try:
-            client._own.callers.submit(send, client, batch, time.monotonic())
-        except RuntimeError as error:
-            # Python starts no thread while it exits.
-            deliver(client, batch, [error] * len(batch))
+    busy_keys = client._own.busy_keys
+    quiet: list[Call] = []
+    busy: list[Call] = []
+    for call in calls:
+        (busy if busy_keys.enter(call.name) else quiet).append(call)
+    for group in quiet, busy:
+        for at in range(0, len(group), MAX_CALLS):
+            submit_batch(client, group[at : at + MAX_CALLS], group is busy)
 
 
-def send(client: Client, batch: list[Call], since: float) -> None:
+def submit_batch(client: Client, batch: list[Call], is_busy: bool) -> None:
+    own = client._own
+    try:
+        sent = (own.busy_callers if is_busy else own.callers).submit(send, client, batch, time.monotonic(), is_busy)
+        sent.add_done_callback(lambda _: own.busy_keys.leave(*(call.name for call in batch)))
+    except RuntimeError as error:
+        # Python starts no thread while it exits.
+        deliver(client, batch, [error] * len(batch))
+
+
+def send(client: Client, batch: list[Call], since: float, is_busy: bool) -> None:
     """Runs in a thread."""
     if not (calls := [call for call in batch if not call.future.done()]):
         return
     queued.since = since
     failure: Exception | None = None
     try:
-        url, answers = client._own.remote.send([call.encoded for call in calls])
+        url, answers = client._own.remote.send([call.encoded for call in calls], is_busy=is_busy)
     except Exception as error:
         failure = error
 

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from ssl import SSLContext
 from typing import Any, Unpack, get_args
 
+from ._busy_keys import BusyKeys
 from ._decision import (
     MAX_LIST,
     CheckRequest,
@@ -74,8 +75,12 @@ class Process:
         self.jobs: set[OpenJob] = set()
         # By event loop and policy: the calls of the current tick.
         self.batches: dict[tuple[object, str], list[Any]] = {}
-        # For tasks. They start threads only when used. Settlements have their own, so that no flood delays them.
-        self.callers, self.settlers = (ThreadPoolExecutor(MAX_IN_FLIGHT, "tidegate") for _ in range(2))
+        # For tasks. They start threads only when used. Busy keys and settlements have their own, so that a flood
+        # delays no other call.
+        self.callers, self.busy_callers, self.settlers = (
+            ThreadPoolExecutor(MAX_IN_FLIGHT, "tidegate") for _ in range(3)
+        )
+        self.busy_keys = BusyKeys()
 
 
 class Client:

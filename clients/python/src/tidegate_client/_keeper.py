@@ -4,11 +4,13 @@ import atexit
 import logging
 import os
 import queue
+import sys
 import threading
 import time
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import cache
 from weakref import WeakSet
 
 from ._decision import Json, Settlement, TidegateError, UnavailableError, read_crossed
@@ -130,6 +132,7 @@ class Keeper:
             was_running, self._is_running = self._is_running, True
             is_early = held.due < self._wake_at
         if not was_running:
+            close_with_child(self.pid)
             threading.Thread(target=self._run, name="tidegate-keeper", daemon=True).start()
         elif is_early:
             self._wakes.put(None)
@@ -192,3 +195,10 @@ def close_keepers() -> None:
     for keeper in list(keepers):
         if keeper.pid == os.getpid():
             keeper.close()
+
+
+@cache
+def close_with_child(_pid: int) -> None:
+    """A forked child of multiprocessing skips atexit. It runs only the finalizers that it has registered itself."""
+    if util := sys.modules.get("multiprocessing.util"):
+        util.Finalize(None, close_keepers, exitpriority=0)

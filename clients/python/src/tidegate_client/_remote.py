@@ -4,12 +4,13 @@ import json
 import logging
 import threading
 from collections.abc import Iterator
-from contextlib import contextmanager, nullcontext
+from contextlib import contextmanager, nullcontext, suppress
 from dataclasses import dataclass
 from http.client import HTTPException
 from ssl import SSLContext
 from time import monotonic
 
+from ._busy_keys import BusyKeys, name_of
 from ._connections import Connections, NotSentError
 from ._decision import Json, TidegateError, UnavailableError
 
@@ -102,6 +103,7 @@ class Remote:
         self._endpoints = [Endpoint(url, Connections(url, headers, ssl)) for url in (one.rstrip("/") for one in urls)]
         self._turns = threading.Semaphore(MAX_IN_FLIGHT)
         self._taking_turns = threading.RLock()
+        self._busy_keys, self._busy_gate = BusyKeys(), threading.RLock()
         self._lock = threading.RLock()
         self._timeout = timeout
         self._answered_at = self._failed_at = self._crowded_at = 0.0
@@ -109,17 +111,21 @@ class Remote:
 
     def call(self, method: str, body: Json, first: str = "") -> tuple[str, Json]:
         """Returns the endpoint that answered, and its answer."""
-        url, (answer,) = self.send([encode_call(method, body)], first)
+        calls = [encode_call(method, body)]
+        is_busy = self._busy_keys.enter(name := None if first else name_of(body))
+        try:
+            url, (answer,) = self.send(calls, first, is_busy)
+        finally:
+            self._busy_keys.leave(name)
         return url, require_result(answer)
 
-    def send(self, calls: list[str], first: str = "") -> tuple[str, list[Json]]:
+    def send(self, calls: list[str], first: str = "", is_busy: bool = False) -> tuple[str, list[Json]]:
         """`first` is for a settlement or an extension: the endpoint that granted the reservation."""
         started = vars(queued).pop("since", None) or monotonic()
         version = to_json(self.catalog["version"] if self.catalog else "")
         data = BATCH % (round(self._timeout * 1000), version, ",".join(calls))
-        # The wait needs no timeout: the calls ahead end within their own timeouts. A settlement does not wait, because
-        # a flood would then keep permits from returning.
-        with nullcontext() if first else self._take_turns(len(calls) or 1):
+        # A settlement does not wait, because a flood would then keep permits from returning.
+        with nullcontext() if first else self._take_turns(len(calls) or 1, is_busy, started):
             waited = 0 if first else monotonic() - started
             if waited > self._timeout / 10 or not self._has_free_turn():
                 self._crowded_at = monotonic()
@@ -158,17 +164,33 @@ class Remote:
             endpoint.connections.close()
 
     @contextmanager
-    def _take_turns(self, count: int) -> Iterator[None]:
-        """Takes one for each call. Without the lock, several batches could each hold a part, and wait for the rest."""
+    def _take_turns(self, count: int, is_busy: bool, started: float) -> Iterator[None]:
+        """Takes one for each call. Requests of busy keys join the queue one at a time, so others overtake a flood.
+
+        If such a request times out before, it takes no turn, and send() ends it as late. The queue itself needs no
+        timeout: the calls ahead end within their own timeouts.
+        """
         taken = 0
         try:
-            with self._taking_turns:
-                while taken < count:
-                    taken += self._turns.acquire()
+            with self._pass_gate(started) if is_busy else nullcontext(True) as is_in_time:
+                if is_in_time:
+                    # Without the lock, several batches could each hold a part, and wait for the rest.
+                    with self._taking_turns:
+                        while taken < count:
+                            taken += self._turns.acquire()
             yield
         finally:
             if taken:
                 self._turns.release(taken)
+
+    @contextmanager
+    def _pass_gate(self, started: float) -> Iterator[bool]:
+        try:
+            yield self._busy_gate.acquire(timeout=max(started + self._timeout - monotonic(), 0))
+        finally:
+            # An interrupt may hide the result of acquire(). Only its owner can release an RLock.
+            with suppress(RuntimeError):
+                self._busy_gate.release()
 
     def _has_free_turn(self) -> bool:
         """A burst shows here first: if its calls in flight hang, no call that waits gets a turn until they time out."""

@@ -5,6 +5,7 @@ import type { Decision } from "../decisions/decision.ts";
 import { denialAnswer } from "./core/denial-page.ts";
 import { follow, Guard } from "./core/guard.ts";
 import type { CommonOptions, HeaderOptions } from "./core/options.ts";
+import type { RefundWhen } from "./core/refund-when.ts";
 import { EXPRESS } from "./express-framework.ts";
 
 export type { KeyFunction } from "./core/options.ts";
@@ -36,7 +37,7 @@ export interface RateLimitOptions<Name extends string = string>
    * Called once, when the response has been sent or its connection has closed. Return true to refund the request.
    * `res.writableFinished` is true if the response was sent. Not for policies with a concurrency limit.
    */
-  readonly refundWhen?: (req: Request, res: Response) => boolean;
+  readonly refundWhen?: RefundWhen<(req: Request, res: Response) => boolean, Name>;
 }
 
 /**

@@ -7,6 +7,7 @@ import { validateWord } from "../options/options.ts";
 import { denialAnswer } from "./core/denial-page.ts";
 import { follow, Guard } from "./core/guard.ts";
 import type { CommonOptions, HeaderOptions } from "./core/options.ts";
+import type { RefundWhen } from "./core/refund-when.ts";
 import { createRoutes, type Defaults, type RouteOverride } from "./core/routes.ts";
 import { FASTIFY } from "./fastify-framework.ts";
 
@@ -38,7 +39,7 @@ export interface RateLimitOptions<Name extends string = string>
     done: Done,
   ) => unknown;
   /** Called once, when the reply has been sent or its connection has closed. Return true to refund the request. */
-  readonly refundWhen?: (request: FastifyRequest, reply: FastifyReply) => boolean;
+  readonly refundWhen?: RefundWhen<(request: FastifyRequest, reply: FastifyReply) => boolean, Name>;
 }
 
 const HOOKS = ["onRequest", "preValidation", "preHandler"] as const;

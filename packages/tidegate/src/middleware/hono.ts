@@ -5,6 +5,7 @@ import type { Decision } from "../decisions/decision.ts";
 import { sharedByCopies } from "../platform/shared-by-copies.ts";
 import { type Framework, Guard, headersOf } from "./core/guard.ts";
 import type { CommonOptions, HeaderOptions, ProxyOptions } from "./core/options.ts";
+import type { RefundWhen } from "./core/refund-when.ts";
 import {
   CLIENT_GONE,
   denialResponse,
@@ -40,7 +41,7 @@ export interface RateLimitOptions<Name extends string = string>
     next: Next,
   ) => Response | ReturnType<MiddlewareHandler>;
   /** Called once, when the body has ended or the client has disconnected. Return true to refund the request. */
-  readonly refundWhen?: (c: Context, outcome: WebOutcome) => boolean;
+  readonly refundWhen?: RefundWhen<(c: Context, outcome: WebOutcome) => boolean, Name>;
 }
 
 const HONO: Framework<Context, WebExchange> = {

@@ -7,6 +7,7 @@ import { denialAnswer } from "./core/denial-page.ts";
 import { type Framework, Guard, headersOf } from "./core/guard.ts";
 import { fingerprintOf, setHeaders, watchExchange } from "./core/node-exchange.ts";
 import { type CommonOptions, HEADER_OPTIONS, type HeaderOptions } from "./core/options.ts";
+import type { RefundWhen } from "./core/refund-when.ts";
 
 export type { KeyFunction } from "./core/options.ts";
 
@@ -17,7 +18,7 @@ export interface RateLimitOptions<Name extends string = string>
   /** Sets a status and a body instead of the default 429 or 503, or lets the request proceed by returning `next()`. */
   readonly onDenied?: (ctx: Context, decision: Decision, next: Next) => unknown;
   /** Called once, when the response has been sent or its connection has closed. Return true to refund the request. */
-  readonly refundWhen?: (ctx: Context) => boolean;
+  readonly refundWhen?: RefundWhen<(ctx: Context) => boolean, Name>;
 }
 
 const KOA: Framework<Context, undefined> = {

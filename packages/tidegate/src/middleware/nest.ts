@@ -28,6 +28,7 @@ import { type Framework, Guard, PROCEED } from "./core/guard.ts";
 import { reportOnce } from "./core/misuse.ts";
 import { type CommonOptions, HEADER_OPTIONS, type HeaderOptions } from "./core/options.ts";
 import { denialProblem } from "./core/problem-details.ts";
+import type { RefundWhen } from "./core/refund-when.ts";
 import { createRoutes, type Defaults, type RouteOverride } from "./core/routes.ts";
 import { lastDecision } from "./core/visit.ts";
 import { EXPRESS } from "./express-framework.ts";
@@ -47,7 +48,10 @@ export interface RateLimitOptions<Name extends string = string>
   /** Called for a denied request. Throw an HttpException to replace the 429 or 503, or return `next()` to proceed. */
   readonly onDenied?: (request: PlatformObject, decision: Decision, next: () => symbol) => unknown;
   /** Called once, when the response has been sent or its connection has closed. Return true to refund the request. */
-  readonly refundWhen?: (request: PlatformObject, response: PlatformObject) => boolean;
+  readonly refundWhen?: RefundWhen<
+    (request: PlatformObject, response: PlatformObject) => boolean,
+    Name
+  >;
 }
 
 /** Without `policy`, only routes that name one in `@RateLimit()` are limited. */

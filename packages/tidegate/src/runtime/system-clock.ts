@@ -12,7 +12,7 @@ const STEP_MS = 50;
  * Creates the clock of this machine. It runs on the monotonic clock. If the wall clock differs by more than 50 ms,
  * because the machine slept or its wall clock was changed, the clock is set to it.
  *
- * While the host has replaced `Date`, as fake timers do, the clock follows only that. Each step forward is then time
+ * Under fake timers, the clock follows only their `Date`. Each step forward is then time
  * that has passed, and each step back is a change of the wall clock.
  */
 export function createSystemClock(): SteadyClock {
@@ -24,27 +24,28 @@ export function createSystemClock(): SteadyClock {
   let sleptMs = 0;
   let nextAnchorMs = performance.now() + REANCHOR_AFTER_MS;
   let lastDate = Date;
-  let isReplaced = !isBuiltIn(Date);
+  let isFake = hasFakeTimers();
 
   /** Updates both offsets, and returns the time to add them to. */
   function read(): number {
-    if (isReplaced || Date !== lastDate) return followDate();
+    if (Date !== lastDate && !isFake && !hasFakeTimers()) lastDate = Date;
+    if (isFake || Date !== lastDate) return followDate();
     const monotonicMs = performance.now();
     if (monotonicMs > nextAnchorMs) anchor(monotonicMs);
     return monotonicMs;
   }
 
   function followDate(): number {
-    const beforeMs = isReplaced ? 0 : performance.now();
+    const beforeMs = isFake ? 0 : performance.now();
     const wallMs = Date.now();
     // Whole milliseconds keep the sums exact.
     const steadyMs = Math.ceil(sleptMs + beforeMs + Math.max(wallMs - offsetMs - beforeMs, 0));
-    if (Date !== lastDate) isReplaced = !isBuiltIn(Date);
+    if (Date !== lastDate) isFake = hasFakeTimers();
     lastDate = Date;
-    const monotonicMs = isReplaced ? 0 : Math.floor(performance.now());
+    const monotonicMs = isFake ? 0 : Math.floor(performance.now());
     offsetMs = wallMs - monotonicMs;
     sleptMs = steadyMs - monotonicMs;
-    if (!isReplaced) awakeMs = uptimeMs() - steadyMs;
+    if (!isFake) awakeMs = uptimeMs() - steadyMs;
     const steppedUs = Math.round((wallMs - startMs - steadyMs) * 1_000);
     if (Math.abs(steppedUs - clock.steppedUs) > 1_000 * STEP_MS) clock.steppedUs = steppedUs;
     return monotonicMs;
@@ -76,8 +77,11 @@ export function createSystemClock(): SteadyClock {
   return clock;
 }
 
-function isBuiltIn(date: DateConstructor): boolean {
-  return /^function Date\(\) \{\s*\[native code]/.test(Function.prototype.toString.call(date));
+/**
+ * Fake timers mark their `Date`: Jest, Vitest and Sinon with `clock`, node:test with `isMock`. Next.js only wraps it.
+ */
+function hasFakeTimers(): boolean {
+  return "clock" in Date || "isMock" in Date;
 }
 
 /** Returns the time since the machine started, or 0 on a platform without it. Then time asleep does not count. */

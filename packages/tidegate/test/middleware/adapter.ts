@@ -47,9 +47,9 @@ export async function listen(
 }
 
 type Callback = (...args: never) => unknown;
-type FrameworkOptions = { readonly onDenied?: Callback; readonly refundWhen?: Callback };
+type FrameworkOptions = { readonly onDenied?: Callback; readonly refundWhen?: unknown };
 type RefundArguments<Options extends FrameworkOptions> = Parameters<
-  NonNullable<Options["refundWhen"]>
+  Extract<Options["refundWhen"], Callback>
 >;
 
 /** The callbacks of one framework. */
@@ -67,14 +67,17 @@ export function translator<Options extends FrameworkOptions>(translation: Transl
     if (typeof value !== "object" || Array.isArray(value)) return value;
     return Object.fromEntries(Object.entries(value!).map(([name, one]) => [name, translate(one)]));
   };
+  const refunds = (value: GuardOptions["refundWhen"]): unknown =>
+    typeof value === "function"
+      ? (...args: RefundArguments<Options>) => value(translation.response(...args))
+      : value &&
+        Object.fromEntries(Object.entries(value).map(([name, one]) => [name, refunds(one)]));
   return ({ policy, key, cost, plan, limits, skip, onDenied, refundWhen, ...rest }: GuardOptions) =>
     ({
       ...rest,
       ...(translate({ policy, key, cost, plan, limits, skip }) as object),
       onDenied: onDenied === "throw" ? async () => fail() : onDenied && translation[onDenied],
-      refundWhen:
-        refundWhen &&
-        ((...args: RefundArguments<Options>) => refundWhen(translation.response(...args))),
+      refundWhen: refunds(refundWhen),
     }) as unknown as Options;
 }
 

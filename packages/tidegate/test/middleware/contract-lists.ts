@@ -56,6 +56,7 @@ export function describeLists(serve: Serve): void {
       { cost: 2 },
       { plan: () => "pro" },
       { limits: () => null },
+      { refundWhen: () => true },
     ]) {
       const server = await serve({
         guards: [{ limiter, policy: () => ["api", "login"], ...option }],
@@ -65,7 +66,7 @@ export function describeLists(serve: Serve): void {
     }
   });
 
-  it("refunds all policies of a list", async () => {
+  it("refunds only the named policies of a list", async () => {
     const { limiter, store } = createSetup();
     const server = await serve({
       guards: [
@@ -73,13 +74,13 @@ export function describeLists(serve: Serve): void {
           limiter,
           policy: () => ["api", "login"],
           key: { api: byUser, login: byUser },
-          refundWhen: () => true,
+          refundWhen: { api: () => true },
         },
       ],
     });
     await (await get(server)).text();
     await store.untilAsked("settle", 1);
-    assert.deepEqual([await remaining(limiter, "api"), await remaining(limiter, "login")], [3, 2]);
+    assert.deepEqual([await remaining(limiter, "api"), await remaining(limiter, "login")], [3, 1]);
   });
 
   it("gives back the charges of a list if its permit is denied", async () => {

@@ -19,6 +19,7 @@ import {
 } from "tidegate";
 import { wrapStore } from "tidegate/internal";
 import { protocolOf } from "tidegate-test-support/stores";
+import type { RefundWhen } from "../../src/middleware/core/refund-when.ts";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createManualTimer } from "./manual-timer.ts";
 import { watchChanges } from "./until.ts";
@@ -52,7 +53,7 @@ export interface GuardOptions {
   readonly skip?: (request: SeenRequest) => boolean | Promise<boolean>;
   /** "answer": onDenied answers 418 with the limit's name; "pass": it lets the request go on; "throw": it throws. */
   readonly onDenied?: "answer" | "pass" | "throw";
-  readonly refundWhen?: (response: SeenResponse) => boolean;
+  readonly refundWhen?: RefundWhen<(response: SeenResponse) => boolean>;
   readonly headers?: boolean | HeaderVersion;
   readonly legacyHeaders?: boolean | "unix-time";
   readonly ipv6Prefix?: number;

@@ -98,3 +98,14 @@ for (const isCreatedFirst of [true, false]) {
     await eventually(() => assert.ok(clock.steady() > fakeUs + 2_000));
   });
 }
+
+for (const isCreatedFirst of [true, false]) {
+  test(`a host that wraps Date ${isCreatedFirst ? "after" : "before"} its creation leaves it steady`, (t) => {
+    const early = isCreatedFirst ? createMachine(t) : undefined;
+    t.mock.property(globalThis, "Date", new Proxy(Date, {}));
+    const { pass, stepWallClock, passedMs } = early ?? createMachine(t);
+    stepWallClock(11_000);
+    pass(1_500);
+    assert.equal(passedMs(), 1_500);
+  });
+}

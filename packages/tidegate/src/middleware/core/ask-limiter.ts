@@ -50,24 +50,25 @@ export function requestsOf(questions: readonly Question[]): Requests {
 /**
  * Resolves with a denial, or when the request may proceed: after its delay, and with its permits. It is settled when
  * the exchange is over.
- * @param isRefunded called when the exchange is over. If it returns true, all units are given back.
+ * @param findRefunds called when the exchange is over. Returns for each question whether its units are given back.
  * @returns undefined if the client has disconnected while it waited.
  */
 export function hold(
   limiter: Limiter,
   questions: readonly Question[],
   exchange: Exchange,
-  isRefunded?: () => boolean,
+  findRefunds?: () => boolean[],
 ): Promise<Decision | undefined> {
   const gone = new AbortController();
   const forget = exchange.onceOver(() => exchange.abandoned() && gone.abort());
   return new Promise<Decision | undefined>((resolve, reject) => {
     const work = (reservation: Reservation) => {
       resolve(reservation);
-      const isKept = isRefunded !== undefined || reservation.permitTtlMs > 0;
+      const isKept = findRefunds !== undefined || reservation.permitTtlMs > 0;
       if (!isKept || reservation.ttlMs === 0) return undefined;
       const settle = async () => {
-        const used = isRefunded?.() ? 0 : undefined;
+        const costs = findRefunds?.().map((isRefunded) => (isRefunded ? 0 : undefined)) ?? [];
+        const used = new Set(costs).size > 1 ? costs : costs[0];
         if (used === undefined && reservation.permitTtlMs === 0) return;
         // If this fails, the units stay charged.
         await limiter.settle(reservation, used).catch(() => undefined);

@@ -8,6 +8,7 @@ import type { ManualExchange, RequestOutcome } from "./exchange.ts";
 import { Guard, PROCEED } from "./guard.ts";
 import type { CommonOptions, ProxyOptions } from "./options.ts";
 import { denialProblem } from "./problem-details.ts";
+import type { RefundWhen } from "./refund-when.ts";
 
 /** The reason that a client receives. It never contains the key or the message of an error. */
 export interface Denial {
@@ -29,7 +30,7 @@ export interface CallGuardOptions<Request, Answer, Result, Name extends string =
     next: () => symbol,
   ) => Choice<Answer> | Promise<Choice<Answer>>;
   /** Called once, when the connection, message or call is over. Return true to refund it. */
-  readonly refundWhen?: (request: Request, outcome: Result) => boolean;
+  readonly refundWhen?: RefundWhen<(request: Request, outcome: Result) => boolean, Name>;
   /** Receives errors, such as those of a key function. The request is denied. Default: the console. */
   readonly onError?: (error: unknown, request: Request) => void;
 }

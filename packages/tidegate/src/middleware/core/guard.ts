@@ -21,7 +21,7 @@ import {
   validatePolicy,
   validateSettings,
 } from "./options.ts";
-import { type ByPolicy, isByPolicy, requireByPolicy, valueFor } from "./per-policy.ts";
+import { type ByPolicy, entryFor, isByPolicy, requireByPolicy, valueFor } from "./per-policy.ts";
 import { type RateLimitHeaders, rateLimitHeaders, retryHeaders } from "./rate-limit-headers.ts";
 import { wantsRefund } from "./refund-when.ts";
 import { type MiddlewareCheck, setVisit, type Visit, visitOf } from "./visit.ts";
@@ -205,16 +205,20 @@ export class Guard<Request extends object, Response> {
   ): Promise<Decision | undefined> {
     const { limiter, refundWhen } = this.#options;
     const framework = this.#framework;
-    const mayRefund =
-      typeof refundWhen === "function" && questions.some(({ request }) => request.cost !== 0);
+    const tests = questions.map(
+      ({ request: { policy, cost } }) => cost !== 0 && entryFor(refundWhen, policy),
+    );
+    const mayRefund = tests.some(Boolean);
     if (!mayRefund && questions.every(({ isPlain }) => isPlain))
       return limiter.check(requestsOf(questions));
     const exchange = framework.exchange(request, response);
     if (!mayRefund) return hold(limiter, questions, exchange);
-    const wants = () => refundWhen(request, framework.outcome?.(response) ?? response);
     const report = (message: string) =>
       reportOnce(this.#settings.warn, "TIDEGATE_REFUND_WHEN", message);
-    return hold(limiter, questions, exchange, () => wantsRefund(wants, report));
+    const isRefunded = (test: unknown) =>
+      typeof test === "function" &&
+      wantsRefund(() => test(request, framework.outcome?.(response) ?? response), report);
+    return hold(limiter, questions, exchange, () => tests.map(isRefunded));
   }
 
   async #decideLater(

@@ -26,7 +26,8 @@ export interface CommonOptions<Request, Name extends string = string> {
   readonly limiter: Limiter<Name>;
   /**
    * Name of a policy, a list of names, or a function that returns either. A list is decided as one: if one policy
-   * denies, the others are not charged. With a list, `key`, `cost`, `plan` and `limits` must name their policies.
+   * denies, the others are not charged. With a list, `key`, `cost`, `plan`, `limits` and `refundWhen` must name
+   * their policies.
    */
   readonly policy:
     | NoInfer<Name>
@@ -88,8 +89,8 @@ export interface MiddlewareSettings {
   readonly warn: (warning: Warning) => void;
 }
 
-const CALLBACKS = ["skip", "onDenied", "refundWhen", "onWarning"];
-const COMMON = ["limiter", "policy", "key", "cost", "plan", "limits", "ipv6Prefix", ...CALLBACKS];
+const CALLBACKS = ["skip", "onDenied", "onWarning"];
+const COMMON = ["limiter", "policy", ...PER_POLICY, "ipv6Prefix", ...CALLBACKS];
 
 /**
  * Checks all options but `policy`.
@@ -101,13 +102,7 @@ export function validateSettings(
   extraOptions: readonly string[],
 ): MiddlewareSettings {
   validateOptions("rateLimit", options, [...COMMON, ...extraOptions]);
-  const {
-    limiter,
-    key,
-    cost = 1,
-    headers = extraOptions.includes("headers"),
-    trustProxy = 0,
-  } = options;
+  const { limiter, cost = 1, headers = extraOptions.includes("headers"), trustProxy = 0 } = options;
   const given: Partial<Limiter> | null | undefined = limiter;
   if (typeof given?.check !== "function" || typeof given.describe !== "function") {
     throw optionError("limiter", "a limiter made by createLimiter()", limiter);
@@ -120,7 +115,8 @@ export function validateSettings(
   }
   for (const field of [...CALLBACKS, "onError", "ip"])
     validateFunction(field, Reflect.get(options, field));
-  if (!isTable(key)) validateFunction("key", key);
+  for (const field of ["key", "refundWhen"] as const)
+    if (!isTable(options[field])) validateFunction(field, options[field]);
   for (const field of PER_POLICY) {
     const option = options[field];
     for (const [policy, entry] of isTable(option) ? Object.entries(option) : []) {

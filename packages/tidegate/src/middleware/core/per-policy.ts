@@ -3,7 +3,7 @@
 
 import { invalid } from "../../options/problem.ts";
 
-export const PER_POLICY = ["key", "cost", "plan", "limits"] as const;
+export const PER_POLICY = ["key", "cost", "plan", "limits", "refundWhen"] as const;
 
 /**
  * An option for a list of policies: a function for each, as in `{ org: (req) => req.org.plan }`. The policies that it
@@ -24,6 +24,18 @@ export function isByPolicy(option: unknown): boolean {
   return typeof option === "function" ? option.length > 1 : isTable(option);
 }
 
+/** Whether an option is set, and would apply to any policy. The second parameter of `refundWhen` is the response. */
+export function isForAll(field: (typeof PER_POLICY)[number], option: unknown): boolean {
+  if (option === undefined || option === null) return false;
+  return !(field === "refundWhen" ? isTable(option) : isByPolicy(option));
+}
+
+/** Returns the entry of a policy if the option is a table, and else the option. */
+export function entryFor(option: unknown, policy: string): unknown {
+  if (!isTable(option)) return option;
+  return Object.hasOwn(option, policy) ? option[policy] : undefined;
+}
+
 /** Returns the value of an option for one policy, or that of `fallback` if the policy has no such option. */
 export async function valueFor<Value, Request>(
   option: NoInfer<Value> | ByPolicy<Value, Request> | undefined,
@@ -31,8 +43,7 @@ export async function valueFor<Value, Request>(
   policy: string,
   fallback: (request: Request) => Value,
 ): Promise<Value> {
-  const given: unknown = option;
-  const own = isTable(given) ? (Object.hasOwn(given, policy) ? given[policy] : undefined) : given;
+  const own = entryFor(option, policy);
   if (own === undefined) return fallback(request);
   if (typeof own !== "function") return own as Value;
   return isByPolicy(own) ? own(request, policy) : own(request);
@@ -45,8 +56,7 @@ export function requireByPolicy(
 ): void {
   if (policies.length === 1) return;
   for (const field of PER_POLICY) {
-    const option = options[field];
-    if (option === undefined || option === null || isByPolicy(option)) continue;
+    if (!isForAll(field, options[field])) continue;
     throw invalid({
       path: [field],
       wrong: `must be set per policy, or it would apply to ${policies.join(" and ")} alike`,

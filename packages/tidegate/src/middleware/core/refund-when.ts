@@ -2,6 +2,11 @@
 
 import { show } from "../../options/problem.ts";
 
+/** A function that returns true for a refund. With a list of policies: one for each policy that may be refunded. */
+export type RefundWhen<Test, Name extends string = string> =
+  | Test
+  | { readonly [Policy in NoInfer<Name>]?: Test };
+
 /**
  * Returns whether `wants` returns true.
  * @param report called if `wants` throws, or returns anything but true or false.

@@ -2,7 +2,7 @@
 
 import { optionError } from "../../options/options.ts";
 import { memoize } from "../../policy/memoize.ts";
-import { isByPolicy } from "./per-policy.ts";
+import { isForAll, PER_POLICY } from "./per-policy.ts";
 
 /** Options that replace the defaults for one route. False exempts the route. */
 export type RouteOverride<Options> = Partial<Options> | false;
@@ -38,15 +38,20 @@ export function createRoutes<Options extends { readonly policy: unknown }, Middl
   };
 }
 
-/** The limits for the default policy must not replace those of a route's own policy, such as a login. */
+/**
+ * The options for the default policy must not loosen a route's own policy, such as a login. The caller stays the same.
+ */
 function inherited(
-  defaults: { policy?: unknown; limits?: unknown },
+  defaults: { readonly [Field in "policy" | (typeof PER_POLICY)[number]]?: unknown },
   { policy = defaults.policy }: { policy?: unknown },
 ): object {
   const hasDefault =
     defaults.policy === undefined ||
     [defaults.policy].flat().some((name) => [policy].flat().includes(name));
-  return hasDefault || isByPolicy(defaults.limits) ? defaults : { ...defaults, limits: undefined };
+  const own = { ...defaults };
+  for (const field of hasDefault ? [] : PER_POLICY)
+    if (field !== "key" && isForAll(field, own[field])) own[field] = undefined;
+  return own;
 }
 
 /** Like `createRoutes`, for overrides by name. Checks all of them at once. */

@@ -5,6 +5,7 @@ import { sharedByCopies } from "../../platform/shared-by-copies.ts";
 import { headersKey } from "./client.ts";
 import { Guard, headersOf } from "./guard.ts";
 import type { CommonOptions, HeaderOptions, ProxyOptions } from "./options.ts";
+import type { RefundWhen } from "./refund-when.ts";
 import { lastDecision, setVisit } from "./visit.ts";
 import {
   CLIENT_GONE,
@@ -35,7 +36,7 @@ export interface RateLimitOptions<
     next: () => Promise<Response>,
   ) => Response | undefined | Promise<Response | undefined>;
   /** Called once, when the body has ended or the client has disconnected. Return true to refund the request. */
-  readonly refundWhen?: (request: Input, outcome: WebOutcome) => boolean;
+  readonly refundWhen?: RefundWhen<(request: Input, outcome: WebOutcome) => boolean, Name>;
 }
 
 /** The requests in progress. */

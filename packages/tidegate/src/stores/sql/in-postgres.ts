@@ -8,6 +8,7 @@ import { createSystemClock } from "../../runtime/system-clock.ts";
 import { createPool, PostgresSession, type Statement, type TextRows } from "./postgres-session.ts";
 import {
   BEGIN,
+  IS_STANDBY,
   PostgresTable,
   READ_CLOCK,
   ROLLBACK,
@@ -181,8 +182,13 @@ export class InPostgres implements RowDatabase {
   ): Promise<RowsRead> {
     const { names, locked, awaited } = transaction;
     const table = this.#table;
-    if (locked.length === 0)
-      return rowsRead(await session.run(SET_UP, table.read(names), READ_CLOCK));
+    if (locked.length === 0) {
+      const results = await session.run(SET_UP, IS_STANDBY, table.read(names), READ_CLOCK);
+      if (results[1]![0]![0] === "f") return rowsRead(results);
+      throw Object.assign(new Error("it is a read-only standby, whose counts may lag"), {
+        code: READ_ONLY,
+      });
+    }
     const lock = [setUpLocks(this.#holdMs), table.lock(locked)];
     const hasAll = ({ stored, skipped }: RowsRead) =>
       skipped.size === 0 && locked.every((name) => stored.has(name));

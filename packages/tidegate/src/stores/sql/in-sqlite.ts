@@ -29,7 +29,6 @@ const SET_UP = `
   PRAGMA journal_size_limit = ${LOG_BYTES};
   ${SQLITE_TABLE}`;
 
-const SQLITE_BUSY = 5;
 /** Shortest time between two checks for deleted files. A new process needs longer to create them again. */
 const INSPECT_US = 1_000;
 
@@ -79,7 +78,7 @@ export class InSqlite implements RowDatabase {
       return this.#run(transaction, new Set(locked));
     } catch (error) {
       if (this.#database?.isTransaction) this.#database.exec("ROLLBACK");
-      if (codeOf(error) !== SQLITE_BUSY) {
+      if (!isBusy(error)) {
         // A new connection creates a dropped table, and can write to a file that was read-only.
         if (this.#files !== undefined) this.close();
         throw withRemedy(error);
@@ -157,14 +156,14 @@ function tryToLock({ beginWriting }: ReturnType<typeof prepare>): boolean {
     beginWriting.run();
     return true;
   } catch (error) {
-    if (codeOf(error) === SQLITE_BUSY) return false;
+    if (isBusy(error)) return false;
     throw error;
   }
 }
 
-/** Returns SQLite's primary result code. */
-function codeOf(error: unknown): number {
-  return (error as { errcode: number }).errcode & 255;
+/** By SQLite's message for SQLITE_BUSY, because in Deno the errors of exec() have no `errcode`. */
+function isBusy(error: unknown): boolean {
+  return messageOf(error).includes("database is locked");
 }
 
 function withRemedy(cause: unknown): unknown {

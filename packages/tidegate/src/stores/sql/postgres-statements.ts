@@ -22,6 +22,7 @@ const ON_PRIMARY = "/*NO LOAD BALANCE*/";
 
 export const SET_UP: Statement = [`SELECT ${SETTINGS}`];
 export const READ_CLOCK: Statement = [`SELECT ${CLOCK}`];
+export const IS_STANDBY: Statement = [`${ON_PRIMARY} SELECT pg_is_in_recovery()`];
 export const BEGIN: Statement = ["BEGIN ISOLATION LEVEL READ COMMITTED"];
 export const ROLLBACK: Statement = ["ROLLBACK"];
 

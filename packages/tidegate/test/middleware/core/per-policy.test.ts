@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import Fastify from "fastify";
-import { fixedWindow } from "tidegate";
+import { createLimiter, fixedWindow } from "tidegate";
 import { rateLimit } from "tidegate/fastify";
 import { withRateLimit } from "tidegate/fetch";
 import { createSetup, remaining } from "../contract-setup.ts";
@@ -41,4 +41,20 @@ test("a route with its own policy does not inherit the limits for the default po
   );
   assert.equal((await app.inject("/report")).json().limit, 100);
   assert.equal((await app.inject("/login")).json().limit, 2);
+});
+
+test("nor does it inherit the cost, the plan or the refunds, but it keeps the key", async () => {
+  const policy = {
+    limits: [fixedWindow({ limit: 2, window: "36500d" })],
+    plans: { pro: limits() },
+  };
+  const limiter = createLimiter({ policies: { api: policy, login: policy } });
+  for (const option of [{ cost: 0 }, { plan: "pro" }, { refundWhen: () => true }]) {
+    const [key] = Object.keys(option);
+    const app = Fastify();
+    await app.register(rateLimit({ limiter, policy: "api", key: () => key, ...option }));
+    app.get("/", { config: { tidegate: { policy: "login" } } }, async () => "");
+    for (const status of [200, 200, 429])
+      assert.equal((await app.inject("/")).statusCode, status, key);
+  }
 });
