@@ -52,13 +52,15 @@ for (const coordination of ["central", "hybrid"] as const) {
     await take(first, key);
     const { limiter } = open(context, { api: { ...allowing, coordination } });
     const release = await hold(context, server.url, lockRow(key));
+    // Alone, because a lease would expire during the extended wait.
+    assert.equal(await take(limiter, key), "lease");
     for (let round = 0; round < 5; round += 1) {
       const sources = await Promise.all(Array.from({ length: 10 }, () => take(limiter, key)));
       assert.deepEqual(new Set(sources), new Set(["lease"]));
     }
     await release();
     await limiter.close();
-    assert.equal(await used(first, key), 51);
+    assert.equal(await used(first, key), 52);
   });
 
   test(`${coordination}: 30 distant nodes on one key allow its limit, and no more`, async (context) => {

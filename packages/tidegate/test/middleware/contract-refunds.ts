@@ -214,7 +214,7 @@ export function describeRefunds(serve: Serve): void {
       limiter,
       policy: ["exports", "api"],
       key: { exports: byUser, api: byUser },
-      refundWhen: () => true,
+      refundWhen: { api: () => true },
     };
     await (await get(await serve({ guards: [guard] }))).text();
     await store.untilAsked("settle", 1);
