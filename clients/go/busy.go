@@ -4,7 +4,7 @@ import "sync"
 
 const maxQuietCalls = 16
 
-// busyKeys finds the keys with many open calls. Their further calls yield to those of other keys.
+// busyKeys finds the keys with many open calls. Their further calls wait in a separate queue.
 type busyKeys struct {
 	mutex sync.Mutex
 	open  map[string]int

@@ -50,13 +50,22 @@ type endpoint struct {
 	answeredAt atomic.Pointer[time.Time]
 }
 
+// callQueue has a turn for each call that may be in flight.
+type callQueue struct {
+	turns  chan struct{}
+	taking chan struct{} // a FIFO lock for taking turns
+}
+
+func newCallQueue() callQueue {
+	return callQueue{make(chan struct{}, maxInFlight), make(chan struct{}, 1)}
+}
+
 type remote struct {
 	Options
 	endpoints []*endpoint
 	transport *http.Transport
-	turns     chan struct{}
-	taking    chan struct{} // a FIFO lock for taking turns
-	busyGate  chan struct{} // the same, for the requests of busy keys to join that queue
+	quiet     callQueue
+	busy      callQueue
 	busyKeys  busyKeys
 	batches   batches
 	catalog   atomic.Pointer[catalog]
@@ -69,9 +78,9 @@ type remote struct {
 }
 
 func newRemote(options Options) *remote {
-	r := &remote{Options: options, turns: make(chan struct{}, maxInFlight), taking: make(chan struct{}, 1)}
+	r := &remote{Options: options, quiet: newCallQueue(), busy: newCallQueue()}
+	r.busyKeys.open = map[string]int{}
 	r.batches = batches{remote: r, open: map[batchKind]*batch{}}
-	r.busyGate, r.busyKeys.open = make(chan struct{}, 1), map[string]int{}
 	r.failedAt.Store(&time.Time{})
 	r.crowdedAt.Store(&time.Time{})
 	// A Transport follows no redirect. This one uses no proxy, and only HTTP/1.1. It repeats a POST only if it has
@@ -80,7 +89,7 @@ func newRemote(options Options) *remote {
 		DialContext:         (&net.Dialer{Timeout: 10 * time.Second}).DialContext,
 		TLSClientConfig:     options.TLS.Clone(),
 		TLSHandshakeTimeout: 10 * time.Second,
-		MaxIdleConnsPerHost: maxInFlight,
+		MaxIdleConnsPerHost: 2 * maxInFlight,
 		IdleConnTimeout:     30 * time.Second,
 	}
 	if options.TLS != nil {
@@ -241,36 +250,30 @@ func (r *remote) send(calls [][]byte, granter *endpoint, isBusy bool) (reply, er
 	return reply{}, r.outage()
 }
 
-// takeTurns takes one for each call. Requests of busy keys join the queue one at a time, so others overtake a flood.
-// If such a request times out before, it takes no turn, and send ends it as late.
+// takeTurns takes one for each call. Without the lock, several batches could each hold a part, and wait for the rest.
 func (r *remote) takeTurns(count int, isBusy bool) (release func()) {
+	queue := r.quiet
 	if isBusy {
-		select {
-		case r.busyGate <- struct{}{}:
-			defer func() { <-r.busyGate }()
-		case <-time.After(r.Timeout):
-			return func() {}
-		}
+		queue = r.busy
 	}
-	// Without the lock, several batches could each hold a part, and wait for the rest.
-	r.taking <- struct{}{}
+	queue.taking <- struct{}{}
 	for range count {
-		r.takeTurn()
+		r.takeTurn(queue)
 	}
-	<-r.taking
+	<-queue.taking
 	return func() {
 		for range count {
-			<-r.turns
+			<-queue.turns
 		}
 	}
 }
 
 // takeTurn needs no timeout: the calls ahead end within their own timeouts.
-func (r *remote) takeTurn() {
+func (r *remote) takeTurn(queue callQueue) {
 	select {
-	case r.turns <- struct{}{}:
+	case queue.turns <- struct{}{}:
 	default:
-		r.turns <- struct{}{}
+		queue.turns <- struct{}{}
 		r.crowdedAt.Store(new(time.Now()))
 	}
 }

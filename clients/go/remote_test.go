@@ -37,11 +37,11 @@ func TestALateCallIsADenialIfNoCallHasFailed(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			client := silentClient(t)
 			for range maxInFlight {
-				client.remote.takeTurn()
+				client.remote.takeTurn(client.remote.quiet)
 			}
 			var log strings.Builder
 			client.remote.Logger = slog.New(slog.NewTextHandler(&log, nil))
-			time.AfterFunc(wait, func() { <-client.remote.turns })
+			time.AfterFunc(wait, func() { <-client.remote.quiet.turns })
 			expectSource(t, client, "overload")
 			if !strings.Contains(log.String(), "too busy") {
 				t.Errorf("the log lacks the reason: %q", log.String())
@@ -54,7 +54,7 @@ func TestALateCallBehindAFailedCallIsAnOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client := silentClient(t)
 		for range maxInFlight - 1 {
-			client.remote.takeTurn()
+			client.remote.takeTurn(client.remote.quiet)
 		}
 		var ahead sync.WaitGroup
 		defer ahead.Wait()
@@ -70,11 +70,11 @@ func TestATimeoutInABurstIsADenialIfOthersAreAnswered(t *testing.T) {
 		client := silentClient(t)
 		time.AfterFunc(time.Millisecond, func() {
 			for range maxInFlight {
-				client.remote.takeTurn()
+				client.remote.takeTurn(client.remote.quiet)
 			}
 		})
 		time.AfterFunc(2*time.Millisecond, func() {
-			<-client.remote.turns
+			<-client.remote.quiet.turns
 			client.remote.endpoints[0].answeredAt.Store(new(time.Now()))
 		})
 		expectSource(t, client, "overload")

@@ -67,24 +67,26 @@ class Batches(unittest.IsolatedAsyncioTestCase):
         decisions = await asyncio.gather(*(self.check("hot" if number % 50 else "quiet") for number in range(1000)))
         self.assertEqual([one.key for one in decisions if one], [f"{self.id()}hot"] * 3)
 
-    async def test_a_quiet_key_overtakes_a_flood_of_calls_that_go_alone(self):
-        answers = threading.Semaphore(0)
-        self.before_answer = answers.acquire
+    async def test_a_quiet_key_does_not_wait_for_a_flood_of_calls_that_go_alone(self):
+        remote, may_answer = self.client._sync._own.remote, threading.Event()
+        post = remote._post
+
+        def stall(endpoint, data, *rest):
+            if "-hot" in data:
+                may_answer.wait()
+            return post(endpoint, data, *rest)
 
         async def reserve(key):
-            async with self.client.reserve("api", self.id() + key, cost=4) as reservation:
-                return reservation
+            async with self.client.reserve("api", self.id() + key) as reservation:
+                return reservation.source
 
-        flood = asyncio.gather(*(reserve("hot") for _ in range(600)))
-        quiet = asyncio.create_task(reserve("quiet"))
-        while not quiet.done():
-            await asyncio.sleep(0.001)
-            answers.release()
-        sent = len(self.sizes)
-        answers.release(601)
-        await flood
-        self.assertEqual(quiet.result().source, "local")
-        self.assertLess(sent, 600)
+        remote._post = stall
+        flood = asyncio.gather(*(reserve("-hot") for _ in range(200)))
+        try:
+            self.assertEqual(await asyncio.wait_for(asyncio.create_task(reserve("-quiet")), 30), "local")
+        finally:
+            may_answer.set()
+            await flood
 
     async def test_a_middleware_shares_a_request_within_a_policy_without_permits(self):
         await asyncio.gather(*(self.guard(policy) for policy in ["api", "queue", "jobs"] * 2))

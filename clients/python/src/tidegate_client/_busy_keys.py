@@ -1,4 +1,4 @@
-"""Finds the keys with many open calls. Their further calls yield to those of other keys."""
+"""Finds the keys with many open calls. Their further calls wait in a separate queue."""
 
 import threading
 from collections.abc import Hashable

@@ -4,7 +4,7 @@ import json
 import logging
 import threading
 from collections.abc import Iterator
-from contextlib import contextmanager, nullcontext, suppress
+from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass
 from http.client import HTTPException
 from ssl import SSLContext
@@ -96,14 +96,39 @@ class Endpoint:
         return self.failures == MAX_FAILURES
 
 
+class CallQueue:
+    """Has a turn for each call that may be in flight."""
+
+    def __init__(self) -> None:
+        self._turns = threading.Semaphore(MAX_IN_FLIGHT)
+        self._taking_turns = threading.RLock()
+
+    @contextmanager
+    def take(self, count: int) -> Iterator[None]:
+        """Takes one for each call. Without the lock, several batches could each hold a part, and wait for the rest."""
+        taken = 0
+        try:
+            with self._taking_turns:
+                while taken < count:
+                    taken += self._turns.acquire()
+            yield
+        finally:
+            if taken:
+                self._turns.release(taken)
+
+    def has_free_turn(self) -> bool:
+        """A burst shows here first: if its calls in flight hang, no call that waits gets a turn until they time out."""
+        if is_free := self._turns.acquire(blocking=False):
+            self._turns.release()
+        return is_free
+
+
 class Remote:
     def __init__(self, urls: list[str], token: str | None, ssl: SSLContext | None, timeout: float) -> None:
         self.catalog: Json | None = None
         headers = {"Content-Type": "application/json"} | ({"Authorization": f"Bearer {token}"} if token else {})
         self._endpoints = [Endpoint(url, Connections(url, headers, ssl)) for url in (one.rstrip("/") for one in urls)]
-        self._turns = threading.Semaphore(MAX_IN_FLIGHT)
-        self._taking_turns = threading.RLock()
-        self._busy_keys, self._busy_gate = BusyKeys(), threading.RLock()
+        self._quiet_queue, self._busy_queue, self._busy_keys = CallQueue(), CallQueue(), BusyKeys()
         self._lock = threading.RLock()
         self._timeout = timeout
         self._answered_at = self._failed_at = self._crowded_at = 0.0
@@ -124,10 +149,12 @@ class Remote:
         started = vars(queued).pop("since", None) or monotonic()
         version = to_json(self.catalog["version"] if self.catalog else "")
         data = BATCH % (round(self._timeout * 1000), version, ",".join(calls))
-        # A settlement does not wait, because a flood would then keep permits from returning.
-        with nullcontext() if first else self._take_turns(len(calls) or 1, is_busy, started):
+        queue = self._busy_queue if is_busy else self._quiet_queue
+        # The wait needs no timeout: the calls ahead end within their own timeouts. A settlement does not wait, because
+        # a flood would then keep permits from returning.
+        with nullcontext() if first else queue.take(len(calls) or 1):
             waited = 0 if first else monotonic() - started
-            if waited > self._timeout / 10 or not self._has_free_turn():
+            if waited > self._timeout / 10 or not queue.has_free_turn():
                 self._crowded_at = monotonic()
             for endpoint in sorted(self._endpoints, key=lambda one: one.url != first):
                 with self._lock:
@@ -162,41 +189,6 @@ class Remote:
     def close(self) -> None:
         for endpoint in self._endpoints:
             endpoint.connections.close()
-
-    @contextmanager
-    def _take_turns(self, count: int, is_busy: bool, started: float) -> Iterator[None]:
-        """Takes one for each call. Requests of busy keys join the queue one at a time, so others overtake a flood.
-
-        If such a request times out before, it takes no turn, and send() ends it as late. The queue itself needs no
-        timeout: the calls ahead end within their own timeouts.
-        """
-        taken = 0
-        try:
-            with self._pass_gate(started) if is_busy else nullcontext(True) as is_in_time:
-                if is_in_time:
-                    # Without the lock, several batches could each hold a part, and wait for the rest.
-                    with self._taking_turns:
-                        while taken < count:
-                            taken += self._turns.acquire()
-            yield
-        finally:
-            if taken:
-                self._turns.release(taken)
-
-    @contextmanager
-    def _pass_gate(self, started: float) -> Iterator[bool]:
-        try:
-            yield self._busy_gate.acquire(timeout=max(started + self._timeout - monotonic(), 0))
-        finally:
-            # An interrupt may hide the result of acquire(). Only its owner can release an RLock.
-            with suppress(RuntimeError):
-                self._busy_gate.release()
-
-    def _has_free_turn(self) -> bool:
-        """A burst shows here first: if its calls in flight hang, no call that waits gets a turn until they time out."""
-        if is_free := self._turns.acquire(blocking=False):
-            self._turns.release()
-        return is_free
 
     def _fail(self, endpoint: Endpoint, error: Exception) -> None:
         self._failed_at = monotonic()

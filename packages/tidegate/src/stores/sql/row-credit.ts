@@ -2,6 +2,7 @@
 // this node gets the lock. See docs/decisions/0120-credit-on-a-locked-row.md.
 
 import { type Decision, withCrossed } from "../../decisions/decision.ts";
+import { MAX_UNITS } from "../../options/options.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { isPlainTake, nameOfPart } from "../../ports/parts.ts";
 import type { Command, Outcome, Part } from "../../ports/store.ts";
@@ -115,6 +116,8 @@ export class RowCredit {
       policy.blockUs > 0
     )
       return 0;
+    // A drop-in store only counts under this limit. Its library compares the count, which must then be exact.
+    if (policy.limits.some(({ limit }) => limit === MAX_UNITS)) return 0;
     const { stored, now, unpaid } = this.#options;
     const peek = new RowBatch();
     peek.add({ kind: "decide", part: { policy, key, cost: 1 }, consume: false });

@@ -6,6 +6,7 @@ import { concurrency, createLimiter, fixedWindow, type PolicyOptions } from "tid
 import { wrapStore } from "tidegate/internal";
 import { eventually } from "tidegate-test-support/eventually";
 import { asShared } from "tidegate-test-support/stores";
+import { MAX_UNITS } from "../../../src/options/options.ts";
 import { InRows } from "../../../src/stores/sql/sql-store.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { createManualTimer } from "../../support/manual-timer.ts";
@@ -129,10 +130,14 @@ test("a threshold is reported once, by the payment", async (t) => {
   assert.deepEqual(events, ["crossed at 50000"]);
 });
 
-test("a blocked key, a small plan, a reservation and a permit get no credit", async (t) => {
-  const plans = { free: limitOf(9_999), jobs: [concurrency({ limit: 10_000, ttl: "1m" })] };
+test("a blocked key, a small plan, a mere counter, a reservation and a permit get no credit", async (t) => {
+  const plans = {
+    free: limitOf(9_999),
+    counter: limitOf(MAX_UNITS),
+    jobs: [concurrency({ limit: 10_000, ttl: "1m" })],
+  };
   const { limiter, database } = await open(t, { plans });
-  for (const plan of ["free", "jobs"])
+  for (const plan of ["free", "counter", "jobs"])
     assert.equal((await limiter.check({ ...org, plan })).source, "overload");
   assert.equal((await limiter.reserve(org)).source, "overload");
   database.locksLeft = 0;
