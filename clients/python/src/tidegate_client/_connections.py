@@ -13,7 +13,7 @@ from string import punctuation
 from typing import Any
 from urllib.parse import quote, urlsplit
 
-MAX_IDLE = 64
+MAX_IDLE = 128
 IDLE_SECONDS = 15
 OPEN_SECONDS = 5
 MAX_RESPONSE_BYTES = 2**26
