@@ -24,7 +24,7 @@ const lockRow = (key: string) =>
 const allowing = { ...api, timeout: "1s", onStoreFailure: "allow" } as const;
 
 for (const coordination of ["central", "hybrid"] as const) {
-  test(`${coordination}: a locked key near its limit is denied and not charged, and the store decides others`, async (context) => {
+  test(`${coordination}: a locked key near its limit is denied without a charge; others pass`, async (context) => {
     const key = `locked-${coordination}`;
     const first = open(context, {}).limiter;
     await eventually(() => first.ping());
