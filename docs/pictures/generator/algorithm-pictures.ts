@@ -57,7 +57,7 @@ const SUBJECTS: readonly Subject[] = [
   {
     name: "sliding-window",
     title: "Sliding window",
-    written: `slidingWindow({ limit: ${LIMIT}, window: "${window}" })`,
+    written: `slidingWindow({ limit: ${LIMIT}, window: "${window}" }), as a limit above 20 is counted`,
     limit: slidingWindow({ limit: LIMIT, window: WINDOW_MS }),
     windows: ALIGNED,
   },

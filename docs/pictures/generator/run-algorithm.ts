@@ -1,7 +1,7 @@
 // Sends the requests through a real limiter on a manual clock, and records its decisions. All numbers in the pictures
 // come from here.
 
-import { createLimiter, type Limit } from "tidegate";
+import { createLimiter, manualClock, type Limit } from "tidegate";
 import { offeredAtMs, SHOWN_MS, WINDOW_MS } from "./offered.ts";
 
 /** A request, its decision, and the time at which it proceeds: later than its arrival if it was queued. */
@@ -41,8 +41,10 @@ const CRASHES_EVERY = 5;
 /** Runs one limit. */
 export async function runAlgorithm(limit: Limit, startMs = START_MS): Promise<Run> {
   let nowMs = 0;
-  const clock = { now: () => (startMs + nowMs) * 1_000 };
-  const limiter = createLimiter({ policies: { api: { limits: [limit] } }, clock });
+  const clock = { ...manualClock(), now: () => (startMs + nowMs) * 1_000 };
+  // Under the other coordinations, a sliding window this small would be counted as a log.
+  const coordination = limit.algorithm === "sliding-window" ? "gossip" : "local";
+  const limiter = createLimiter({ coordination, policies: { api: { limits: [limit] } }, clock });
   const request = { policy: "api", key: "user:42" };
   const holds = limit.algorithm === "concurrency";
   const due = offeredAtMs();
