@@ -1,4 +1,4 @@
-# Publishes the packages, the image and the chart of a tag. docs/contributing/releases.md has the procedure.
+# Publishes the packages, the clients, the image and the chart of a tag. See docs/contributing/releases.md.
 # test/outside/project/release.test.ts runs the steps that have an id and a script.
 name: Release
 
@@ -78,7 +78,7 @@ jobs:
           helm push "$RUNNER_TEMP/tidegate-${GITHUB_REF_NAME#v}.tgz" "oci://${image%/*}/charts"
 
   packages:
-    # Last, because npm never accepts a version a second time.
+    # After the image, because npm never accepts a version a second time.
     needs: image
     runs-on: ubuntu-latest
     permissions:
@@ -117,3 +117,53 @@ jobs:
               repository.type=git repository.url="git+$address.git" repository.directory="$directory"
             npm publish --workspace "$name" --access public --tag "$tag"
           done
+
+  wheel:
+    needs: ci
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      # A job of its own, so that no build tool may publish.
+      - id: wheel
+        run: python3 -m pip wheel --no-deps --wheel-dir "$RUNNER_TEMP/wheel" clients/python
+      - uses: actions/upload-artifact@v6
+        with:
+          name: wheel
+          path: ${{ runner.temp }}/wheel
+
+  python:
+    needs: [packages, wheel]
+    runs-on: ubuntu-latest
+    permissions:
+      id-token: write
+    steps:
+      - uses: actions/download-artifact@v7
+        with:
+          name: wheel
+          path: dist
+      - uses: pypa/gh-action-pypi-publish@release/v1
+        with:
+          skip-existing: true
+
+  go:
+    needs: packages
+    runs-on: ubuntu-latest
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/checkout@v6
+      - id: go
+        name: Tag the Go module, under the path from which go get fetches it
+        run: |
+          tag=clients/go/$GITHUB_REF_NAME
+          if git ls-remote --exit-code origin "refs/tags/$tag"; then exit 0; fi
+          module=${GITHUB_SERVER_URL#*://}/$GITHUB_REPOSITORY/clients/go
+          major=${GITHUB_REF_NAME%%.*}
+          if [[ $major != v[01] ]]; then module=$module/$major; fi
+          git switch --detach
+          sed -i "1s|.*|module $module|" clients/go/go.mod
+          find clients/go -name '*.go' -exec sed -i -E "s|^\t\"tidegate(/.*)?\"\$|\t\"$module\1\"|" {} +
+          git -c user.name=Release -c user.email=release@example.com commit --all --message "The Go module $GITHUB_REF_NAME"
+          git push origin "HEAD:refs/tags/$tag"

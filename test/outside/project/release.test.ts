@@ -157,3 +157,19 @@ test("the packages are published with their repository, dependencies first; a se
   await step("packages", env);
   assert.ok(stored.has("/tidegate-client"));
 });
+
+test("the wheel has the version of the release, and installs", { skip: onlyRelease }, async () => {
+  await step("wheel");
+  await shell(`python3 -m pip install --no-index --find-links ../wheel --target ../site tidegate-client==${NEXT}
+    PYTHONPATH=../site python3 -c "from tidegate_client import Client"`);
+});
+
+test("the tagged Go module builds under the repository's address; a second run keeps the tag", {
+  skip: onlyRelease,
+}, async () => {
+  await shell("git clone -q --branch main ../origin ../runner");
+  for (const _ of ["first", "second"]) await step("go", {}, "cd ../runner\n");
+  const built = await shell(`git clone -q --branch clients/go/v${NEXT} ../origin ../module
+    cd ../module/clients/go; go vet ./...; go list -m`);
+  assert.match(built, /^git\.example\.com\/Some-Owner\/Limiter\/clients\/go/);
+});
