@@ -38,7 +38,7 @@ export const middlewareBenchmark: Benchmark = {
   answer(sections) {
     const comparisons = PAIRS.map(([framework, ours, other], index) => {
       return {
-        work: `${framework} middleware`,
+        work: `${framework} middleware alone`,
         other,
         ratio: ratio(sections[index]!, other, ours),
       };
