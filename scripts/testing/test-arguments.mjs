@@ -4,7 +4,7 @@ import { isAbsolute, posix } from "node:path";
 
 /** The options of Node for each test file. */
 export const FILE_OPTIONS = [
-  // Node's module.stripTypeScriptTypes, which test/tidy uses.
+  // Node's module.stripTypeScriptTypes, which a test of the pages uses.
   "--disable-warning=ExperimentalWarning",
   // A failed test may leave a connection open. Its file would never end.
   "--test-force-exit",
