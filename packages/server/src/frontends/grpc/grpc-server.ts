@@ -3,6 +3,7 @@
 import { statusOf } from "../../net/http2/error-status.ts";
 import { startHttp2Server } from "../../net/http2/http2-server.ts";
 import type { PortSettings } from "../../net/listen-error.ts";
+import { loadProto } from "../../net/protobuf/encoders.ts";
 import type { FrontendContext, OpenFrontend } from "../frontend.ts";
 import { createHealthService } from "./health.ts";
 import { createRateLimiterService } from "./rate-limiter-service.ts";
@@ -19,6 +20,7 @@ export function startGrpcServer(
   readiness.watch(health.set);
   const services = [...offered, health];
   const protoFiles = [...new Set(services.map(({ protoFile }) => protoFile))];
+  for (const protoFile of protoFiles) loadProto(protoFile);
   const methods = new Map(createReflectionMethods(unexpected, protoFiles));
   for (const service of services) {
     for (const [name, method] of Object.entries(service.methods))
