@@ -75,6 +75,15 @@ if ((given.length === 0 && folder === "") || isFast) {
   }
   failed =
     !(await step("Lint and format (biome)", "@biomejs/biome/bin/biome", ["check", "."])) || failed;
+  if (isLong) {
+    failed =
+      !(await step(
+        "Imports (dependency-cruiser)",
+        "dependency-cruiser/bin/dependency-cruiser.mjs",
+        ["packages"],
+      )) || failed;
+    failed = !(await step("Unused code (knip)", "knip/bin/knip.js", [])) || failed;
+  }
   if (failed) console.log("The checks above failed, so this run will fail. The tests run anyway.");
 }
 const size = isLong

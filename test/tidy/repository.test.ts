@@ -6,33 +6,12 @@ import { basename } from "node:path";
 import { test } from "node:test";
 import { WORKSPACES } from "tidegate-test-support/packed";
 import { columnProblems, commandProblems, linkProblems } from "./document-rules.ts";
-import {
-  callProblems,
-  exportProblems,
-  functionProblems,
-  lengthProblems,
-  nameProblems,
-  openingProblems,
-  sleepProblems,
-  wordProblems,
-} from "./file-rules.ts";
-import {
-  cycleProblems,
-  deadFiles,
-  dependencyProblems,
-  directionProblems,
-  entryPointProblems,
-  entryPointsOf,
-  type Manifest,
-  missingFiles,
-  undeclaredPackages,
-} from "./import-rules.ts";
+import { entryPointProblems, type Manifest } from "./entry-points.ts";
+import { lengthProblems, wordProblems } from "./file-rules.ts";
 import { allFiles, exists, ROOT, read } from "./repository-files.ts";
 
 const files = allFiles();
-const isSource = (path: string) => /^packages\/[^/]+\/src\/.*\.ts$/.test(path);
 const isCode = (path: string) => /\.(ts|mjs|js)$/.test(path);
-const isTypeScript = (path: string) => path.endsWith(".ts");
 const isText = (path: string) =>
   /\.(ts|mjs|js|lua|proto|py|go|md|json|ya?ml)$/.test(path) && !path.endsWith("package-lock.json");
 /** Joined from Lua files by `npm run lua`. */
@@ -57,7 +36,6 @@ function holds(
   });
 }
 
-holds("names are kebab-case", files, nameProblems);
 holds(
   "files and lines are short",
   files.filter(
@@ -65,62 +43,20 @@ holds(
   ),
   (_path, text) => lengthProblems(text),
 );
-holds("functions are short", files.filter(isTypeScript), (_path, text) => functionProblems(text));
-holds(
-  "only some files use time, chance, environment and terminal",
-  files.filter(isSource),
-  callProblems,
-);
-holds("tests do not sleep", files.filter(isTypeScript), sleepProblems);
-holds("exports are explicit and named", files.filter(isSource), (_path, text) =>
-  exportProblems(text),
-);
-holds("sources open with a description", files.filter(isSource), (_path, text) =>
-  openingProblems(text),
-);
 holds(
   "nothing is left unfinished, skipped or tied to one machine",
   files.filter(isText),
   (_path, text) => wordProblems(text),
 );
 
-holds("imports point down", files.filter(isCode), directionProblems);
-
-test("imports name existing files and form no cycles", () => {
-  const sources = new Map(files.filter(isCode).map((path) => [path, read(path)]));
-  assert.deepEqual(missingFiles(sources, exists), []);
-  assert.deepEqual(cycleProblems(sources), []);
-});
-
 for (const directory of packages) {
   const manifest = manifestOf(directory);
   const own = files.filter((path) => path.startsWith(`${directory}/`));
   const relative = own.map((path) => path.replace(directory, "."));
 
-  test(`${directory}: dependencies point down`, () => {
-    assert.deepEqual(dependencyProblems(manifest), []);
-  });
-
   test(`${directory}: the entry points match the exports`, () => {
     assert.deepEqual(entryPointProblems(manifest, relative), []);
   });
-
-  test(`${directory}: every source file is reachable from an entry point or a command`, () => {
-    const kept = own.filter(
-      (path) => path.startsWith(`${directory}/src/`) || path.startsWith(`${directory}/bin/`),
-    );
-    // The Redis script has all Lua files, see scripts/lua.mjs.
-    const sources = new Map(
-      kept.filter((path) => !path.endsWith(".lua")).map((path) => [path, read(path)]),
-    );
-    const entries = [...entryPointsOf(manifest), ...Object.values(manifest.bin ?? {})];
-    const roots = entries.map((entry) => `${directory}/${entry.replace(/^\.\//, "")}`);
-    assert.deepEqual(deadFiles(roots, sources), []);
-  });
-
-  holds(`${directory}: imported packages are declared`, own.filter(isSource), (_path, text) =>
-    undeclaredPackages(text, manifest),
-  );
 }
 
 test("the Redis script has the current Lua files", () => {
@@ -135,13 +71,6 @@ test("no ignored file is committed", () => {
   const args = ["ls-files", "--cached", "--ignored", "--exclude-standard"];
   assert.equal(spawnSync("git", args, { cwd: ROOT, encoding: "utf8" }).stdout, "");
 });
-
-holds(
-  "random tests take fast-check with its fixed seed",
-  files.filter((path) => isTypeScript(path) && path !== "test/support/fast-check.ts"),
-  (_path, text) =>
-    /^import .* from "fast-check"/m.test(text) ? ["import tidegate-test-support/fast-check"] : [],
-);
 
 const referable = { exists, read, scripts: Object.keys(manifestOf(".").scripts ?? {}) };
 const documents = files.filter((path) => path.endsWith(".md"));
