@@ -1,7 +1,7 @@
 // Sends the requests through a real limiter on a manual clock, and records its decisions. All numbers in the pictures
 // come from here.
 
-import { createLimiter, manualClock, type Limit } from "tidegate";
+import { createLimiter, type Limit, manualClock } from "tidegate";
 import { offeredAtMs, SHOWN_MS, WINDOW_MS } from "./offered.ts";
 
 /** A request, its decision, and the time at which it proceeds: later than its arrival if it was queued. */

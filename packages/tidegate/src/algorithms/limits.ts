@@ -56,3 +56,19 @@ function compileLimit(limit: Limit): CompiledLimit[] {
   const { unit } = options;
   return [Object.freeze(unit === undefined ? compiled : { ...compiled, unit })];
 }
+
+/**
+ * A sliding window can deny the last unit of an even caller. Up to this limit, that is 5 % or more, and a log takes
+ * little memory.
+ */
+const MAX_LOGGED = 20;
+
+/** Returns a sliding log in place of a small sliding window, and any other limit as it is. */
+export function logIfSmall(compiled: CompiledLimit): CompiledLimit {
+  const { algorithm, limit, windowUs: window, name, unit, soft } = compiled;
+  if (algorithm !== "sliding-window" || limit > MAX_LOGGED) return compiled;
+  return {
+    ...compiled,
+    ...DEFINITIONS["sliding-log"].compile({ limit, window, name, unit, soft }, {}),
+  };
+}

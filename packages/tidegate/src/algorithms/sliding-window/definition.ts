@@ -1,9 +1,7 @@
 // The options and words of the sliding window counter, and its factory.
 
 import { type AlgorithmWords, compileWith, defineAlgorithm } from "../algorithm.ts";
-import type { CompiledLimit } from "../dispatch.ts";
 import { WINDOW_OPTIONS, WINDOW_WORDS, type WindowOptions } from "../number-options.ts";
-import { SLIDING_LOG } from "../sliding-log/definition.ts";
 import type { SlidingWindowLimit } from "./arithmetic.ts";
 
 export const SLIDING_WINDOW = defineAlgorithm({
@@ -14,19 +12,6 @@ export const SLIDING_WINDOW = defineAlgorithm({
     return { algorithm: "sliding-window", limit, windowUs, soft, name, rule, width: 3 };
   },
 });
-
-/**
- * The counters can deny the last unit of an even caller. Up to this limit, that is 5 % or more, and a log takes little
- * memory.
- */
-const MAX_LOGGED = 20;
-
-/** Returns a sliding log in place of a small sliding window, and any other limit as it is. */
-export function logIfSmall(compiled: CompiledLimit): CompiledLimit {
-  const { algorithm, limit, windowUs: window, name, unit, soft } = compiled;
-  if (algorithm !== "sliding-window" || limit > MAX_LOGGED) return compiled;
-  return { ...compiled, ...SLIDING_LOG.compile({ limit, window, name, unit, soft }, {}) };
-}
 
 export const SLIDING_WINDOW_WORDS: AlgorithmWords<typeof SLIDING_WINDOW> = {
   options: WINDOW_WORDS,
