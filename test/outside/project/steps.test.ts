@@ -10,7 +10,8 @@ import { read } from "../../tidy/repository-files.ts";
 test("npm start prints the banner, and answers curl and grpcurl", () =>
   followPage("README.md", async (terminal, block) => {
     terminal.linkRepository();
-    const output = await terminal.start(block("npm start"));
+    // .ci/run has the second command.
+    const output = await terminal.start(block("npm start").replace("npm test\n", ""));
     const banner = await terminal.withPorts(block("is listening"));
     await eventually(() => assert.ok(output().includes(banner), output()));
     assert.match(await terminal.run(block("grpcurl")), /"allowed":true.*"allowed": true/s);
