@@ -35,6 +35,13 @@ export { isBlockedSince, layered, optionsOf } from "./changes/layers.ts";
 export { LivePolicies, type PolicySet } from "./changes/live-policies.ts";
 export { LivePolicy } from "./changes/live-policy.ts";
 export {
+  applyEdits,
+  editsBetween,
+  indexOfLimit,
+  type PolicyEdits,
+  summarizeEdits,
+} from "./changes/policy-edits.ts";
+export {
   findMisfit,
   type KeyForm,
   type PolicyRules,
@@ -44,6 +51,7 @@ export { Problems, TOPICS } from "./changes/problems.ts";
 export { pagesOf, SharedLog } from "./changes/shared-log.ts";
 export {
   fingerprintOf,
+  HISTORY_DEFAULTS,
   PUBLISH_EVERY_MS,
   type Publication,
   PublicationReader,

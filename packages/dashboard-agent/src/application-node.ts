@@ -24,13 +24,14 @@ import { ThroughRedis } from "tidegate-control/redis";
 import manifest from "../package.json" with { type: "json" };
 import { CodePolicies } from "./code-policies.ts";
 import { Publisher } from "./publisher.ts";
+import { beforeExit } from "./runtime/host.ts";
 import { WatchedRedis } from "./watched-redis.ts";
 
 type Parts = Joinable & { readonly link: StoreLink };
 
 /** The start tries to reach Redis for this long. */
 const START_MS = 3_000;
-/** Dozens of processes may stop together, and write their history one after another. */
+/** Dozens of processes may stop together, and starve each other. */
 const LAST_WRITE_MS = 8_000;
 const NO_RULES = { validate() {}, keyForms: new Map() };
 
@@ -50,7 +51,7 @@ export class ApplicationNode {
   readonly #recorder: Recorder;
   readonly #stops: (() => unknown)[] = [];
   #shedAtMs = Number.NEGATIVE_INFINITY;
-  #isClosed = false;
+  #closed: Promise<void> | undefined;
 
   constructor(limiter: Limiter, parts: Parts, application: string) {
     const { context, link, region } = parts;
@@ -102,13 +103,18 @@ export class ApplicationNode {
       link.listen({ onWarning: (warning) => telemetry.onWarning(warning) }),
       timers.every(ROTATE_EVERY_MS, () => telemetry.rotate()),
       timers.every(1_000, publisher.publishIfDue),
+      beforeExit(() => void this.close()),
     );
     control.changes.follow(this.#cluster);
     this.ready = this.#catchUp(publisher).finally(keepProcessAlive());
   }
 
-  async close(): Promise<void> {
-    this.#isClosed = true;
+  close(): Promise<void> {
+    this.#closed ??= this.#leave();
+    return this.#closed;
+  }
+
+  async #leave(): Promise<void> {
     const stopped = this.#stops.map((stop) => stop());
     await Promise.all([...stopped, this.#recorder.close(LAST_WRITE_MS), this.#control.stop()]);
     await this.#cluster.close();
@@ -137,7 +143,7 @@ export class ApplicationNode {
   async #catchUp(publisher: Publisher): Promise<void> {
     const { changes, problems } = this.#control;
     const untilMs = timers.now() + START_MS;
-    while (!this.#isClosed) {
+    while (!this.#closed) {
       await changes.catchUpFirst();
       if (changes.hasSynced) return publisher.publishIfDue();
       if (timers.now() > untilMs)
@@ -164,7 +170,7 @@ export class ApplicationNode {
       }
       await this.#limiter.reset({ policy, key: key! });
     } catch (reason) {
-      if (!this.#isClosed)
+      if (!this.#closed)
         this.#logger.warn({ reason }, `the reset #${revision} failed; run it again`);
     }
   }

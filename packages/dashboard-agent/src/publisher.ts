@@ -4,6 +4,7 @@ import { messageOf } from "tidegate/internal/options";
 import type { RedisCommands } from "tidegate/internal/redis";
 import {
   fingerprintOf,
+  HISTORY_DEFAULTS,
   type Problems,
   PUBLISH_EVERY_MS,
   type Publication,
@@ -23,20 +24,22 @@ interface PublisherOptions {
   readonly facts: Pick<Publication, "application" | "hasHashTag" | "region">;
 }
 
-const WEEK_MS = 7 * 86_400_000;
 const NO_SECRET =
   "this process's keys are left out of the history, because the dashboard requires hashed keys; set " +
   "TIDEGATE_HISTORY_SECRET to the dashboard's history.secret";
 
 export class Publisher {
   /** Changes in place. No key is recorded until Redis has answered, since the dashboard may forbid that. */
-  readonly history: RecorderSettings = { keep: WEEK_MS, keys: "off", secret: historySecret() };
+  readonly history: RecorderSettings = {
+    ...HISTORY_DEFAULTS,
+    keys: "off",
+    secret: historySecret(),
+  };
   readonly #options: PublisherOptions;
   #version: { of: object; json: string; sinceMs: number; dueMs: number } | undefined;
-  /** The defaults apply until a dashboard has run. Its settings stay if Redis loses them. */
-  #wanted: SharedHistorySettings = {
-    enabled: true,
-    keep: WEEK_MS,
+  /** The defaults apply until a dashboard sets others. Those stay if Redis loses them. */
+  readonly #wanted: SharedHistorySettings = {
+    ...HISTORY_DEFAULTS,
     keys: this.history.secret ? "hashed" : "plain",
   };
 
@@ -59,8 +62,7 @@ export class Publisher {
       }
       const { json, sinceMs, dueMs } = this.#version;
       if (nowMs < dueMs) return;
-      this.#wanted =
-        (await publish(redis, prefix, { json, ageMs: nowMs - sinceMs })) ?? this.#wanted;
+      Object.assign(this.#wanted, await publish(redis, prefix, { json, ageMs: nowMs - sinceMs }));
       this.#version.dueMs = nowMs + PUBLISH_EVERY_MS;
       const { enabled, keep, keys, fingerprint } = this.#wanted;
       const own = fingerprintOf(this.history.secret);

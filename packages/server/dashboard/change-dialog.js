@@ -14,7 +14,7 @@ const AUTHOR = "tidegate-author";
 
 /** @param {{ form: Form, saved: (change: ChangeEntry) => void, closed: () => void }} props */
 export function ChangeDialog({ form, saved, closed }) {
-  const { caller } = useService().status;
+  const { caller, deployment } = useService().status;
   const policy = useService().policies.find(({ name }) =>
     `${form.path}/`.startsWith(`policies/${name}/`),
   );
@@ -65,12 +65,31 @@ export function ChangeDialog({ form, saved, closed }) {
           <input name="author" placeholder=${caller} defaultValue=${sessionStorage.getItem(AUTHOR)} />
         </label>
       </div>
+      <${Difference} form=${form} />
       <${ProblemNotice} problem=${problem} />
       ${problem?.status === 409 && html`<p>Nothing was saved. Cancel to see the current state.</p>`}
       <div class="actions submit">
+        <small class="grow">${deployment}</small>
         <button type="button" disabled=${isSending} onClick=${close}>Cancel</button>
         <button class="primary ${form.isDangerous ? "bad" : ""}" aria-disabled=${isSending}>${form.action}</button>
       </div>
     </form>
   </dialog>`;
+}
+
+/** Follows the fields of its form. @param {{ form: Form }} props */
+function Difference({ form }) {
+  const output = useRef(/** @type {HTMLOutputElement | null} */ (null));
+  const [text, setText] = useState("");
+  useLayoutEffect(() => {
+    const element = /** @type {HTMLFormElement} */ (output.current?.form);
+    const update = () => {
+      const lines = form.difference?.(new FormData(element));
+      setText(lines ? lines.join("\n") || "No limit is changed yet." : "");
+    };
+    element.addEventListener("input", update);
+    new MutationObserver(update).observe(element, { childList: true, subtree: true });
+    update();
+  }, [form]);
+  return html`<output ref=${output} class="notice accent" hidden=${!text}>${text}</output>`;
 }

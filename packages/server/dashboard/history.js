@@ -13,7 +13,7 @@ import { useService } from "./service.js";
 
 /**
  * Without a range, `traffic` is that of the last minute, and `history` that of the last hour.
- * @param {{ policy?: string, key?: string }} filter
+ * @param {{ policy?: string, key?: string, search?: string }} filter
  */
 export function useHistory(filter = {}) {
   const { status, version } = useService();

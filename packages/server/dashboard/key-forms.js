@@ -5,7 +5,7 @@ import { useResource } from "./api.js";
 import { Facts, Key, withValue } from "./components.js";
 import { localTime, otherMatches, withLocalTimes } from "./format.js";
 import { html } from "./html.js";
-import { LimitFields, readLimits } from "./limit-fields.js";
+import { changedOptions, LimitFields, readLimits, sayDifference } from "./limit-fields.js";
 import { useService } from "./service.js";
 
 /** @import { Limit } from "tidegate" */
@@ -19,6 +19,8 @@ import { useService } from "./service.js";
  * @property {number} revision
  * @property {string} [key] without it, the form has a field for the key
  * @property {readonly Limit[]} limits
+ * @property {readonly Limit[]} base the first of them as the policy or the plan has them
+ * @property {string | undefined} [plan] that of a pattern, which an override for the key must take over
  * @property {OverrideEntry | undefined} [existing] the override to edit
  * @property {number} [exceeded] index of the limit that denies
  * @property {boolean} [isBlock]
@@ -43,12 +45,16 @@ export function overrideForm(draft) {
     method: "PUT",
     path: `policies/${policy}/overrides`,
     revision,
+    difference: (fields) =>
+      fields.has("limit")
+        ? sayDifference(draft.limits, readLimits(fields, draft.limits, true), true)
+        : undefined,
     read(fields) {
       const effect = isBlock ? "blocked" : String(fields.get("effect"));
       const end = String(fields.get("end")).trim();
       return {
         key: key ?? String(fields.get("key")).trim(),
-        ...(effect === "limits" && { limits: readLimits(fields) }),
+        ...(effect === "limits" && { limits: changedLimits(draft, fields) }),
         ...(fields.get("plan") && { plan: fields.get("plan") }),
         ...(fields.get("only") && { only: true }),
         ...((effect === "unlimited" || effect === "blocked") && { [effect]: true }),
@@ -57,6 +63,22 @@ export function overrideForm(draft) {
       };
     },
   };
+}
+
+/** Leaves out the limits that stay, so that they follow a new plan. @param {Draft} draft @param {FormData} fields */
+function changedLimits({ policy, limits, base }, fields) {
+  const all = readLimits(fields, limits, true);
+  if (fields.get("only")) return [...all.values()];
+  return [...all].flatMap(([id, limit]) => {
+    const before = /** @type {typeof limit | undefined} */ (base[id]);
+    if (changedOptions(before, limit, true).length === 0) return [];
+    // Without a name, it replaces the limit with the nearest window. The window of a bucket grows with its capacity.
+    const keepsWindow = (limit.window ?? limit.per ?? "") === (before?.window ?? before?.per);
+    if (!before || base.length === 1 || keepsWindow || /burst|fair-share/.test(limit.algorithm))
+      return limit;
+    const bursts = base.slice(0, id).filter(({ algorithm }) => algorithm === "burst").length;
+    return { ...limit, name: limit.name ?? `${policy}-${id + bursts + 1}` };
+  });
 }
 
 /** @param {{ draft: Draft }} props */
@@ -86,16 +108,15 @@ function OverrideFields({ draft }) {
     ${others && warning}
     ${!existing && html`<${Replaced} policy=${draft.policy} value=${key} />`}
     ${!isBlock && html`<div class="choices" role="radiogroup" aria-label="Effect">${effects}</div>`}
-    ${effect === "limits" && html`<${LimitFields} initial=${draft.limits} exceeded=${draft.exceeded} isOverride />`}
-    ${
-      (effect === "limits" || effect === "plan") &&
-      html`<${OtherLimits} key=${effect} plans=${plans} existing=${existing} hasLimits=${effect === "limits"} />`
-    }
     <label>Ends after
       <input name="end" required list="ends" value=${end} onInput=${withValue(setEnd)} />
       <small>Any duration, such as 2h or 1d12h, or never</small>
     </label>
-    <datalist id="ends">${DURATIONS.map((value) => html`<option value=${value} />`)}</datalist>`;
+    <datalist id="ends">${DURATIONS.map((value) => html`<option value=${value} />`)}</datalist>
+    ${
+      (effect === "limits" || effect === "plan") &&
+      html`<${OtherLimits} key=${effect} plans=${plans} draft=${draft} hasLimits=${effect === "limits"} />`
+    }`;
 }
 
 /** @param {OverrideEntry} override */
@@ -109,22 +130,28 @@ function effectOf(override) {
 }
 
 /**
- * The plan of an override, and whether the limits that it does not replace stay in force.
- * @param {{ plans: string[], existing: OverrideEntry | undefined, hasLimits: boolean }} props
+ * The limits and the plan of an override, and whether the limits that it does not replace stay in force.
+ * @param {{ plans: string[], draft: Draft, hasLimits: boolean }} props
  */
-function OtherLimits({ plans, existing, hasLimits }) {
+function OtherLimits({ plans, draft, hasLimits }) {
+  const { existing, limits, base, exceeded } = draft;
+  const chosen = !hasLimits || existing?.pinsPlan ? existing?.plan : draft.plan;
   const [isOnly, setOnly] = useState(hasLimits && existing?.only === true);
   const only = html`<label class="choice">
     <input type="checkbox" name="only" checked=${isOnly} onChange=${() => setOnly(!isOnly)} />
-    Only these limits. Otherwise each replaces the limit of its name, and the others stay in force.
+    Only these limits. Otherwise the unchanged ones follow the policy or the plan.
   </label>`;
   const plan = html`<label>Plan
     <select name="plan">
-      ${hasLimits && html`<option value="">as each request chooses</option>`}
-      ${plans.map((name) => html`<option selected=${name === existing?.plan}>${name}</option>`)}
+      ${hasLimits && html`<option value="">whichever the key has</option>`}
+      ${plans.map((name) => html`<option selected=${name === chosen}>${name}</option>`)}
     </select>
   </label>`;
-  return html`${hasLimits && only}${!isOnly && plans.length > 0 && plan}`;
+  if (!hasLimits) return plan;
+  return html`<${LimitFields} initial=${limits} exceeded=${exceeded} kept=${isOnly ? 0 : base.length} isOverride />
+    <details open=${existing?.only || !!chosen}>
+      <summary>The limits that you leave unchanged</summary>${only}${!isOnly && plans.length > 0 && plan}
+    </details>`;
 }
 
 /** A key has one override, so a block for an hour ends a raise. @param {{ policy: string, value: string }} props */
@@ -156,7 +183,7 @@ export function removeOverrideForm(target, override) {
 }
 
 /** @param {Target} target @returns {Form} */
-export function resetForm(target) {
+function resetForm(target) {
   return {
     title: "Reset a key",
     action: "Reset",
@@ -168,6 +195,24 @@ export function resetForm(target) {
     revision: target.revision,
     read: () => ({ key: target.key }),
   };
+}
+
+/**
+ * The button that ends a denial: Unblock for a block, and otherwise Reset.
+ * @param {{ explanation: import("../src/node/resources.ts").Explanation }} props
+ */
+export function Release({ explanation }) {
+  const { open, status } = useService();
+  const { policy, override, allowed, limitName } = explanation;
+  const unblock = { title: "Unblock a key", action: "Unblock" };
+  const form = override?.blocked
+    ? { ...removeOverrideForm({ ...explanation, key: override.key }, override), ...unblock }
+    : { ...resetForm(explanation), ...(limitName === "blocked" && unblock) };
+  const may = override?.blocked
+    ? override.origin && status.mayChange.includes(policy)
+    : status.mayReset.includes(policy);
+  const look = allowed === false ? "primary" : "";
+  return may && html`<button class=${look} onClick=${() => open(form)}>${form.action}</button>`;
 }
 
 /** @param {{ policy: string, key?: string }} target */

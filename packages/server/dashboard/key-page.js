@@ -19,7 +19,7 @@ import {
 import { duration, exact, linkTo, localTime, plural, withLocalTimes } from "./format.js";
 import { Events, Range, useHistory } from "./history.js";
 import { html } from "./html.js";
-import { overrideForm, removeOverrideForm, resetForm } from "./key-forms.js";
+import { overrideForm, Release, removeOverrideForm } from "./key-forms.js";
 import { currentRange, lastMinutes } from "./range.js";
 import { useMayChange, useService, useTraffic } from "./service.js";
 
@@ -39,15 +39,18 @@ export function KeyPage({ query }) {
   const { policy, key, revision, override, denial, recent } = data;
   const limitName = recent?.limitName ?? (data.allowed ? undefined : data.limitName);
   const exceeded = data.limits.findIndex(({ name }) => name === limitName);
-  const draft = { policy, key, revision, exceeded, limits: data.definitions };
-  const existing = override?.key === key ? override : undefined;
-  const buttons = html`
-    <button class="primary" onClick=${() => open(overrideForm({ ...draft, existing }))}>Override limits</button>
-    <button onClick=${() => open(overrideForm({ ...draft, isBlock: true }))}>Block</button>
-    <button onClick=${() => open(resetForm(draft))}>Reset</button>`;
+  const isOwn = override?.key === key;
+  const base = override?.only ? [] : data.baseLimits;
+  const plan = isOwn ? undefined : override?.plan;
+  const draft = { policy, key, revision, exceeded, limits: data.definitions, base, plan };
+  // The plan of a key stays below its other override.
+  const existing = isOwn && (override.limits || !override.plan) ? override : undefined;
+  const block = html`<button onClick=${() => open(overrideForm({ ...draft, isBlock: true }))}>Block</button>`;
+  const buttons = html`<button onClick=${() => open(overrideForm({ ...draft, existing }))}>Override limits</button>
+    ${data.limitName !== "blocked" && block}`;
   return html`<${PageHead} title="Key" heading=${html`<${Key} value=${key} />`}
       note=${html`Key of the policy <${PolicyLink} name=${policy} />`}>
-      ${mayChange(policy) && buttons}
+      <${Release} explanation=${data} />${mayChange(policy) && buttons}
     <//>
     <${ProblemNotice} problem=${problem} />
     ${data.code?.isRunning === false && html`<${Reach} code=${data.code} />`}
@@ -65,26 +68,37 @@ export function KeyPage({ query }) {
 
 /** @param {{ explanation: Explanation }} props */
 function Answer({
-  explanation: { policy, key, allowed, summary, allowedAt, onlyHeld, recent, historyNote, source },
+  explanation: {
+    policy,
+    key,
+    allowed,
+    summary,
+    allowedAt,
+    onlyHeld,
+    recent,
+    historyNote,
+    source,
+    isUnused,
+  },
 }) {
   // A busy key alternates between allowed and denied, so a single decision can mislead.
   const denials = useTraffic(policy)?.mostDenied.find((entry) => entry.key === key)?.count;
   const lately = denials && `At least ${plural(denials, "denial")} in the last minute.`;
-  const lead = recent?.summary ?? lately;
-  const tone = allowed === false || denials ? "bad" : recent ? "warn" : allowed ? "good" : "accent";
+  const past = recent?.summary ?? lately;
+  const tone =
+    allowed === false ? "bad" : isUnused ? "accent" : past ? "warn" : allowed ? "good" : "accent";
+  const waits = !allowed && allowedAt && !onlyHeld && source !== "fail-closed";
   return html`<section class="notice verdict ${tone}">
-    <h2>${lead ?? summary}</h2>
+    <h2>${summary}</h2>
+    ${waits && html`<p>The wait ends on ${localTime(allowedAt)}.</p>`}
+    ${past && html`<p class="lead">${past}</p>`}
     ${recent && html`<p>The first was on ${localTime(recent.since)}. ${recent.remedy}</p>`}
-    <p>
-      ${lead && html`Now · <span>${summary} </span>`}
-      ${!allowed && allowedAt && !onlyHeld && source !== "fail-closed" && `The wait ends on ${localTime(allowedAt)}.`}
-    </p>
     ${historyNote && html`<p>${historyNote}</p>`}
   </section>`;
 }
 
 /** @param {{ explanation: Explanation }} props */
-function KeyHistory({ explanation: { policy, key, limits } }) {
+function KeyHistory({ explanation: { policy, key, limits, definitions } }) {
   const past = useHistory({ policy, key });
   const { history, perStep } = past;
   const range = html`<${Range} past=${past} />`;
@@ -98,12 +112,14 @@ function KeyHistory({ explanation: { policy, key, limits } }) {
   }
   // A key may take a whole daily quota in one step, so a limit is never spread over its window.
   const [lowest] = limits
-    .flatMap(({ name, limit, windowMs }) => {
+    .flatMap(({ name, limit, windowMs }, index) => {
       if (windowMs === undefined) return [];
+      const windows = history.stepMs / windowMs;
+      const isBucket = definitions[index]?.algorithm.endsWith("bucket");
       return {
-        label: `Limit “${name}” now`,
+        label: isBucket ? `Capacity and refill of “${name}”` : `Limit “${name}” now`,
         tone: "bad",
-        values: limit * Math.max(1, history.stepMs / windowMs),
+        values: Math.round(limit * (isBucket ? 1 + windows : Math.ceil(windows))),
       };
     })
     .sort((first, second) => first.values - second.values);

@@ -20,40 +20,53 @@ function labelOf(option) {
   return words.charAt(0).toUpperCase() + words.slice(1);
 }
 
-/** @param {{ initial: readonly Partial<Limit>[], exceeded?: number, isOverride?: boolean }} props */
-export function LimitFields({ initial, exceeded, isOverride = false }) {
-  const [rows, setRows] = useState(initial.map((limit, id) => ({ limit, id })));
+/** @typedef {Record<string, any>} Written A limit as it is written. */
+
+/**
+ * The limits from `kept` onwards can be removed. Only the limit that denies is unfolded, if there is one.
+ * @param {{ initial: readonly Written[], exceeded?: number, kept?: number, isOverride?: boolean }} props
+ */
+export function LimitFields({ initial, exceeded = -1, kept = 0, isOverride = false }) {
+  const [ids, setIds] = useState([...initial.keys()]);
   const addButton = useRef(/** @type {HTMLElement | null} */ (null));
-  const isFull = rows.length >= MAX_LIMITS;
-  const add = () => {
-    const id = (rows.at(-1)?.id ?? 0) + 1;
-    if (!isFull) setRows([...rows, { id, limit: { algorithm: "fixed-window" } }]);
-  };
+  const isFull = ids.length >= MAX_LIMITS;
+  const add = () => isFull || setIds([...ids, Math.max(initial.length, ...ids) + 1]);
   /** @param {number} id */
   const remove = (id) => {
-    setRows(rows.filter((row) => row.id !== id));
+    setIds(ids.filter((other) => other !== id));
     addButton.current?.focus();
   };
-  const limits = rows.map(({ limit, id }, index) => {
+  const limits = ids.map((id) => {
+    const limit = initial[id] ?? { algorithm: "fixed-window" };
     const button = html`<button type="button" onClick=${() => remove(id)}>Remove</button>`;
-    return html`<fieldset class="limit" key=${id}>
-      <legend>Limit ${index + 1} ${limit === initial[exceeded ?? -1] && EXCEEDED}</legend>
-      <${OneLimit} limit=${limit} index=${index} isOverride=${isOverride} />
-      ${rows.length > 1 && button}
-    </fieldset>`;
+    return html`<details class="limit" key=${id} open=${exceeded < 0 || id === exceeded || !initial[id]}>
+      <summary>${titleOf(initial[id], id)} ${id === exceeded && EXCEEDED}</summary>
+      <input type="hidden" name="limit" value=${id} />
+      <${OneLimit} limit=${limit} id=${id} isOverride=${isOverride} isNew=${!initial[id]} />
+      ${ids.length > 1 && id >= kept && button}
+    </details>`;
   });
   return html`${limits}
     <div><button type="button" ref=${addButton} aria-disabled=${isFull} onClick=${add}>Add a limit</button></div>`;
 }
 
-/** @param {{ limit: Record<string, unknown>, index: number, isOverride: boolean }} props */
-function OneLimit({ limit, index, isOverride }) {
+/** @param {Written | undefined} limit @param {number} id */
+const titleOf = (limit, id) =>
+  limit ? `Limit ${limit.name ? `“${limit.name}”` : id + 1}` : "New limit";
+
+/** The bucket of a fair share belongs to the policy. @param {unknown} algorithm @param {boolean} isOverride */
+const fieldsOf = (algorithm, isOverride) =>
+  optionsOf(algorithm).filter(
+    ([option]) =>
+      !(isOverride && algorithm === "fair-share" && ["capacity", "refill"].includes(option)),
+  );
+
+/** @param {{ limit: Written, id: number, isOverride: boolean, isNew: boolean }} props */
+function OneLimit({ limit, id, isOverride, isNew }) {
   const [algorithm, setAlgorithm] = useState(String(limit.algorithm));
-  // The bucket of a fair share belongs to the policy.
-  const hidden = isOverride && algorithm === "fair-share" ? ["capacity", "refill"] : [];
-  const shown = optionsOf(algorithm).filter(([option]) => !hidden.includes(option));
-  const fields = shown.map(([option, { kind, required, description, example }]) => {
-    const name = `${index}.${option}`;
+  /** @param {ReturnType<typeof optionsOf>[number]} entry */
+  const field = ([option, { kind, required, description, example }]) => {
+    const name = `${id}.${option}`;
     if (kind === "flag") {
       return html`<label class="choice" key=${option}>
         <input type="checkbox" name=${name} defaultChecked=${limit[option]} />
@@ -64,26 +77,64 @@ function OneLimit({ limit, index, isOverride }) {
       <input name=${name} defaultValue=${limit[option]} required=${required} title=${description}
         placeholder=${required ? `e.g. ${example}` : "optional"} />
     </label>`;
-  });
-  return html`<label>Algorithm
-      <select name="algorithm" value=${algorithm} onChange=${withValue(setAlgorithm)}>
-        ${Object.keys(ALGORITHMS).map((name) => html`<option>${name}</option>`)}
-      </select>
-    </label>
-    ${fields}`;
+  };
+  const all = fieldsOf(algorithm, isOverride);
+  const main = all.filter(
+    ([, { required, kind }]) => required || kind === "integer" || kind === "rate",
+  );
+  return html`<div class="fields">${main.map(field)}</div>
+    <details open=${isNew}><summary>More options</summary><div class="fields">
+      <label>Algorithm
+        <select name="${id}.algorithm" value=${algorithm} onChange=${withValue(setAlgorithm)}>
+          ${Object.keys(ALGORITHMS).map((name) => html`<option>${name}</option>`)}
+        </select>
+      </label>
+      ${all.filter((entry) => !main.includes(entry)).map(field)}
+    </div></details>`;
 }
 
-/** Returns the limits in a form with LimitFields. @param {FormData} fields */
-export function readLimits(fields) {
-  return fields.getAll("algorithm").map((algorithm, index) => {
-    /** @type {Record<string, unknown>} */
-    const limit = { algorithm };
-    for (const [option, { kind }] of optionsOf(algorithm)) {
-      const text = String(fields.get(`${index}.${option}`) ?? "").trim();
+/**
+ * Returns the limits in a form with LimitFields, by their index in `initial`. An untouched field keeps its value.
+ * @param {FormData} fields @param {readonly Written[]} initial
+ */
+export function readLimits(fields, initial, isOverride = false) {
+  /** @type {Map<number, Written>} */
+  const limits = new Map();
+  for (const id of fields.getAll("limit").map(Number)) {
+    /** @type {Written} */
+    const limit = { algorithm: fields.get(`${id}.algorithm`) };
+    for (const [option, { kind }] of fieldsOf(limit.algorithm, isOverride)) {
+      const text = String(fields.get(`${id}.${option}`) ?? "").trim();
+      const before = initial[id]?.[option];
       const isNumber = kind.startsWith("integer") && /^\d+([,_]\d{3})*$/.test(text);
-      if (isNumber) limit[option] = Number(text.replace(/\D/g, ""));
+      if (text === String(before || "") && before !== 0) limit[option] = before;
+      else if (isNumber) limit[option] = Number(text.replace(/\D/g, ""));
       else if (text !== "") limit[option] = kind === "flag" ? true : text;
     }
-    return limit;
+    limits.set(id, limit);
+  }
+  return limits;
+}
+
+/**
+ * Returns "capacity 10 → 50" for each option that differs. @param {Written | undefined} before @param {Written} after
+ */
+export function changedOptions(before, after, isOverride = false) {
+  return ["algorithm", ...fieldsOf(after.algorithm, isOverride).map(([option]) => option)]
+    .filter((option) => before?.[option] !== after[option])
+    .map(
+      (option) =>
+        `${option} ${before ? `${before[option] ?? "none"} → ` : ""}${after[option] ?? "none"}`,
+    );
+}
+
+/**
+ * Returns a line for each limit that differs. @param {readonly Written[]} before @param {Map<number, Written>} after
+ */
+export function sayDifference(before, after, isOverride = false) {
+  return [...new Set([...before.keys(), ...after.keys()])].flatMap((id) => {
+    const limit = after.get(id);
+    const words = limit ? changedOptions(before[id], limit, isOverride).join(", ") : "removed";
+    return words ? `${titleOf(before[id], id)}: ${words}` : [];
   });
 }

@@ -54,7 +54,7 @@ function Dashboard() {
 
   const { page, query } = pageOf(hash);
   return html`<${Service.Provider} value=${{ ...policies.data, status: status.data, version, open }}>
-    <${Header} page=${page} caller=${status.data.caller} isLive=${!problem} />
+    <${Header} page=${page} isLive=${!problem} />
     <main tabindex="-1">
       <${Warnings} status=${status.data} problem=${problem} />
       <${PAGES.get(page) ?? UnknownPage} key=${hash} query=${query} />
@@ -79,15 +79,18 @@ function useHash() {
   return hash || "#/";
 }
 
-/** @param {{ page: string, caller: string, isLive: boolean }} props */
-function Header({ page, caller, isLive }) {
+/** @param {{ page: string, isLive: boolean }} props */
+function Header({ page, isLive }) {
+  const { caller, deployment } = useService().status;
   const links = Object.entries(MENU).map(
     ([name, label]) =>
       html`<a href=${linkTo(name)} aria-current=${name === page && "page"}>${label}</a>`,
   );
   const isLocal = !hasToken() && caller === "local";
   return html`<header>
-    <p class="brand"><img src="dashboard/icon.svg" alt="" />Tidegate</p>
+    <p class="brand"><img src="dashboard/icon.svg" alt="" />
+      <span>Tidegate<small title="The deployment: its applications, its Redis, and its id">${deployment}</small></span>
+    </p>
     <nav aria-label="Pages">${links}</nav>
     <${SearchForm} />
     <div class="actions caller">

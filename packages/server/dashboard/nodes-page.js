@@ -1,6 +1,6 @@
-// The nodes that answer: their versions, store, leases and gossip.
+// The nodes, in a table for each application: their versions, store, leases and gossip.
 
-import { Card, Facts, PageHead, withCode } from "./components.js";
+import { Card, PageHead, withCode } from "./components.js";
 import { duration, exact, localTime, plural } from "./format.js";
 import { Events, Range, useHistory } from "./history.js";
 import { html } from "./html.js";
@@ -8,6 +8,7 @@ import { useService } from "./service.js";
 
 /** @import { NodeStatus } from "../src/node/resources.ts" */
 
+const COLUMNS = ["Node", "State", "Started", "Version", "Revision", "Policies", "Store"];
 const NOT_JOINED =
   "A process that has not called joinDashboard() is not listed, and follows no change.";
 
@@ -17,67 +18,65 @@ export function NodesPage() {
   const reference = nodes.find(({ name }) => name === own);
   // A dashboard has no policies in its file, and that does not count as a difference.
   const filesDiffer = degraded.some((sentence) => sentence.endsWith("in their files."));
-  const cards = nodes
-    .toSorted((first, second) => first.name.localeCompare(second.name))
-    .map(
-      (node) =>
-        html`<li key=${node.name}><${NodeCard} ...${{ node, reference, filesDiffer }} /></li>`,
-    );
-  const unknown = unknownNodes.map(
-    (name) => html`<li key=${name}><${Card} title=${name} aside=${badge("unknown", false)}>
-      <p class="muted">No report arrives from this node. It may still answer requests.</p>
-    <//></li>`,
-  );
-  return html`<${PageHead} title="Nodes" note="${plural(nodes.length + unknown.length, "node")}, as seen by ${own}" />
+  /** The process of an application is named "shop@host:pid". @param {string} name */
+  const groupOf = (name) =>
+    /^(.+?)@/.exec(name)?.[1] ??
+    (nodes.find((node) => node.name === name)?.isDashboard ? "Dashboards" : "Service");
+  const names = [...nodes.map(({ name }) => name), ...unknownNodes];
+  /** @param {string} name */
+  const row = (name) => {
+    const node = nodes.find((other) => other.name === name);
+    const silent = html`<td>${badge("unknown", false)}</td>
+      <td colspan="5" class="muted">No report arrives from this node. It may still answer requests.</td>`;
+    return html`<tr key=${name}>
+      <th scope="row">${name}</th>${node ? html`<${Cells} ...${{ node, reference, filesDiffer }} />` : silent}
+    </tr>`;
+  };
+  const tables = [...new Set(names.map(groupOf))].sort().map((group) => {
+    const members = names.filter((name) => groupOf(name) === group);
+    return html`<${Card} key=${group} title=${group} aside=${plural(members.length, "node")}>
+      <div class="table" role="region" aria-label=${group} tabindex="0"><table>
+        <thead><tr>${COLUMNS.map((column) => html`<th scope="col">${column}</th>`)}</tr></thead>
+        <tbody>${members.map(row)}</tbody>
+      </table></div>
+    <//>`;
+  });
+  return html`<${PageHead} title="Nodes" note="${plural(names.length, "node")}, as seen by ${own}" />
     ${nodes.some(({ application }) => application) && html`<p class="muted">${NOT_JOINED}</p>`}
-    <${Range} past=${past} />
-    <div class="split">
-      <div class="cards"><ul class="rows">${cards}${unknown}</ul></div>
-      <${Events} past=${past} />
-    </div>`;
+    ${tables}<${Range} past=${past} /><${Events} past=${past} />`;
 }
 
 /** @param {{ node: NodeStatus, reference?: NodeStatus, filesDiffer: boolean }} props */
-function NodeCard({ node, reference = node, filesDiffer }) {
+function Cells({ node, reference = node, filesDiffer }) {
   const { ready, draining, store, circuits, gossip } = node.readiness;
   /** @param {"version" | "revision" | "fileHash"} name */
   const compared = (name) =>
     html`${node[name]} ${node[name] !== reference[name] && badge("differs", false)}`;
-  const circuitLines = circuits.map(({ node: address, state, since }) => {
-    const isClosed = state === "closed";
-    return html`<p>${address} ${badge(state, isClosed)} ${!isClosed && `since ${localTime(since)}`}</p>`;
-  });
-  const leases = Object.entries(node.leases).map(
-    ([policy, units]) => html`<p>${policy}: ${plural(units, "unit")}</p>`,
-  );
-  const peers = (gossip?.peers ?? []).map(
-    ({ address, state, reason: cause }) =>
-      html`<p>${address} ${badge(state, state === "reachable")} ${cause}</p>`,
-  );
+  const details = [
+    html`${node.store} ${node.store !== "memory" && badge(store, store === "reachable")}`,
+    ...circuits
+      .filter(({ state }) => state !== "closed")
+      .map(
+        ({ node: address, state, since }) =>
+          `Circuit ${address} ${state} since ${localTime(since)}`,
+      ),
+    ...Object.entries(node.leases).map(
+      ([policy, units]) => `${policy}: ${plural(units, "unit")} leased`,
+    ),
+    gossip &&
+      `Gossip: ${exact(gossip.reachable)} of ${exact(gossip.nodes)} reachable, lag ${duration(gossip.lagMs)}`,
+    gossip?.region && `Region ${gossip.region}`,
+    ...(gossip?.peers ?? [])
+      .filter(({ state }) => state !== "reachable")
+      .map(({ address, state, reason }) => html`${address} ${badge(state, false)} ${reason}`),
+    node.problemsSince && badge(`problems since ${localTime(node.problemsSince)}`, false),
+    ...node.problems.map(withCode),
+  ];
   const isCompared = filesDiffer && !node.application && !reference.isDashboard;
-  const hash = isCompared ? compared("fileHash") : node.fileHash;
-  const facts = {
-    Role: node.isDashboard ? "Dashboard: it checks no requests" : undefined,
-    Application: node.application,
-    Version: compared("version"),
-    Started: localTime(node.startedAt),
-    Problems: node.problemsSince && `since ${localTime(node.problemsSince)}`,
-    Revision: compared("revision"),
-    [node.application ? "Code" : "File"]: node.isDashboard ? undefined : hash,
-    Store: html`${node.store} ${node.store !== "memory" && badge(store, store === "reachable")}`,
-    Circuit: circuits.length > 0 ? circuitLines : undefined,
-    Leases: node.isDashboard ? undefined : leases.length > 0 ? leases : "none",
-    Gossip:
-      gossip &&
-      `${exact(gossip.reachable)} of ${exact(gossip.nodes)} reachable, lag ${duration(gossip.lagMs)}`,
-    Address: gossip?.address,
-    Region: gossip?.region || undefined,
-    Peers: peers.length > 0 ? peers : undefined,
-  };
-  return html`<${Card} title=${node.name} aside=${badge(ready ? "ready" : draining ? "draining" : "starting", ready)}>
-    ${node.problems.map((problem) => html`<p class="notice warn">${withCode(problem)}</p>`)}
-    <${Facts} of=${facts} />
-  <//>`;
+  return html`<td>${badge(ready ? "ready" : draining ? "draining" : "starting", ready)}</td>
+    <td>${localTime(node.startedAt)}</td><td>${compared("version")}</td><td>${compared("revision")}</td>
+    <td>${node.isDashboard ? "none" : isCompared ? compared("fileHash") : node.fileHash}</td>
+    <td>${details.map((line) => line && html`<p>${line}</p>`)}</td>`;
 }
 
 /** @param {string} text @param {boolean} isGood */

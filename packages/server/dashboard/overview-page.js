@@ -69,7 +69,7 @@ function PolicyCard({ policy, past }) {
   const lines = outcomeLines(past.history?.policies.filter(({ policy }) => policy === name) ?? []);
   const badges = html`
     ${definition.shadow && html`<span class="badge warn">shadow</span>`}
-    ${code && origin && html`<span class="badge warn">replaces the code</span>`}
+    ${code && origin && html`<span class="badge warn">differs from the code</span>`}
     ${code?.isRunning === false && html`<span class="badge warn">no process</span>`}
     ${overrideCount > 0 && html`<span class="badge">${plural(overrideCount, "override")}</span>`}
     <span class="badge">${coordination}</span>`;

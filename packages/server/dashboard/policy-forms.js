@@ -1,20 +1,26 @@
 // The forms that change a policy. Each keeps the other options of the policy.
 
 import { html } from "./html.js";
-import { LimitFields, readLimits } from "./limit-fields.js";
+import { LimitFields, readLimits, sayDifference } from "./limit-fields.js";
 
 /** @param {import("../src/node/resources.ts").PolicyEntry} policy @param {number} revision */
 export function policyForms({ name, definition, code }, revision) {
+  const { limits } = definition;
   const request = { method: "PUT", path: `policies/${name}`, revision };
   return /** @satisfies {Record<string, import("./service.js").Form>} */ ({
     edit: {
       ...request,
       title: `Edit the limits of ${name}`,
       action: "Save limits",
-      content: html`<p>The limits apply at once to all keys without an override. Counts are kept.</p>
-        ${code && html`<p class="notice warn">They replace the code, also after deployments, until you revert.</p>`}
-        <${LimitFields} initial=${definition.limits} />`,
-      read: (fields) => ({ definition: { ...definition, limits: readLimits(fields) } }),
+      content: html`<p>
+          Only the limits that you change are saved, and they stay until you revert. Counts are kept.
+        </p>
+        <${LimitFields} initial=${limits} />`,
+      read: (fields) => ({
+        definition: { ...definition, limits: [...readLimits(fields, limits).values()] },
+        base: definition,
+      }),
+      difference: (fields) => sayDifference(limits, readLimits(fields, limits)),
     },
     revert: {
       ...request,

@@ -55,7 +55,7 @@ function Limits({ policy }) {
   const { edit, revert } = policyForms(policy, revision);
   const written = policy.code ? "code" : "file";
   const replaced = html`<p class="notice warn">
-    This change replaces the policy in the code. Deployments do not alter it until you revert.
+    Changed from the ${written} until you revert: ${policy.difference}
   </p>`;
   const buttons = html`${policy.origin && html`<button onClick=${() => open(revert)}>Revert to ${written}</button>`}
     <button onClick=${() => open(edit)}>Edit limits</button>`;
@@ -65,7 +65,7 @@ function Limits({ policy }) {
   ]);
   return html`<${Card} title="Limits" aside=${useMayChange()(policy.name) && buttons}>
     <div><p class="lead">${policy.summary}</p><${Byline} ...${policy} /></div>
-    ${policy.code && policy.origin && replaced}
+    ${policy.difference && replaced}
     <${Reach} code=${policy.code} />
     ${policy.planSummaries && html`<${Facts} of=${Object.fromEntries(plans)} />`}
     ${policy.definition.shadow && html`<p class="notice warn">Shadow mode: these limits deny nothing.</p>`}
@@ -106,10 +106,12 @@ function Overrides({ policy: { name, definition, overrideCount } }) {
   );
   const mayChange = useMayChange()(name);
   const revision = data?.revision ?? latest;
-  const draft = { policy: name, revision, limits: definition.limits };
+  const draft = { policy: name, revision, limits: definition.limits, base: definition.limits };
   /** @param {OverrideEntry} existing */
   const row = (existing) => {
-    const { key, origin, summary, limits = definition.limits } = existing;
+    const { key, origin, summary, plan } = existing;
+    const base = existing.limits ? [] : (definition.plans?.[plan ?? ""] ?? definition.limits);
+    const limits = existing.limits ?? base;
     const remove = () => open(removeOverrideForm({ ...draft, key }, existing));
     return html`<li key=${key} class="entry">
       <div>
@@ -119,7 +121,7 @@ function Overrides({ policy: { name, definition, overrideCount } }) {
         mayChange &&
         html`<div class="actions">
         ${origin && html`<button onClick=${remove}>Remove</button>`}
-        <button onClick=${() => open(overrideForm({ ...draft, key, limits, existing }))}>Edit</button>
+        <button onClick=${() => open(overrideForm({ ...draft, key, limits, base, existing }))}>Edit</button>
       </div>`
       }
     </li>`;

@@ -15,6 +15,7 @@ import { useContext } from "preact/hooks";
  * @property {string} path
  * @property {number} revision of the data that the form started with
  * @property {(fields: FormData) => object} [read] returns further members of the request
+ * @property {(fields: FormData) => string[] | undefined} [difference] describes the changed limits
  */
 
 /**

@@ -8,6 +8,7 @@ import { toIso, toMs } from "../base/dates.ts";
 import type { Steps } from "../base/timers.ts";
 import { DIGEST_RANGE, type LogEntry, type LogPage, PAGE_BYTES } from "../cluster/cluster.ts";
 import { type OverrideDefinition, type PolicyDefinition, untilOf } from "./definitions.ts";
+import type { PolicyEdits } from "./policy-edits.ts";
 
 /** A change with a new meaning needs a new kind, which earlier versions report and do not apply. */
 export const CHANGE_KINDS = ["policy", "plan", "override", "reset"] as const;
@@ -26,7 +27,8 @@ export interface Change {
   readonly key?: string | undefined;
   /** For a reset: the numbers of the key. */
   readonly before: Change["after"] | readonly Omit<LimitStatus, "unit">[];
-  readonly after: PolicyDefinition | OverrideDefinition | null;
+  /** A policy is set as a whole only if neither the file nor the code has it. */
+  readonly after: PolicyDefinition | PolicyEdits | OverrideDefinition | null;
   readonly summary: string;
   /** Id of the change that this one undoes. */
   readonly undoes?: string | undefined;
@@ -37,6 +39,8 @@ export interface Change {
   readonly replaces?: string | undefined;
   /** Hash of the definition that the file had for the target then. */
   readonly fileDigest?: string | undefined;
+  /** The limits and units of an override that its policy lacked then. See LivePolicy.lacks(). */
+  readonly adds?: readonly string[] | undefined;
 }
 
 /** What a change is about. A key has a plan and another override, which change apart. */
@@ -45,6 +49,8 @@ export type ChangeTarget = Pick<Change, "kind" | "policy" | "key">;
 export class ChangeLog {
   /** A time and random characters, to encrypt the ids of denials. The oldest secret wins a merge. */
   secret: string;
+  /** The address and prefix of the Redis that this copy has last followed. */
+  home: string | undefined;
   /** Up to this time, the log has only the changes that were still in force then. */
   compactedAt = "";
   revision = 0;

@@ -3,8 +3,14 @@
 import { isDeepStrictEqual } from "node:util";
 import type { OverrideOptions } from "tidegate";
 import type { Change, ChangeTarget } from "./change-log.ts";
-import { isPlanOnly, type OverrideDefinition, untilOf } from "./definitions.ts";
+import {
+  isPlanOnly,
+  type OverrideDefinition,
+  type PolicyDefinition,
+  untilOf,
+} from "./definitions.ts";
 import { definitionIn, digestOf, type FilePolicy } from "./file-policies.ts";
+import { applyEdits, summarizeEdits } from "./policy-edits.ts";
 
 /**
  * Returns the override in force for a key. Its plan and its other override each come from a change, or else from the
@@ -48,13 +54,34 @@ export function isBlockedSince({ fileDigest }: Change, written: Change["after"])
   return written !== null && "blocked" in written && digestOf(written) !== fileDigest;
 }
 
-/** Reports an edit of the file that has no effect, because an older change replaces it. */
+/** Returns the policy that results from the value of a change; undefined if it edits a policy that does not exist. */
+export function policyUnder(
+  value: Change["after"],
+  file: FilePolicy | undefined,
+): PolicyDefinition | undefined {
+  if (value === null) return file?.definition;
+  return "edits" in value
+    ? file && applyEdits(file.definition, value).definition
+    : (value as PolicyDefinition);
+}
+
+/** Reports an edit of the file that has no effect, because an older change replaces it, or the other way round. */
 export function findHidden(
-  { kind, policy, key, after, fileDigest, author }: Change,
+  { kind, policy, key, after, fileDigest, author, revision }: Change,
   file: FilePolicy | undefined,
 ): string | undefined {
   const written = definitionIn(file, key);
-  if (digestOf(written) === fileDigest || isDeepStrictEqual(written, after)) return undefined;
+  const source = file?.code || file?.published ? "code" : "file";
+  if (after !== null && "edits" in after) {
+    const { missing, hides } = applyEdits(file!.definition, after);
+    if (missing.length > 0)
+      return (
+        `change #${revision} edits a limit or unit that policy ${policy} no longer has in the ${source}, so this ` +
+        `has no effect: ${summarizeEdits({ edits: missing })}; edit the policy again, or revert it`
+      );
+    if (!hides) return undefined;
+  } else if (digestOf(written) === fileDigest || isDeepStrictEqual(written, after))
+    return undefined;
   // A plan and another override replace only their own kind.
   if (
     key !== undefined &&
@@ -69,6 +96,6 @@ export function findHidden(
           `the override for ${JSON.stringify(key)} in ${policy}`,
           `override remove${kind === "plan" ? " --plan" : ""}`,
         ];
-  const edited = `was edited in the ${file?.code || file?.published ? "code" : "file"}`;
+  const edited = `was edited in the ${source}`;
   return `${subject} ${edited}, but a change by ${author} replaces it; \`tidegate ${command}\` removes that change`;
 }

@@ -11,7 +11,7 @@ import type { SharedClock } from "../cluster/shared-clock.ts";
 import { factsOf } from "../traffic/policy-facts.ts";
 import type { ServiceTelemetry } from "../traffic/service-telemetry.ts";
 import type { Change, ChangeLog, ChangeTarget } from "./change-log.ts";
-import type { OverrideDefinition, PolicyDefinition } from "./definitions.ts";
+import type { OverrideDefinition } from "./definitions.ts";
 import {
   definitionIn,
   type FilePolicy,
@@ -20,7 +20,7 @@ import {
   type PolicySource,
   type PublishedPolicy,
 } from "./file-policies.ts";
-import { overriddenKeys } from "./layers.ts";
+import { overriddenKeys, policyUnder } from "./layers.ts";
 import { compilerFor, type LivePolicy } from "./live-policy.ts";
 import { type BuildContext, PolicyBuild } from "./policy-build.ts";
 import { findMisfit, type KeyForm, type PolicyRules } from "./policy-rules.ts";
@@ -236,7 +236,7 @@ export class LivePolicies {
     const rules = this.#rules;
     if (kind === "policy") {
       const build = this.#builds.get(name) ?? this.#newBuild(name);
-      const definition = (value as PolicyDefinition | null) ?? build.file?.definition;
+      const definition = policyUnder(value, build.file);
       if (definition !== undefined) yield* build.checkDefinition(definition, rules);
     } else if (value !== null)
       this.byName.get(name)?.checkOverride(rules, { key, ...(value as OverrideDefinition) });
@@ -279,7 +279,7 @@ export class LivePolicies {
         this.#publish(yield* this.#newBuild(name).build());
       else {
         yield* build.update(overriddenKeys(policyTargets));
-        this.#updateTelemetry(build.policy);
+        this.#updateTelemetry(build);
       }
     }
   }
@@ -376,7 +376,7 @@ export class LivePolicies {
     if (policy !== undefined) {
       policy.putInForce(entries);
       this.byName.set(name, policy);
-      this.#updateTelemetry(policy);
+      this.#updateTelemetry(build);
     } else if (this.byName.delete(name)) {
       entries.delete(name);
       telemetry.setPolicy(name, undefined);
@@ -386,8 +386,9 @@ export class LivePolicies {
     else this.#builds.delete(name);
   }
 
-  #updateTelemetry({ name, definition, coordination, hasSoftOverride }: LivePolicy): void {
-    const facts = factsOf(definition, coordination);
-    this.#options.telemetry.setPolicy(name, { ...facts, soft: facts.soft || hasSoftOverride });
+  #updateTelemetry({ name, policy, file }: PolicyBuild): void {
+    const facts = factsOf(policy!.definition, policy!.coordination);
+    const soft = facts.soft || policy!.hasSoftOverride;
+    this.#options.telemetry.setPolicy(name, { ...facts, soft, isPublished: !!file?.published });
   }
 }

@@ -2,7 +2,12 @@
 
 import type { CoordinationName, OverrideOptions } from "tidegate";
 import type { PolicyEntries } from "tidegate/internal";
-import { type CompiledPolicy, compilePolicy, optionError } from "tidegate/internal/options";
+import {
+  type CompiledPolicy,
+  compilePolicy,
+  optionError,
+  readLimits,
+} from "tidegate/internal/options";
 import type { Steps } from "../base/timers.ts";
 import type { Change } from "./change-log.ts";
 import type { PolicyDefinition } from "./definitions.ts";
@@ -30,6 +35,7 @@ export class LivePolicy {
   hasSoftOverride = false;
   /** Undefined until the policy is in force. */
   #entries: PolicyEntries | undefined;
+  #lists: ReturnType<typeof readLimits>[] | undefined;
 
   constructor(
     name: string,
@@ -70,6 +76,24 @@ export class LivePolicy {
   checkOverride(rules: PolicyRules, override: OverrideOptions): void {
     this.compiled.overrides.check(override.key, [override]);
     if (override.limits !== undefined) this.#checkFrontendsWith(rules, [override]);
+  }
+
+  /** Names the limits and units of an override that neither the policy nor a plan has: 'unit "token"'. */
+  lacks({ limits, only }: Pick<OverrideOptions, "limits" | "only">): string[] {
+    if (limits === undefined) return [];
+    const { limits: standard, plans = {} } = this.definition;
+    this.#lists ??= [standard, ...Object.values(plans)].map((list) =>
+      readLimits(this.name, "limits", list, standard),
+    );
+    const lists = this.#lists;
+    return limits.flatMap(({ name, unit, algorithm }) => {
+      if (unit && !lists.some((list) => list.limits.some((limit) => limit.unit === unit)))
+        return `unit "${unit}"`;
+      const replacesByName = name && !only && algorithm !== "fair-share";
+      return replacesByName && !lists.some(({ names }) => names.includes(name))
+        ? `limit "${name}"`
+        : [];
+    });
   }
 
   /** Replaces the overrides of a key. Each applies when the one before it has ended. */

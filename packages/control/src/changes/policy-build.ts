@@ -13,6 +13,7 @@ import {
   layered,
   optionsOf,
   overriddenKeys,
+  policyUnder,
 } from "./layers.ts";
 import type { LivePolicy } from "./live-policy.ts";
 import { findMisfit, type PolicyRules } from "./policy-rules.ts";
@@ -178,7 +179,9 @@ export class PolicyBuild {
     const change = this.#context.log.latest({ kind: "policy", policy: this.name });
     if (!change?.isSet) return undefined;
     try {
-      const policy = yield* this.#prepare(change.after as PolicyDefinition, this.rules, change);
+      const definition = policyUnder(change.after, this.file);
+      if (definition === undefined) throw new Error(`policy ${this.name} no longer exists`);
+      const policy = yield* this.#prepare(definition, this.rules, change);
       this.#report(WHOLE_POLICY, findHidden(change, this.file));
       return policy;
     } catch (error) {
@@ -257,7 +260,11 @@ export class PolicyBuild {
     }
     const misfit = findMisfit(this.rules.keyForms.get(this.name), key, true);
     const unreached = misfit && `change #${change.revision} has no effect on ${misfit}`;
-    this.#report(key, findHidden(change, this.file) ?? unreached);
+    const gone = this.policy!.lacks(override).find((name) => !change.adds?.includes(name));
+    const stale =
+      gone &&
+      `change #${change.revision} overrides the ${gone}, which policy ${this.name} no longer has; edit or undo it`;
+    this.#report(key, findHidden(change, this.file) ?? unreached ?? stale);
     return override;
   }
 

@@ -32,6 +32,7 @@ import {
   tryParseChange,
   weightOf,
 } from "./change-log.ts";
+import { DeploymentGuard } from "./deployment-guard.ts";
 import { OwnCopy, type OwnCopyOptions } from "./own-copy.ts";
 
 export interface SharedLogOptions extends OwnCopyOptions {
@@ -62,6 +63,7 @@ const NO_DIGEST = -1;
 export class SharedLog implements LogReplica {
   readonly name = "";
   readonly log: ChangeLog;
+  readonly guard: DeploymentGuard;
   /** Whether this copy has ever caught up with the primary. */
   hasSynced = false;
   #cluster: Cluster | undefined;
@@ -81,9 +83,9 @@ export class SharedLog implements LogReplica {
 
   /** @param saved the log from the file. */
   constructor(options: SharedLogOptions, saved?: ChangeLog) {
-    this.log =
-      saved ??
-      new ChangeLog(`${options.timers.timestamp()} ${drawBytes(32).toString("base64url")}`);
+    const drawSecret = () => `${options.timers.timestamp()} ${drawBytes(32).toString("base64url")}`;
+    this.log = saved ?? new ChangeLog(drawSecret());
+    this.guard = new DeploymentGuard(this.log, drawSecret);
     this.#syncedAtMs = options.timers.now();
     this.#options = options;
     this.#own = new OwnCopy(this.log, options);
@@ -160,6 +162,16 @@ export class SharedLog implements LogReplica {
     });
   }
 
+  /** Merges this copy with that in Redis, whichever deployment it belongs to. */
+  copyToPrimary(): Promise<unknown> {
+    return this.#withPrimary(() => {
+      this.guard.isVouchedFor = true;
+      return this.#syncPrimary().finally(() => {
+        this.guard.isVouchedFor = false;
+      });
+    }).then(() => this.catchUp(), reject("The changes were not copied"));
+  }
+
   read(known: number, after: number): Promise<LogPage> {
     return this.#own.read(known, after);
   }
@@ -180,7 +192,8 @@ export class SharedLog implements LogReplica {
         this.#syncedAtMs = timers.now();
         return problems.set("sync", []);
       }
-      if (timers.now() - this.#syncedAtMs < PATIENCE_MS || problems.of("sync").length > 0) return;
+      const isReported = problems.of("sync").length > 0 && !this.guard.isForeign;
+      if (timers.now() - this.#syncedAtMs < PATIENCE_MS || isReported) return;
       const problem = `cannot sync limit changes; the last known ones still apply: ${messageOf(error)}`;
       problems.set("sync", [problem]);
     }
@@ -244,7 +257,7 @@ export class SharedLog implements LogReplica {
   ): Promise<LogPage> {
     const parse = replica.discard ? tryParseChange : parseChange;
     const askedAtMs = this.#options.timers.now();
-    let page = await replica.read(known, after);
+    let page = this.guard.check(await replica.read(known, after));
     this.#compareClocks(replica, page, askedAtMs);
     for (;;) {
       const parsed = await this.#run(mapSteps(page.entries, parse));
@@ -252,7 +265,7 @@ export class SharedLog implements LogReplica {
       await this.#own.add(changes);
       visit?.(changes, page);
       if (page.isLast) break;
-      page = await replica.read(known, page.position);
+      page = this.guard.check(await replica.read(known, page.position));
     }
     await this.#own.adoptIfEqual(page);
     return page;

@@ -28,6 +28,12 @@ export interface SharedHistorySettings {
   readonly fingerprint?: string | undefined;
 }
 
+export const HISTORY_DEFAULTS: SharedHistorySettings = {
+  enabled: true,
+  keep: 7 * 86_400_000,
+  keys: "plain",
+};
+
 /** Tells two secrets of the history apart. It reveals no more than a hashed key does. */
 export function fingerprintOf(secret: string | undefined): string | undefined {
   return secret && createHmac("sha256", secret).update("").digest("hex").slice(0, 8);
@@ -71,7 +77,7 @@ export async function publish(
   redis: RedisCommands,
   prefix: string,
   { json, ageMs }: { json: string; ageMs: number },
-): Promise<SharedHistorySettings | undefined> {
+): Promise<Partial<SharedHistorySettings> | undefined> {
   const keys = keysOf(prefix);
   const args = ["EVAL", PUBLISH, "4", ...keys, hash("sha256", json).slice(0, 16), `${ageMs}`];
   const [isStored, settings] = (await redis.send(keys[0]!, [...args, ""], WAIT_MS)) as [
@@ -90,14 +96,13 @@ export interface PublishedVersion extends Publication {
   readonly silentMs: number;
 }
 
-/** Has the keys of PUBLISH. Argument: the settings to store, or "". A full Redis rejects them, but still answers. */
+/** Has the keys of PUBLISH. */
 const LIST = `
-if ARGV[1] ~= '' and redis.call('MGET', KEYS[4])[1] ~= ARGV[1] then redis.pcall('SET', KEYS[4], ARGV[1]) end
 local found, list = redis.call('ZRANGE', KEYS[2], 0, -1, 'WITHSCORES'), {}
 for i = 1, #found, 2 do
   list[#list + 1] = { found[i], tonumber(found[i + 1]), tonumber(redis.call('HGET', KEYS[3], found[i])) or 0 }
 end
-return { tonumber(redis.call('TIME')[1]), list }`;
+return { tonumber(redis.call('TIME')[1]), list, redis.call('MGET', KEYS[4])[1] or '' }`;
 
 const UNREADABLE =
   "the policies of an application cannot be read; if it has a newer version of Tidegate, upgrade the dashboard";
@@ -106,31 +111,43 @@ const UNREADABLE =
 export class PublicationReader {
   readonly #redis: RedisCommands;
   readonly #keys: string[];
-  readonly #settings: string = "";
+  readonly #settings: Partial<SharedHistorySettings>;
+  #hasShared = false;
   /** By digest. `publication` is undefined if it is unreadable. */
   readonly #known = new Map<
     string,
     { publication: Publication | undefined; heartbeat: number; startMs: number }
   >();
 
-  /** @param history the settings for the applications. Each read stores them if Redis has others, or none. */
+  /** @param history the settings that the operator has written. They are stored once, and if Redis loses them. */
   constructor(
     redis: RedisCommands,
     prefix: string,
-    history?: SharedHistorySettings & { readonly secret?: string | undefined },
+    {
+      secret,
+      ...history
+    }: Partial<SharedHistorySettings> & { readonly secret?: string | undefined },
   ) {
     this.#redis = redis;
     this.#keys = keysOf(prefix);
-    if (history === undefined) return;
-    const { enabled, keep, keys, secret } = history;
-    this.#settings = JSON.stringify({ enabled, keep, keys, fingerprint: fingerprintOf(secret) });
+    this.#settings = history.keys ? { ...history, fingerprint: fingerprintOf(secret) } : history;
   }
 
-  async read(): Promise<{ versions: PublishedVersion[]; unreadable: string[] }> {
+  forgetVersions(): void {
+    this.#known.clear();
+  }
+
+  async read() {
     const key = this.#keys[0]!;
     const send = (...args: string[]) => this.#redis.send(key, args, WAIT_MS);
-    const reply = await send("EVAL", LIST, "4", ...this.#keys, this.#settings);
-    const [now, list] = reply as [number, [string, number, number][]];
+    const reply = await send("EVAL", LIST, "4", ...this.#keys);
+    const [now, list, stored] = reply as [number, [string, number, number][], string];
+    const history: Partial<SharedHistorySettings> = JSON.parse(stored || "{}");
+    if (Object.keys(this.#settings).length > 0 && !(stored && this.#hasShared)) {
+      const json = JSON.stringify(Object.assign(history, this.#settings));
+      // A full Redis rejects them, but still answers the rest.
+      this.#hasShared = await send("SET", this.#keys[3]!, json).then(Boolean, () => false);
+    }
     for (const [digest, heartbeat, startMs] of list) {
       const known = this.#known.get(digest);
       const json = known ? "" : ((await send("HGET", key, digest)) as string | null);
@@ -148,7 +165,7 @@ export class PublicationReader {
       else if (publication) versions.push({ ...publication, digest, startMs, silentMs });
       else if (silentMs < 3 * PUBLISH_EVERY_MS) unreadable = [UNREADABLE];
     }
-    return { versions, unreadable };
+    return { versions, unreadable, history };
   }
 }
 

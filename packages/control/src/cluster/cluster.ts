@@ -28,6 +28,15 @@ export interface LogPage extends LogHead, ClockReading {
   /** The start of the next page. Positions may shift; the digest then shows that changes were skipped. */
   readonly position: number;
   readonly isLast: boolean;
+  /** Absent for a peer, which proves its deployment with `peers.secret`. */
+  readonly redis?: {
+    /** With the prefix. */
+    readonly address: string;
+    /** When this copy was created; 0 if there is none. */
+    readonly createdMs: number;
+    /** Names the process of Redis; "" if it does not tell. Only a dashboard asks for it. */
+    readonly runId: string | undefined;
+  };
 }
 
 /** A change: its part in the digest, and its JSON. */
@@ -57,10 +66,13 @@ export const VERSION_LENGTH = 12;
 /** Keeps the steps of the history by their names. A missing step is null. */
 export interface StepStore {
   get(names: readonly string[]): Promise<readonly (string | null)[]>;
-  /** Compare and swap: returns false if the step is no longer `before`. */
+  /**
+   * Compare and swap. If the step is no longer `before`, a store may append `part` to it as a line. Returns false if
+   * the caller must read the step again: nothing was written, or it is the caller's turn to merge such lines.
+   */
   swap(
     name: string,
-    change: { before: string | null; after: string; ttlMs: number },
+    change: { before: string | null; after: string; part?: string; ttlMs: number },
   ): Promise<boolean>;
 }
 

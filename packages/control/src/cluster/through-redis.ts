@@ -38,18 +38,19 @@ end`;
 
 /**
  * The log is a head, and a sorted set of changes by position. The head has the digest, the last position, the count,
- * the secret, `compactedAt` and `lastAt`. Both are read by a script, so that a proxy finds them on one server.
+ * the secret, `compactedAt`, `lastAt` and the time of its creation. Both are read by a script, so that a proxy finds
+ * them on one server.
  *
  * If either is evicted or damaged, the log is lost. Its remaining changes can still be read, but do not fit its digest.
  */
 const HEAD = `${COUNT}
 local text = redis.call('MGET', KEYS[1])[1] or ''
-local head = { string.match(text, '^(%d+)|(%d+)|(%d+)|([^|]*)|([%d:.TZ-]*)|([%d:.TZ-]*)$') }
+local head = { string.match(text, '^(%d+)|(%d+)|(%d+)|([^|]*)|([%d:.TZ-]*)|([%d:.TZ-]*)|?(%d*)$') }
 local isLost = tonumber(head[3] or -1) ~= count
-if isLost then head = { count, 0, 0, '', '', '' } end
+if isLost then head = { count, 0, 0, '', '', '', '' } end
 local digest, position = tonumber(head[1]), tonumber(head[2])`;
 
-/** Ends with the position of the next page, or "" after the last one. */
+/** Arguments: the known digest, a position, and whether to name the server. `rest` is "" after the last page. */
 const READ = `${HEAD}
 local entries, bytes, rest = {}, 0, ''
 if digest ~= tonumber(ARGV[1]) then
@@ -62,14 +63,22 @@ if digest ~= tonumber(ARGV[1]) then
     end
   end
 end
-return { string.format('%.0f', digest), head[4], head[5], head[6], redis.call('TIME'), position, entries, rest }`;
+local runId = ARGV[3] == 'true' and string.match(tostring(redis.pcall('INFO', 'server')), 'run_id:(%x+)') or ''
+local state = { string.format('%.0f', digest), head[4], head[5], head[6], head[7], runId }
+return { state, redis.call('TIME'), position, entries, rest }`;
 
 const DISCARD = `${HEAD}
 if digest == tonumber(ARGV[1]) then redis.call('DEL', KEYS[1], KEYS[2]) end
 return 1`;
 
-/** Arguments: the expected digest or "", the rest of the head, the number of changes to add, and the entries. */
+/**
+ * Arguments: the expected digest or "", the rest of the head, the number of changes to add, the entries, and the secret
+ * of the last read: the connection may lead to another Redis by now.
+ */
 const WRITE = `${HEAD}
+if head[4] ~= ARGV[#ARGV] then return 0 end
+local time = redis.call('TIME')
+if head[7] == '' then head[7] = string.format('%.0f', time[1] * 1000 + math.floor(time[2] / 1000)) end
 if ARGV[1] ~= '' then
   if digest ~= tonumber(ARGV[1]) then return 0 end
   head[4], head[5] = ARGV[2], ARGV[3] > head[5] and ARGV[3] or head[5]
@@ -79,7 +88,7 @@ if isLost then
   redis.call('DEL', KEYS[2])
   digest = 0
 end
-for i = 6, #ARGV, 2 do
+for i = 6, #ARGV - 1, 2 do
   if i < 6 + 2 * ARGV[5] then
     position = position + 1
     digest = digest + ARGV[i] * redis.call('ZADD', KEYS[2], 'NX', position, ARGV[i + 1])
@@ -99,11 +108,25 @@ redis.call('ZREMRANGEBYSCORE', KEYS[1], 0, now - ARGV[2])
 redis.call('PEXPIRE', KEYS[1], ARGV[2])
 return redis.call('ZRANGE', KEYS[1], 0, -1)`;
 
-/** Arguments: the expected version or "", the new text, and its time to live. Only hex digits count as a version. */
+/** A step has more than one line only until its next merge. */
+const MAX_UNMERGED_BYTES = 2 ** 21;
+
+/**
+ * Arguments: the expected version or "", the new text, its time to live, the number of lines that it replaces, and the
+ * part or "". Only hex digits count as a version. The writer that leaves the first unmerged line must merge it.
+ */
 const SWAP = `
-if string.sub(redis.call('MGET', KEYS[1])[1] or '', 1, ${VERSION_LENGTH}):match('^%x*') ~= ARGV[1] then return 0 end
-redis.call('SET', KEYS[1], ARGV[2], 'PX', ARGV[3])
-return 1`;
+local text = redis.call('MGET', KEYS[1])[1] or ''
+local isDone
+if string.sub(text, 1, ${VERSION_LENGTH}):match('^%x*') == ARGV[1] or text == '' then
+  local at = 0
+  for _ = 1, tonumber(ARGV[4]) do at = at and string.find(text, '\\n', at + 1, true) end
+  text, isDone = ARGV[2] .. (at and string.sub(text, at) or ''), not at
+elseif ARGV[5] == '' then return 1
+elseif #text > ${MAX_UNMERGED_BYTES} then return 0
+else text, isDone = text .. '\\n' .. ARGV[5], string.find(text, '\\n', 1, true) end
+redis.call('SET', KEYS[1], text, 'PX', ARGV[3])
+return isDone and 1 or 0`;
 
 /** A script, because twemproxy closes the connection on INFO. */
 const MEMORY = "return redis.call('INFO', 'memory')";
@@ -111,23 +134,37 @@ const MEMORY = "return redis.call('INFO', 'memory')";
 const HISTORY_PERCENT = 75;
 
 type Values = (string | null)[];
+type LogState = [
+  digest: string,
+  secret: string,
+  compactedAt: string,
+  lastAt: string,
+  ...origin: string[],
+];
+
+interface RedisNode extends Pick<OwnNode, "name" | "report"> {
+  /** The URL of Redis without credentials, if the node may save its changes in a file. */
+  readonly store?: string;
+  readonly onlyWatches?: boolean | undefined;
+}
 
 export class ThroughRedis implements Cluster, LogReplica {
   readonly name = "Redis";
   readonly #redis: RedisCommands;
   readonly #prefix: string;
-  readonly #node: Pick<OwnNode, "name" | "report">;
+  readonly #node: RedisNode;
   readonly #timers: Timers;
   readonly #hasOutage: () => boolean;
   #heartbeatAtMs = Number.NEGATIVE_INFINITY;
   #reportAtMs = Number.NEGATIVE_INFINITY;
   /** The nodes at the last contact with Redis. */
   #names: readonly string[] = [];
+  #secret = "";
 
   constructor(
     redis: RedisCommands,
     prefix: string,
-    node: Pick<OwnNode, "name" | "report">,
+    node: RedisNode,
     timers: Timers,
     hasOutage = () => false,
   ) {
@@ -145,14 +182,18 @@ export class ThroughRedis implements Cluster, LogReplica {
   next(): undefined {}
 
   async read(known: number, after: number): Promise<LogPage> {
+    const { store = "", onlyWatches } = this.#node;
     const [[watched], reply] = await Promise.all([
       this.#get("watched"),
-      this.#onLog<[string, string, string, string, string[], number, string[], string]>(READ, [
+      this.#onLog<[LogState, string[], number, string[], string]>(READ, [
         known,
         after,
+        `${onlyWatches}`,
       ]),
     ]);
-    const [digest, secret, compactedAt, lastAt, [seconds, us], position, entries, rest] = reply;
+    const [state, [seconds, us], position, entries, rest] = reply;
+    const [digest, secret, compactedAt, lastAt, createdMs, runId] = state;
+    this.#secret = secret;
     // If this fails, the other nodes show this one as silent.
     this.#announce(watched !== null).catch(() => undefined);
     return {
@@ -164,15 +205,22 @@ export class ThroughRedis implements Cluster, LogReplica {
       position: Number(rest || position),
       isLast: rest === "",
       wallMs: 1_000 * Number(seconds) + Number(us) / 1_000,
+      redis: {
+        address: `${store} ${this.#prefix}`,
+        createdMs: Number(createdMs),
+        runId: onlyWatches ? runId : undefined,
+      },
     };
   }
 
   async write({ head, added, removed }: LogWrite): Promise<boolean> {
     const { digest = "", secret = "", compactedAt = "", lastAt = "" } = head ?? {};
     const entries = [...added, ...removed].flat();
-    const args = [digest, secret, compactedAt, lastAt, added.length, ...entries];
+    const args = [digest, secret, compactedAt, lastAt, added.length, ...entries, this.#secret];
     // An application's client may return numbers as strings.
-    return Number(await this.#onLog(WRITE, args)) === 1;
+    const isStored = Number(await this.#onLog(WRITE, args)) === 1;
+    if (isStored && head) this.#secret = secret;
+    return isStored;
   }
 
   async discard(digest: number): Promise<void> {
@@ -219,11 +267,14 @@ export class ThroughRedis implements Cluster, LogReplica {
 
   readonly steps: StepStore = {
     get: (names) => this.#get(...names.map((name) => `history:${name}`)),
-    swap: async (name, { before, after, ttlMs }) => {
+    swap: async (name, { before, after, part = "", ttlMs }) => {
       const key = this.#key(`history:${name}`);
       const version = before?.slice(0, VERSION_LENGTH).replace(/[^\da-f].*/is, "") ?? "";
       if (before === null) await this.#requireRoom(key);
-      return Number(await this.#send("EVAL", SWAP, 1, key, version, after, ttlMs)) === 1;
+      const lines = (before ?? "").split("\n").length;
+      return (
+        Number(await this.#send("EVAL", SWAP, 1, key, version, after, ttlMs, lines, part)) === 1
+      );
     },
   };
 

@@ -6,7 +6,7 @@ import { countedKey, messageOf } from "tidegate/internal/options";
 import { toMs } from "../base/dates.ts";
 import type { Logger } from "../base/logger.ts";
 import { drawBytes } from "../base/random.ts";
-import { inSlices, mapSteps, sleep, type Timers, within } from "../base/timers.ts";
+import { inSlices, mapSteps, type Timers, within } from "../base/timers.ts";
 import { withoutOverlap } from "../base/without-overlap.ts";
 import type { StepPage, StepStore } from "../cluster/cluster.ts";
 import type { ServiceTelemetry } from "../traffic/service-telemetry.ts";
@@ -14,6 +14,7 @@ import { hasOutage, type StoreHealth } from "../traffic/store-circuits.ts";
 import { type PolicyTally, TALLY_KEYS, trimKeys } from "../traffic/tally.ts";
 import {
   addSteps,
+  contains,
   EMPTY,
   expiryOf,
   MINUTE_MS,
@@ -30,7 +31,6 @@ import {
 const MAX_PARTS = 1_440;
 /** After so many conflicts with other nodes, a part waits for the next ten seconds. */
 const MAX_TRIES = 16;
-const MAX_BACKOFF_MS = 400;
 /** Fewer failures may be conflicts, or the start of an outage. */
 const LOGGED_FAILURES = 3;
 const WATCH_MS = 1_000;
@@ -149,8 +149,9 @@ export class Recorder {
       for (let part = this.#parts[0]; part !== undefined; part = this.#parts[0]) {
         part.isSent = true;
         const step = await this.#stepOf(part);
+        const packed = await pack(step, this.#options.timers);
         for (const { stepMs } of TIERS)
-          await this.#write(nameOf(stepMs, startOf(part.minuteMs, stepMs)), part, step);
+          await this.#write(nameOf(stepMs, startOf(part.minuteMs, stepMs)), step, packed);
         if (this.#parts[0] === part) this.#parts.shift();
       }
       if (this.#failures >= LOGGED_FAILURES) logger.info({}, "writing the history works again");
@@ -170,7 +171,7 @@ export class Recorder {
   });
 
   async close(waitMs = CLOSE_MS): Promise<void> {
-    const { telemetry, timers } = this.#options;
+    const { telemetry, timers, logger } = this.#options;
     this.#stopWatching();
     this.#watchLoss();
     const sinceMs = this.#sinceMs;
@@ -182,6 +183,11 @@ export class Recorder {
     this.#record(sinceMs === this.#sinceMs ? tallies : []);
     // A store that is down must not delay the end of the process. A flush in flight may miss the last part.
     await within(isDown ? CLOSE_MS / 10 : waitMs, timers, this.flush().then(this.flush));
+    if (this.#parts.length > 0 && !isDown)
+      logger.warn(
+        { reason: this.failure },
+        "the last requests of this process may be missing from the history",
+      );
   }
 
   #record(tallies: readonly PolicyTally[]): void {
@@ -238,26 +244,24 @@ export class Recorder {
     };
   }
 
-  #isIn({ writers }: Step, { number }: HistoryPart): boolean {
-    return writers.some(([writer, last]) => writer === this.#writer && last >= number);
+  #isIn(step: Step, { number }: HistoryPart): boolean {
+    return contains(step, [this.#writer, number]);
   }
 
-  async #write(name: string, part: HistoryPart, step: Step): Promise<void> {
-    const { store, settings, timers } = this.#options;
+  async #write(name: string, step: Step, packed: string): Promise<void> {
+    const { store, settings } = this.#options;
     const ttlMs = expiryOf(name, settings.keep) - this.#now();
     if (ttlMs <= 0) return;
+    let isWritten = false;
     for (let tries = 0; tries < MAX_TRIES; tries += 1) {
       const [before = null] = await store.get([name]);
       const stored = await unpack(before);
-      if (stored.isNewer || this.#isIn(stored, part)) return;
-      const after = await this.#packSum([stored, step]);
-      if (await store.swap(name, { before, after, ttlMs })) return;
-      // Processes that have started together also write together. Two or three of them need no backoff.
-      const backoffMs =
-        tries < 2 ? 0 : (drawBytes(1)[0]! / 256) * Math.min(25 * 2 ** tries, MAX_BACKOFF_MS);
-      if (backoffMs > 0) await sleep(backoffMs, timers);
+      isWritten = contains(stored, step.writers[0]!);
+      if (stored.isNewer || (isWritten && !before!.includes("\n"))) return;
+      const after = await this.#packSum(isWritten ? [stored] : [stored, step]);
+      if (await store.swap(name, { before, after, part: isWritten ? "" : packed, ttlMs })) return;
     }
-    throw new Error("other nodes were writing at the same time");
+    if (!isWritten) throw new Error("other nodes were writing at the same time");
   }
 
   #watch(): void {

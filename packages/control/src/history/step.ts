@@ -4,9 +4,16 @@
 import { hash } from "node:crypto";
 import { promisify } from "node:util";
 import { brotliCompress, brotliDecompress, constants } from "node:zlib";
-import { inSlices, mapSteps, type Steps, type Timers } from "../base/timers.ts";
+import { inSlices, mapSteps, type Steps, systemTimers, type Timers } from "../base/timers.ts";
 import { VERSION_LENGTH } from "../cluster/cluster.ts";
-import { addTallies, groupsOf, type PolicyTally, TALLY_KEYS, trimKeys } from "../traffic/tally.ts";
+import {
+  addTallies,
+  groupsOf,
+  type PolicyTally,
+  sumOf,
+  TALLY_KEYS,
+  trimKeys,
+} from "../traffic/tally.ts";
 
 export const MINUTE_MS = 60_000;
 const DAY_MS = 1_440 * MINUTE_MS;
@@ -25,11 +32,14 @@ export const MAX_SPANS = 200;
 const FORMAT = 1;
 const MAX_WRITERS = 256;
 const MAX_POLICIES = 1_000;
+/** More keys hardly ever fit, so they are not worth compressing. */
+const MAX_KEYS = 3_000;
 const MAX_JSON_BYTES = 2 ** 24;
 
 /** A step that is too large goes to the next level. After the last one, each level halves its policies and events. */
 const LEVELS = [
   TALLY_KEYS,
+  ...[500, 350, 200, 100, 50].map((denied) => ({ ...TALLY_KEYS, denied })),
   { denied: 20, used: 5 },
   { denied: 10, used: 3 },
   { denied: 10, used: 1 },
@@ -119,16 +129,34 @@ const versionOf = (bytes: Buffer) => hash("sha256", bytes).slice(0, VERSION_LENG
 export async function pack(step: Step, timers: Timers): Promise<string> {
   const params = { [constants.BROTLI_PARAM_QUALITY]: 5, [constants.BROTLI_PARAM_LGWIN]: 18 };
   for (let { level } = step; ; level += 1) {
-    const json = JSON.stringify({ format: FORMAT, ...(await inSlices(trim(step, level), timers)) });
+    const trimmed = await inSlices(trim(step, level), timers);
+    if (sumOf(trimmed.tallies, ({ keys }) => keys.length) > MAX_KEYS) continue;
+    const json = JSON.stringify({ format: FORMAT, ...trimmed });
     const bytes = await promisify(brotliCompress)(json, { params });
     const text = versionOf(bytes) + bytes.toString("base64");
     if (text.length <= MAX_STEP_BYTES) return text;
   }
 }
 
-/** A damaged string counts as a step that has lost everything. */
+/** Whether a step has a part of a writer. */
+export function contains({ writers }: Step, [writer, part]: Step["writers"][number]): boolean {
+  return writers.some(([other, last]) => other === writer && last >= part);
+}
+
+/** Adds up the lines of a step: the first, and the parts that were appended after a conflict. */
 export async function unpack(text: string | null): Promise<Step> {
-  if (text === null) return EMPTY;
+  const steps: Step[] = [];
+  for (const line of text?.split("\n") ?? []) {
+    const step = await unpackLine(line);
+    // A write that timed out may arrive after its retry.
+    if (!step.writers.some((writer) => steps.some((other) => contains(other, writer))))
+      steps.push(step);
+  }
+  return steps.length > 1 ? inSlices(addSteps(steps), systemTimers) : (steps[0] ?? EMPTY);
+}
+
+/** A damaged string counts as a step that has lost everything. */
+async function unpackLine(text: string): Promise<Step> {
   try {
     const bytes = Buffer.from(text.slice(VERSION_LENGTH), "base64");
     if (!text.startsWith(versionOf(bytes))) return { ...EMPTY, isCut: true };

@@ -2,6 +2,8 @@ import type { CoordinationName, Limit, OnStoreFailure, PolicyOptions, Source } f
 
 /** Properties of a policy that decide which of its series exist before their first event. */
 export interface PolicyFacts {
+  /** Whether it is from the code of an application, whose requests this node does not count. */
+  readonly isPublished?: boolean;
   /** Source of its decisions in normal operation. */
   readonly source: Source;
   /** Whether the policy or one of its overrides has a soft limit. */

@@ -4,7 +4,7 @@ import { groupBy } from "tidegate/internal";
 import { estimateOf, unionOf } from "./distinct-keys.ts";
 
 /** The most keys of a tally in the history, by denials and by units. */
-export const TALLY_KEYS = { denied: 20, used: 10 };
+export const TALLY_KEYS = { denied: 600, used: 10 };
 /** Callers may name their own limits, so the names are bounded. */
 const MAX_LIMIT_NAMES = 16;
 const OTHER_LIMITS = "(other)";

@@ -4,27 +4,38 @@
 
 import { type KeyDenials, vote } from "./tally.ts";
 
-const SETS = 64;
-const WAYS = 8;
-
-/** Keeps each key that has more than an eighth of the counts of its set: about 0.2 % of all counts. */
+/** Keeps each key that has more than 1 / `ways` of the counts of its set: by default about 0.2 % of all counts. */
 export class TopKeys {
-  readonly #keys = new Array<string>(SETS * WAYS).fill("");
-  readonly #hashes = new Uint32Array(SETS * WAYS);
+  readonly #sets: number;
+  readonly #ways: number;
+  readonly #keys: string[];
+  readonly #hashes: Uint32Array;
   /** The count of each slot, and the part of it that earlier keys have left. */
-  readonly #counts = new Float64Array(SETS * WAYS);
-  readonly #inherited = new Float64Array(SETS * WAYS);
+  readonly #counts: Float64Array;
+  readonly #inherited: Float64Array;
   /** The requests of the key that has the slot now. */
-  readonly #requests = new Uint32Array(SETS * WAYS);
+  readonly #requests: Uint32Array;
   /** By slot; only `deny` writes them. */
-  readonly #denials: KeyDenials[] = [];
+  readonly #denials: KeyDenials[];
+
+  constructor({ sets, ways } = { sets: 64, ways: 8 }) {
+    const slots = sets * ways;
+    this.#sets = sets;
+    this.#ways = ways;
+    this.#keys = new Array<string>(slots).fill("");
+    this.#hashes = new Uint32Array(slots);
+    this.#counts = new Float64Array(slots);
+    this.#inherited = new Float64Array(slots);
+    this.#requests = new Uint32Array(slots);
+    this.#denials = new Array(slots);
+  }
 
   /** Returns the slot of the key. */
   add(key: string, hash: number, count: number, requests = 1): number {
     const counts = this.#counts;
-    const first = (hash & (SETS - 1)) * WAYS;
+    const first = (hash & (this.#sets - 1)) * this.#ways;
     let least = first;
-    for (let slot = first; slot < first + WAYS; slot += 1) {
+    for (let slot = first; slot < first + this.#ways; slot += 1) {
       if (this.#hashes[slot] === hash && this.#keys[slot] === key) {
         counts[slot]! += count;
         this.#requests[slot]! += requests;
@@ -53,8 +64,8 @@ export class TopKeys {
     key: string,
     hash: number,
   ): { count: number; requests: number; denials?: KeyDenials | undefined } {
-    const first = (hash & (SETS - 1)) * WAYS;
-    for (let slot = first; slot < first + WAYS; slot += 1) {
+    const first = (hash & (this.#sets - 1)) * this.#ways;
+    for (let slot = first; slot < first + this.#ways; slot += 1) {
       if (this.#keys[slot] !== key) continue;
       const count = this.#counts[slot]! - this.#inherited[slot]!;
       return { count, requests: this.#requests[slot]!, denials: this.#denials[slot] };

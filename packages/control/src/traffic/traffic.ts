@@ -11,6 +11,7 @@ import {
   noOutcomes,
   type PolicyTally,
   sketchToText,
+  TALLY_KEYS,
 } from "./tally.ts";
 import { TopKeys } from "./top-keys.ts";
 
@@ -36,7 +37,7 @@ export class Traffic {
     this.setDetailed(isDetailed);
   }
 
-  /** The rankings take about 70 kB. Without them, a tally has no keys. */
+  /** The rankings take about 120 kB. Without them, a tally has no keys. */
   setDetailed(isDetailed: boolean): void {
     this.#sketch = isDetailed ? (this.#sketch ?? new Uint8Array(SKETCH_REGISTERS)) : undefined;
     this.#top = isDetailed ? (this.#top ?? createRankings()) : undefined;
@@ -78,7 +79,7 @@ export class Traffic {
   /** Ends the current interval, and returns its tally. */
   rotate(): PolicyTally | undefined {
     const tally = this.tally();
-    this.#earlier = [...this.#earlier, tally].slice(1 - GENERATIONS);
+    this.#earlier = [...this.#earlier, tally && withTopKeys(tally)].slice(1 - GENERATIONS);
     this.outcomes = noOutcomes();
     this.#deniedBy.clear();
     this.#sketch?.fill(0);
@@ -89,20 +90,28 @@ export class Traffic {
   /** Returns the last 60 to 70 seconds; undefined if they have no requests. */
   lastMinute(): PolicyTally | undefined {
     const tallies = [...this.#earlier, this.tally()].filter((tally) => tally !== undefined);
-    if (tallies.length === 0) return undefined;
-    const sum = addTallies(tallies);
-    const keys = new Set(KEY_COUNTS.flatMap((count) => highestKeys(sum, count, KEPT_KEYS)));
-    return { ...sum, keys: [...keys] };
+    return tallies.length === 0 ? undefined : withTopKeys(addTallies(tallies));
   }
 }
 
+function withTopKeys(tally: PolicyTally): PolicyTally {
+  const keys = new Set(KEY_COUNTS.flatMap((count) => highestKeys(tally, count, KEPT_KEYS)));
+  return { ...tally, keys: [...keys] };
+}
+
 function createRankings(): Rankings {
-  return Object.fromEntries(KEY_COUNTS.map((count) => [count, new TopKeys()])) as Rankings;
+  // The chance that 500 keys overflow one of these sets is 1 in 10,000.
+  const denied = new TopKeys({ sets: 128, ways: 16 });
+  return { denied, units: new TopKeys(), shadowDenied: new TopKeys() };
 }
 
 /** Returns the highest keys of each ranking, with their counts in all rankings. */
 function tallyKeys(top: Rankings): KeyTally[] {
-  const keys = new Set(KEY_COUNTS.flatMap((count) => top[count].highest(KEPT_KEYS)));
+  const keys = new Set(
+    KEY_COUNTS.flatMap((count) =>
+      top[count].highest(count === "denied" ? TALLY_KEYS.denied : KEPT_KEYS),
+    ),
+  );
   return Array.from(keys, (key) => {
     const hash = hashOf(key);
     const { count: units, requests: allowed } = top.units.find(key, hash);

@@ -7,7 +7,8 @@ import { connectRedis } from "tidegate/internal/redis";
 import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { onlyLong } from "tidegate-test-support/size";
-import { decisionWith, TEST_CONFIGURATION } from "../../../server/test/service-support.ts";
+import { decisionWith } from "../../../server/test/service-support.ts";
+import { HISTORY_DEFAULTS } from "../../src/cluster/applications.ts";
 import { ThroughRedis } from "../../src/cluster/through-redis.ts";
 import { Recorder } from "../../src/history/recorder.ts";
 import { nameOf, TIERS, unpack } from "../../src/history/step.ts";
@@ -44,7 +45,7 @@ test("a week of 100 busy policies is within the bound", {
   context.after(() => cluster.close().then(redis.stop));
   const facts = factsOf({ limits: [] }, "local");
   const telemetry = new ServiceTelemetry(Object.fromEntries(POLICIES.map((name) => [name, facts])));
-  const settings = TEST_CONFIGURATION.history;
+  const settings = HISTORY_DEFAULTS;
   const readiness = { check: () => HEALTHY };
   const recorder = new Recorder({
     node: "a",

@@ -18,12 +18,13 @@ import {
   TEST_CONFIGURATION,
 } from "../../../server/test/service-support.ts";
 import { systemTimers } from "../../src/base/timers.ts";
+import { HISTORY_DEFAULTS } from "../../src/cluster/applications.ts";
 import type { StepStore } from "../../src/cluster/cluster.ts";
 import { Recorder } from "../../src/history/recorder.ts";
 import { EMPTY, MAX_STEP_BYTES, nameOf, pack, TIERS, unpack } from "../../src/history/step.ts";
 import { factsOf } from "../../src/traffic/policy-facts.ts";
 import { ServiceTelemetry } from "../../src/traffic/service-telemetry.ts";
-import { totalsOf } from "../../src/traffic/tally.ts";
+import { TALLY_KEYS, totalsOf } from "../../src/traffic/tally.ts";
 import { at, createClock, startRecording } from "./support.ts";
 
 const facts = factsOf({ limits: [] }, "local");
@@ -171,7 +172,7 @@ function record(store: StepStore) {
   const readiness = {
     check: () => ({ ready: true, draining: false, store: "reachable" as const, circuits: [] }),
   };
-  const settings = TEST_CONFIGURATION.history;
+  const settings = HISTORY_DEFAULTS;
   const lines: string[] = [];
   const log = (_: object, line: string) => void lines.push(line);
   const logger = { info: log, warn: log };
@@ -260,7 +261,7 @@ test("a write whose answer is lost counts once", async () => {
 
 test("a late heavy key displaces the keys that came before it", async () => {
   const { deny, rotate, read } = record(stepsInMemory(() => false));
-  for (let key = 0; key < 20; key += 1) deny(`early-${key}`, 50);
+  for (let key = 0; key < TALLY_KEYS.denied; key += 1) deny(`early-${key}`, 50);
   await rotate();
   for (let round = 0; round < 10; round += 1) {
     deny("late", 10, "hour");
@@ -313,15 +314,38 @@ test("a step keeps its size with many policies and long random keys", async () =
 
 test("an old outage does not last, even if the range lacks its end", () => {
   const outage = { kind: "outage" as const, node: "a", atMs: 0, seenMs: 60_000, isOver: false };
-  const untilAt = (nowMs: number) => eventsOf([outage], { knownMs: 60_000, nowMs })[0]!.until;
+  const untilAt = (nowMs: number) =>
+    eventsOf([outage], { fromMs: 0, knownMs: 60_000, nowMs }).events[0]!.until;
   assert.deepEqual([untilAt(70_000), untilAt(900_000)], [undefined, "1970-01-01T00:01:00.000Z"]);
 });
 
 test("a node that stops writing went silent", () => {
   const life = { kind: "node" as const, node: "a", atMs: 0, seenMs: 60_000, isOver: false };
-  assert.equal(eventsOf([life], { knownMs: 120_000, nowMs: 900_000 }).length, 1);
-  assert.match(
-    eventsOf([life], { knownMs: 300_000, nowMs: 900_000 })[1]!.text,
-    /^Node a went silent: it crashed/,
+  const silentAt = (knownMs: number) =>
+    eventsOf([life], { fromMs: 0, knownMs, nowMs: 900_000 }).silent;
+  assert.deepEqual([silentAt(120_000), silentAt(300_000)], [[], ["a"]]);
+});
+
+test("a deployment is one event for each application", () => {
+  const life = (node: string, from: number, to?: number) => ({
+    kind: "node" as const,
+    node,
+    atMs: 1_000 * from,
+    seenMs: 1_000 * (to ?? 900),
+    isOver: to !== undefined,
+  });
+  const spans = [1, 2, 3].flatMap((pid) => [
+    life(`shop@old:${pid}`, 0, 100 * pid),
+    life(`shop@new:${pid}`, 100 * pid - 5),
+  ]);
+  spans.push(life("blog@a:1", 150), life("shop@new:4", 800));
+  const { events } = eventsOf(spans, { fromMs: 60_000, knownMs: 900_000, nowMs: 900_000 });
+  assert.deepEqual(
+    events.map(({ text }) => text),
+    [
+      "Processes of shop: 3 started, 3 stopped.",
+      "Node shop@new:4 started.",
+      "Node blog@a:1 started.",
+    ],
   );
 });

@@ -19,3 +19,19 @@ export const defaultName = (): string =>
   basename(process.cwd())
     .replace(/[^\w.-]/g, "-")
     .slice(0, 64) || "app";
+
+const lastTasks = new Set<() => void>();
+const runLastTasks = () => {
+  for (const task of lastTasks) task();
+};
+
+/** Runs a task when the process has no work left, but not on a signal. Returns a function that cancels it. */
+export function beforeExit(task: () => void): () => void {
+  // One listener serves all limiters, because Node warns about more than ten.
+  if (lastTasks.size === 0) process.on("beforeExit", runLastTasks);
+  lastTasks.add(task);
+  return () => {
+    lastTasks.delete(task);
+    if (lastTasks.size === 0) process.off("beforeExit", runLastTasks);
+  };
+}

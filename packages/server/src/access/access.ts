@@ -153,7 +153,12 @@ export class Access {
         "The access section of the configuration defines no admin. Start the service with TIDEGATE_ADMIN_TOKEN.",
       );
     if (!isOpen)
-      throw this.#lacks(caller, request.method === "GET" ? '"read" or "admin"' : '"admin"');
+      throw this.#lacks(
+        caller,
+        request.method === "GET" || request.url!.endsWith("/reset")
+          ? '"read" or "admin"'
+          : '"admin"',
+      );
     const reason = whyNotLocal(request);
     if (reason === undefined) return LOCAL_ADMIN;
     throw this.#reject(

@@ -6,6 +6,7 @@ import { messageOf } from "tidegate/internal/options";
 import type { RedisCommands } from "tidegate/internal/redis";
 import {
   type Follower,
+  fingerprintOf,
   NO_POLICIES,
   PUBLISH_EVERY_MS,
   PublicationReader,
@@ -20,30 +21,41 @@ import type { NodeSettings } from "./node-settings.ts";
 /** A version has stopped if it has missed two heartbeats. */
 const SILENCE_MS = 2.5 * PUBLISH_EVERY_MS;
 const MAX_PROBLEMS = 20;
+const HASHED =
+  "the applications hash their keys in the history; to look one up here, set history.keys: hashed and their " +
+  "TIDEGATE_HISTORY_SECRET";
 
 /** Returns a function that stops it. */
 export function followApplications(
   redis: RedisCommands,
   { applications: isShown = false, redis: { prefix }, history }: NodeSettings & HistorySettings,
-  { control: { policies, problems }, timers }: { control: Follower; timers: Timers },
+  { control: { policies, problems, changes }, timers }: { control: Follower; timers: Timers },
 ): () => void {
-  const reader = new PublicationReader(redis, prefix, isShown ? history : undefined);
+  const reader = new PublicationReader(redis, prefix, isShown ? history : {});
   let applied = { state: "", inForce: {} };
   let failures = 0;
+  let { secret } = changes.log;
   async function update(): Promise<void> {
-    const { versions, unreadable } = await reader.read();
-    const latest = latestOf(versions);
-    const running = latest.map((version) => [version.digest, isRunning(version)]);
+    // The connection may lead to another deployment by now.
+    if (isShown && changes.log.home) await changes.catchUp();
+    if (changes.guard.isForeign) return;
+    if (secret !== changes.log.secret) reader.forgetVersions();
+    secret = changes.log.secret;
+    const { versions, unreadable, history: shared } = await reader.read();
+    const canLookUp =
+      history.keys === "hashed" && fingerprintOf(history.secret) === shared.fingerprint;
+    if (shared.keys === "hashed" && !canLookUp) unreadable.push(HASHED);
+    versions.sort((first, second) => second.startMs - first.startMs);
+    const running = versions.map((version) => [version.digest, isRunning(version)]);
     const state = JSON.stringify([running, unreadable, failures]);
     failures = 0;
     // A reload may have removed a policy of the file that hid a published one.
     const { inForce } = policies;
     if (state === applied.state && inForce === applied.inForce) return;
-    const published = policiesOf(latest);
-    const known = new Set(versions.flatMap((version) => Object.keys(version.policies)));
+    const published = policiesOf(versions);
     // For a dashboard without a file, an unknown policy may be that of a service.
     const isAlone = isShown && policies.fileHash === NO_POLICIES;
-    const isForeign = (name: string) => published.has(name) || (isAlone && !known.has(name));
+    const isForeign = (name: string) => published.has(name) || isAlone;
     const rejected = await policies.setPublished(published, { isShown, isForeign });
     const differences = [...published].flatMap(sayDifference);
     const all = [...unreadable, ...rejected, ...differences];
@@ -68,22 +80,14 @@ export function followApplications(
 
 const isRunning = ({ silentMs }: PublishedVersion) => silentMs <= SILENCE_MS;
 
-/** Returns the versions of each application that run, or else those that ran last. The newest is first. */
-function latestOf(versions: readonly PublishedVersion[]): PublishedVersion[] {
-  return [...Map.groupBy(versions, ({ application }) => application).values()]
-    .flatMap((group) => {
-      if (group.some(isRunning)) return group.filter(isRunning);
-      const leastMs = Math.min(...group.map(({ silentMs }) => silentMs));
-      return group.filter(({ silentMs }) => silentMs <= leastMs + SILENCE_MS);
-    })
-    .sort((first, second) => second.startMs - first.startMs);
-}
-
+/** A policy stays after its last process, which may be a job that runs again. The newest version must be first. */
 function policiesOf(versions: readonly PublishedVersion[]): Map<string, PublishedPolicy> {
   const published = new Map<string, PublishedPolicy>();
   for (const name of new Set(versions.flatMap(({ policies }) => Object.keys(policies)))) {
     const all = versions.filter(({ policies }) => Object.hasOwn(policies, name));
-    const owners = all.some(isRunning) ? all.filter(isRunning) : all.slice(0, 1);
+    const leastMs = Math.min(...all.map(({ silentMs }) => silentMs));
+    const last = all.find(({ silentMs }) => silentMs <= leastMs + SILENCE_MS)!;
+    const owners = all.some(isRunning) ? all.filter(isRunning) : [last];
     const options = owners[0]!.policies[name]!;
     published.set(name, {
       options,

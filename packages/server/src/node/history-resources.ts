@@ -98,6 +98,12 @@ export const history = resource("History", {
     }),
     "The key of the request. Absent if it was never among the top ones in the range",
   ),
+  matches: v.optional(
+    listOf(
+      v.strictObject({ policy: text(), ...keyEntries }),
+      "Up to 20 keys for `search`, denied ones first",
+    ),
+  ),
   events: listOf(historyEvent, "Oldest first"),
   gaps: listOf(text(), "Sentences about missing parts, for example while Redis is down"),
 });

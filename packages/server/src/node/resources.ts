@@ -2,7 +2,7 @@
 
 import type { Limit } from "tidegate";
 import { COORDINATIONS } from "tidegate/internal/options";
-import { CHANGE_KINDS } from "tidegate-control";
+import { CHANGE_KINDS, type PolicyEdits } from "tidegate-control";
 import { limit, overrideEntries, policyEntries, section } from "tidegate-schema";
 import * as v from "valibot";
 import {
@@ -92,7 +92,22 @@ const code = v.optional(
   ),
 );
 
-const definition = v.union([policyDefinition, overrideDefinition]);
+const policyEdits = resource(
+  "PolicyEdits",
+  {
+    edits: listOf(
+      v.strictObject({
+        option: v.optional(text("The name of an option. Without it, the values are limits")),
+        plan: v.optional(text("The plan of the limit")),
+        from: optionalOf(v.unknown(), "Absent if it is added"),
+        to: optionalOf(v.unknown(), "Absent if it is removed"),
+      }),
+    ),
+  },
+  "The difference of a policy from the file or the code",
+) as v.GenericSchema<unknown, PolicyEdits>;
+
+const definition = v.union([policyDefinition, policyEdits, overrideDefinition]);
 
 export const change = resource("Change", {
   ...origin.entries,
@@ -133,6 +148,9 @@ export const changeList = resource("ChangeList", {
 const overrideEntry = resource("Override", {
   ...overrideEntries,
   summary: text(),
+  pinsPlan: v.optional(
+    flag("True if `plan` was set with the limits, so a new plan of the key does not apply"),
+  ),
   origin: v.optional(origin),
   code,
 });
@@ -158,6 +176,7 @@ const policyEntry = resource("Policy", {
   coordination: v.picklist(COORDINATIONS),
   definition: policyDefinition,
   summary: text('The limits in words: "100 at once, refilled at 10/s"'),
+  difference: v.optional(text("How a change makes it differ from the file or the code")),
   planSummaries: optionalOf(v.record(text(), text()), "The same for each plan"),
   origin: v.optional(origin),
   code,
@@ -192,8 +211,10 @@ const nodeStatus = resource("Node", {
 
 export const serviceStatus = resource("Status", {
   node: text("Name of the node that answered"),
+  deployment: text("Its applications, its Redis, and the id of its change log"),
   caller: text("Name of the caller's token or certificate"),
   mayChange: listOf(text(), "The policies in force that the caller may change"),
+  mayReset: listOf(text(), "The policies whose keys the caller may reset"),
   mayChangeAll: flag("Whether the caller may change every policy, and add new ones"),
   awaitsApplications: v.optional(
     flag("True if the node shows applications, and has no policy yet"),
@@ -278,6 +299,8 @@ export const explanation = resource("Explanation", {
   allowedAt: v.optional(v.nullable(time("When the request is allowed; null if no wait helps"))),
   onlyHeld: v.optional(flag("The missing units are only held, so allowedAt is a hint")),
   definitions: listOf(limitData, "The limits of this key, as a start for an override"),
+  baseLimits: listOf(limitData, "The same without the limits of its override"),
+  isUnused: v.optional(flag("True if the key has no counts")),
   override: v.optional(overrideEntry),
   revision: count(),
   fileHash: text(),
@@ -304,7 +327,10 @@ export type PolicyTraffic = v.InferOutput<typeof policyTraffic>;
 export type NodeStatus = v.InferOutput<typeof nodeStatus>;
 export type ServiceStatus = v.InferOutput<typeof serviceStatus>;
 /** The part of the status that is the same for all callers. */
-export type ClusterStatus = Omit<ServiceStatus, "caller" | "mayChange" | "mayChangeAll">;
+export type ClusterStatus = Omit<
+  ServiceStatus,
+  "caller" | "mayChange" | "mayReset" | "mayChangeAll"
+>;
 export type Outlook = v.InferOutput<typeof outlook>;
 export type Denial = v.InferOutput<typeof denial>;
 export type Explanation = v.InferOutput<typeof explanation>;

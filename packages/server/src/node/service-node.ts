@@ -40,6 +40,7 @@ export interface ServiceNode extends WatchedLimiter {
   readonly configuration: NodeSettings & HistorySettings;
   readonly control: Control;
   readonly timers: Timers;
+  readonly logger: NodeSurroundings["logger"];
   readonly name: string;
   /** Starts to exchange changes and reports. The port tells the nodes of one machine apart. */
   join(ownPort: number): Promise<void>;
@@ -201,7 +202,7 @@ interface ClusterLink {
 }
 
 async function openCluster(
-  { configuration, control, gossip, readiness, timers }: NodeParts,
+  { configuration, control, gossip, readiness, timers, storeName, onlyWatches }: NodeParts,
   node: OwnNode,
   stops: (() => void)[],
 ): Promise<ClusterLink> {
@@ -213,7 +214,8 @@ async function openCluster(
     const { redisClaims } = await import("./cluster/redis-claims.ts");
     const connection = connectRedis(store, redis.tls);
     stops.push(followApplications(connection, configuration, { control, timers }));
-    const cluster = new ThroughRedis(connection, redis.prefix, node, timers, readiness.hasOutage);
+    const member = { ...node, store: storeName.replace(/\/\/.*@/, "//"), onlyWatches };
+    const cluster = new ThroughRedis(connection, redis.prefix, member, timers, readiness.hasOutage);
     return { cluster, claims: redisClaims(cluster) };
   }
   const claims = ownClaims(timers);

@@ -7,31 +7,36 @@ import { takeSlidingLog } from "./sliding-log/arithmetic.ts";
 import type { State } from "./state.ts";
 import { countOf, takeCount } from "./window-count.ts";
 
-/** Adds `other` to `state`, and advances both. Permits and fair shares stay as they are in `state`. */
-export function addCounts(limit: CompiledLimit, state: State, other: State): void {
+/**
+ * Adds `other` to `state`, and advances all three. Permits and fair shares stay as they are in `state`.
+ * @param known an earlier version of `other`, which `state` contains already.
+ */
+export function addCounts(limit: CompiledLimit, state: State, other: State, known: State): void {
   if (!isAddable(limit)) return;
   const { numbers, at } = state;
-  advance(limit, state);
-  advance(limit, other);
+  for (const count of [state, other, known]) advance(limit, count);
+  const newIn = (read: (count: State) => number) => Math.max(0, read(other) - read(known));
   switch (limit.algorithm) {
     case "token-bucket":
     case "leaky-bucket":
-      raise(limit, state, consumed(limit, state) + consumed(limit, other));
+      raise(limit, state, consumed(limit, state) + newIn((count) => consumed(limit, count)));
       break;
     case "fixed-window":
       // A window may start with its first request.
       numbers[at] = Math.min(numbers[at]!, other.numbers[other.at]!);
-      takeCount(state, countOf(other));
+      takeCount(state, newIn(countOf));
       break;
     case "sliding-window":
-      takeCount(state, countOf(other));
-      numbers[at + 2]! += other.numbers[other.at + 2]!;
+      takeCount(state, newIn(countOf));
+      numbers[at + 2]! += newIn((count) => count.numbers[count.at + 2]!);
       break;
     case "calendar-window":
-      addCalendarWindow(state, other);
+      addCalendarWindow(state, other, known);
       break;
     case "sliding-log": {
-      const all = [...entriesOf(state), ...entriesOf(other)].sort(([a], [b]) => a - b);
+      const [lastUs = 0] = entriesOf(known).at(-1) ?? [];
+      const added = entriesOf(other).filter(([time]) => time > lastUs);
+      const all = [...entriesOf(state), ...added].sort(([a], [b]) => a - b);
       (state.entries![state.index] as EntryLog).clear();
       numbers.fill(0, at, at + limit.width);
       for (const [time, units] of all) takeSlidingLog(state, units, time);

@@ -73,6 +73,7 @@ export {
   DEFAULT_TIMEOUT_MS,
   MAX_RECORD_MS,
   MAX_TIMEOUT_MS,
+  readLimits,
 } from "../policy/policy.ts";
 export { COORDINATIONS, FAILURE_ANSWERS, PARTITIONS } from "../policy/policy-options.ts";
 export {

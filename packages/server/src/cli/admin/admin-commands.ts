@@ -54,6 +54,9 @@ export function addAdminCommands(
     add(program, "changes", "listChanges"),
     "policy, key, author, reason or summary",
   ).description("List the changes made at run time, newest first.");
+  withReason(add(program, "copy-changes", "copyChanges")).description(
+    "Copy a node's changes to a Redis that it does not recognise.",
+  );
   withReason(add(program, "undo <number>", "undo")).description(
     "Undo a change, using its number from `tidegate changes`.",
   );
@@ -72,7 +75,12 @@ function addPolicy(program: Command, add: Add): void {
     );
   withRevision(add(policy, "set <policy>", "setPolicy"))
     .description("Add or change a policy, keeping its counts and overrides.")
-    .option("--limit <limit>", `replace the policy's limits with this one, ${LIMIT}`, collect)
+    .option(
+      "--limit <limit>",
+      `replace the limit with the same name (or algorithm and window), ${LIMIT}`,
+      collect,
+    )
+    .option("--only", "apply only --limit, and drop the policy's other limits")
     .option("--shadow", "count requests without denying any")
     .option("--no-shadow", "enforce the limits")
     .option(

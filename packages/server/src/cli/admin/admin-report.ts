@@ -33,27 +33,29 @@ export function writeExplanation(explanation: Explanation): string {
   return `${explanation.recent ? sayRecent(explanation, explanation.recent) : summary}\n\n${table}`;
 }
 
-/** Lists the policies that deny the key, or have denied or overridden it, and names the others. */
+/** Lists the keys that are or were denied, or overridden, and names the other policies. The asked key is last. */
 export function writeExplanations(all: readonly Explanation[]): string {
   if (all.length === 1) return writeExplanation(all[0]!);
-  const isUsual = (explanation: Explanation) =>
-    explanation.allowed && !explanation.recent && !explanation.override;
+  const usual = all.filter(({ allowed, recent, override }) => allowed && !recent && !override);
   const rows = all
-    .filter((explanation) => !isUsual(explanation))
-    .map(
-      (explanation) =>
-        [
-          explanation.policy,
-          explanation.recent
-            ? sayRecent(explanation, explanation.recent).split(/\n+/)
-            : [explanation.summary],
-        ] as const,
-    );
-  const others = all.filter(isUsual).map(({ policy }) => policy);
+    .filter((explanation) => !usual.includes(explanation))
+    .map((explanation) => {
+      const { policy, key, recent, summary } = explanation;
+      const lines = recent ? sayRecent(explanation, recent).split(/\n+/) : [summary];
+      return [
+        policy,
+        key === all.at(-1)!.key ? lines : [`As a part of ${quote(key)}:`, ...lines],
+      ] as const;
+    });
+  const sayUsual = (title: string, isUnused?: true) => {
+    const names = usual.filter((other) => other.isUnused === isUnused).map(({ policy }) => policy);
+    return names.length > 0 ? [`${title}: ${sayFirst(names)}.`] : [];
+  };
   return [
-    ...all.slice(0, 1).map(({ key }) => `The key ${quote(key)} in all policies:\n`),
+    ...all.slice(-1).map(({ key }) => `The key ${quote(key)} in all policies:\n`),
     ...(rows.length > 0 ? [writeTable(rows)] : []),
-    ...(others.length > 0 ? [`Allowed, with no recorded denials: ${sayFirst(others)}.`] : []),
+    ...sayUsual("Allowed, with no recorded denials"),
+    ...sayUsual("No counts for this exact key", true),
     ...new Set(all.flatMap(({ gaps = [] }) => gaps)),
     "For the limits of one policy: tidegate explain POLICY KEY\n",
   ].join("\n");
@@ -61,7 +63,7 @@ export function writeExplanations(all: readonly Explanation[]): string {
 
 function sayRecent({ summary }: Explanation, recent: RecentDenials): string {
   return [
-    `Since ${recent.since}, ${recent.summary}`,
+    `Since ${recent.since}, ${recent.summary.replace("At least", "at least")}`,
     ...(recent.remedy ? [recent.remedy] : []),
     "",
     `The next request: ${summary}`,
@@ -69,21 +71,23 @@ function sayRecent({ summary }: Explanation, recent: RecentDenials): string {
 }
 
 export function writePolicies({ revision, policies }: PolicyList): string {
-  const rows = policies.map(({ name, summary, coordination, planSummaries, origin, code }) => {
-    const plans = Object.entries(planSummaries ?? {}).map(
-      ([plan, limits]) => `plan ${plan}: ${limits}`,
-    );
-    return [
-      name,
-      [
-        `${summary} (${coordination})`,
-        ...plans,
-        ...(origin || code ? [sayOrigin({ origin, code })] : []),
-        ...(origin && code ? [`replaces the code until \`tidegate policy revert ${name}\``] : []),
-        ...(code?.isRunning === false ? ["no process with this policy is connected"] : []),
-      ],
-    ] as const;
-  });
+  const rows = policies.map(
+    ({ name, summary, coordination, planSummaries, difference, origin, code }) => {
+      const plans = Object.entries(planSummaries ?? {}).map(
+        ([plan, limits]) => `plan ${plan}: ${limits}`,
+      );
+      return [
+        name,
+        [
+          `${summary} (${coordination})`,
+          ...plans,
+          ...(origin || code ? [sayOrigin({ origin, code })] : []),
+          ...(difference ? [`${difference}, until \`tidegate policy revert ${name}\``] : []),
+          ...(code?.isRunning === false ? ["no process with this policy is connected"] : []),
+        ],
+      ] as const;
+    },
+  );
   return `Policies at revision ${revision}:\n${writeTable(rows)}`;
 }
 

@@ -84,9 +84,14 @@ function align(rows: readonly (readonly [count: number, text: string])[]): strin
   return rows.map(([count, text]) => `${sayNumber(count).padStart(width)}  ${text}`);
 }
 
-export function writeNodes({ nodes, degraded }: Omit<ServiceStatus, "traffic">): string {
+export function writeNodes({
+  deployment,
+  nodes,
+  degraded,
+}: Omit<ServiceStatus, "traffic">): string {
   const warnings = degraded.map((line) => `${line}\n`).join("");
-  return `${warnings}${warnings && "\n"}${writeTable(nodes.map((node) => [node.name, sayNode(node)]))}`;
+  const table = writeTable(nodes.map((node) => [node.name, sayNode(node)]));
+  return `${warnings}${warnings && "\n"}${table}\nDeployment: ${deployment}\n`;
 }
 
 function sayNode(node: NodeStatus): string[] {

@@ -54,9 +54,12 @@ export async function migrate({ config, from }: MigrateOptions, context: Context
     await redis.send(`${prefix}:{ping}`, ["MGET", `${prefix}:{ping}`], CONNECT_MS);
     for (const { folder, counts } of nodes) {
       const file = (!from && settings.changes?.file) || join(folder, "changes.jsonl");
-      const log = await new ChangeFile(file).read();
-      if (log)
+      const changeFile = new ChangeFile(file);
+      const log = await changeFile.read();
+      if (log) {
         stdout.write(`${file}\n  changes in Redis: ${await moveChanges(log, shared, warn)}\n`);
+        await changeFile.save(log);
+      }
       for (const saved of counts) {
         const { added, known } = await moveCounts(saved, { redis, prefix, warn });
         stdout.write(`${saved.path}\n  counts added: ${added}, added earlier: ${known}\n`);
@@ -112,6 +115,8 @@ async function moveChanges(
   const head = await shared.read(log.digest, 0);
   if (head.secret === "")
     await shared.write({ head: { ...head, secret: log.secret }, added: [], removed: [] });
+  // From now on, the file belongs to this deployment.
+  else log.secret = head.secret;
   // The nodes would take older changes for deleted ones.
   const changes = log.changes.filter(({ at }) => at > head.compactedAt);
   if (changes.length < log.changes.length)
@@ -119,6 +124,8 @@ async function moveChanges(
       `changes before ${head.compactedAt} are skipped, because the log in Redis is compacted; reapply any that ` +
         "are missing",
     );
-  for (const added of pagesOf(changes)) await shared.write({ added, removed: [] });
+  for (const added of pagesOf(changes))
+    if (!(await shared.write({ added, removed: [] })))
+      throw new Error("the change log in Redis was replaced");
   return changes.length;
 }

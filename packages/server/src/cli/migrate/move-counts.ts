@@ -23,10 +23,11 @@ const KEYS_IN_FLIGHT = 32;
 const ID = "id-";
 
 export async function moveCounts(folder: SurveyedFolder, { redis, prefix, warn }: Target) {
-  const { store, digest } = await load(folder, warn);
+  const { store, digest, version } = await load(folder, warn);
   // The digest gives a copy of the folder the same id. The file keeps it if a service uses the folder again.
   const file = (await namesIn(folder.path)).find((name) => name.startsWith(ID)) ?? ID + digest;
   await writeFile(join(folder.path, file), "");
+  const source = { id: file.slice(ID.length), version };
   const nameOf = createKeyNames(prefix, undefined);
   const totals = { added: 0, known: 0, unused: 0, shared: 0 };
   const keys = store.keys();
@@ -36,11 +37,7 @@ export async function moveCounts(folder: SurveyedFolder, { redis, prefix, warn }
       const outcome =
         typeof key === "number"
           ? "shared"
-          : await add(redis, file.slice(ID.length), {
-              name: nameOf(policy, key),
-              limits,
-              state,
-            });
+          : await add(redis, source, { name: nameOf(policy, key), limits, state });
       totals[outcome] += 1;
     }
   };
@@ -70,7 +67,8 @@ async function load(folder: SurveyedFolder, warn: Target["warn"]) {
     if (fault) warn(`${path} is damaged (${fault}); only its intact lines are moved`);
   }
   if (hasGossip) warn(`${folder.path} has gossip counts; they are not moved`);
+  const times = await readTimes(paths);
   // Two services may have equal counts.
-  hash.update(JSON.stringify([folder.name, await readTimes(paths)]));
-  return { store, digest: hash.digest("hex").slice(0, 12) };
+  hash.update(JSON.stringify([folder.name, times]));
+  return { store, digest: hash.digest("hex").slice(0, 12), version: times?.latestMs ?? 0 };
 }

@@ -10,7 +10,7 @@ export interface AdminCall {
   readonly node: ServiceNode;
   readonly caller: Caller;
   /** The permission that the call needs for its policy. */
-  readonly permission: "read" | "admin";
+  readonly permission: "read" | "reset" | "admin";
   /** The variable part of the path: a policy, or the number or id of a change. */
   readonly name: string;
   readonly query: string;

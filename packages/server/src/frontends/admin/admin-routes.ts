@@ -1,13 +1,16 @@
 // The routes under /admin/v1. A caller needs the permission `read` to see a policy, and `admin` to change it.
+// `read` and `reset` are enough to reset a key.
 
 import { countedKey, requestError, validateName } from "tidegate/internal/options";
 import {
+  applyEdits,
   type Change,
   type ChangeLog,
   type ChangeTarget,
   defineOverride,
-  definePolicy,
+  editsBetween,
   isPlanOnly,
+  type PolicyDefinition,
 } from "tidegate-control";
 import { inSlices, mapSteps, type Steps, toMs } from "tidegate-control/base";
 import type { OutputOf, Schema } from "tidegate-schema";
@@ -40,7 +43,6 @@ import {
   overrideList,
   type PolicyList,
   policyList,
-  type ServiceStatus,
   serviceStatus,
 } from "../../node/resources.ts";
 import { type AdminCall, findPolicy, nowOf, policyNames, requirePermission } from "./admin-call.ts";
@@ -63,6 +65,7 @@ import {
   readOverride,
   removalRequest,
 } from "./read-edits.ts";
+import { copyChanges, getStatus } from "./status-route.ts";
 
 export interface AdminRoute {
   /** Its id in the OpenAPI document. */
@@ -120,7 +123,11 @@ export const ADMIN_ROUTES: Readonly<Record<string, Readonly<Record<string, Admin
     },
   },
   "/policies/{policy}": {
-    PUT: edit("Add or replace a policy; counts and overrides stay", policyRequest, setPolicy),
+    PUT: edit(
+      "Add or change a policy; only its difference from the file or the code is stored",
+      policyRequest,
+      setPolicy,
+    ),
     DELETE: edit(
       "Return to the policy in the file or the code, or remove it",
       changeRequest,
@@ -160,6 +167,16 @@ export const ADMIN_ROUTES: Readonly<Record<string, Readonly<Record<string, Admin
       answer: getChanges,
     },
   },
+  "/changes/copy": {
+    POST: {
+      ...edit(
+        "Copy this node's changes to a Redis that it does not recognise",
+        changeRequest,
+        copyChanges,
+      ),
+      response: serviceStatus,
+    },
+  },
   "/changes/{id}/undo": {
     POST: edit("Undo a change, by its number or its id", changeRequest, undo),
   },
@@ -189,23 +206,6 @@ function edit<S extends Schema<ChangeFields>>(
       return apply({ ...call, by: { author, caller, reason, revision } }, fields as FieldsOf<S>);
     },
   };
-}
-
-async function getStatus(call: AdminCall): Promise<ServiceStatus> {
-  const { caller, status } = call;
-  const mayChange = policyNames(call).filter((name) => caller.may("admin", name));
-  const mayChangeAll = caller.may("admin");
-  const isShown = (name: string) => caller.may("read", name);
-  const all = { ...(await status())(isShown), caller: caller.name, mayChange, mayChangeAll };
-  if (mayChangeAll) return all;
-  // A problem can quote any part of the file.
-  const hidden = "the configuration has a problem; an admin of all policies can read it";
-  const nodes = all.nodes.map((node) => ({
-    ...node,
-    leases: Object.fromEntries(Object.entries(node.leases).filter(([name]) => isShown(name))),
-    problems: node.problems.length === 0 ? [] : [hidden],
-  }));
-  return { ...all, nodes };
 }
 
 async function listPolicies(call: AdminCall): Promise<PolicyList | Buffer> {
@@ -312,9 +312,21 @@ async function remove(call: EditCall, target: ChangeTarget): Promise<ChangeEntry
   return showChange(changes.log, stored);
 }
 
-function setPolicy(call: EditCall, { definition }: FieldsOf<typeof policyRequest>) {
+function setPolicy(call: EditCall, { definition, base }: FieldsOf<typeof policyRequest>) {
   const policy = validateName("policy", requirePermission(call, call.name));
-  return recordOrAdvise(call, () => ({ kind: "policy", policy, value: definePolicy(definition) }));
+  const { policies } = call.node.control;
+  return recordOrAdvise(call, () => {
+    const current = policies.byName.get(policy)?.definition;
+    const rebased = base && current && applyEdits(current, editsBetween(base, definition));
+    if (rebased?.missing.length)
+      throw new ProblemError(
+        "conflict",
+        "A limit that you edited no longer exists. Load the policy again.",
+      );
+    const wanted = rebased?.definition ?? definition;
+    const written = policies.inFile(policy, undefined) as PolicyDefinition | null;
+    return { kind: "policy", policy, value: written ? editsBetween(written, wanted) : wanted };
+  });
 }
 
 function revertPolicy(call: EditCall) {
@@ -340,7 +352,9 @@ function removeOverride(call: EditCall, { key, plan }: FieldsOf<typeof removalRe
 
 async function reset(call: EditCall, { key }: FieldsOf<typeof keyRequest>) {
   const { name: policy, node } = call;
-  findPolicy(call, policy);
+  if (!call.caller.may("admin", policy))
+    requirePermission({ ...call, permission: "reset" }, policy);
+  findPolicy({ ...call, permission: "read" }, policy);
   const { limits: before } = await explain(node, { policy, key, cost: 0 });
   // Recorded first, so that there is no reset without a record.
   const recorded = await record(call, () => ({

@@ -14,20 +14,22 @@ const ISO_TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)$/;
 export const historyQuery = v.strictObject({
   policy: parameter("Default: all policies that the caller may see"),
   key: parameter("Adds the history of this key. Needs `policy`"),
+  search: parameter("Adds the keys that contain all these words, in any case"),
   from: parameter("A time such as 2027-01-31T03:00:00Z. Default: an hour before `to`"),
   to: parameter("Such a time, or `now`, the default"),
 });
 
 export async function getHistory(call: AdminCall): Promise<History> {
-  const { policy, key, from, to } = readQuery(historyQuery, call.query);
+  const { policy, key, search, from, to } = readQuery(historyQuery, call.query);
   if (key !== undefined && policy === undefined)
     throw requestError("policy", "the name of the key's policy", policy);
   // A policy that was removed still has its history.
   if (policy !== undefined) requirePermission(call, policy);
-  return loadHistory(call, { policy, key, ...readRange(call, { from, to }, HOUR_MS) });
+  return loadHistory(call, { policy, key, search, ...readRange(call, { from, to }, HOUR_MS) });
 }
 
-type HistoryOf = ReturnType<typeof readRange> & Record<"policy" | "key", string | undefined>;
+type HistoryOf = ReturnType<typeof readRange> &
+  Record<"policy" | "key", string | undefined> & { search?: string | undefined };
 
 export async function loadHistory({ node, caller }: AdminCall, { policy, ...asked }: HistoryOf) {
   const isShown = (name: string) => (policy ? name === policy : caller.may("read", name));

@@ -77,7 +77,13 @@ const definition = withRun<typeof policyDefinition>(policyDefinition, (input, re
   return undefined;
 });
 
-export const policyRequest = changeBody("PolicyRequest", { definition });
+export const policyRequest = changeBody("PolicyRequest", {
+  definition,
+  base: optional(definition, {
+    description:
+      "The definition that you have edited. With it, a deployment since then is not undone",
+  }),
+});
 
 export const overrideRequest = changeBody("OverrideRequest", {
   ...overrideEntries,

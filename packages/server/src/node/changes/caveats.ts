@@ -9,8 +9,18 @@ import type {
   OverrideDefinition,
   PolicyDefinition,
 } from "tidegate-control";
-import { NO_POLICIES } from "tidegate-control";
+import { applyEdits, NO_POLICIES } from "tidegate-control";
 import { sayUnusedOptions } from "../store/store-settings.ts";
+
+/** Names the limits and units of an override that its policy lacks. They may be misspelt. */
+export function findAdded(
+  policies: LivePolicies,
+  { kind, policy }: ChangeTarget,
+  value: Change["after"],
+): string[] {
+  const live = policies.byName.get(policy);
+  return kind === "override" && value && live ? live.lacks(value as OverrideDefinition) : [];
+}
 
 export function findCaveat(
   policies: LivePolicies,
@@ -23,9 +33,19 @@ export function findCaveat(
   if (value !== null && fileHash === NO_POLICIES && published.size > 0 && !published.has(policy))
     return "no connected application defines this policy";
   if (kind === "policy") {
-    const options = value as PolicyDefinition | null;
-    return options ? sayUnusedOptions(options, policies.coordinationOf(options)) : undefined;
+    const written = policies.inFile(policy, undefined) as PolicyDefinition | null;
+    const options =
+      value && "edits" in value
+        ? written && applyEdits(written, value).definition
+        : (value as typeof written);
+    if (options === null) return undefined;
+    const [unit] = policies.byName.get(policy)?.lacks({ limits: options.limits, only: true }) ?? [];
+    if (unit)
+      return `the ${unit} is new to this policy, so check that requests name it in their cost`;
+    return sayUnusedOptions(options, policies.coordinationOf(options));
   }
+  const [added] = findAdded(policies, { kind, policy }, value);
+  if (added) return `the policy has no ${added}, so this adds a limit`;
   if (
     kind === "reset" &&
     policies.codeOf(policy)?.hasHashTag &&

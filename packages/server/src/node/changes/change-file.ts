@@ -27,6 +27,7 @@ export class ChangeFile {
   #stamps = new Map<string, string>();
   /** The file's first line; undefined if the file must be replaced. */
   #head: string | undefined;
+  #headAtStart = "";
   /** The log's list at the last save. The file has its first `#count` changes. */
   #changes: readonly Change[] = [];
   #count = 0;
@@ -64,6 +65,7 @@ export class ChangeFile {
     if (log === undefined) return undefined;
     for (const change of others.flatMap(({ changes }) => changes))
       if (log.lacks(change)) log.add(change);
+    this.#headAtStart = headOf(log);
     this.#changes = log.changes;
     this.#count = log.changes.length;
     return log;
@@ -74,15 +76,15 @@ export class ChangeFile {
    * @throws Error with a remedy.
    */
   async save(log: ChangeLog, coming: readonly Change[] = []): Promise<void> {
-    const { secret, compactedAt, changes } = log;
-    const head = JSON.stringify({ format: FORMAT, secret, compactedAt });
+    const { changes } = log;
+    const head = headOf(log);
     const isSame = changes === this.#changes;
     const added = [...changes.slice(isSame ? this.#count : 0), ...coming];
     const isGone = await this.#isGone();
     if (
       !isGone &&
       added.length === 0 &&
-      (this.#stamps.size === 0 || (isSame && head === (this.#head ?? head)))
+      (this.#stamps.size === 0 || (isSame && head === (this.#head ?? this.#headAtStart)))
     )
       return;
     const canAppend = !isGone && isSame && head === this.#head;
@@ -156,6 +158,10 @@ export class ChangeFile {
   }
 }
 
+function headOf({ secret, compactedAt, home }: ChangeLog): string {
+  return JSON.stringify({ format: FORMAT, secret, compactedAt, home });
+}
+
 function stampOf({ ino, size, mtimeMs }: Stats): string {
   return `${ino} ${size} ${mtimeMs}`;
 }
@@ -178,6 +184,7 @@ async function readLog(path: string): Promise<ChangeLog> {
       if (log === undefined) {
         const head = parseHead(line);
         log = new ChangeLog(head.secret);
+        log.home = head.home;
         compactedAt = head.compactedAt;
         size = head.size;
         continue;
@@ -190,11 +197,13 @@ async function readLog(path: string): Promise<ChangeLog> {
   return Object.assign(log, { compactedAt });
 }
 
-function parseHead(line: string): Pick<ChangeLog, "secret" | "compactedAt"> & { size: number } {
+function parseHead(
+  line: string,
+): Pick<ChangeLog, "secret" | "compactedAt" | "home"> & { size: number } {
   try {
-    const { format, secret, compactedAt, size = 0 } = JSON.parse(line);
+    const { format, secret, compactedAt, home, size = 0 } = JSON.parse(line);
     if (format === FORMAT && typeof secret === "string" && typeof compactedAt === "string")
-      return { secret, compactedAt, size };
+      return { secret, compactedAt, home, size };
   } catch {
     // Its message would show the secret.
   }

@@ -14,13 +14,14 @@ import {
   type OverrideDefinition,
   type PolicyDefinition,
   sizeOf,
+  summarizeEdits,
   summarizeOverride,
   summarizePolicy,
 } from "tidegate-control";
 import { drawBytes, type Steps } from "tidegate-control/base";
 import { ProblemError } from "../../base/problem.ts";
 import type { ChangeEntry, Origin } from "../resources.ts";
-import { findCaveat } from "./caveats.ts";
+import { findAdded, findCaveat } from "./caveats.ts";
 
 export interface Edit extends ChangeTarget {
   /** The new definition; null returns to the file's. */
@@ -93,9 +94,11 @@ function draftOf(
     (inFile && isPlanOnly(inFile as OverrideDefinition)) === (edit.kind === "plan");
   const written = isOwnKind ? inFile : null;
   rejectConflict(log, edit, last, wasSet);
+  const adds = findAdded(policies, edit, value);
   return {
     id,
     fileDigest: digestOf(inFile),
+    ...(adds.length > 0 && { adds }),
     ...fields,
     summary: summarize(edit, written, policies) + but,
     before: current?.after ?? written,
@@ -180,7 +183,7 @@ export function undoOf(log: ChangeLog, change: Change): Edit {
 
 /** Returns a change as the API shows it. */
 export function showChange(log: ChangeLog, change: Change): ChangeEntry {
-  const { wasSet, isSet, replaces, fileDigest, ...shown } = change;
+  const { wasSet, isSet, replaces, fileDigest, adds, ...shown } = change;
   const last = log.latest(change) ?? change;
   const conflict = change.kind !== "reset" && change !== last && !log.isReplaced(change);
   const undoesRevision = log.find(change.undoes ?? "")?.revision;
@@ -262,6 +265,7 @@ function summarize(
 ): string {
   const definition = value ?? written;
   if (definition === null) return "removed";
+  if ("edits" in definition) return summarizeEdits(definition);
   const summary =
     key === undefined
       ? summarizePolicy(definition as PolicyDefinition)

@@ -6,13 +6,22 @@ import type { HistoryEvent } from "../history-resources.ts";
 
 /** A node writes at least once a minute. */
 const SILENT_MS = 3 * MINUTE_MS;
+/** Starts and stops of one application with shorter pauses are one deployment. */
+const DEPLOYMENT_MS = 2 * MINUTE_MS;
 export const MAX_CHANGES = 200;
+
+interface NodeMove {
+  readonly atMs: number;
+  readonly node: string;
+  readonly verb: "started" | "stopped" | "went silent";
+}
 
 /** Up to `knownMs`, `spans` has the latest state of each span. */
 export function eventsOf(
   spans: readonly Span[],
-  { knownMs, nowMs }: Record<"knownMs" | "nowMs", number>,
-): HistoryEvent[] {
+  { fromMs, knownMs, nowMs }: Record<"fromMs" | "knownMs" | "nowMs", number>,
+): { events: HistoryEvent[]; silent: string[] } {
+  const moves: NodeMove[] = [];
   const events: HistoryEvent[] = [];
   let outage: HistoryEvent | undefined;
   for (const span of spans.toSorted((a, b) => a.atMs - b.atMs)) {
@@ -26,9 +35,8 @@ export function eventsOf(
     } else if (kind === "loss") {
       events.push({ at, kind, node, text: `Node ${node} found that counts were lost: ${reason}.` });
     } else if (kind === "node") {
-      events.push({ at, kind, node, text: `Node ${node} started.` });
-      const end = isOver ? "stopped" : "went silent: it crashed, or cannot write its history";
-      if (until) events.push({ at: until, kind, node, text: `Node ${node} ${end}.` });
+      moves.push({ atMs: span.atMs, node, verb: "started" });
+      if (until) moves.push({ atMs: seenMs, node, verb: isOver ? "stopped" : "went silent" });
     } else if (outage !== undefined && at <= (outage.until ?? at)) {
       // Several nodes see the same outage.
       outage.node = undefined;
@@ -44,7 +52,33 @@ export function eventsOf(
       events.push(outage);
     }
   }
-  return events;
+  const shown = moves.filter(({ atMs }) => atMs >= fromMs).sort((a, b) => a.atMs - b.atMs);
+  const silent = shown.filter(({ verb }) => verb === "went silent").map(({ node }) => node);
+  return { events: [...deploymentsOf(shown), ...events], silent };
+}
+
+function* deploymentsOf(moves: readonly NodeMove[]): Generator<HistoryEvent> {
+  // The process of an application is named "shop@host:pid".
+  for (const [application, rest] of Map.groupBy(moves, ({ node }) => /^(.+?)@/.exec(node)?.[1])) {
+    while (rest.length > 0) {
+      const last = rest.findIndex(
+        ({ atMs }, index) => (rest[index + 1]?.atMs ?? Infinity) - atMs > DEPLOYMENT_MS,
+      );
+      const group = rest.splice(0, last + 1);
+      const { atMs, node, verb } = group[0]!;
+      const counts = Array.from(
+        Map.groupBy(group, (move) => move.verb),
+        ([done, { length }]) => `${length} ${done}`,
+      );
+      const event = { at: toIso(atMs), kind: "node" } as const;
+      if (group.length === 1) yield { ...event, node, text: `Node ${node} ${verb}.` };
+      else
+        yield {
+          ...event,
+          text: `${application ? `Processes of ${application}` : "Nodes"}: ${counts.join(", ")}.`,
+        };
+    }
+  }
 }
 
 /** Returns the changes that arrived last, at most MAX_CHANGES. */

@@ -12,17 +12,18 @@ import {
 } from "tidegate-schema";
 import type { Feature } from "../../config/loading.ts";
 
+/** The defaults are in HISTORY_DEFAULTS, because a dashboard passes on only the settings that are written. */
 const entries = {
   enabled: optional(flag, {
-    default: true,
+    otherwise: "`true`",
     description: "whether the node records the [history](admin.md#what-happened-last-night)",
   }),
   keep: optional(duration({ range: "from 1h to 7d", leastMs: 3_600_000, mostMs: 604_800_000 }), {
-    default: "7d",
+    otherwise: "`7d`",
     description: "how long the history is kept, `1h` to `7d`",
   }),
   keys: optional(word(["plain", "hashed", "off"]), {
-    default: "plain",
+    otherwise: "`plain`",
     description: "how the history keeps keys: `plain`, `hashed` with `history.secret`, or `off`",
   }),
   secret: optional(

@@ -1,7 +1,13 @@
 // Chooses where a node keeps its history, and starts to record it.
 
 import { messageOf } from "tidegate/internal/options";
-import { expiryOf, Recorder, type RecorderOptions, type StepStore } from "tidegate-control";
+import {
+  expiryOf,
+  HISTORY_DEFAULTS,
+  Recorder,
+  type RecorderOptions,
+  type StepStore,
+} from "tidegate-control";
 import { toMs } from "tidegate-control/base";
 import type { ChangesSettings } from "../changes/changes-settings.ts";
 import type { HistorySettings } from "./history-settings.ts";
@@ -21,7 +27,7 @@ interface HistoryOptions extends Omit<RecorderOptions, "settings" | "store"> {
  */
 export function openHistory(options: HistoryOptions): Recorder | undefined {
   const { configuration, shared, peerPort, timers, logger } = options;
-  const settings = configuration.history;
+  const settings = { ...HISTORY_DEFAULTS, ...configuration.history };
   const keepMs = settings.enabled ? settings.keep : Number.NEGATIVE_INFINITY;
   const isExpired = (name: string) => expiryOf(name, keepMs) <= toMs(timers.timestamp());
   const base = configuration.changes?.file?.replace(/(\.changes)?\.jsonl$/, "");

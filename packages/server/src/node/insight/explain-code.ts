@@ -18,11 +18,12 @@ export function explainCode(node: ServiceNode, explanation: Explanation): Explan
   }
   const reach = code.isRunning
     ? `Blocks and other changes apply only to the processes of ${names} that have joined.`
-    : `No process of ${names} is connected, so blocks and other changes have no effect right now.`;
+    : `No process of ${names} is connected, but blocks and other changes apply as soon as one joins.`;
   const doubt = findDoubt(node, code, explanation);
   if (doubt === undefined)
     return { ...explanation, freshness: `${explanation.freshness} ${reach}` };
-  const { allowed, limitName, retryAfterMs, allowedAt, onlyHeld, source, ...known } = explanation;
+  const { allowed, limitName, retryAfterMs, allowedAt, onlyHeld, isUnused, source, ...known } =
+    explanation;
   return {
     ...known,
     summary: `Unknown: ${doubt}.`,

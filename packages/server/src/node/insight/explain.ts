@@ -47,12 +47,10 @@ export async function explain(
   const override = applied && showOverride(policies, request.policy, applied);
   const isFixed = Boolean(applied?.unlimited || applied?.blocked);
   const below = (plan === undefined ? choice.limits : options.plans?.[plan]) ?? options.limits;
-  const limits = writtenLimits(
-    request.policy,
-    below,
-    applied ?? { key: request.key },
-    options.limits,
-  );
+  const baseLimits = writtenLimits(request.policy, below, { key: request.key }, options.limits);
+  const limits = applied
+    ? writtenLimits(request.policy, below, applied, options.limits)
+    : baseLimits;
   const present = node.limiter
     .describe(
       request.policy,
@@ -62,7 +60,7 @@ export async function explain(
     .limits.slice(0, limits.length)
     .map((limit, index) => ({ ...limit, definition: limits[index]! }));
   const coordination = policies.coordinationOf(options);
-  const recent = history && recentDenials(history, present);
+  const recent = history && recentDenials(history, applied?.blocked ? [] : present);
   const lacksUnits = Boolean(options.maxOvershoot) && ["store", "lease"].includes(decision.source);
   const freshness = isFixed
     ? "The override decides; no count is needed."
@@ -75,6 +73,7 @@ export async function explain(
   const isShare = outlook.limits.some(
     (limit) => limit.fairShare && limit.name === decision.limitName,
   );
+  const isUnused = (!lacksUnits && hasNoCounts(decision, outlook)) || undefined;
   return explainCode(node, {
     ...request,
     code: showCode(policies, request.policy),
@@ -84,12 +83,14 @@ export async function explain(
     gaps: history?.gaps,
     summary:
       summarize(decision, reasonOf(decision, request.cost, override, { isShare, lacksUnits })) +
-      block +
+      (isUnused ? " This key has no counts." : block) +
       note,
     ...outlook,
     allowedAt: retryAfterMs === null ? null : toIso(node.sharedClock.nowMs() + retryAfterMs),
     onlyHeld: decision.onlyHeld,
     definitions: limits,
+    baseLimits,
+    isUnused,
     override,
     revision,
     fileHash,
@@ -97,6 +98,13 @@ export async function explain(
     source,
     freshness,
   });
+}
+
+function hasNoCounts({ allowed, shadow, source }: Decision, { limits }: Outlook): boolean {
+  const isKnown = limits.length > 0 && source !== "fallback";
+  return (
+    isKnown && allowed && !shadow && limits.every(({ remaining, limit }) => remaining === limit)
+  );
 }
 
 /** A decision names only the longest wait. A request without a cost waits for nothing but a block. */

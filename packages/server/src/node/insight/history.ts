@@ -6,8 +6,10 @@ import {
   addSteps,
   addTallies,
   emptyTally,
+  HISTORY_DEFAULTS,
   type KeyTally,
   type PolicyTally,
+  type Recorder,
   type Step,
   startOf,
   sumOf,
@@ -15,13 +17,15 @@ import {
   totalsOf,
   unpack,
 } from "tidegate-control";
-import { inSlices, mapSteps, toIso, toMs } from "tidegate-control/base";
+import { inSlices, mapSteps, type Steps, toIso, toMs } from "tidegate-control/base";
+import { sayFirst } from "../../base/words.ts";
 import { changesIn, eventsOf, MAX_CHANGES } from "../history/events.ts";
 import type { History, PolicyHistory } from "../history-resources.ts";
 import type { ServiceNode } from "../service-node.ts";
 import { showKey, showTraffic } from "./show-traffic.ts";
 
 const MAX_STEPS = 180;
+const MAX_MATCHES = 20;
 /** Steps in one call to Redis or to a peer. */
 const PAGE_STEPS = 24;
 
@@ -30,12 +34,13 @@ export interface HistoryQuestion {
   readonly toMs: number;
   /** With a key, `isShown` is true for one policy. */
   readonly key: string | undefined;
+  readonly search?: string | undefined;
   readonly isShown: (policy: string) => boolean;
 }
 
 export async function readHistory(node: ServiceNode, asked: HistoryQuestion): Promise<History> {
   const { timers, recorder } = node;
-  const { keep, keys } = node.configuration.history;
+  const { keep, keys } = { ...HISTORY_DEFAULTS, ...node.configuration.history };
   const nowMs = toMs(timers.timestamp());
   const { stepMs, firstMs, starts } = rangeOf(asked, nowMs, keep);
   const endMs = firstMs + starts.length * stepMs;
@@ -72,25 +77,39 @@ export async function readHistory(node: ServiceNode, asked: HistoryQuestion): Pr
   if (changes.length === MAX_CHANGES) gaps.add(`Only the last ${MAX_CHANGES} changes are shown.`);
   const spans = addSpans(all.flatMap((step) => step.spans));
   const knownMs = isCut ? 0 : Math.min(endMs, nowMs);
-  const events = [...eventsOf(spans, { knownMs, nowMs }), ...changes]
+  const { events: ofNodes, silent } = eventsOf(spans, { fromMs: firstMs, knownMs, nowMs });
+  if (silent.length > 0)
+    gaps.add(
+      `Requests may be missing: ${sayFirst(silent)} crashed, or could not write the history.`,
+    );
+  const events = [...ofNodes, ...changes]
     .filter(({ at, until, kind }) => {
       const last = kind === "outage" ? (until ?? range.to) : at;
       return at < range.to && last >= range.from;
     })
     .sort((a, b) => toMs(a.at) - toMs(b.at));
+  const traffic = await inSlices(showSteps(steps, starts.map(toIso), asked, recorder), timers);
+  return { ...head, ...traffic, events, gaps: [...gaps] };
+}
+
+function* showSteps(
+  steps: readonly Step[],
+  times: readonly string[],
+  { key, search }: HistoryQuestion,
+  recorder: Recorder,
+): Steps<Pick<History, "policies" | "key" | "matches">> {
   const byStep = steps.map(({ tallies }) => new Map(tallies.map((tally) => [tally.policy, tally])));
   const names = [...new Set(byStep.flatMap((tallies) => [...tallies.keys()]))].sort();
-  const times = starts.map(toIso);
   const seriesOf = (policy: string) => byStep.map((tallies) => tallies.get(policy));
-  const policies = await inSlices(
-    mapSteps(names, (policy) => showPolicy(seriesOf(policy), times)),
-    timers,
-  );
-  const key =
-    asked.key === undefined || names.length === 0
-      ? undefined
-      : findKey(seriesOf(names[0]!), times, recorder.keyOf(asked.key));
-  return { ...head, policies, key: key && { ...key, key: asked.key! }, events, gaps: [...gaps] };
+  const totals: PolicyTally[] = [];
+  for (const policy of names) totals.push(yield* totalOf(seriesOf(policy)));
+  const found =
+    key === undefined ? undefined : findKey(seriesOf(names[0]!), times, recorder.keyOf(key));
+  return {
+    policies: yield* mapSteps(totals, (total) => showPolicy(total, seriesOf(total.policy), times)),
+    key: found && { ...found, key: key! },
+    matches: search === undefined ? undefined : yield* findMatches(totals, search),
+  };
 }
 
 /** Chooses the shortest steps that are still kept, and not too many. */
@@ -153,8 +172,47 @@ async function collect(
 
 type TallyByStep = readonly (PolicyTally | undefined)[];
 
-function showPolicy(series: TallyByStep, times: readonly string[]): PolicyHistory {
-  const total = addTallies(series.filter((entry) => entry !== undefined));
+/** Like addTallies(), in slices, since a range may have 100,000 keys. */
+function* totalOf(series: TallyByStep): Steps<PolicyTally> {
+  const tallies = series.filter((tally) => tally !== undefined);
+  const keys = new Map<string, KeyTally>();
+  for (const tally of tallies) {
+    for (const next of tally.keys)
+      keys.set(next.key, keys.has(next.key) ? addKeys(keys.get(next.key)!, next) : next);
+    yield;
+  }
+  return {
+    ...addTallies(tallies.map((tally) => ({ ...tally, keys: [] }))),
+    keys: [...keys.values()],
+  };
+}
+
+/** Denied keys come first. Among them, "ann@example.com" finds Ann before Joann, however often each was denied. */
+function* findMatches(totals: readonly PolicyTally[], search: string): Steps<History["matches"]> {
+  const words = search.toLowerCase().trim().split(/\s+/);
+  const spaced = (text: string) => ` ${text.replace(/[^\p{L}\p{N}._+-]/gu, " ")} `;
+  const found: { policy: string; tally: KeyTally; rank: number }[] = [];
+  for (const { policy, keys } of totals)
+    for (const tally of keys) {
+      yield;
+      const key = tally.key.toLowerCase();
+      if (/^hash:[\da-f]{16}$/.test(key) || !words.every((word) => key.includes(word))) continue;
+      const isWhole = words.every((word) => spaced(key).includes(spaced(word)));
+      found.push({ policy, tally, rank: 2 * Math.sign(tally.denied) + Number(isWhole) });
+    }
+  return found
+    .sort(
+      (a, b) => b.rank - a.rank || b.tally.denied - a.tally.denied || b.tally.units - a.tally.units,
+    )
+    .slice(0, MAX_MATCHES)
+    .map(({ policy, tally }) => ({ policy, ...showKey(tally) }));
+}
+
+function showPolicy(
+  total: PolicyTally,
+  series: TallyByStep,
+  times: readonly string[],
+): PolicyHistory {
   const denialsOf = ({ denied, shadowDenied = 0 }: KeyTally | PolicyTally) => denied + shadowDenied;
   return {
     ...showTraffic(total),

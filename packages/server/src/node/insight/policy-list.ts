@@ -5,6 +5,7 @@ import {
   type Change,
   defineOverride,
   type LivePolicies,
+  summarizeEdits,
   summarizeLimits,
   summarizeOverride,
 } from "tidegate-control";
@@ -18,6 +19,7 @@ export function showPolicy(policies: LivePolicies, name: string): PolicyEntry {
     coordination: policies.coordinationOf(definition),
     definition,
     summary: summarizeLimits(limits),
+    difference: change?.after && "edits" in change.after ? summarizeEdits(change.after) : undefined,
     planSummaries:
       plans &&
       Object.fromEntries(
@@ -34,11 +36,13 @@ export function showOverride(
   name: string,
   override: OverrideOptions,
 ): OverrideEntry {
+  const change = policies.changeOf(name, override.key);
   return {
     key: override.key,
     ...defineOverride(override),
     summary: summarizeOverride(override, name, policies.byName.get(name)?.definition),
-    origin: originOf(policies.changeOf(name, override.key)),
+    pinsPlan: (change?.kind === "override" && "plan" in change.after!) || undefined,
+    origin: originOf(change),
     code: showCode(policies, name),
   };
 }

@@ -13,8 +13,8 @@ interface PresentLimit {
 }
 
 /** By the name that stands for a denial without a limit. */
-const REASONS: Readonly<Record<string, readonly [reason: string, remedy: string]>> = {
-  blocked: ["the key was blocked", "If it still is, remove its override, or reset the key."],
+const REASONS: Readonly<Record<string, readonly [reason: string, remedy?: string]>> = {
+  blocked: ["the key was blocked"],
   "(fail-closed)": [
     "the store did not answer",
     'With onStoreFailure "local" or "allow", the policy allows requests during an outage.',
@@ -52,7 +52,7 @@ export function historyNoteOf({ key, policies }: History): string | undefined {
 
 /** Returns undefined if the history has no denial of the key. */
 export function recentDenials(
-  { key }: History,
+  { key, policies, gaps }: History,
   limits: readonly PresentLimit[],
 ): RecentDenials | undefined {
   if (key?.limitName === undefined || key.denied === 0) return undefined;
@@ -61,11 +61,14 @@ export function recentDenials(
   const limit = limits.find(({ name }) => name === limitName);
   const reason = known ? `because ${known[0]}` : `by the limit "${limitName}"`;
   const costs = cost === 1 ? "" : `, at a cost of ${sayCost(deniedCost(key, limits))}`;
-  const share = `${sayNumber(denied)} of ${sayNumber(denied + allowed)}`;
+  const isExact = policies[0]!.deniedWithoutKey === 0 && gaps.length === 0;
+  const count = `${isExact ? "" : "At least "}${sayNumber(denied)}`;
   const denial = key.isMixed ? "denied, mostly" : "denied";
-  const summary = `${share} requests were ${denial} ${reason}${costs}.`;
+  const summary = `${count} ${denied === 1 ? "request was" : "requests were"} ${denial} ${reason}${costs}.`;
   const facts = { denied, allowed, limitName, cost, since, summary };
   if (known !== undefined) return { ...facts, remedy: known[1] };
-  if (limit === undefined) return { ...facts, remedy: "This limit no longer applies to the key." };
+  // A block hides the limits of a key only while it lasts.
+  if (limit === undefined && limits.length > 0)
+    return { ...facts, remedy: "This limit no longer applies to the key." };
   return facts;
 }

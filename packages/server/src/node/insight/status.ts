@@ -1,7 +1,14 @@
 // The status of all nodes: each reports its own, and the node that is asked adds them up.
 
 import { messageOf } from "tidegate/internal/options";
-import { addTallies, emptyTally, hasOutage, NO_POLICIES, REPORT_FORMAT } from "tidegate-control";
+import {
+  addTallies,
+  digestOf,
+  emptyTally,
+  hasOutage,
+  NO_POLICIES,
+  REPORT_FORMAT,
+} from "tidegate-control";
 import { createSlicer, inSlices, mapSteps } from "tidegate-control/base";
 import { sayFirst } from "../../base/words.ts";
 import type { ClusterStatus, NodeStatus } from "../resources.ts";
@@ -58,7 +65,13 @@ export async function collectStatus(node: ServiceNode): Promise<StatusView> {
     degraded.push("The nodes have different policies in their files.");
   }
   const awaitsApplications = node.configuration.applications && traffic.length === 0;
-  const common = { node: node.name, awaitsApplications, nodes, unknownNodes };
+  const common = {
+    node: node.name,
+    deployment: nameDeployment(node),
+    awaitsApplications,
+    nodes,
+    unknownNodes,
+  };
   return (isShown) => {
     const shown = traffic.filter(({ policy }) => isShown(policy));
     const outage = describeOutage(node, nodes, isShown);
@@ -72,6 +85,17 @@ export async function collectStatus(node: ServiceNode): Promise<StatusView> {
     }
     return { ...common, degraded: [...outage, ...degraded], traffic: shown };
   };
+}
+
+/** Tunnels give two deployments the same address, so the name ends with an id. */
+function nameDeployment({ control: { policies, changes } }: ServiceNode): string {
+  const { home, secret } = changes.log;
+  if (changes.guard.isForeign) return "unknown deployment";
+  const applications = new Set(
+    [...policies.published.values()].flatMap((code) => code.applications),
+  );
+  const redis = home?.replace(/^.*?:\/\/| tidegate$/g, "");
+  return [sayFirst([...applications].sort()), redis, digestOf(secret)].filter(Boolean).join(" · ");
 }
 
 /** The effect of each onStoreFailure, for one policy and for several. */

@@ -15,9 +15,14 @@ import { by, histogramSamples, type Metric, type Sample } from "../../telemetry/
 export async function* trafficMetrics(
   telemetry: ServiceTelemetry,
   timers: TickTimers,
+  onlyWatches = false,
 ): AsyncGenerator<Metric> {
   const series = telemetry.series();
-  yield* requestMetrics(telemetry, series);
+  // Applications count their own requests, so a 0 here would be wrong.
+  for (const [policy, { facts, allowed, denied }] of series)
+    if (onlyWatches || (facts.isPublished && ![...allowed, ...denied].some(Boolean)))
+      series.delete(policy);
+  if (!onlyWatches) yield* requestMetrics(telemetry, series);
   yield* counterMetrics(series);
   yield* failureMetrics(telemetry, series);
   yield {

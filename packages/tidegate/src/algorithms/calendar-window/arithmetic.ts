@@ -98,9 +98,10 @@ export function moveCalendarWindow(limit: CalendarWindowLimit, state: State): vo
   numbers[at + EARLIER_END] = Math.max(0, ...others.map(({ until }) => until));
 }
 
-/** Adds the units of another state. Both are advanced. */
-export function addCalendarWindow({ numbers, at }: State, other: State): void {
-  for (const offset of [COUNT, PREVIOUS, EARLIER]) numbers[at + offset]! += numberOf(other, offset);
+/** Adds the units of another state, less those of `known`. All are advanced. */
+export function addCalendarWindow({ numbers, at }: State, other: State, known: State): void {
+  for (const offset of [COUNT, PREVIOUS, EARLIER])
+    numbers[at + offset]! += Math.max(0, numberOf(other, offset) - numberOf(known, offset));
   numbers[at + EARLIER_END] = Math.max(numbers[at + EARLIER_END]!, numberOf(other, EARLIER_END));
 }
 

@@ -153,11 +153,16 @@ export function chargeFairShare(limit: FairShareLimit, state: State, units: numb
   if (amount > 0) add(limit, state, amounts, amount, isCovered);
 }
 
-/** Adds the units in use of another common bucket. Returns the instant at which its key in Redis expires. */
-export function addCommonBucket(limit: FairShareLimit, state: State, other: State): number {
-  advanceFairShare(limit, state);
-  advanceFairShare(limit, other);
-  add(limit, state, read(limit, state), read(limit, other).used, false);
+/** Adds the units in use of another common bucket, less those of `known`. Returns when its key in Redis expires. */
+export function addCommonBucket(
+  limit: FairShareLimit,
+  state: State,
+  other: State,
+  known: State,
+): number {
+  for (const bucket of [state, other, known]) advanceFairShare(limit, bucket);
+  const amount = Math.max(0, read(limit, other).used - read(limit, known).used);
+  add(limit, state, read(limit, state), amount, false);
   return state.now + timeFor(limit, 2 * limit.limit * SCALE) + DAY_US;
 }
 

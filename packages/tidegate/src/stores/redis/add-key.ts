@@ -28,23 +28,25 @@ import { packDoubles, readValue, unpackDoubles, writeValue } from "./stored-valu
 const READ = `
 local function hex(text) return (text:gsub('.', function(c) return string.format('%02x', c:byte()) end)) end
 local values, time = redis.call('MGET', KEYS[1], KEYS[2]), redis.call('TIME')
-if values[2] then return false end
-local reply = { time[1] * 1000000 + time[2], redis.call('PTTL', KEYS[1]), hex(values[1] or '') }
-for i = 3, #KEYS do reply[i + 1] = hex(table.concat(redis.call('LRANGE', KEYS[i], 0, -1))) end
+local reply = { values[2] or '', time[1] * 1000000 + time[2], redis.call('PTTL', KEYS[1]), hex(values[1] or '') }
+for i = 3, #KEYS do reply[i + 2] = hex(table.concat(redis.call('LRANGE', KEYS[i], 0, -1))) end
 return reply`;
 
-/** Arguments: the expected value, the new one, the logs, and the expiry. A full Redis rejects only the first write. */
+/**
+ * Arguments: the expected value, the new one, the logs, the expiry, the expected marker, and the new one. A full Redis
+ * rejects only the first write.
+ */
 const SWAP = `
 local function bytes(hex) return (hex:gsub('..', function(h) return string.char(tonumber(h, 16)) end)) end
 local values = redis.call('MGET', KEYS[1], KEYS[2])
-if values[2] or (values[1] or '') ~= bytes(ARGV[1]) then return 0 end
+if (values[2] or '') ~= ARGV[#ARGV - 1] or (values[1] or '') ~= bytes(ARGV[1]) then return 0 end
 redis.call('SET', KEYS[1], bytes(ARGV[2]))
-redis.call('SET', KEYS[2], 1)
+redis.call('SET', KEYS[2], ARGV[#ARGV])
 for i = 3, #KEYS do
   redis.call('DEL', KEYS[i])
   for at = 1, #ARGV[i], 32 do redis.call('RPUSH', KEYS[i], bytes(ARGV[i]:sub(at, at + 31))) end
 end
-for i = 1, #KEYS do redis.call('PEXPIREAT', KEYS[i], ARGV[#ARGV]) end
+for i = 1, #KEYS do redis.call('PEXPIREAT', KEYS[i], ARGV[#ARGV - 2]) end
 return 1`;
 
 /** An attempt fails only if a request changes the key between the two scripts. */
@@ -57,13 +59,27 @@ export interface AddedKey {
   readonly state: State;
 }
 
+/** The origin of counts. Its version grows if it goes on counting. */
+interface CountSource {
+  readonly id: string;
+  readonly version: number;
+}
+
+/** The content of a marker: the counts that a key has taken from a source, by their ids. */
+interface MovedCounts {
+  readonly version?: number;
+  readonly counts: Record<string, { numbers: number[]; log?: string }>;
+  readonly blockedUntil?: number;
+  readonly mergedUnits?: number;
+}
+
 type AddOutcome = "added" | "known" | "unused";
 type Reply = [now: number, ttlMs: number, value: string, ...logs: string[]];
 
-/** @param source names the origin of the counts. A key takes the counts of each source once. */
+/** Adds the units that the key has not taken from this source yet. */
 export function addKey(
   redis: RedisCommands,
-  source: string,
+  source: CountSource,
   { name, limits, state }: AddedKey,
 ): Promise<AddOutcome> {
   const extras = extrasOf(state);
@@ -71,24 +87,36 @@ export function addKey(
   const ends = counts.filter(({ limit }) => isAddable(limit)).map(endOf);
   const endUs = Math.max(extras.blockedUntil, extras.merged.until, ...ends);
   const logs = counts.filter(isLog).map(({ id }) => `${name}:${id}`);
+  const written = counts.map((count) => [
+    count.id,
+    { numbers: [...count.numbers], log: isLog(count) ? writeLog(count) : undefined },
+  ]);
+  const moving = {
+    counts: Object.fromEntries(written),
+    blockedUntil: extras.blockedUntil,
+    mergedUnits: extras.merged.units,
+  };
   return swap(
     redis,
-    { name, source, logs },
-    (reply) => endUs > reply[0] && argumentsOfSum(reply, counts, extras),
+    { name, source, logs, moving },
+    (reply, moved) => endUs > reply[0] && argumentsOfSum(reply, counts, extras, moved),
   );
 }
 
 /** Like addKey(), for the common bucket of a fair share. */
 export function addBucket(
   redis: RedisCommands,
-  source: string,
+  source: CountSource,
   { name, limits, state }: AddedKey,
 ): Promise<AddOutcome> {
   const limit = limits[0] as FairShareLimit;
-  return swap(redis, { name, source, logs: [] }, ([now, , before]) => {
-    const sum = freshState(limits, now);
+  const numbers = [...state.numbers.subarray(state.at, state.at + COMMON_WIDTH)];
+  const moving = { counts: { bucket: { numbers } } };
+  return swap(redis, { name, source, logs: [], moving }, ([now, , before], moved) => {
+    const [sum, known] = [freshState(limits, now), freshState(limits, now)];
+    known.numbers.set(moved.counts.bucket?.numbers ?? []);
     sum.numbers.set(unpackDoubles(fromHex(before)));
-    const endUs = addCommonBucket(limit, sum, { ...state, now });
+    const endUs = addCommonBucket(limit, sum, { ...state, now }, known);
     return [
       before,
       toHex(packDoubles([...sum.numbers.subarray(0, COMMON_WIDTH)])),
@@ -100,18 +128,25 @@ export function addBucket(
 /** @param argumentsOf returns those of SWAP, or false if there is nothing to add. */
 async function swap(
   redis: RedisCommands,
-  { name, source, logs }: { name: string; source: string; logs: readonly string[] },
-  argumentsOf: (reply: Reply) => string[] | false,
+  {
+    name,
+    source,
+    logs,
+    moving,
+  }: { name: string; source: CountSource; logs: readonly string[]; moving: MovedCounts },
+  argumentsOf: (reply: Reply, moved: MovedCounts) => string[] | false,
 ): Promise<AddOutcome> {
-  const keys = [name, `${name}:from:${source}`, ...logs];
+  const keys = [name, `${name}:from:${source.id}`, ...logs];
   const run = (script: string, args: readonly string[]) =>
     redis.send(name, ["EVAL", script, String(keys.length), ...keys, ...args], CALL_TIMEOUT_MS);
   for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt += 1) {
-    const reply = (await run(READ, [])) as Reply | null;
-    if (reply === null) return "known";
-    const args = argumentsOf(reply);
+    const [marker, ...reply] = (await run(READ, [])) as [string, ...Reply];
+    const moved: MovedCounts = marker ? JSON.parse(marker) : { counts: {} };
+    if ((moved.version ?? -1) >= source.version) return "known";
+    const args = argumentsOf(reply, moved);
     if (!args) return "unused";
-    if ((await run(SWAP, args)) === 1) return "added";
+    const next = JSON.stringify({ ...moving, version: source.version });
+    if ((await run(SWAP, [...args, marker, next])) === 1) return "added";
   }
   throw new Error(`requests keep changing ${name}; stop the services for a moment`);
 }
@@ -124,6 +159,7 @@ function argumentsOfSum(
   [now, ttlMs, before, ...logs]: Reply,
   counts: readonly LimitCount[],
   extras: KeyExtras,
+  moved: MovedCounts,
 ): string[] {
   const stored = readValue(fromHex(before));
   const others = new Map([...stored.present, ...stored.absent]);
@@ -134,12 +170,24 @@ function argumentsOfSum(
     if (numbers[0] === 0) log?.clear();
     others.delete(count.id);
     const sum = { ...count, numbers, entries: [log] };
-    addCounts(count.limit, stateOfCount(sum, now), stateOfCount(count, now));
+    const earlier = moved.counts[count.id];
+    const known = {
+      ...count,
+      numbers: count.numbers.map((_, index) => earlier?.numbers[index] ?? 0),
+      entries: [readLog(earlier?.log ?? "")],
+    };
+    addCounts(
+      count.limit,
+      stateOfCount(sum, now),
+      stateOfCount(count, now),
+      stateOfCount(known, now),
+    );
     return sum;
   });
-  const { blockedUntil, blockUs } = extras.blockedUntil > stored.blockedUntil ? extras : stored;
+  const { blockedUntil, blockUs } =
+    extras.blockedUntil > Math.max(stored.blockedUntil, moved.blockedUntil ?? 0) ? extras : stored;
   const merged = {
-    units: extras.merged.units + stored.merged.units,
+    units: Math.max(0, extras.merged.units - (moved.mergedUnits ?? 0)) + stored.merged.units,
     from: Math.max(extras.merged.from, stored.merged.from),
     until: Math.max(extras.merged.until, stored.merged.until),
   };
@@ -159,11 +207,11 @@ function argumentsOfSum(
     absentUntil: absent.size > 0 ? endUs : merged.until,
     ledger: stored.ledger,
   });
-  const lists = sums
-    .filter(isLog)
-    .map((sum) => packDoubles(entriesOf(stateOfCount(sum, now)).flat()));
-  return [before, toHex(value), ...lists.map(toHex), expiryOf(endUs)];
+  return [before, toHex(value), ...sums.filter(isLog).map(writeLog), expiryOf(endUs)];
 }
+
+const writeLog = (count: LimitCount) =>
+  toHex(packDoubles(entriesOf(stateOfCount(count, 0)).flat()));
 
 function readLog(hex: string): EntryLog {
   const log = new EntryLog();

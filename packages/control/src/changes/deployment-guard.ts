@@ -1,0 +1,52 @@
+// Keeps a log of changes from reaching the Redis of another deployment: docs/decisions/0118-one-log-one-deployment.md.
+
+import { toMs } from "../base/dates.ts";
+import type { LogPage } from "../cluster/cluster.ts";
+import type { ChangeLog } from "./change-log.ts";
+
+const FOREIGN =
+  "this Redis may belong to another deployment, so this node exchanges no changes with it. To follow it, restart the " +
+  "node without its saved changes. If it is the right Redis and has lost them, run `tidegate copy-changes`";
+
+export class DeploymentGuard {
+  /** Whether the last page was rejected. */
+  isForeign = false;
+  /** Set while an operator vouches for the Redis. */
+  isVouchedFor = false;
+  readonly #log: ChangeLog;
+  readonly #drawSecret: () => string;
+  #last: Pick<LogPage, "redis" | "wallMs"> | undefined;
+
+  constructor(log: ChangeLog, drawSecret: () => string) {
+    this.#log = log;
+    this.#drawSecret = drawSecret;
+  }
+
+  /** @throws Error if the page may be from another deployment, unless this node has no changes to carry there. */
+  check(page: LogPage): LogPage {
+    const log = this.#log;
+    const { redis, wallMs, secret } = page;
+    if (redis === undefined) return page;
+    const isOwn = secret === log.secret || this.#isSuccessor(page);
+    this.isForeign = !isOwn && log.changes.length > 0 && !this.isVouchedFor;
+    if (this.isForeign) throw new Error(FOREIGN);
+    // Two deployments must never get one secret, and the compaction of one must drop no changes of the other.
+    if (!isOwn) Object.assign(log, { secret: secret || this.#drawSecret(), compactedAt: "" });
+    log.home = redis.address;
+    this.#last = { redis, wallMs };
+    return page;
+  }
+
+  /** Whether a Redis without this log has lost it. A new process may have started another log there meanwhile. */
+  #isSuccessor({ redis, secret }: LogPage): boolean {
+    const { address, createdMs, runId } = redis!;
+    const { home, lastAt } = this.#log;
+    const last = this.#last;
+    if (home !== address) return home === undefined && secret === "";
+    if (createdMs > 0 && createdMs === last?.redis!.createdMs) return true;
+    // The address of a dashboard may be a tunnel, so it trusts only the very same server.
+    if (runId !== undefined) return runId !== "" && runId === last?.redis!.runId;
+    // A log that existed beside this one is that of another deployment.
+    return secret === "" || createdMs >= Math.floor(last?.wallMs ?? toMs(lastAt || 0));
+  }
+}

@@ -1,0 +1,111 @@
+// A change of a policy is stored as its difference from the file or the code. So a later deployment still decides all
+// that the operator has left alone.
+
+import { isDeepStrictEqual } from "node:util";
+import type { Limit } from "tidegate";
+import { describeLimit } from "tidegate/internal/options";
+import type { PolicyDefinition } from "./definitions.ts";
+
+/** Without `from`, it adds a limit. Without `to`, it removes one. */
+interface LimitEdit {
+  readonly plan?: string | undefined;
+  readonly from?: Limit | undefined;
+  readonly to?: Limit | undefined;
+}
+
+interface OptionEdit {
+  readonly option: string;
+  readonly from?: unknown;
+  readonly to?: unknown;
+}
+
+export interface PolicyEdits {
+  readonly edits: readonly (LimitEdit | OptionEdit)[];
+}
+
+/** Drops undefined members, which code may have, and a stored change has not. */
+const asStored = <Value>(value: Value): Value => value && JSON.parse(JSON.stringify(value));
+const areEqual = (a: unknown, b: unknown) => isDeepStrictEqual(asStored(a), asStored(b));
+
+function split({ limits, plans = {}, ...options }: PolicyDefinition) {
+  const lists = new Map<string | undefined, readonly Limit[]>(Object.entries(plans));
+  return { lists: lists.set(undefined, limits), options: options as Record<string, unknown> };
+}
+
+/** Recognises a limit whose numbers have changed. Its position would not do, since a deployment may insert another. */
+function identityOf(limit: Limit): string {
+  const { name, unit, algorithm, window, per, refill, rate }: Record<string, unknown> = {
+    ...limit,
+  };
+  const period = window ?? per ?? String(refill ?? rate).split("/")[1];
+  return JSON.stringify([unit, name ?? [algorithm, period]]);
+}
+
+/** Returns -1 if the list has no version of the limit, or if it is ambiguous. */
+export function indexOfLimit(list: readonly Limit[], limit: Limit): number {
+  const alike = list.filter((other) => identityOf(other) === identityOf(limit));
+  return list.findIndex((other) =>
+    alike.length === 1 ? other === alike[0] : areEqual(other, limit),
+  );
+}
+
+export function editsBetween(before: PolicyDefinition, after: PolicyDefinition): PolicyEdits {
+  const [old, next] = [split(before), split(after)];
+  const edits: (LimitEdit | OptionEdit)[] = [];
+  const without = (list: readonly Limit[] = [], others: readonly Limit[] = []) =>
+    list.filter((limit) => !others.some((other) => areEqual(limit, other)));
+  for (const plan of new Set([undefined, ...old.lists.keys(), ...next.lists.keys()])) {
+    const added = without(next.lists.get(plan), old.lists.get(plan));
+    const pairs = without(old.lists.get(plan), next.lists.get(plan)).map((from) => {
+      const index = indexOfLimit(added, from);
+      return { from, to: index < 0 ? undefined : added.splice(index, 1)[0] };
+    });
+    for (const { from, to = added.shift() } of pairs) edits.push({ plan, from, to });
+    for (const to of added) edits.push({ plan, to });
+  }
+  for (const option of Object.keys({ ...old.options, ...next.options })) {
+    const [from, to] = [old.options[option], next.options[option]];
+    if (!areEqual(from, to)) edits.push({ option, from, to });
+  }
+  return asStored({ edits });
+}
+
+/** Also returns the edits whose limit is missing, and whether an edit replaces a value that its author has not seen. */
+export function applyEdits(written: PolicyDefinition, { edits }: PolicyEdits) {
+  const { lists, options } = split(written);
+  const unedited = new Map(lists);
+  const missing: LimitEdit[] = [];
+  let hides = false;
+  for (const edit of edits) {
+    if ("option" in edit) {
+      const { option, from, to } = edit;
+      hides ||= !areEqual(options[option], from) && !areEqual(options[option], to);
+      if (to === undefined) delete options[option];
+      else options[option] = to;
+      continue;
+    }
+    const { plan, from, to } = edit;
+    const [list = [], candidates = []] = [lists.get(plan), unedited.get(plan)];
+    // The file has taken the edit over.
+    if (candidates.some((limit) => areEqual(limit, to))) continue;
+    const index = from ? list.indexOf(candidates[indexOfLimit(candidates, from)]!) : list.length;
+    if (index >= 0) {
+      hides ||= !areEqual(list[index], from);
+      lists.set(plan, list.toSpliced(index, 1, ...(to ? [to] : [])));
+    } else if (to) missing.push(edit);
+  }
+  const plans = [...lists].filter(([plan, list]) => plan !== undefined && list.length > 0);
+  if (plans.length > 0) options.plans = Object.fromEntries(plans);
+  const definition: PolicyDefinition = { limits: lists.get(undefined)!, ...options };
+  return { definition, missing, hides };
+}
+
+export function summarizeEdits({ edits }: PolicyEdits): string {
+  const sentences = edits.map((edit) => {
+    if ("option" in edit) return `${edit.option}: ${JSON.stringify(edit.to) ?? "the default"}`;
+    const [from, to] = [edit.from, edit.to].map((limit) => limit && describeLimit(limit));
+    const words = from && to ? `${to} instead of ${from}` : to ? `adds ${to}` : `removes ${from}`;
+    return edit.plan === undefined ? words : `plan ${edit.plan}: ${words}`;
+  });
+  return sentences.join("; ") || "no difference";
+}
