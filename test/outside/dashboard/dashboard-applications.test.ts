@@ -63,7 +63,7 @@ test("an application appears, a key is blocked, and a policy returns to its code
   for (let sent = 0; sent < 5; sent += 1) await check();
   await visit(page, "key?policy=api&key=eve");
   await see(page, "Unknown: the counts are in the memory of the application");
-  await see(page, /2 denials|2 of 5 requests/);
+  await see(page, /2 denials|2 requests/);
   await assertUsable(page);
   assert.match(await ask("explain eve"), /Unknown: /);
   await press(page, "Block");
@@ -72,20 +72,21 @@ test("an application appears, a key is blocked, and a policy returns to its code
   await eventually(async () => assert.equal((await check()).limit, 0));
 
   await ask("policy set api --shadow --reason trial");
-  assert.match(await ask("policy list"), /replaces the code until `tidegate policy revert api`/);
+  assert.match(await ask("policy list"), /shadow: true, until `tidegate policy revert api`/);
   await visit(page, "");
-  await see(page, "replaces the code");
+  await see(page, "differs from the code");
   await assertUsable(page);
   await visit(page, "policy?name=api");
-  await see(page, "This change replaces the policy in the code");
+  await see(page, "Changed from the code until you revert: shadow: true");
   await assertUsable(page);
   await press(page, "Revert to code");
   await save(page);
   await see(page, "From the code of shop");
   await visit(page, "nodes");
-  await see(page, /^Application$/);
-  const own = page.locator(".card", { hasText: "Dashboard: it checks no requests" });
-  assert.doesNotMatch(await own.innerText(), /File|Leases/);
+  await see(page.getByRole("region", { name: "shop" }), /^shop@/);
+  const own = page.getByRole("region", { name: "Dashboards" });
+  const metrics = await fetch(`http://127.0.0.1:${adminPort}/metrics`);
+  assert.doesNotMatch(await metrics.text(), /policy="|active_clients/);
   assert.match(await ask("nodes"), /revision \d+, dashboard\n/);
   await assertUsable(page);
 

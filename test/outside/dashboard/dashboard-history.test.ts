@@ -94,7 +94,7 @@ test("three clicks find who was denied at 03:00, by which limit, and whether Red
   await see(page, "No events in this range.");
 
   await page.getByRole("link", { name: "customer:42" }).click();
-  await see(page.locator(".verdict h2"), /40 .*daily/);
+  await see(page.locator(".verdict .lead"), /40 .*daily/);
   await page
     .getByRole("img", { name: "Units, at most: Taken 500, Limit “daily” now 500" })
     .waitFor();
@@ -150,8 +150,8 @@ test("a key whose costly requests are denied is not green, and its form opens wi
   const node = await startNode(t);
   for (let round = 0; round < 3; round += 1) await check(node, "costly", 2);
   const page = await openDashboard(t, node, "key?policy=api&key=costly&cost=1");
-  await see(page.locator(".verdict.bad"), /^Allowed/);
-  await see(page.locator(".verdict h2"), /2 of .*3/);
+  await see(page.locator(".verdict.warn h2"), /^Allowed/);
+  await see(page.locator(".verdict"), "2 requests were denied");
   await press(page, "Override limits");
   const capacity = page.getByLabel("Capacity");
   assert.equal(await capacity.inputValue(), "3");

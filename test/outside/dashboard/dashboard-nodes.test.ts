@@ -69,7 +69,7 @@ for (const [name, createFiles] of Object.entries(FILES)) {
 
     for (const node of nodes) await check(node, "greedy", 99);
     await visit(page, "key?policy=api&key=greedy");
-    await see(page, "3 of 3 requests were denied");
+    await see(page, "3 requests were denied");
   });
 }
 

@@ -146,7 +146,7 @@ test("a key is reset, blocked and unblocked", async (t) => {
   await see(page, "cannot be undone");
   await save(page);
   await see(page, "0 of 3 used");
-  for (const unblock of ["Remove", "Undo"]) {
+  for (const unblock of ["Unblock", "Undo"]) {
     await press(page, "Block");
     await save(page);
     await see(page, /^Denied/);
@@ -202,9 +202,33 @@ test("an override gets a plan, or limits that apply alone", async (t) => {
   await see(page, "30 at once");
   await page.getByRole("button", { name: "Edit", exact: true }).click();
   await page.getByLabel("Other limits").check();
+  await page.getByText("The limits that you leave unchanged").click();
   await page.getByLabel("Only these limits").check();
   await save(page);
   assert.match((await overrideOf(node)).summary, /^only 3 at once/);
+});
+
+test("a raised bucket is saved alone, so the other limits follow a new plan", async (t) => {
+  const listWith = (limit: number) =>
+    "[{ algorithm: token-bucket, capacity: 3, refill: 1/d }, " +
+    `{ algorithm: calendar-window, limit: ${limit}, per: month }]`;
+  const plans = `{ free: ${listWith(1_000)}, pro: ${listWith(100_000)} }`;
+  const node = await startNode(t, `policies: { api: { limits: ${listWith(5)}, plans: ${plans} } }`);
+  await admin(node, "policies/api/overrides", { key: KEY, plan: "free" });
+  await exhaust(node);
+  const page = await openDashboard(t, node, KEY_PAGE);
+  for (const [before, after] of [
+    [3, 30],
+    [30, 40],
+  ]) {
+    await see(page, `3 of ${before} used`);
+    await press(page, "Override limits");
+    await page.getByLabel("Capacity").fill(`${after}`);
+    await see(page.locator("output"), `Limit 1: capacity ${before} → ${after}`);
+    await save(page);
+  }
+  await admin(node, "policies/api/overrides", { key: KEY, plan: "pro", revision: 3 });
+  for (const text of ["3 of 40 used", "3 of 100,000 used"]) await see(page, text);
 });
 
 test("limits are edited, downloaded and reverted", async (t) => {
@@ -338,7 +362,7 @@ test("a wrong file and a lost connection show on top until they end", async (t) 
   writeFileSync(node.file, `${POLICIES}colour: red`);
   await alert.getByRole("link", { name: "See the nodes" }).click();
   assert.match(page.url(), /#\/nodes\?from=20/);
-  await see(page.locator(".facts"), /^since \d/);
+  await see(page.locator("table"), /^problems since \d/);
   await visit(page, "");
   writeFileSync(node.file, POLICIES.replace("capacity: 3", "capacity: 8"));
   await see(page, "8 at once");

@@ -82,6 +82,10 @@ for (const data of ["", "data: { directory: kept }\n"]) {
         (await service.start("TIDEGATE_STORE=memory tidegate serve"))(),
         /was migrated to Redis/,
       );
+      await service.spend(5_000);
+      await service.stop();
+      await service.start(block("tidegate migrate"));
+      await service.hasSpent(45_100);
     }));
 }
 

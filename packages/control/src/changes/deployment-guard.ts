@@ -43,9 +43,9 @@ export class DeploymentGuard {
     const { home, lastAt } = this.#log;
     const last = this.#last;
     if (home !== address) return home === undefined && secret === "";
-    if (createdMs > 0 && createdMs === last?.redis!.createdMs) return true;
+    if (createdMs > 0 && createdMs === last?.redis?.createdMs) return true;
     // The address of a dashboard may be a tunnel, so it trusts only the very same server.
-    if (runId !== undefined) return runId !== "" && runId === last?.redis!.runId;
+    if (runId !== undefined) return runId !== "" && runId === last?.redis?.runId;
     // A log that existed beside this one is that of another deployment.
     return secret === "" || createdMs >= Math.floor(last?.wallMs ?? toMs(lastAt || 0));
   }

@@ -3,7 +3,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import type { Limit } from "tidegate";
-import { describeLimit } from "tidegate/internal/options";
+import { describeLimit, validateLimit } from "tidegate/internal/options";
 import type { PolicyDefinition } from "./definitions.ts";
 
 /** Without `from`, it adds a limit. Without `to`, it removes one. */
@@ -28,8 +28,10 @@ const asStored = <Value>(value: Value): Value => value && JSON.parse(JSON.string
 const areEqual = (a: unknown, b: unknown) => isDeepStrictEqual(asStored(a), asStored(b));
 
 function split({ limits, plans = {}, ...options }: PolicyDefinition) {
-  const lists = new Map<string | undefined, readonly Limit[]>(Object.entries(plans));
-  return { lists: lists.set(undefined, limits), options: options as Record<string, unknown> };
+  const all = [[undefined, limits] as const, ...Object.entries(plans)];
+  // The admin API receives a burst as its two buckets.
+  const lists = new Map(all.map(([plan, list]) => [plan, list.flatMap(validateLimit)]));
+  return { lists, options: options as Record<string, unknown> };
 }
 
 /** Recognises a limit whose numbers have changed. Its position would not do, since a deployment may insert another. */
@@ -54,7 +56,7 @@ export function editsBetween(before: PolicyDefinition, after: PolicyDefinition):
   const edits: (LimitEdit | OptionEdit)[] = [];
   const without = (list: readonly Limit[] = [], others: readonly Limit[] = []) =>
     list.filter((limit) => !others.some((other) => areEqual(limit, other)));
-  for (const plan of new Set([undefined, ...old.lists.keys(), ...next.lists.keys()])) {
+  for (const plan of new Set([...old.lists.keys(), ...next.lists.keys()])) {
     const added = without(next.lists.get(plan), old.lists.get(plan));
     const pairs = without(old.lists.get(plan), next.lists.get(plan)).map((from) => {
       const index = indexOfLimit(added, from);
@@ -95,8 +97,11 @@ export function applyEdits(written: PolicyDefinition, { edits }: PolicyEdits) {
     } else if (to) missing.push(edit);
   }
   const plans = [...lists].filter(([plan, list]) => plan !== undefined && list.length > 0);
-  if (plans.length > 0) options.plans = Object.fromEntries(plans);
-  const definition: PolicyDefinition = { limits: lists.get(undefined)!, ...options };
+  const definition: PolicyDefinition = {
+    limits: lists.get(undefined)!,
+    ...(plans.length > 0 && { plans: Object.fromEntries(plans) }),
+    ...options,
+  };
   return { definition, missing, hides };
 }
 

@@ -91,12 +91,14 @@ async function assertNight(history: (query: Record<string, string>) => Promise<H
   };
   assert.deepEqual(mostDenied, [{ ...greedy, count: 10, since: at("03:00") }]);
   assert.deepEqual(
-    events.map((one) => `${one.at.slice(11, 16)} ${one.text.replace(/Node \S+ |:.*/, "")}`),
+    events.map(
+      (one) => `${one.at.slice(11, 16)} ${one.text.replace(/Node \S+ |(?<!Nodes):.*/, "")}`,
+    ),
     [
-      ...Array(3).fill("22:00 started."),
+      "22:00 Nodes: 3 started.",
       "03:00 User local changed other in api",
       "04:00 Redis did not answer",
-      ...Array(3).fill("09:00 stopped."),
+      "09:00 Nodes: 3 stopped.",
       "09:05 started.",
     ],
   );

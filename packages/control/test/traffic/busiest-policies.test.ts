@@ -20,7 +20,7 @@ function createNode(names = NAMES) {
   const telemetry = new ServiceTelemetry(Object.fromEntries(names.map((name) => [name, FACTS])));
   const timers = { now: () => 0, afterTick: (work: () => void) => work() };
   const metrics = new MetricRegistry();
-  metrics.add(() => trafficMetrics(telemetry, timers));
+  metrics.add(() => trafficMetrics(telemetry, { timers }));
   return {
     telemetry,
     scrape: async () => readSeries(await metrics.write(timers)),

@@ -97,11 +97,7 @@ export async function openLimiter(
   const telemetry = new ServiceTelemetry(Object.fromEntries(facts), listeners);
   metrics.add(async function* () {
     // Loaded by the first scrape, so that the service starts sooner.
-    yield* (await import("./traffic/metrics.ts")).trafficMetrics(
-      telemetry,
-      timers,
-      around.onlyWatches,
-    );
+    yield* (await import("./traffic/metrics.ts")).trafficMetrics(telemetry, around);
   });
   const sharedClock = new SharedClock(timers);
   const limiter = await createOrClose(

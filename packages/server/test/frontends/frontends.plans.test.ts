@@ -148,9 +148,10 @@ test("the admin commands set and show plans, and the limits that an override lea
     [`override set api d --plan pro ${limit}`, /: plan pro with 50 per 1h\n/],
     ["policy export", /plans:\n +free:.*key: a, plan: pro.*key: c.*only: true/s],
     [
-      "policy set api --limit fixed-window,limit=1,window=1h --reason r",
-      /1 per 1h \(plan free: 3 per/,
+      "policy set api --only --limit fixed-window,limit=1,window=1h --reason r",
+      /1 per 1h instead of 2 per .*; removes /,
     ],
+    ["policy list", /1 per 1h.*\n +plan free: 3 per/],
   ] as const)
     assert.match(await run(line), output, line);
 });

@@ -83,8 +83,10 @@ describe("published policies", together, () => {
     assert.match((await explain(EVE)).summary, /^Unknown: .*different versions/);
     await override({ key: "eve", blocked: true }, "added");
     await publish(2, second, 30);
-    await shows({ api: 5 });
-    await warns(/^policy added no longer exists.*$/);
+    // It may be the policy of a job that runs again, so its block is no problem.
+    await shows({ api: 5, added: 5 });
+    await warns(/^$/);
+    assert.equal((await explain({ ...EVE, policy: "added" })).code!.isRunning, false);
   });
 
   test("two applications may share a policy, but a difference is reported", async (t) => {
@@ -122,13 +124,47 @@ describe("published policies", together, () => {
   });
 
   test("after a flush, the policies stay, and the settings of the history return", async (t) => {
-    const { publish, shows, redis } = await setUp(t);
+    const { publish, shows, redis } = await setUp(t, { history: { keys: "plain" } });
     await publish(1, { policies: { api } });
     await shows({ api: 5 });
     await redis.client.flushall();
     await publish(2, { application: "blog", policies: { posts: api } });
     await shows({ api: 5, posts: 5 });
     assert.match((await redis.client.get(`${ADMIN}:history-settings`))!, /"keys":"plain"/);
+  });
+
+  test("a second dashboard changes only the settings that it was given", async (t) => {
+    const { redis, service } = await setUp(t, {
+      history: { keys: "hashed", secret: "sixteen characters" },
+    });
+    const has = (pattern: RegExp) =>
+      eventually(async () =>
+        assert.match((await redis.client.get(`${ADMIN}:history-settings`))!, pattern),
+      );
+    await has(/hashed/);
+    await service.drain();
+    const start = async (own: object) => {
+      const { history } = await createConfiguration({ policies: { api }, history: own });
+      return startNode(t, { store: redis.url, applications: true, policies: {}, history });
+    };
+    const plain = await start({});
+    await eventually(() =>
+      assert.match(JSON.stringify(plain.log.lines), /the applications hash their keys/),
+    );
+    await start({ keep: "1h" });
+    await has(/"hashed".*"keep":3600000/);
+    await start({ keys: "plain" });
+    await has(/"plain".*"keep":3600000/);
+  });
+
+  test("the metrics have no series for a policy that only applications check", async (t) => {
+    const { join, service, check } = await setUp(t);
+    await join();
+    const scrape = async () =>
+      (await fetch(`http://127.0.0.1:${service.addresses.admin.port}/metrics`)).text();
+    assert.doesNotMatch(await scrape(), /policy="api"/);
+    await check("eve");
+    assert.match(await scrape(), /request_total\{policy="api".* 1\n/);
   });
 
   test("a reload keeps them, and the file wins while it has the same name", async (t) => {

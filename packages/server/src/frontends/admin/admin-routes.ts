@@ -124,7 +124,7 @@ export const ADMIN_ROUTES: Readonly<Record<string, Readonly<Record<string, Admin
   },
   "/policies/{policy}": {
     PUT: edit(
-      "Add or change a policy; only its difference from the file or the code is stored",
+      "Add a policy, or store its difference from the file or code. `base` is the definition that you edited",
       policyRequest,
       setPolicy,
     ),

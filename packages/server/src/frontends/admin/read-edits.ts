@@ -79,10 +79,8 @@ const definition = withRun<typeof policyDefinition>(policyDefinition, (input, re
 
 export const policyRequest = changeBody("PolicyRequest", {
   definition,
-  base: optional(definition, {
-    description:
-      "The definition that you have edited. With it, a deployment since then is not undone",
-  }),
+  // The definition that the author has edited.
+  base: optional(definition),
 });
 
 export const overrideRequest = changeBody("OverrideRequest", {

@@ -14,8 +14,7 @@ import { by, histogramSamples, type Metric, type Sample } from "../../telemetry/
 
 export async function* trafficMetrics(
   telemetry: ServiceTelemetry,
-  timers: TickTimers,
-  onlyWatches = false,
+  { timers, onlyWatches }: { timers: TickTimers; onlyWatches?: boolean },
 ): AsyncGenerator<Metric> {
   const series = telemetry.series();
   // Applications count their own requests, so a 0 here would be wrong.

@@ -45,7 +45,7 @@ test("explain leads with the real denials, although a request of cost 1 would pa
   const [facts, gap, next] = (await run(`explain api a ${NIGHT}`)).split("\n");
   assert.equal(
     facts,
-    'Since 2027-02-02T03:00:00Z, 4 of 6 requests were denied by the limit "yearly", at a cost of 5.',
+    'Since 2027-02-02T03:00:00Z, 4 requests were denied by the limit "yearly", at a cost of 5.',
   );
   assert.equal(gap, "", "no higher limit is proposed");
   assert.match(next!, /^The next request: Denied: .* 2 of 12 left, and the request costs 5/);
@@ -77,7 +77,7 @@ test("denials of a blocked key come with the way to lift the block", async (cont
   await send("bad", 2);
   assert.match(
     await run(`explain api bad ${NIGHT}`),
-    /2 of 2 requests were denied because the key was blocked.\n.*reset the key.\n\n/,
+    /2 requests were denied because the key was blocked.\n.*reset the key.\n\n/,
   );
 });
 
@@ -102,12 +102,11 @@ test("explain without a policy looks at all of them", async (context) => {
   await override({ key: "my_tgd_key", blocked: true }, "login");
   const text = await run("explain my_tgd_key");
   assert.match(text, /^The key "my_tgd_key" in all policies:\n/);
-  assert.match(
-    text,
-    /\n +api +Since .*, 1 of 3 requests were denied.*\n +The next request: Denied/,
-  );
+  assert.match(text, /\n +api +Since .*, 1 request was denied.*\n +The next request: Denied/);
   assert.match(text, /\n +login +Denied: an override blocks the key/);
-  assert.match(text, /\nAllowed, with no recorded denials: quiet\.\n/);
+  assert.match(text, /\nNo counts for this exact key: quiet\.\n/);
+  await send("other", 1);
+  assert.match(await run("explain other"), /\nAllowed, with no recorded denials: api\.\n/);
   assert.equal(JSON.parse(await run("explain my_tgd_key --json")).length, 3);
   assert.match(await run("explain a --plan pro"), /pass that policy before the key/);
 });
@@ -136,7 +135,7 @@ test("denials for several reasons are not all blamed on one", async (context) =>
   await send("a", 6, 5);
   await override({ key: "a", blocked: true });
   await send("a", 1);
-  assert.match(await run(`explain api a ${NIGHT}`), /5 of 7 requests were denied, mostly by the/);
+  assert.match(await run(`explain api a ${NIGHT}`), /5 requests were denied, mostly by the/);
   assert.match(await run(`top ${NIGHT}`), /User local changed a in api: blocked \(#1\)/);
 });
 
@@ -182,7 +181,7 @@ test("a cost by unit is that of the limit that denied, and use is counted in one
   const large = await explain("large");
   assert.equal(
     large.recent!.summary,
-    '3 of 5 requests were denied by the limit "budget", at a cost of 500 tokens.',
+    '3 requests were denied by the limit "budget", at a cost of 500 tokens.',
   );
   assert.deepEqual([large.cost, large.limitName], [{ tokens: 500 }, "budget"]);
   assert.deepEqual(
@@ -220,17 +219,17 @@ test("a past range has the keys that shadow mode would deny, also from a list", 
 
 test("top and explain count the denials whose keys were not kept", async (context) => {
   const { run, send, jump } = await start(context, YEARLY);
-  for (let key = 0; key < 20; key += 1) await send(`loud-${key}`, 3, 13);
+  for (let key = 0; key < 600; key += 1) await send(`loud-${key}`, 1, 13);
   assert.doesNotMatch(await run(`explain api quiet ${NIGHT}`), /History/);
-  await send("quiet", 2, 13);
+  await send("quiet", 1, 13);
   jump(at("09:00"));
   assert.match(
     await run(`explain api quiet ${NIGHT}`),
-    /History .* did not record the key for 2 of the/,
+    /History .* did not record the key for 1 of the/,
   );
   assert.match(
     await run(`top ${NIGHT}`),
-    /\n +47 {2}more from keys that are not listed or were not/,
+    /\n +596 {2}more from keys that are not listed or were not/,
   );
 });
 
@@ -249,7 +248,7 @@ test("nodes lists each node with its store", async (context) => {
   const { run } = await start(context, YEARLY);
   assert.match(
     await run("nodes"),
-    /:\d+ +ready, version .*, revision 0, .*\n +store memory: reachable\n$/,
+    /:\d+ +ready, version .*, revision 0, .*\n +store memory: reachable\n\nDeployment: \w{8}\n$/,
   );
 });
 

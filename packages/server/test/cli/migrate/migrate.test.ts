@@ -61,13 +61,17 @@ async function setUp(t: TestContext, url: string) {
   await eventually(() => inRedis.ping());
   const directory = temporaryFolder("migrate");
   writeFileSync(join(directory, "tidegate.yaml"), `store: ${url}\n${POLICIES}`);
-  async function save() {
-    const folder = join(directory, "tidegate.data/port-8080/counts");
+  let saves = 0;
+  async function save(port = 8080) {
+    saves += 1;
+    const folder = join(directory, `tidegate.data/port-${port}/counts`);
     mkdirSync(folder, { recursive: true });
-    const file = new CountsFile(join(folder, "1.rows"));
+    const file = new CountsFile(join(folder, `${saves}.rows`));
     for (const page of store.snapshot()) file.add(page);
-    await file.write().finally(() => file.close());
-    cpSync(join(directory, "tidegate.data"), join(directory, "copy"), { recursive: true });
+    await file.write();
+    await file.recordSave({ savedMs: saves, latestMs: saves }).finally(() => file.close());
+    if (saves === 1)
+      cpSync(join(directory, "tidegate.data"), join(directory, "copy"), { recursive: true });
   }
   const migrate = (...args: string[]) => runHere(["migrate", ...args], {}, directory);
   return { clock, inFiles: inFiles as Limiter, inRedis: inRedis as Limiter, save, migrate };
@@ -128,6 +132,39 @@ describe("tidegate migrate", { skip: withoutRedis }, () => {
       assert.deepEqual([await daysFor(90), await daysFor(91)], [3, 10]);
     });
   }
+
+  test("adds only the new units after a return to the files, and ignores an older copy", async (t) => {
+    const redis = await startRedis();
+    const { clock, inFiles, inRedis, save, migrate } = await setUp(t, redis.url);
+    t.after(() => redis.stop());
+    for (const [units, agoMs] of [
+      [20, 7 * DAY_MS],
+      [7, 0],
+      [30, 0],
+    ] as const) {
+      clock.agoMs = agoMs;
+      await spend(inFiles, "ada", units);
+      await save();
+      for (const args of [[], ["--from", "copy"]]) assert.equal((await migrate(...args)).code, 0);
+      if (units === 7) await spend(inRedis, "ada", 3);
+    }
+    await spend(inFiles, "ada", 3);
+    for (const policy of Object.keys(LIMITS)) {
+      const request = { policy, key: policy === "share" ? "new" : "ada" };
+      assert.deepEqual(await usageOf(inRedis, request), await usageOf(inFiles, request));
+    }
+  });
+
+  test("adds up two folders with equal counts", async (t) => {
+    const redis = await startRedis();
+    const { inFiles, inRedis, save, migrate } = await setUp(t, redis.url);
+    t.after(() => redis.stop());
+    const request = { policy: "credits", key: "ada" };
+    await inFiles.check({ ...request, cost: 40 });
+    for (const port of [8080, 9090]) await save(port);
+    await migrate();
+    assert.equal((await inRedis.peek(request)).remaining, 100_000 - 80);
+  });
 
   test("counts each unit once after an interruption, beside requests and a second command", async (t) => {
     const redis = await startRedis();

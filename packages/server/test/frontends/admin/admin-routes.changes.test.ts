@@ -165,7 +165,9 @@ test("the export is a valid file with the same policies", async (context) => {
   const { policies } = accepted(await load(text));
   const other = await startNode(context, { policies });
   const plain = (value: object) =>
-    JSON.stringify(value, (name, one) => (name === "origin" ? undefined : one));
+    JSON.stringify(value, (name, one) =>
+      name === "origin" || name === "difference" ? undefined : one,
+    );
   assert.equal(plain(await other.policies()), plain(await node.policies()));
 });
 
@@ -246,13 +248,15 @@ test("trap 20: each admin call needs the permission read or admin for its policy
       await assert.rejects(as(token).call(method, path, body), /403/);
     for (const token of ["other", "otherReader"]) {
       const ofOther = as(token).call(method, path, body);
-      if (path === template) assert.doesNotMatch(JSON.stringify(await ofOther), /"api"|secret/);
+      if (path === template && method === "GET")
+        assert.doesNotMatch(JSON.stringify(await ofOther), /"api"|secret/);
       else await assert.rejects(ofOther, /403/);
     }
     const ofReader = as("reader").call(method, path, body);
     if (method === "GET") await ofReader;
-    else await assert.rejects(ofReader, /403 reader lacks the permission "admin"/);
-    await as("own").call(method, path, body);
+    else await assert.rejects(ofReader, /403 reader lacks the permission "(admin|reset)"/);
+    const ofOwn = as("own").call(method, path, body);
+    await (path === "/changes/copy" ? assert.rejects(ofOwn, /403 .* for all policies/) : ofOwn);
   }
   assert.doesNotMatch(await as("other").call<string>("GET", "/policies?format=yaml"), /api/);
   const [reader, own] = [await as("reader").status(), await as("own").status()];

@@ -95,7 +95,7 @@ async function scrapeService(): Promise<string> {
   const gossip = { counts: new GossipCounts(), changed() {} };
   const overload = new Overload(createLogLines(), metrics);
   const service = new ServiceTelemetry({ api: facts, trial: facts }, { gossip, overload });
-  metrics.add(() => trafficMetrics(service, systemTimers));
+  metrics.add(() => trafficMetrics(service, { timers: systemTimers }));
   metrics.add(() => gossipMetrics(gossip.counts, systemTimers));
   sendEvents(service);
   return await metrics.write(systemTimers);

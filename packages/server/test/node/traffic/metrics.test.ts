@@ -27,7 +27,7 @@ function metricsOf(
   timers = { now: () => 0, afterTick: (work: () => void) => work() },
 ): Promise<string> {
   const metrics = new MetricRegistry();
-  metrics.add(() => trafficMetrics(telemetry, timers));
+  metrics.add(() => trafficMetrics(telemetry, { timers }));
   return metrics.write(timers);
 }
 

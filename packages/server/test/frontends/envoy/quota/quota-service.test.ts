@@ -118,10 +118,7 @@ test("reported requests are in the traffic, the history and the denials of a key
   assert.partialDeepStrictEqual(policies, [{ ...totals, deniedBy: { "(quota)": 60 } }]);
   const { key } = policies[0]!.mostDenied[0]!;
   const { recent } = await node.explain({ policy: "api", key, from: "2020-01-01T00:00Z" });
-  assert.match(
-    recent!.summary,
-    /^60 of 200 requests were denied because an Envoy had no quota left/,
-  );
+  assert.match(recent!.summary, /^60 requests were denied because an Envoy had no quota left/);
 });
 
 for (const kind of ["Redis", "Redis Cluster", "gossip"]) {

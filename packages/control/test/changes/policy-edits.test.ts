@@ -1,0 +1,49 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { calendarWindow, type Limit, tokenBucket } from "tidegate";
+import { fc } from "tidegate-test-support/fast-check";
+import { applyEdits, editsBetween } from "../../src/changes/policy-edits.ts";
+
+const burst = (capacity: number, more = {}) => tokenBucket({ capacity, refill: "1/s", ...more });
+const month = (limit: number) => calendarWindow({ limit, per: "month" });
+const raise = editsBetween(
+  { limits: [burst(10), month(100)] },
+  { limits: [burst(50), month(100)] },
+);
+
+const DEPLOYMENTS: Record<string, [code: Limit[], inForce?: Limit[], hides?: boolean]> = {
+  "changes and moves the other limit": [
+    [month(900), burst(10)],
+    [month(900), burst(50)],
+  ],
+  "changes the edited limit": [[burst(20)], [burst(50)], true],
+  "takes the edit over": [[burst(50)], [burst(50)]],
+  "removes the edited limit": [[month(100), burst(10, { refill: "1/d" })]],
+  "gives it a unit": [[burst(10, { unit: "tokens" })]],
+  "has two limits like it": [[burst(20), burst(30)]],
+};
+for (const [name, [limits, inForce, hides = false]] of Object.entries(DEPLOYMENTS))
+  test(`an edit meets a deployment that ${name}`, () => {
+    assert.deepEqual(applyEdits({ limits }, raise), {
+      definition: { limits: inForce ?? limits },
+      missing: inForce ? [] : raise.edits,
+      hides,
+    });
+  });
+
+test("the edits between two policies turn one into the other", () => {
+  const all = [burst(1), burst(2), burst(3), burst(1, { name: "a" }), month(1), month(2)];
+  const limits = fc.shuffledSubarray<Limit>(all, { minLength: 1 });
+  const policy = fc.record(
+    { limits, shadow: fc.boolean(), plans: fc.record({ pro: limits }) },
+    { requiredKeys: ["limits"] },
+  );
+  const unordered = (value: object) =>
+    JSON.parse(JSON.stringify(value), (_, part) => (Array.isArray(part) ? new Set(part) : part));
+  fc.assert(
+    fc.property(policy, policy, (before, definition) => {
+      const applied = applyEdits(before, editsBetween(before, definition));
+      assert.deepEqual(unordered(applied), unordered({ definition, missing: [], hides: false }));
+    }),
+  );
+});

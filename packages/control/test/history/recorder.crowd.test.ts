@@ -1,0 +1,123 @@
+// Many keys, and many nodes.
+
+import assert from "node:assert/strict";
+import { hash } from "node:crypto";
+import { test } from "node:test";
+import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { stepsInMemory } from "../../../server/src/node/history/own-steps.ts";
+import { decisionWith } from "../../../server/test/service-support.ts";
+import { HISTORY_DEFAULTS } from "../../src/cluster/applications.ts";
+import type { StepStore } from "../../src/cluster/cluster.ts";
+import { ThroughRedis } from "../../src/cluster/through-redis.ts";
+import { Recorder } from "../../src/history/recorder.ts";
+import { nameOf, TIERS, unpack } from "../../src/history/step.ts";
+import { factsOf } from "../../src/traffic/policy-facts.ts";
+import { ServiceTelemetry } from "../../src/traffic/service-telemetry.ts";
+import { at, createClock, startRecording } from "./support.ts";
+
+const NAMES = TIERS.map(({ stepMs }) => nameOf(stepMs, Date.parse(at("03:00"))));
+
+/** Returns a function that records ten seconds with these denials. */
+function recordIn(store: StepStore, node = "a") {
+  const { timers, jump } = createClock(at("03:00"));
+  const telemetry = new ServiceTelemetry({ api: factsOf({ limits: [] }, "local") });
+  const readiness = { check: () => ({ store: "reachable" as const, circuits: [] }) };
+  const recorder = new Recorder({
+    node,
+    settings: HISTORY_DEFAULTS,
+    store,
+    telemetry,
+    readiness,
+    timers,
+    logger: console,
+  });
+  return (keys: readonly string[]) => {
+    for (const key of keys) telemetry.onDecision(decisionWith({ key, allowed: false }));
+    jump(10_000);
+    telemetry.rotate();
+    return recorder.flush();
+  };
+}
+
+const KEYS = {
+  "an IP and a mail address": (bytes: Buffer) =>
+    `${bytes.subarray(0, 4).join(".")} ${bytes.toString("hex", 4, 10)}@example.com`,
+  "32 random digits": (bytes: Buffer) => bytes.toString("hex", 0, 16),
+};
+for (const [name, keyOf] of Object.entries(KEYS))
+  test(`500 denied keys with ${name} keep their true counts`, async (t) => {
+    const store = stepsInMemory(() => false);
+    const record = recordIn(store);
+    const seeds = Array.from({ length: 500 }, (_, index) => hash("sha256", `${index}`, "buffer"));
+    const counts = new Map<string, number>();
+    for (let round = 0; round < 6; round += 1) {
+      const keys = seeds.flatMap((seed) => Array<string>(seed[20 + round]! % 12).fill(keyOf(seed)));
+      for (const key of keys) counts.set(key, (counts.get(key) ?? 0) + 1);
+      await record(keys);
+    }
+    const [text] = await store.get(NAMES);
+    t.diagnostic(`${text!.length} bytes`);
+    const { keys } = (await unpack(text!)).tallies[0]!;
+    assert.equal(keys.length, 500);
+    assert.deepEqual(new Map(keys.map(({ key, denied }) => [key, denied])), counts);
+  });
+
+test("80 nodes that write at once lose nothing, and hardly retry", {
+  skip: withoutRedis,
+}, async (t) => {
+  const redis = await startRedis();
+  t.after(() => redis.stop());
+  const send = (_: string, [command, ...args]: string[]) => redis.client.call(command!, args);
+  const { timers } = createClock(at("03:00"));
+  const { steps } = new ThroughRedis(
+    { send, cluster: false, ordered: false },
+    "t",
+    {} as never,
+    timers,
+  );
+  const swap = t.mock.method(steps, "swap");
+  await Promise.all(Array.from({ length: 80 }, (_, node) => recordIn(steps, `${node}`)(["eve"])));
+  t.diagnostic(`${swap.mock.callCount()} swaps`);
+  assert.ok(swap.mock.callCount() <= 2 * 80 * TIERS.length);
+  assert.doesNotMatch((await steps.get(NAMES)).join(), /\n/, "all lines are merged");
+  // A write that had timed out arrives after all.
+  await steps.swap(...swap.mock.calls[0]!.arguments);
+  for (const text of await steps.get(NAMES))
+    assert.equal((await unpack(text)).tallies[0]!.denied, 80);
+});
+
+test("a node that stops writing leaves a visible gap", { skip: withoutRedis }, async (t) => {
+  const redis = await startRedis();
+  const { timers, jump } = createClock(at("03:00"));
+  const node = await startRecording(t, { store: redis.url }, timers);
+  t.after(() => redis.stop());
+  const send = (_: string, [command, ...args]: string[]) => redis.client.call(command!, args);
+  const { steps } = new ThroughRedis(
+    { send, cluster: false, ordered: false },
+    "tidegate",
+    {} as never,
+    timers,
+  );
+  await recordIn(steps, "starved")(["eve", "eve"]);
+  const ask = () => node.explain({ policy: "api", key: "eve", to: "now" });
+  assert.match((await ask()).recent!.summary, /^2 requests were denied/);
+  jump(at("03:05"));
+  const { gaps, recent } = await ask();
+  assert.match(gaps!.join(), /Requests may be missing: starved crashed/);
+  assert.match(recent!.summary, /^At least 2 requests/);
+});
+
+test("a search puts the whole word first, and a count beyond the bound is a minimum", async (t) => {
+  const { check, history, explain } = await startRecording(t, {}, createClock(at("03:00")).timers);
+  const [ann, joann] = ["192.0.2.1 ann@example.com", "192.0.2.2 joann@example.com"];
+  for (const key of [ann, ann, joann, joann, joann]) await check(key, 999);
+  await check("ann@example.com");
+  const find = async (search: string) => (await history({ search })).matches!.map(({ key }) => key);
+  assert.deepEqual(await find("Ann@example.com"), [ann, joann, "ann@example.com"]);
+  assert.deepEqual(await find("ann 192.0.2.2"), [joann]);
+  for (let key = 0; key < 600; key += 1) await check(`${key}`, 999);
+  assert.match(
+    (await explain({ policy: "api", key: ann, to: "now" })).recent!.summary,
+    /^At least 2 /,
+  );
+});

@@ -1,0 +1,70 @@
+// The life of a process that has joined.
+
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { describe, test } from "node:test";
+import { promisify } from "node:util";
+import { createLimiter, tokenBucket } from "tidegate";
+import { redisStore } from "tidegate/redis";
+import { unpack } from "tidegate-control";
+import { systemTimers } from "tidegate-control/base";
+import { joinDashboard } from "tidegate-dashboard-agent";
+import { eventually } from "tidegate-test-support/eventually";
+import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { WatchedRedis } from "../src/watched-redis.ts";
+
+const limits = [tokenBucket({ capacity: 5, refill: "1/d" })];
+const policies = { api: { limits }, jobs: { limits, coordination: "local" } } as const;
+
+describe("a process", { skip: withoutRedis }, () => {
+  test("keeps its own hooks, and repeats both heartbeats after ten seconds", async (t) => {
+    const redis = await startRedis();
+    const onDecision = t.mock.fn();
+    const limiter = createLimiter({
+      policies,
+      store: redisStore({ url: redis.url }),
+      telemetry: { onDecision },
+    });
+    t.after(() => limiter.close().then(redis.stop));
+    let nowMs = 0;
+    t.mock.method(systemTimers, "now", () => nowMs);
+    await joinDashboard(limiter);
+    await limiter.check({ policy: "jobs", key: "ada" });
+    assert.equal(onDecision.mock.callCount(), 1);
+    const keys = ["tidegate:{admin}:heartbeats", "tidegate:{admin}:nodes"];
+    for (nowMs of [0, 10_000]) {
+      await eventually(async () => assert.equal(await redis.client.exists(keys), 2));
+      await redis.client.del(keys);
+    }
+  });
+
+  test("that simply ends records its denials and leaves, without a signal handler", async (t) => {
+    const { url, client, stop } = await startRedis();
+    t.after(stop);
+    const script = `import { createLimiter } from "tidegate";
+      import { redisStore } from "tidegate/redis";
+      import { joinDashboard } from "tidegate-dashboard-agent";
+      const limiter = createLimiter({ store: redisStore({ url: "${url}" }), policies: ${JSON.stringify(policies)} });
+      await joinDashboard(limiter);
+      for (let count = 0; count < 25; count += 1) await limiter.check({ policy: "jobs", key: "eve" });
+      console.log(process.eventNames());`;
+    const args = ["--conditions=@tidegate/source", "--input-type=module", "-e", script];
+    assert.doesNotMatch((await promisify(execFile)(process.execPath, args)).stdout, /SIG/);
+    const steps = await Promise.all(
+      (await client.mget(await client.keys("*:history:60-*"))).map(unpack),
+    );
+    assert.equal(
+      steps.flatMap(({ tallies }) => tallies).reduce((sum, { denied }) => sum + denied, 0),
+      20,
+    );
+    assert.equal(await client.zcard("tidegate:{admin}:nodes"), 0);
+  });
+});
+
+test("calls reach Redis again after any number of failures", async () => {
+  const send = (key: string) =>
+    key === "up" ? Promise.resolve("OK") : Promise.reject(new Error("down"));
+  const redis = new WatchedRedis({ send, cluster: false, ordered: false });
+  for (let count = 0; count < 200; count += 1) await assert.rejects(redis.send("down", [], 0));
+  assert.deepEqual([await redis.send("up", [], 0), redis.failure], ["OK", undefined]);
+});

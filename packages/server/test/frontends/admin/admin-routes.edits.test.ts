@@ -1,0 +1,114 @@
+// A change does what its author meant, also after the next deployment.
+
+import assert from "node:assert/strict";
+import { type TestContext, test } from "node:test";
+import { calendarWindow, tokenBucket } from "tidegate";
+import { hashToken } from "../../../src/access/token.ts";
+import { createConfiguration } from "../../../src/configuration.ts";
+import { runHere } from "../../cli/support.ts";
+import { adminOf, startNode } from "./support.ts";
+
+const burst = (capacity: number, more = {}) =>
+  tokenBucket({ name: "burst", capacity, refill: "1/d", ...more });
+const month = (limit: number) => calendarWindow({ name: "month", limit, per: "month" });
+const api = { limits: [burst(10), month(100)] };
+const RAISE = "policy set api --reason r --limit token-bucket,capacity=50,refill=1/d";
+
+async function setUp(t: TestContext) {
+  const node = await startNode(t, { policies: { api } });
+  const url = `http://127.0.0.1:${node.service.addresses.admin.port}`;
+  return {
+    ...node,
+    run: (line: string) => runHere([...line.split(" "), "--url", url]),
+    deploy: async (next: object) =>
+      node.service.reload({
+        configuration: await createConfiguration({ policies: { api: next } }),
+      }),
+    limits: async (query = {}) =>
+      (await node.explain({ policy: "api", key: "ada", ...query })).limits.map(
+        ({ limit }) => limit,
+      ),
+    problems: async () => (await node.status()).nodes[0]!.problems.join("\n"),
+  };
+}
+
+test("a raised limit leaves later plans and the other limits to the file", async (t) => {
+  const { run, deploy, limits, problems, changes } = await setUp(t);
+  assert.match((await run(`${RAISE},name=bust`)).stderr, /matches none of the policy's limits/);
+  await run(`${RAISE},name=burst`);
+  assert.deepEqual((await changes())[0]!.after, { edits: [{ from: burst(10), to: burst(50) }] });
+  await deploy({ limits: [burst(10), month(200)], plans: { pro: [month(5_000)] } });
+  assert.deepEqual([await limits(), await limits({ plan: "pro" })], [[50, 200], [5_000]]);
+  assert.doesNotMatch(await problems(), /policy api/);
+  await deploy({ limits: [month(200)] });
+  assert.deepEqual(await limits(), [200]);
+  assert.match(await problems(), /change #1 edits a limit or unit that policy api no longer has/);
+  await run(`${RAISE},name=other --only --revision 1`);
+  assert.deepEqual(await limits(), [50]);
+});
+
+test("a form that was opened before a deployment does not undo it", async (t) => {
+  const { call, deploy, limits } = await setUp(t);
+  const save = () =>
+    call("PUT", "/policies/api", { base: api, definition: { limits: [burst(50), month(100)] } });
+  await deploy({ limits: [month(200)] });
+  await assert.rejects(save(), /409 A limit that you edited no longer exists/);
+  await deploy({ limits: [burst(10), month(200)] });
+  await save();
+  assert.deepEqual(await limits(), [50, 200]);
+});
+
+test("an override of a limit or unit that does not exist is reported, also after a deployment", async (t) => {
+  const { override, deploy, problems } = await setUp(t);
+  const set = async (key: string, more: object) =>
+    (await override({ key, limits: [burst(50, more)] })).summary;
+  assert.match(await set("a", { name: "bust" }), /but the policy has no limit "bust"/);
+  assert.match(await set("b", { unit: "token" }), /but the policy has no unit "token"/);
+  assert.doesNotMatch(await set("c", {}), /but/);
+  assert.equal(await problems(), "");
+  await deploy({ limits: [month(100)] });
+  assert.match(
+    await problems(),
+    /change #3 overrides the limit "burst", which policy api no longer has/,
+  );
+});
+
+test("the command finds a denied key by a part of it, and a block does not end its limit", async (t) => {
+  const { run, check, override } = await setUp(t);
+  const key = "192.0.2.1 ada@example.com";
+  for (const cost of [10, 1]) await check(key, cost);
+  await override({ key, blocked: true });
+  const { stdout } = await run("explain ada@example.com");
+  assert.match(
+    stdout,
+    /"192.0.2.1 ada@example.com".*1 request was denied.*No counts for this exact key: api/s,
+  );
+  assert.doesNotMatch(stdout, /no longer applies/);
+});
+
+test("the permission reset allows a reset in its policies, and no other change", async (t) => {
+  const { access } = await createConfiguration({
+    policies: { api },
+    access: {
+      callers: {
+        support: {
+          permissions: ["read", "reset"],
+          policies: ["api"],
+          tokenHash: hashToken("support"),
+        },
+        reader: { permissions: ["read"], tokenHash: hashToken("reader") },
+      },
+    },
+  });
+  const { port } = (await startNode(t, { access: access! })).service.addresses.admin;
+  const support = adminOf(port, "support");
+  const key = { key: "ada" };
+  assert.equal((await support.call("POST", "/policies/api/reset", key)).caller, "support");
+  await assert.rejects(support.call("POST", "/policies/login/reset", key), /403/);
+  await assert.rejects(support.override({ ...key, unlimited: true }), /403/);
+  await assert.rejects(support.call("POST", "/changes/copy", {}), /403/);
+  await assert.rejects(
+    adminOf(port, "reader").call("POST", "/policies/api/reset", key),
+    /403 .*"reset"/,
+  );
+});

@@ -1,0 +1,176 @@
+// Two stories with `tidegate dashboard` and applications. Screenshots go to node_modules/.cache/screenshots.
+
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
+import { promisify } from "node:util";
+import type { Page } from "playwright-core";
+import { calendarWindow, createLimiter, slidingLog, tokenBucket } from "tidegate";
+import { redisStore } from "tidegate/redis";
+import { joinDashboard } from "tidegate-dashboard-agent";
+import { eventually } from "tidegate-test-support/eventually";
+import { startFaultProxy } from "tidegate-test-support/fault-proxy";
+import { freePort } from "tidegate-test-support/free-port";
+import { extendTimeouts } from "tidegate-test-support/patient";
+import { startRedis } from "tidegate-test-support/redis-server";
+import { onlyRelease } from "tidegate-test-support/size";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { TIDEGATE_COMMAND } from "tidegate-test-support/tidegate-process";
+import { hashToken } from "../../../packages/server/src/access/token.ts";
+import { ROOT } from "../../tidy/repository-files.ts";
+import {
+  assertUsable,
+  openDashboard,
+  press,
+  save,
+  see,
+  submit,
+  visit,
+} from "./dashboard-browser.ts";
+
+extendTimeouts();
+
+const TOKEN = "support-0123456789abcdef0123456789abcdef";
+const policies = {
+  pair: { limits: [slidingLog({ limit: 5, window: "15m" })] },
+  address: { limits: [slidingLog({ limit: 100, window: "1d" })] },
+  api: {
+    limits: [
+      tokenBucket({ name: "burst", capacity: 10, refill: "1/m" }),
+      calendarWindow({ name: "month", limit: 1_000, per: "month" }),
+    ],
+  },
+};
+
+const tidegate = (...args: string[]) =>
+  promisify(execFile)(process.execPath, [TIDEGATE_COMMAND, ...args]);
+
+async function shoot(page: Page, name: string) {
+  await assertUsable(page);
+  await page.screenshot({
+    path: join(ROOT, `node_modules/.cache/screenshots/support-${name}.png`),
+  });
+}
+
+async function deploy(t: TestContext, name: string, processes = 1) {
+  const redis = await startRedis();
+  const limiters = Array.from({ length: processes }, () =>
+    createLimiter({
+      store: redisStore({ url: redis.url }),
+      policies,
+      telemetry: { onWarning() {} },
+    }),
+  );
+  t.after(() => Promise.all(limiters.map((limiter) => limiter.close())).then(redis.stop));
+  for (const limiter of limiters) await joinDashboard(limiter, { name });
+  return { ...redis, limiters };
+}
+
+async function watch(t: TestContext, port: number, ...args: string[]) {
+  const adminPort = await freePort();
+  const { child } = tidegate(
+    "dashboard",
+    `redis://127.0.0.1:${port}`,
+    "--port",
+    `${adminPort}`,
+    ...args,
+  );
+  try {
+    await eventually(() => fetch(`http://127.0.0.1:${adminPort}/`));
+    return await openDashboard(t, { adminPort });
+  } finally {
+    t.after(() => child.kill());
+  }
+}
+
+test("during an attack, support gets from a mail address to a working login in three clicks", {
+  skip: onlyRelease,
+}, async (t) => {
+  const { port, limiters } = await deploy(t, "shop", 12);
+  let sent = 0;
+  const logIn = async (ip: string, mail: string) => {
+    const keys = [
+      { policy: "pair", key: `${ip} ${mail}` },
+      { policy: "address", key: ip },
+    ] as const;
+    return (await limiters[sent++ % limiters.length]!.check(keys)).allowed;
+  };
+  const attackers = Array.from(
+    { length: 60 },
+    (_, index) =>
+      [`203.0.113.${index}`, `${index ? `user${index}` : "joanna"}@example.com`] as const,
+  );
+  for (let round = 0; round < 80; round += 1) {
+    await Promise.all(attackers.map((attacker) => logIn(...attacker)));
+    if (round < 61) await logIn("198.51.100.7", "anna@example.com");
+  }
+  const file = join(temporaryFolder("admin"), "tidegate.yaml");
+  writeFileSync(
+    file,
+    `access: { callers: { support: { tokenHash: "${hashToken(TOKEN)}", permissions: [read, reset] } } }`,
+  );
+  const page = await watch(t, port, "--config", file);
+  await page.getByLabel("Token").fill(TOKEN);
+  await press(page, "Sign in");
+
+  await page.getByLabel("Key, or a part of it").fill("anna@example.com");
+  await press(page, "Explain");
+  const first = page.getByRole("listitem").first();
+  await see(first, '. 56 requests were denied by the limit "pair"');
+  await see(page, /^No counts$/);
+  await shoot(page, "1-search");
+  await press(first, "Reset");
+  await page.getByLabel("Reason").fill("ticket 4711");
+  await shoot(page, "2-reset");
+  await press(page.getByRole("dialog"), "Reset");
+  await see(first, /^Was denied$/);
+  await shoot(page, "3-done");
+  for (let login = 0; login < 5; login += 1)
+    await eventually(async () => assert.ok(await logIn("198.51.100.7", "anna@example.com")));
+  assert.equal(await logIn(...attackers[0]!), false);
+
+  await visit(page, "nodes");
+  await see(page, "Processes of shop: 12 started.");
+  await shoot(page, "nodes");
+});
+
+test("a dashboard whose tunnel moves to production leaves the changes of staging behind", {
+  skip: onlyRelease,
+}, async (t) => {
+  const [staging, production] = [await deploy(t, "shop-staging"), await deploy(t, "shop")];
+  const tunnel = await startFaultProxy({ target: staging.port });
+  const page = await watch(t, tunnel.port);
+  t.after(() => tunnel.stop());
+  const eve = { policy: "api", key: "eve" } as const;
+  await see(page.locator("header"), "shop-staging");
+  for (let count = 0; count < 12; count += 1) await staging.limiters[0]!.check(eve);
+  await visit(page, "key?policy=api&key=eve");
+  await see(page, "Capacity and refill of “burst”");
+  await shoot(page, "key");
+  await press(page, "Override limits");
+  await page.getByLabel("Capacity").fill("50");
+  await shoot(page, "override");
+  await press(page, "Cancel");
+  await press(page, "Block");
+  await save(page);
+  await see(page, /^Unblock$/);
+  await shoot(page, "blocked");
+  await visit(page, "policy?name=api");
+  await press(page, "Edit limits");
+  await page.getByLabel("Capacity").fill("2");
+  await shoot(page, "edit");
+
+  await tunnel.turn({ kind: "refuse" });
+  tunnel.leadTo(production.port);
+  await tunnel.turn({ kind: "pass" });
+  await see(page, "this Redis may belong to another deployment");
+  await submit(page);
+  await see(page.getByRole("dialog"), "Nothing was changed");
+  await shoot(page, "tunnel");
+  assert.equal(await production.client.zcard("tidegate:{admin}:log"), 0);
+  await tidegate("copy-changes", "--reason", "on purpose", "--url", new URL(page.url()).origin);
+  await eventually(async () => assert.equal((await production.limiters[0]!.peek(eve)).limit, 0));
+  await see(page.locator("header"), /^shop · /);
+});
