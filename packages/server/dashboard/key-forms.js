@@ -204,7 +204,8 @@ function resetForm(target) {
 export function Release({ explanation }) {
   const { open, status } = useService();
   const { policy, override, allowed, limitName } = explanation;
-  const unblock = { title: "Unblock a key", action: "Unblock" };
+  const isMany = override?.blocked && otherMatches(override.key);
+  const unblock = { title: isMany ? "Unblock many keys" : "Unblock a key", action: "Unblock" };
   const form = override?.blocked
     ? { ...removeOverrideForm({ ...explanation, key: override.key }, override), ...unblock }
     : { ...resetForm(explanation), ...(limitName === "blocked" && unblock) };

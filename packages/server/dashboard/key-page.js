@@ -117,7 +117,7 @@ function KeyHistory({ explanation: { policy, key, limits, definitions } }) {
       const windows = history.stepMs / windowMs;
       const isBucket = definitions[index]?.algorithm.endsWith("bucket");
       return {
-        label: isBucket ? `Capacity and refill of “${name}”` : `Limit “${name}” now`,
+        label: isBucket ? `Limit “${name}” with its refill` : `Limit “${name}” now`,
         tone: "bad",
         values: Math.round(limit * (isBucket ? 1 + windows : Math.ceil(windows))),
       };

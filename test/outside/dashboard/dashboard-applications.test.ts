@@ -8,6 +8,7 @@ import { type TestContext, test } from "node:test";
 import { promisify } from "node:util";
 import { createLimiter, tokenBucket } from "tidegate";
 import { redisStore } from "tidegate/redis";
+import { unpack } from "tidegate-control";
 import { joinDashboard } from "tidegate-dashboard-agent";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
@@ -100,6 +101,9 @@ test("an application appears, a key is blocked, and a policy returns to its code
   await page.close();
   running.child.kill();
   const { stdout, stderr } = await running;
+  for (const name of await redis.client.keys("*:history:*"))
+    for (const { node } of (await unpack(await redis.client.get(name))).spans)
+      assert.match(node, /^(shop|blog)@/, "a dashboard writes no history");
   assert.match(stdout, /Prefix +shop\n.*joinDashboard/s);
   assert.match(stderr, /"addresses":\{"admin":\{[^}]*\}\}/);
 });

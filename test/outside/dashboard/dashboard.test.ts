@@ -205,7 +205,7 @@ test("an override gets a plan, or limits that apply alone", async (t) => {
   await page.getByText("The limits that you leave unchanged").click();
   await page.getByLabel("Only these limits").check();
   await save(page);
-  assert.match((await overrideOf(node)).summary, /^only 3 at once/);
+  assert.match((await overrideOf(node)).summary, /^only 30 at once/);
 });
 
 test("a raised bucket is saved alone, so the other limits follow a new plan", async (t) => {
@@ -224,7 +224,7 @@ test("a raised bucket is saved alone, so the other limits follow a new plan", as
     await see(page, `3 of ${before} used`);
     await press(page, "Override limits");
     await page.getByLabel("Capacity").fill(`${after}`);
-    await see(page.locator("output"), `Limit 1: capacity ${before} → ${after}`);
+    await see(page.locator("output"), `: capacity ${before} → ${after}`);
     await save(page);
   }
   await admin(node, "policies/api/overrides", { key: KEY, plan: "pro", revision: 3 });

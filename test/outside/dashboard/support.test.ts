@@ -132,7 +132,11 @@ test("during an attack, support gets from a mail address to a working login in t
   assert.equal(await logIn(...attackers[0]!), false);
 
   await visit(page, "nodes");
-  await see(page, "Processes of shop: 12 started.");
+  await see(page, "13 nodes");
+  // The page shows three events, and a busy machine may add short outages.
+  const headers = { authorization: `Bearer ${TOKEN}` };
+  const history = await fetch(new URL("admin/v1/history", page.url()), { headers });
+  assert.match(await history.text(), /Processes of shop: 12 started\./);
   await shoot(page, "nodes");
 });
 
@@ -147,7 +151,7 @@ test("a dashboard whose tunnel moves to production leaves the changes of staging
   await see(page.locator("header"), "shop-staging");
   for (let count = 0; count < 12; count += 1) await staging.limiters[0]!.check(eve);
   await visit(page, "key?policy=api&key=eve");
-  await see(page, "Capacity and refill of “burst”");
+  await page.getByRole("img", { name: "Limit “burst” with its refill 11" }).waitFor();
   await shoot(page, "key");
   await press(page, "Override limits");
   await page.getByLabel("Capacity").fill("50");

@@ -102,7 +102,7 @@ local found, list = redis.call('ZRANGE', KEYS[2], 0, -1, 'WITHSCORES'), {}
 for i = 1, #found, 2 do
   list[#list + 1] = { found[i], tonumber(found[i + 1]), tonumber(redis.call('HGET', KEYS[3], found[i])) or 0 }
 end
-return { tonumber(redis.call('TIME')[1]), list, redis.call('MGET', KEYS[4])[1] or '' }`;
+return { tonumber(redis.call('TIME')[1]), list, (redis.call('MGET', KEYS[4])[1] or ''):match('^{.*}$') or '' }`;
 
 const UNREADABLE =
   "the policies of an application cannot be read; if it has a newer version of Tidegate, upgrade the dashboard";

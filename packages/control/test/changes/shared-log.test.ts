@@ -262,7 +262,7 @@ const DAMAGES: Record<string, [commands: string[][], left: string]> = {
   "a string as the log": [[["SET", LOG, "text"]], ""],
   "a string as the head": [[["SET", HEAD, "text"]], "abc"],
   "JSON as the head": [[["SET", HEAD, '[1,2,3,{},"z"]']], "abc"],
-  "a head with another digest": [[["SET", HEAD, "7|3|3|s||"]], "abc"],
+  "a head with another digest": [[["SETRANGE", HEAD, "0", "0"]], "abc"],
   "a list as the head": [
     [
       ["DEL", HEAD],

@@ -19,6 +19,7 @@ interface HistoryOptions extends Omit<RecorderOptions, "settings" | "store"> {
   readonly shared: StepStore | undefined;
   /** Tells apart the directories of peers that share a configuration file. */
   readonly peerPort: number | undefined;
+  readonly onlyWatches?: boolean;
 }
 
 /**
@@ -39,5 +40,7 @@ export function openHistory(options: HistoryOptions): Recorder | undefined {
   const lost = () => logger.warn({ directory }, "the history was deleted; starting a new one");
   const store =
     shared ?? (base ? stepsInFiles(directory, isExpired, lost) : stepsInMemory(isExpired));
-  return new Recorder({ ...options, settings, store });
+  // A dashboard only reads. Otherwise a closed laptop would go down in the history as an outage and a gap.
+  const swap = options.onlyWatches ? async () => true : store.swap;
+  return new Recorder({ ...options, settings, store: { ...store, swap } });
 }
