@@ -40,7 +40,7 @@ test("without a file, the configuration has the example policies in memory", asy
     log: { level: "info" },
     drain: { timeout: 10_000 },
     data: { counts: true },
-    history: { enabled: true, keep: 604_800_000, keys: "plain" },
+    history: {},
     ...EMPTY_SECTIONS,
     policies: EXAMPLE_POLICIES,
   });
@@ -60,7 +60,7 @@ test("a file can set every option", async () => {
     log: { level: "debug" },
     drain: { timeout: 60_000 },
     data: { counts: true },
-    history: { enabled: true, keep: 604_800_000, keys: "plain" },
+    history: {},
     ...EMPTY_SECTIONS,
   });
   assert.deepEqual(Object.keys(policies), ["api"]);

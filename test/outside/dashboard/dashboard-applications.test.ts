@@ -33,6 +33,13 @@ async function joinBlog(t: TestContext, url: string) {
   return limiter;
 }
 
+const scrape = async (port: number) => (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
+
+async function assertOnlyApplicationsWrote({ client }: Awaited<ReturnType<typeof startRedis>>) {
+  for (const text of await client.mget(await client.keys("*:history:*")))
+    for (const { node } of (await unpack(text)).spans) assert.match(node, /^(shop|blog)@/);
+}
+
 test("an application appears, a key is blocked, and a policy returns to its code", async (t) => {
   const redis = await startRedis();
   const adminPort = await freePort();
@@ -86,11 +93,9 @@ test("an application appears, a key is blocked, and a policy returns to its code
   await visit(page, "nodes");
   await see(page.getByRole("region", { name: "shop" }), /^shop@/);
   const own = page.getByRole("region", { name: "Dashboards" });
-  const metrics = await fetch(`http://127.0.0.1:${adminPort}/metrics`);
-  assert.doesNotMatch(await metrics.text(), /policy="|active_clients/);
+  assert.doesNotMatch(await scrape(adminPort), /policy="|active_clients/);
   assert.match(await ask("nodes"), /revision \d+, dashboard\n/);
   await assertUsable(page);
-
   // The dashboard takes no share of the limits in an outage.
   await eventually(async () => assert.equal(await redis.client.zcard("shop:nodes"), 1));
 
@@ -101,9 +106,7 @@ test("an application appears, a key is blocked, and a policy returns to its code
   await page.close();
   running.child.kill();
   const { stdout, stderr } = await running;
-  for (const name of await redis.client.keys("*:history:*"))
-    for (const { node } of (await unpack(await redis.client.get(name))).spans)
-      assert.match(node, /^(shop|blog)@/, "a dashboard writes no history");
+  await assertOnlyApplicationsWrote(redis);
   assert.match(stdout, /Prefix +shop\n.*joinDashboard/s);
   assert.match(stderr, /"addresses":\{"admin":\{[^}]*\}\}/);
 });
