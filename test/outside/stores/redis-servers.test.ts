@@ -117,10 +117,13 @@ async function assertShared(context: TestContext, url: string): Promise<void> {
     const head = { digest: 0, secret: "s", compactedAt: "", lastAt: "2027-01-31T12:00:00.000Z" };
     assert.equal(await redis.write({ head, added: [[7, "change"]], removed: [] }), true);
     const page = { ...head, digest: 7, position: 1, isLast: true };
-    const { wallMs, ...read } = await redis.read(0, 0);
+    const { wallMs, redis: origin, ...read } = await redis.read(0, 0);
     assert.deepEqual(read, { ...page, entries: ["change"] });
     assert.ok(wallMs > Date.UTC(2020, 0));
-    assert.deepEqual({ ...(await redis.read(7, 0)), wallMs }, { ...page, entries: [], wallMs });
+    assert.deepEqual(
+      { ...(await redis.read(7, 0)), wallMs },
+      { ...page, entries: [], redis: origin, wallMs },
+    );
     const step = { before: null, after: "a step of the history", ttlMs: 600_000 };
     const swap = () => redis.steps.swap("1-1", step);
     assert.deepEqual([await swap(), await swap()], [true, false]);

@@ -9,6 +9,7 @@ import { VERSION_LENGTH } from "../cluster/cluster.ts";
 import {
   addTallies,
   groupsOf,
+  MAX_KEYS,
   type PolicyTally,
   sumOf,
   TALLY_KEYS,
@@ -32,8 +33,6 @@ export const MAX_SPANS = 200;
 const FORMAT = 1;
 const MAX_WRITERS = 256;
 const MAX_POLICIES = 1_000;
-/** More keys hardly ever fit, so they are not worth compressing. */
-const MAX_KEYS = 3_000;
 const MAX_JSON_BYTES = 2 ** 24;
 
 /** A step that is too large goes to the next level. After the last one, each level halves its policies and events. */

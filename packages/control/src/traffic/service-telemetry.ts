@@ -26,7 +26,7 @@ import type { GossipCounts } from "./gossip-counts.ts";
 import { factsOf, isStored, type PolicyFacts } from "./policy-facts.ts";
 import { SOURCE_INDEX, SOURCES } from "./sources.ts";
 import { StoreCircuits } from "./store-circuits.ts";
-import type { PolicyTally } from "./tally.ts";
+import { MAX_KEYS, type PolicyTally } from "./tally.ts";
 import { Traffic } from "./traffic.ts";
 
 const IS_DEGRADED = SOURCES.map((source) => source in DEGRADED_MODES);
@@ -158,7 +158,12 @@ export class ServiceTelemetry implements InternalTelemetry {
   /** Call this every ten seconds. */
   rotate(): void {
     this.keys.rotate();
-    const tallies = [...this.policies.values()].flatMap(({ traffic }) => traffic?.rotate() ?? []);
+    let room = MAX_KEYS;
+    const tallies = [...this.policies.values()].flatMap(({ traffic }) => {
+      const tally = traffic?.rotate(room > 0);
+      room -= tally?.keys.filter(({ denied }) => denied > 0).length ?? 0;
+      return tally ?? [];
+    });
     this.rotated?.(tallies);
     this.#rotations += 1;
     if (this.#rotations % ROTATIONS_PER_ROUND !== 0) return;

@@ -5,6 +5,8 @@ import { estimateOf, unionOf } from "./distinct-keys.ts";
 
 /** The most keys of a tally in the history, by denials and by units. */
 export const TALLY_KEYS = { denied: 600, used: 10 };
+/** More keys of all policies hardly ever fit into a step of the history, so they are not worth the work. */
+export const MAX_KEYS = 3_000;
 /** Callers may name their own limits, so the names are bounded. */
 const MAX_LIMIT_NAMES = 16;
 const OTHER_LIMITS = "(other)";

@@ -76,9 +76,10 @@ export class TopKeys {
   /** Returns the keys with the highest counts that are certainly theirs. */
   highest(most: number): string[] {
     const countAt = (slot: number) => this.#counts[slot]! - this.#inherited[slot]!;
-    return [...this.#keys.keys()]
-      .filter((slot) => countAt(slot) > 0)
-      .sort((a, b) => countAt(b) - countAt(a) || (this.#keys[a]! < this.#keys[b]! ? -1 : 1))
+    const slots: number[] = [];
+    for (let slot = 0; slot < this.#keys.length; slot += 1) if (countAt(slot) > 0) slots.push(slot);
+    return slots
+      .sort((a, b) => countAt(b) - countAt(a))
       .slice(0, most)
       .map((slot) => this.#keys[slot]!);
   }

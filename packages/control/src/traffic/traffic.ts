@@ -64,7 +64,7 @@ export class Traffic {
   }
 
   /** Returns the current interval; undefined if it has no requests. */
-  tally(): PolicyTally | undefined {
+  tally(hasRoom = true): PolicyTally | undefined {
     const { outcomes } = this;
     if (Object.values(outcomes).every((count) => count === 0)) return undefined;
     return {
@@ -72,13 +72,13 @@ export class Traffic {
       ...outcomes,
       deniedBy: [...this.#deniedBy],
       sketch: this.#sketch ? sketchToText(this.#sketch) : "",
-      keys: this.#top ? tallyKeys(this.#top) : [],
+      keys: this.#top ? tallyKeys(this.#top, hasRoom ? TALLY_KEYS.denied : KEPT_KEYS) : [],
     };
   }
 
-  /** Ends the current interval, and returns its tally. */
-  rotate(): PolicyTally | undefined {
-    const tally = this.tally();
+  /** Ends the current interval, and returns its tally. Without room, that has only the top denied keys. */
+  rotate(hasRoom: boolean): PolicyTally | undefined {
+    const tally = this.tally(hasRoom);
     this.#earlier = [...this.#earlier, tally && withTopKeys(tally)].slice(1 - GENERATIONS);
     this.outcomes = noOutcomes();
     this.#deniedBy.clear();
@@ -89,7 +89,7 @@ export class Traffic {
 
   /** Returns the last 60 to 70 seconds; undefined if they have no requests. */
   lastMinute(): PolicyTally | undefined {
-    const tallies = [...this.#earlier, this.tally()].filter((tally) => tally !== undefined);
+    const tallies = [...this.#earlier, this.tally(false)].filter((tally) => tally !== undefined);
     return tallies.length === 0 ? undefined : withTopKeys(addTallies(tallies));
   }
 }
@@ -106,11 +106,9 @@ function createRankings(): Rankings {
 }
 
 /** Returns the highest keys of each ranking, with their counts in all rankings. */
-function tallyKeys(top: Rankings): KeyTally[] {
+function tallyKeys(top: Rankings, mostDenied: number): KeyTally[] {
   const keys = new Set(
-    KEY_COUNTS.flatMap((count) =>
-      top[count].highest(count === "denied" ? TALLY_KEYS.denied : KEPT_KEYS),
-    ),
+    KEY_COUNTS.flatMap((count) => top[count].highest(count === "denied" ? mostDenied : KEPT_KEYS)),
   );
   return Array.from(keys, (key) => {
     const hash = hashOf(key);
