@@ -125,9 +125,9 @@ async function assertShared(context: TestContext, url: string): Promise<void> {
       { ...page, entries: [], redis: origin, wallMs },
     );
     const step = { before: null, after: "a step of the history", ttlMs: 600_000 };
-    const swap = () => redis.steps.swap("1-1", step);
+    const swap = () => redis.steps.swap("1-1", { ...step, part: "a part" });
     assert.deepEqual([await swap(), await swap()], [true, false]);
-    assert.deepEqual(await redis.steps.get(["1-0", "1-1"]), [null, step.after]);
+    assert.deepEqual(await redis.steps.get(["1-0", "1-1"]), [null, `${step.after}\na part`]);
     assert.equal((await redisClaims(redis)("claim", 0))[0]![2], "claim");
     await redis.close();
   }

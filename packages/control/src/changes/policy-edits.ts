@@ -19,8 +19,14 @@ interface OptionEdit {
   readonly to?: unknown;
 }
 
+/** Sorts limits, and changes none of them. */
+interface OrderEdit {
+  readonly plan?: string | undefined;
+  readonly order: readonly Limit[];
+}
+
 export interface PolicyEdits {
-  readonly edits: readonly (LimitEdit | OptionEdit)[];
+  readonly edits: readonly (LimitEdit | OptionEdit | OrderEdit)[];
 }
 
 /** Drops undefined members, which code may have, and a stored change has not. */
@@ -53,7 +59,7 @@ export function indexOfLimit(list: readonly Limit[], limit: Limit): number {
 
 export function editsBetween(before: PolicyDefinition, after: PolicyDefinition): PolicyEdits {
   const [old, next] = [split(before), split(after)];
-  const edits: (LimitEdit | OptionEdit)[] = [];
+  const edits: (LimitEdit | OptionEdit | OrderEdit)[] = [];
   const without = (list: readonly Limit[] = [], others: readonly Limit[] = []) =>
     list.filter((limit) => !others.some((other) => areEqual(limit, other)));
   for (const plan of new Set([...old.lists.keys(), ...next.lists.keys()])) {
@@ -69,6 +75,9 @@ export function editsBetween(before: PolicyDefinition, after: PolicyDefinition):
     const [from, to] = [old.options[option], next.options[option]];
     if (!areEqual(from, to)) edits.push({ option, from, to });
   }
+  const edited = split(applyEdits(before, { edits }).definition).lists;
+  for (const [plan, order] of next.lists)
+    if (!areEqual(edited.get(plan), order)) edits.push({ plan, order });
   return asStored({ edits });
 }
 
@@ -84,6 +93,13 @@ export function applyEdits(written: PolicyDefinition, { edits }: PolicyEdits) {
       hides ||= !areEqual(options[option], from) && !areEqual(options[option], to);
       if (to === undefined) delete options[option];
       else options[option] = to;
+      continue;
+    }
+    if ("order" in edit) {
+      const sorted = lists
+        .get(edit.plan)
+        ?.toSorted((a, b) => indexOfLimit(edit.order, a) - indexOfLimit(edit.order, b));
+      lists.set(edit.plan, sorted ?? []);
       continue;
     }
     const { plan, from, to } = edit;
@@ -108,6 +124,7 @@ export function applyEdits(written: PolicyDefinition, { edits }: PolicyEdits) {
 export function summarizeEdits({ edits }: PolicyEdits): string {
   const sentences = edits.map((edit) => {
     if ("option" in edit) return `${edit.option}: ${JSON.stringify(edit.to) ?? "the default"}`;
+    if ("order" in edit) return "another order of limits";
     const [from, to] = [edit.from, edit.to].map((limit) => limit && describeLimit(limit));
     const words = from && to ? `${to} instead of ${from}` : to ? `adds ${to}` : `removes ${from}`;
     return edit.plan === undefined ? words : `plan ${edit.plan}: ${words}`;

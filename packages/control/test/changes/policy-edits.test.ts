@@ -38,12 +38,13 @@ test("the edits between two policies turn one into the other", () => {
     { limits, shadow: fc.boolean(), plans: fc.record({ pro: limits }) },
     { requiredKeys: ["limits"] },
   );
-  const unordered = (value: object) =>
-    JSON.parse(JSON.stringify(value), (_, part) => (Array.isArray(part) ? new Set(part) : part));
   fc.assert(
     fc.property(policy, policy, (before, definition) => {
       const applied = applyEdits(before, editsBetween(before, definition));
-      assert.deepEqual(unordered(applied), unordered({ definition, missing: [], hides: false }));
+      assert.deepEqual(
+        structuredClone(applied),
+        structuredClone({ definition, missing: [], hides: false }),
+      );
     }),
   );
 });
