@@ -28,6 +28,7 @@ const DEBIAN = {
   haproxy: "haproxy",
   nutcracker: "nutcracker",
   pgbouncer: "pgbouncer",
+  sqlite3: "sqlite3",
   umoci: "umoci",
   bwrap: "bubblewrap",
   "systemd-nspawn": "systemd-container",

@@ -65,7 +65,11 @@ const isLoadedLater = (id) =>
 /** Most of the time to start went into finding and loading modules. docs/decisions/0055-large-files-and-the-start.md */
 const command = {
   ...service,
-  entry: ["./src/cli/main.ts", "./src/cli/serve/load-worker.ts"],
+  entry: [
+    "./src/cli/main.ts",
+    "./src/cli/serve/load-worker.ts",
+    "./src/node/database/database-worker.ts",
+  ],
   deps: { neverBundle: isLoadedLater, alwaysBundle: (id) => !isLoadedLater(id), onlyBundle: false },
   inputOptions: { resolve: { conditionNames: ["@tidegate/source", "node", "default"] } },
   plugins: [keepPlaces, getBuiltins, listLicences, shipScenarios],

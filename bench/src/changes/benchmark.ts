@@ -25,7 +25,7 @@ export const changesBenchmark: Benchmark = {
     const ports = [await freePort(), await freePort(), await freePort()];
     const members = ports.map((port) => `127.0.0.1:${port}`).join(", ");
     const asPeer = (port: number) =>
-      `coordination: gossip\nchanges: { file: ${join(directory, String(port))} }\n` +
+      `coordination: gossip\ndata: { directory: ${directory} }\n` +
       `peers: { port: ${port}, members: [${members}], secret: the secret of this benchmark }`;
     const measurements: Measurement[] = [];
     try {

@@ -1,17 +1,10 @@
 // Gives two services a million keys each. Only one service saves its counts. Compares their speed and their slowest
 // answer, and measures the longest writes and the start of the service that saves.
 
-import {
-  cpSync,
-  existsSync,
-  linkSync,
-  mkdtempSync,
-  readdirSync,
-  renameSync,
-  rmSync,
-} from "node:fs";
+import { cpSync, mkdtempSync, renameSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { DatabaseSync } from "node:sqlite";
 import { Worker } from "node:worker_threads";
 import { freePort } from "tidegate-test-support/free-port";
 import { restartTidegate, startTidegate } from "tidegate-test-support/tidegate-process";
@@ -44,7 +37,7 @@ export const savedCountsBenchmark: Benchmark = {
       for (const used of [10_000, keys]) yield await compare(nodes, { keys, used }, effort);
       await nodes[0]!.stop();
       const saved = nodes[1]!;
-      const folder = join(directory, `port-${saved.httpPort}`, "counts");
+      const folder = join(directory, `port-${saved.httpPort}`);
       await killAfterSnapshot(saved, folder, keys);
       yield describeWrites(saved.readings, keys);
       yield await measureStarts(yaml, { httpPort: saved.httpPort, folder, keys });
@@ -130,16 +123,15 @@ async function compare(
   };
 }
 
-/** Leaves the most that a start may have to read: a whole snapshot, and the earlier file that it was to replace. */
+/** Leaves the most that a start may have to read: a whole snapshot, and the earlier rows that it was to replace. */
 async function killAfterSnapshot(node: Node, folder: string, keys: number): Promise<void> {
-  const numbers = readdirSync(folder).map((name) => Number.parseInt(name, 10) || 0);
-  const earlier = join(folder, `${Math.max(...numbers)}.rows`);
-  linkSync(earlier, `${folder}.kept`);
-  while (existsSync(earlier)) await node.turn(keys, 500);
+  const database = new DatabaseSync(join(folder, "tidegate.db"), { timeout: 60_000 });
+  database.exec(`CREATE TABLE kept AS SELECT * FROM counts LIMIT 0;
+    CREATE TRIGGER keep AFTER DELETE ON counts BEGIN INSERT INTO kept VALUES (old.id, old.checksum, old.page); END`);
+  while (!database.prepare("SELECT id FROM kept").get()) await node.turn(keys, 500);
   await node.stop();
-  renameSync(`${folder}.kept`, earlier);
-  // Without its list of files, a start reads all of them.
-  rmSync(join(folder, "owner"));
+  database.exec("DROP TRIGGER keep; INSERT INTO counts SELECT * FROM kept; DROP TABLE kept");
+  database.close();
 }
 
 function describeWrites(readings: readonly LongestTimes[], keys: number): Section {
@@ -176,7 +168,7 @@ async function measureStarts(
     title: `A start with ${count(keys)} keys`,
     how:
       "The service runs from its sources. Each key has one token bucket. The kill comes under load and at the worst " +
-      "moment, the end of a snapshot, when the files have each key more than three times.",
+      "moment, the end of a snapshot, when the rows have each key more than three times.",
     valuesTitle: "processor time until it is ready",
     measurements: Object.entries(times).map(([contender, values]) => ({
       contender,

@@ -21,7 +21,6 @@ import { type Feature, Loading } from "./config/loading.ts";
 import { settingsOf, valueAt } from "./config/settings.ts";
 import { FRONTEND_FEATURES, frontendSchema } from "./frontends/frontends.ts";
 import { listenSchema } from "./net/listen-settings.ts";
-import { changesSchema } from "./node/changes/changes-settings.ts";
 import { dataSchema } from "./node/data-settings.ts";
 import { historyFeature } from "./node/history/history-settings.ts";
 import { peersFeature } from "./node/peers/peers-settings.ts";
@@ -56,7 +55,6 @@ export const configurationSchema = section(
     ...telemetrySchema,
     drain: optional(section({ delay, timeout }, "{ timeout: 10s }"), { default: {} }),
     ...dataSchema,
-    ...changesSchema,
     ...historyFeature.schema,
   },
   `{ policies: { api: { limits: [${LIMIT_EXAMPLE}] } } }`,

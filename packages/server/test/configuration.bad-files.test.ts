@@ -216,8 +216,8 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   ],
   [
     "a file of changes that is no name",
-    `${POLICIES}changes: { file: 7 }\n`,
-    "2:18: changes.file must be the name of a file, got 7",
+    `${POLICIES}data: { directory: 7 }\n`,
+    "2:20: data.directory must be the name of a directory, got 7",
   ],
   [
     "drain too long",

@@ -62,7 +62,7 @@ test("rejects typical mistakes, as the service does", () => {
     "store: memroy",
     "log: { level: warning }",
     "drain: { timeout: 10 }",
-    "changes: { file: 7 }",
+    "data: { directory: 7 }",
     "peers: { members: a }",
     "policies: { api: {} }",
     "policies: { api: { limits: [] } }",

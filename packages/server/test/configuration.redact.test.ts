@@ -48,7 +48,7 @@ test("a URL in the wrong place of the file does not show its password", async ()
     `${POLICIES}tls: { cert: URL, key: URL, clientCa: URL }`,
     `${POLICIES}store: rediss://h\nredis: { tls: { ca: URL } }`,
     `${POLICIES}envoy: { files: URL }`,
-    `${POLICIES}changes: { file: URL }`,
+    `${POLICIES}data: { directory: URL }`,
     `${REGIONS}region: URL`,
     `${POLICIES}forwardAuth: { URL: { policy: api, key: path, other: 1 } }`,
     `${POLICIES}access: { callers: { URL: {} } }`,

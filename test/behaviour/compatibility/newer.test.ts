@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { createHmac, hash } from "node:crypto";
 import { type TestContext, test } from "node:test";
-import { brotliCompressSync, crc32 } from "node:zlib";
+import { brotliCompressSync } from "node:zlib";
 import { createLimiter } from "tidegate";
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
 import { createClient, localFallback } from "tidegate-client";
@@ -43,13 +43,7 @@ function editFiles(files: DataFiles, paths: RegExp, edit: Edit): DataFiles {
   );
 }
 
-/** Changes each line of the files of counts, and corrects its checksum. */
-function editCounts(files: DataFiles, edit: Edit): DataFiles {
-  const withSum = (page: string) => `${crc32(page).toString(16).padStart(8, "0")} ${page}`;
-  return editFiles(files, /\.rows$/, (text) =>
-    text.replace(/^\w{8} (.*)$/gm, (_, page) => withSum(edit(page))),
-  );
-}
+const editCounts = (files: DataFiles, edit: Edit) => editFiles(files, /^counts/, edit);
 
 const NEWER_PAGES: [name: string, edit: Edit, message: RegExp][] = [
   ["format", (page) => page.replace(/^\[1,/, "[2,"), /format is 2, not 1: another version/],
@@ -74,8 +68,8 @@ for (const [name, edit, message] of NEWER_PAGES) {
     const node = await startWith(context, files);
     assert.match((await node.status()).nodes[0]!.problems.join(), message);
     assert.equal((await node.client.usage(ANN)).limits[0]!.used, 0);
-    const path = "port-0/counts/1.rows";
-    assert.equal((await node.stop())[`${path}.damaged`], files[path]);
+    const path = "counts/1";
+    assert.equal((await node.stop(".damaged"))[path], files[path]);
   });
 }
 
@@ -195,14 +189,11 @@ test("a peer rejects a request of a newer kind", async () => {
   assert.deepEqual(asked, []);
 });
 
-const editChanges = (edit: Edit) => editFiles(readSample("data-files"), /changes\.jsonl$/, edit);
+const editChanges = (edit: Edit) => editFiles(readSample("data-files"), /changes/, edit);
 
 test("a service does not start on a file of changes in a newer format", (context) => {
   const files = editChanges((text) => text.replace('"format":2', '"format":3'));
-  return assert.rejects(
-    startWith(context, files),
-    /changes\.jsonl cannot be read.*a newer version/,
-  );
+  return assert.rejects(startWith(context, files), /tidegate\.db cannot be read.*a newer version/);
 });
 
 test("an override with a newer option is reported, and not applied in part", async (context) => {
@@ -234,12 +225,12 @@ test("a change of a newer kind is reported, kept and passed on", {
 test("a step of history in a newer format is skipped, reported, and not replaced", async (context) => {
   const bytes = brotliCompressSync('{"format":2,"tallies":[{"policy":"added","allowed":[1,2]}]}');
   const newer = hash("sha256", bytes).slice(0, VERSION_LENGTH) + bytes.toString("base64");
-  const files = editFiles(readSample("data-files"), /\.history\//, () => newer);
+  const files = editFiles(readSample("data-files"), /^history/, () => newer);
   const node = await startWith(context, files);
   const { policies, gaps } = await node.history();
   assert.deepEqual(policies, []);
   assert.match(gaps.join(), /skipped, because a newer version of Tidegate wrote them/);
-  const steps = Object.entries(await node.stop()).filter(([path]) => path.includes(".history"));
+  const steps = Object.entries(await node.stop()).filter(([path]) => path.startsWith("history"));
   assert.deepEqual(new Set(steps.map(([, text]) => text)), new Set([newer]));
 });
 

@@ -1,9 +1,9 @@
 // The formats of the service: its files, its changes and history in Redis, and the calls of clients and peers.
 
 import assert from "node:assert/strict";
-import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 import type { TestContext } from "node:test";
+import { crc32 } from "node:zlib";
 import { manualClock } from "tidegate";
 import { createClient } from "tidegate-client";
 import { eventually } from "tidegate-test-support/eventually";
@@ -16,8 +16,10 @@ import {
   type PeerNode,
   throughPeers,
 } from "../../../packages/server/src/node/cluster/through-peers.ts";
+import { Database } from "../../../packages/server/src/node/database/database.ts";
 import type { History } from "../../../packages/server/src/node/history-resources.ts";
 import { adminOf, startNode } from "../../../packages/server/test/frontends/admin/support.ts";
+import { query } from "../../../packages/server/test/node/counts/support.ts";
 import { PROTO_FILE, protobuf } from "../../../packages/server/test/service-support.ts";
 import { ACCESS, TOKEN } from "../combinations/service-world.ts";
 import type { StoredFormat } from "./format.ts";
@@ -33,15 +35,22 @@ import {
   writeStory,
 } from "./story.ts";
 
-/** Strings by path, below the data directory. The history of a peer has the port for peers in its path. */
+/** The rows of the database, by "table/key". */
 export type DataFiles = Record<string, string>;
+
+const ROWS = `SELECT 'meta/' || name AS path, value FROM meta WHERE name != 'owner'
+  UNION ALL SELECT 'counts/' || id, page FROM counts UNION ALL SELECT 'changes/' || id, page FROM changes
+  UNION ALL SELECT 'history/' || name, step FROM history`;
 
 export async function startWith(context: TestContext, files: DataFiles = {}, settings = {}) {
   const directory = temporaryFolder("admin");
+  const database = await new Database().open(join(directory, "port-0"), "");
   for (const [path, text] of Object.entries(files)) {
-    mkdirSync(dirname(join(directory, path)), { recursive: true });
-    writeFileSync(join(directory, path), text);
+    const [table, key] = path.split("/") as [string, string];
+    const checksum = table === "counts" ? `${crc32(text)},` : "";
+    await database.write([`INSERT INTO ${table} VALUES (?, ${checksum} ?)`, key, text]);
   }
+  await database.close();
   const configuration = await createConfiguration({
     ports: { http: 0, grpc: 0, admin: 0 },
     data: { directory },
@@ -60,15 +69,10 @@ export async function startWith(context: TestContext, files: DataFiles = {}, set
   const client = createClient({ url, timeout: "1m" });
   context.after(() => client.close());
   const history = () => node.call<History>("GET", "/history");
-  /** Stops the service, and returns its files. */
-  async function stop(): Promise<DataFiles> {
+  /** Stops the service, and returns the rows of its database, or of a copy with this ending. */
+  async function stop(ending = ""): Promise<DataFiles> {
     await node.service.drain();
-    const paths = readdirSync(directory, { recursive: true, encoding: "utf8" })
-      .filter((path) => statSync(join(directory, path)).isFile() && !path.endsWith("owner"))
-      .sort();
-    return Object.fromEntries(
-      paths.map((path) => [path, readFileSync(join(directory, path), "utf8")]),
-    );
+    return Object.fromEntries(query(database.path + ending, ROWS).map(Object.values));
   }
   return { ...node, url, client, history, stop };
 }

@@ -65,10 +65,9 @@ export function readFolders(directory: string): Gauges {
 
 const sumOf = (numbers: readonly number[]) => numbers.reduce((sum, one) => sum + one, 0);
 
-/** Returns the sizes of the files. The history is left out: it gets a step each minute, until it is two days old. */
+/** Returns the sizes of the files. */
 function filesIn(folder: string): number[] {
   return readdirSync(folder, { recursive: true, encoding: "utf8" })
-    .filter((path) => !path.includes(".history"))
     .map((path) => statSync(join(folder, path), { throwIfNoEntry: false }))
     .flatMap((file) => (file?.isFile() ? [file.size] : []));
 }

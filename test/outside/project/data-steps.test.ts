@@ -97,7 +97,7 @@ test("backups of files and of Redis are restored, and the loss shows", () =>
       await service.spend(100);
       await service.stop();
       await service.start();
-      await eventually(() => terminal.run(`rm -rf backup\n${backUp}`));
+      await eventually(() => terminal.run(`rm -f backup.db\n${backUp}`));
       // A start renews the mark in Redis, which otherwise takes a minute.
       await service.stop();
       const log = await service.start();
@@ -107,9 +107,9 @@ test("backups of files and of Redis are restored, and the loss shows", () =>
       return log;
     };
     await terminal.write("tidegate.yaml", CREDITS);
-    await spendAround(block("cp -a tidegate.data"));
+    await spendAround(block("VACUUM"));
     await service.stop();
-    await service.start(block("mv tidegate.data"));
+    await service.start(block("cp backup.db"));
     await service.hasSpent(100);
     await service.showsLoss();
     await service.stop();

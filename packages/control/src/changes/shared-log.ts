@@ -342,7 +342,7 @@ export class SharedLog implements LogReplica {
 
 const LOST =
   "Redis has lost the change log, or it was damaged; this node is restoring its blocks and overrides. Check that " +
-  "Redis has persistence and maxmemory-policy noeviction, or set changes.file";
+  "Redis has persistence and maxmemory-policy noeviction, or set data.directory";
 const EMPTY =
   "Redis has no change log, so this node is copying its saved blocks and overrides there. This is normal the " +
   "first time you use this Redis";

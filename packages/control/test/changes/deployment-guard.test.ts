@@ -1,12 +1,12 @@
 // A node whose connection leads to one Redis first, and to another one later.
 
 import assert from "node:assert/strict";
-import { join } from "node:path";
 import { describe, type TestContext, test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
-import { ChangeFile } from "../../../server/src/node/changes/change-file.ts";
+import { SavedChanges } from "../../../server/src/node/changes/saved-changes.ts";
+import { Database } from "../../../server/src/node/database/database.ts";
 import { createLogLines, createManualTimers } from "../../../server/test/service-support.ts";
 import type { Change } from "../../src/changes/change-log.ts";
 import { Problems } from "../../src/changes/problems.ts";
@@ -25,7 +25,7 @@ async function startBoth(t: TestContext) {
 async function open(first: Server, { onlyWatches = false, path = "", store = "" } = {}) {
   let server = first;
   const timers = createManualTimers();
-  const file = path ? new ChangeFile(path) : undefined;
+  const file = path ? new SavedChanges(await new Database().open(path, "")) : undefined;
   const problems = new Problems(createLogLines(), timers);
   const sharedClock = new SharedClock(timers);
   const shared = new SharedLog(
@@ -129,7 +129,7 @@ describe("one log, one deployment", { skip: withoutRedis }, () => {
 
   test("a saved log returns only to the address that it came from", async (t) => {
     const [staging, production] = await startBoth(t);
-    const path = join(temporaryFolder("admin"), "changes.jsonl");
+    const path = temporaryFolder("admin");
     await (await open(staging, { path, store: "staging" })).block("eve");
     await open(production, { path, store: "production" });
     await staging.client.flushall();

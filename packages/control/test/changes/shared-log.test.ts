@@ -1,17 +1,17 @@
 // Copies of the log: peers on a network that the test cuts, nodes on a Redis that loses its data, and files.
 
 import assert from "node:assert/strict";
-import { appendFile, copyFile, readFile, rm, stat, writeFile } from "node:fs/promises";
-import { join } from "node:path";
+import { rm } from "node:fs/promises";
 import { type TestContext, test } from "node:test";
 import { connectRedis } from "tidegate/internal/redis";
 import { fc } from "tidegate-test-support/fast-check";
 import { startRedis } from "tidegate-test-support/redis-server";
 import { sized } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
-import { ChangeFile } from "../../../server/src/node/changes/change-file.ts";
 import { showChange } from "../../../server/src/node/changes/edits.ts";
+import { SavedChanges } from "../../../server/src/node/changes/saved-changes.ts";
 import { throughPeers } from "../../../server/src/node/cluster/through-peers.ts";
+import { Database } from "../../../server/src/node/database/database.ts";
 import { createLogLines, createManualTimers } from "../../../server/test/service-support.ts";
 import { type Change, type ChangeLog, inOrder } from "../../src/changes/change-log.ts";
 import { Problems } from "../../src/changes/problems.ts";
@@ -45,7 +45,7 @@ function edit(keys: Iterable<string>, isSet = true) {
   };
 }
 
-function createLog(file?: ChangeFile, saved?: ChangeLog) {
+function createLog(file?: SavedChanges, saved?: ChangeLog) {
   const timers = createManualTimers();
   const problems = new Problems(createLogLines(), timers);
   /** Built only from the calls of `changed`, as the policies in force are. */
@@ -314,75 +314,55 @@ test("among thousands of changes, a node reads only the new one", async (context
 });
 
 /** Returns the log of a single node with a file. */
-async function openLog(path: string) {
-  const file = new ChangeFile(path);
-  const replica = createLog(file, await file.read());
+async function openLog(folder: string) {
+  const database = await new Database().open(folder, "");
+  const saved = new SavedChanges(database);
+  const replica = createLog(saved, await saved.read());
   replica.follow(singleNode({ name: "", replica, report: async () => "" }));
-  return replica;
+  return Object.assign(replica, { database });
 }
 
-test("the file gets a line for a change, and survives a cut line and its deletion", async () => {
-  const path = join(temporaryFolder("admin"), "changes.jsonl");
-  const open = () => openLog(path);
-  const first = await open();
-  await first.update(edit("ab"));
-  const { ino } = await stat(path);
-  await first.update(edit("c"));
-  assert.equal((await stat(path)).ino, ino);
-  await appendFile(path, '{"id":"cut');
-  const second = await open();
-  await second.update(edit("d"));
-  assert.equal(keysOf((await open()).log), "abcd");
-  await rm(path);
-  await second.update(edit("e"));
-  for (let count = 0; count < 40; count += 1) await second.update(edit("e"));
+test("the database gets a row for a change, ignores an unfinished one, and survives its deletion", async () => {
+  const folder = temporaryFolder("admin");
+  const first = await openLog(folder);
+  for (const keys of ["ab", "c"]) await first.update(edit(keys));
+  await first.database.write(["INSERT INTO changes VALUES (3, 'unfinished')"]);
+  await first.database.close();
+  const second = await openLog(folder);
+  await rm(second.database.path);
+  for (const key of "d".padEnd(42, "e")) await second.update(edit(key));
   // The first poll chooses the cut, and the second makes it.
   for (let poll = 0; poll < 2; poll += 1) await second.catchUp();
-  assert.match(keysOf((await open()).log), /^abcde{5,15}$/);
+  await second.database.close();
+  assert.match(keysOf((await openLog(folder)).log), /^abcde{5,15}$/);
 });
 
-test("a file that lacks a confirmed change is damaged, wherever it was cut", async () => {
-  const path = join(temporaryFolder("admin"), "changes.jsonl");
-  const log = await openLog(path);
+test("a database that lacks a confirmed change is damaged", async () => {
+  const folder = temporaryFolder("admin");
+  const log = await openLog(folder);
   for (const keys of ["ab", "c"]) await log.update(edit(keys));
-  const text = await readFile(path, "utf8");
-  for (const lost of [/.{9}\n$/, /.*\n$/, /\n.*/]) {
-    await writeFile(path, text.replace(lost, ""));
-    await assert.rejects(openLog(path), /damaged.* Restore it/);
-  }
+  await log.database.write(["DELETE FROM changes WHERE id = 2"]);
+  await log.database.close();
+  await assert.rejects(openLog(folder), /damaged.* Restore it/);
 });
 
-test("writers that share a path lose no change, also while others start", async () => {
-  const path = join(temporaryFolder("admin"), "changes.jsonl");
-  const saved: string[] = [];
-  const write = async (keys: string) => {
-    for (const three of keys.match(/.../g)!) {
-      const before = [...saved];
-      const replica = await openLog(path);
-      assert.deepEqual(
-        before.filter((key) => !keysOf(replica.log).includes(key)),
-        [],
-      );
-      for (const key of three) await replica.update(edit(key)).then(() => saved.push(key));
-    }
-  };
-  await Promise.all(["abcdefghi", "jklmnopqr", "stuvwxyz0"].map(write));
-  assert.deepEqual([...keysOf((await openLog(path)).log)].sort(), saved.sort());
-});
-
-test("the file of another writer brings no dropped change back", async () => {
-  const path = join(temporaryFolder("admin"), "changes.jsonl");
-  const first = await openLog(path);
+test("writers that share a folder lose no change, and bring no dropped one back", async () => {
+  const folder = temporaryFolder("admin");
+  const first = await openLog(folder);
   await first.update(edit("e"));
-  await copyFile(path, `${path}.part-old`);
+  const second = await openLog(folder);
   for (let count = 0; count < 40; count += 1) await first.update(edit("e"));
   for (let poll = 0; poll < 2; poll += 1) await first.catchUp();
-  assert.equal((await openLog(path)).log.digest, first.log.digest);
+  await second.update(edit("z"));
+  assert.equal(keysOf((await openLog(folder)).log), `${keysOf(first.log)}z`);
 });
 
 test("a node that stops saves the changes that it has just received", async () => {
-  const path = join(temporaryFolder("admin"), "changes.jsonl");
-  const [primary, follower] = [createLog(), createLog(new ChangeFile(path))];
+  const path = temporaryFolder("admin");
+  const [primary, follower] = [
+    createLog(),
+    createLog(new SavedChanges(await new Database().open(path, ""))),
+  ];
   const cluster = singleNode({
     name: "",
     replica: primary,
@@ -392,5 +372,5 @@ test("a node that stops saves the changes that it has just received", async () =
   await primary.update(edit("a"));
   await follower.update(edit(""));
   await follower.stop();
-  assert.equal(keysOf((await new ChangeFile(path).read())!), "a");
+  assert.equal(keysOf((await new SavedChanges(await new Database().open(path, "")).read())!), "a");
 });

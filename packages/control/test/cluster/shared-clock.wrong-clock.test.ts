@@ -1,7 +1,6 @@
 // Trap 15: a node whose clock is wrong reports that, and still holds each block for its duration.
 
 import assert from "node:assert/strict";
-import { join } from "node:path";
 import { test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts } from "tidegate-test-support/patient";
@@ -71,10 +70,10 @@ test("peers report clocks that differ, and blocks last as long on each", async (
 
 test("a node whose clock is ahead has the blocks of its file as soon as it is ready", async (context) => {
   const [first, second] = await gossipOf(2);
-  const changes = { file: join(temporaryFolder("admin"), "changes.jsonl") };
-  const right = await startNode(context, { policies, changes, ...first });
+  const data = { directory: temporaryFolder("admin"), counts: false };
+  const right = await startNode(context, { policies, data, ...first });
   await right.override({ key: "file", blocked: true, for: "1h" });
-  const settings = { policies, changes, ...second };
+  const settings = { policies, data, ...second };
   const { timers, clock } = portsWith({ aheadMs: 2 * HOUR_MS });
   // No later poll may repair it.
   const every: Timers["every"] = (ms, work) =>

@@ -108,7 +108,7 @@ test("a reload that changes the history asks for a restart", async (context) => 
 });
 
 test("peers that share a directory count its steps once", async (context) => {
-  const changes = { file: join(temporaryFolder("admin"), "changes.jsonl") };
+  const data = { directory: temporaryFolder("admin"), counts: false };
   const { timers } = createClock(at("03:00"));
   const policies = { api: POLICIES.api! };
   // The name of the directory has the port, so the nodes differ in their hosts.
@@ -116,7 +116,7 @@ test("peers that share a directory count its steps once", async (context) => {
   const members = [`127.0.0.1:${port}`, `127.0.0.2:${port}`];
   const start = (host: string) => {
     const peers = gossipWith({ members, host, port });
-    return startRecording(context, { policies, coordination: "gossip", ...peers, changes }, timers);
+    return startRecording(context, { policies, coordination: "gossip", ...peers, data }, timers);
   };
   const old = await start("127.0.0.1");
   await old.check("a");

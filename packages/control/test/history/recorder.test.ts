@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
@@ -8,10 +8,12 @@ import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { hashToken } from "../../../server/src/access/token.ts";
 import { writeTop } from "../../../server/src/cli/admin/top-report.ts";
 import { createConfiguration } from "../../../server/src/configuration.ts";
+import { Database } from "../../../server/src/node/database/database.ts";
 import { eventsOf } from "../../../server/src/node/history/events.ts";
-import { stepsInFiles, stepsInMemory } from "../../../server/src/node/history/own-steps.ts";
+import { stepsInDatabase, stepsInMemory } from "../../../server/src/node/history/own-steps.ts";
 import type { History } from "../../../server/src/node/history-resources.ts";
 import { adminOf, bucket } from "../../../server/test/frontends/admin/support.ts";
+import { query } from "../../../server/test/node/counts/support.ts";
 import {
   decisionWith,
   POLICIES,
@@ -33,15 +35,16 @@ async function withFile(context: TestContext, own: object = {}) {
   const parent = temporaryFolder("admin");
   const clock = createClock(at("03:00"));
   const { history } = await createConfiguration({ policies: POLICIES, history: own });
-  const settings = { history, changes: { file: join(parent, "tidegate.changes.jsonl") } };
+  const settings = { history, data: { directory: parent, counts: false } };
   const start = (changed: object = {}) =>
     startRecording(context, { ...settings, history: { ...history, ...changed } }, clock.timers);
   const node = await start();
   for (let count = 0; count < 3; count += 1) await node.check("ann@example.com", 1, "login");
-  const directory = join(parent, "tidegate.history");
-  const read = (name: string) => unpack(readFileSync(join(directory, name), "utf8"));
-  const stored = async () => JSON.stringify(await Promise.all(readdirSync(directory).map(read)));
-  return { ...clock, node, start, parent, directory, stored };
+  const steps = () =>
+    query(join(parent, "port-0/tidegate.db"), "SELECT * FROM history ORDER BY name");
+  const stored = async () =>
+    JSON.stringify(await Promise.all(steps().map(({ step }) => unpack(String(step)))));
+  return { ...clock, node, start, steps, stored };
 }
 
 const ANN = { policy: "login", key: "ann@example.com" };
@@ -105,18 +108,22 @@ test("the history can be without keys, shorter, or off", async (context) => {
   const off = await withFile(context, { enabled: false });
   assert.equal((await off.node.history()).isOn, false);
   await off.node.service.drain();
-  assert.deepEqual(readdirSync(off.parent), []);
+  assert.deepEqual(off.steps(), []);
 });
 
-test("a start deletes the files that are too old now, or all if the history is off", async (context) => {
-  const { node, start, jump, directory } = await withFile(context);
+test("a start deletes the steps that are too old now, or all if the history is off", async (context) => {
+  const { node, start, jump, steps } = await withFile(context);
   jump(at("06:00"));
   await node.check("bob");
   await node.service.drain();
-  writeFileSync(join(directory, "notes.txt"), "");
   const namesAt = (time: string) => TIERS.map(({ stepMs }) => nameOf(stepMs, Date.parse(at(time))));
   const hasOnly = (names: string[]) =>
-    eventually(() => assert.deepEqual(readdirSync(directory).sort(), [...names, "notes.txt"]));
+    eventually(() =>
+      assert.deepEqual(
+        steps().map(({ name }) => name),
+        names,
+      ),
+    );
   const shorter = await start({ keep: 3_600_000 });
   await hasOnly(namesAt("06:00"));
   await shorter.service.drain();
@@ -202,7 +209,9 @@ function record(store: StepStore) {
 test("a disk that cannot be written is logged once, and loses nothing", async () => {
   const directory = join(temporaryFolder("admin"), "history");
   writeFileSync(directory, "");
-  const { deny, rotate, read, recorder, lines } = record(stepsInFiles(directory, () => false));
+  const { deny, rotate, read, recorder, lines } = record(
+    stepsInDatabase(await new Database().open(directory, ""), () => false),
+  );
   for (let count = 0; count < 3; count += 1) {
     deny("a");
     await rotate();
@@ -211,17 +220,6 @@ test("a disk that cannot be written is logged once, and loses nothing", async ()
   await recorder.flush().then(recorder.flush);
   assert.match(lines.join("|"), /^cannot write the history[^|]*\|writing the history works again$/);
   assert.equal((await read()).tallies[0]!.denied, 3);
-});
-
-test("nodes that share a directory do not mix up their steps", async () => {
-  const directory = temporaryFolder("admin");
-  const open = () => stepsInFiles(directory, () => false);
-  const names = ["1-0", "10-0", "60-0"];
-  await Promise.all(
-    names.map((name) => open().swap(name, { before: null, after: name, ttlMs: 1 })),
-  );
-  assert.equal(await open().swap("1-0", { before: null, after: "late", ttlMs: 1 }), false);
-  assert.deepEqual(await open().get(names), names);
 });
 
 test("a changed key reaches no terminal, and no history without plain keys", async (context) => {

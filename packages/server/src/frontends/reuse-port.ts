@@ -8,7 +8,7 @@ import type { TelemetrySettings } from "../telemetry/telemetry-settings.ts";
 import type { CommonSettings } from "./frontend.ts";
 
 /** Services cannot share these paths. */
-const OWN_PATHS = ["socket", "changes.file"];
+const OWN_PATHS = ["socket"];
 
 /** Returns a problem if the policy counts in one process. */
 export function reusePortProblems({ name, options, coordination }: ProposedPolicy): FieldProblem[] {

@@ -8,7 +8,6 @@ import { sayFirst } from "../base/words.ts";
 import { fileName } from "../config/file-name.ts";
 import { DEFAULT_FILE, type LoadOptions } from "../config/find-file.ts";
 import type { ListenSettings } from "../net/listen-settings.ts";
-import type { ChangesSettings } from "./changes/changes-settings.ts";
 
 const entries = {
   directory: optional(fileName("the name of a directory", { asWritten: false }), {
@@ -24,13 +23,13 @@ const entries = {
 
 /** The file that `tidegate migrate` leaves in the folder of a node. */
 export const MIGRATED = "migrated";
+const OLD_FILES = ["counts", "changes.jsonl", "changes.history"];
 
 export const dataSchema = {
   data: optional(section(entries, "{ directory: /var/lib/tidegate }"), { default: {} }),
 };
 
 export type DataSettings = SectionOf<typeof dataSchema> &
-  ChangesSettings &
   Pick<ListenSettings, "ports" | "reusePort"> & {
     readonly store: string;
     readonly peers?: unknown;
@@ -43,11 +42,9 @@ export function withDataPaths<Settings extends DataSettings>(
 ): Settings {
   const beside = settings.store === "memory" ? `${stemOf(file)}.data` : undefined;
   const pathOf = (name: string | undefined) => name && resolve(directory, name.trim());
-  const changesFile = pathOf(settings.changes?.file);
   return {
     ...settings,
     data: { ...settings.data, directory: pathOf(settings.data.directory ?? beside) },
-    changes: changesFile ? { file: changesFile } : undefined,
   };
 }
 
@@ -58,13 +55,6 @@ function stemOf(file = DEFAULT_FILE): string {
 /** Returns the node's folder in the data directory. A container may get another host name, but keeps its port. */
 export function ownFolderOf({ data, ports, reusePort }: DataSettings): string | undefined {
   return data.directory && join(data.directory, `port-${reusePort ? ports.admin : ports.http}`);
-}
-
-/** Gives `changes.file` its default. */
-export function withChangesFile<Settings extends DataSettings>(settings: Settings): Settings {
-  const folder = ownFolderOf(settings);
-  if (folder === undefined || settings.changes?.file !== undefined) return settings;
-  return { ...settings, changes: { file: join(folder, "changes.jsonl") } };
 }
 
 /** Returns warnings about files that the node does not read, but that may be its own. Call it before its start. */
@@ -81,10 +71,10 @@ export async function findUnread(
       `${folder} was migrated to Redis, so its counts and changes are out of date; set store, or delete its file ` +
         `"${MIGRATED}" to go on without Redis`,
     );
-  const old = resolve(directory, `${stemOf(file)}.changes.jsonl`);
-  if (settings.changes?.file === undefined && existsSync(old))
+  const old = OLD_FILES.filter((name) => existsSync(join(folder, name)));
+  if (old.length > 0)
     warnings.push(
-      `${old} is not read; set changes.file to keep its blocks and overrides, or delete it`,
+      `${folder} has data of an earlier version, which is ignored; delete ${old.join(", ")}`,
     );
   const folders = existsSync(folder) ? [] : await nodeFoldersIn(dirname(folder)).catch(() => []);
   const others = folders.map((path) => basename(path));
@@ -113,19 +103,16 @@ async function findUnmigrated(
   settings: DataSettings,
   source: Pick<LoadOptions, "file" | "directory">,
 ): Promise<string[]> {
-  const isRead = settings.data.directory !== undefined;
-  // Beside Redis, a directory that is set still keeps the changes, and the counts of gossip.
-  if (isRead && settings.peers) return [];
-  const ignored = isRead ? /^counts(-\d+)?$/ : /^counts(-\d+)?$|^changes\.jsonl/;
+  // Beside Redis, a directory that is set still keeps the changes. The node itself reports unused counts in it.
+  if (settings.data.directory !== undefined) return [];
   const command = `tidegate migrate${source.file ? ` --config ${source.file}` : ""}`;
   const warnings: string[] = [];
   for (const folder of await nodeFoldersIn(directoryWithoutRedis(settings, source)).catch(
     () => [],
   )) {
-    const names = await namesIn(folder).catch((): string[] => []);
-    if (names.includes(MIGRATED) || !names.some((name) => ignored.test(name))) continue;
+    if (existsSync(join(folder, MIGRATED)) || !existsSync(join(folder, "tidegate.db"))) continue;
     warnings.push(
-      `the ${isRead ? "counts" : "counts, plans and blocks"} in ${folder} are ignored, because store is set; ` +
+      `the counts, plans and blocks in ${folder} are ignored, because store is set; ` +
         `run \`${command}\` to add them to Redis, or delete them`,
     );
   }

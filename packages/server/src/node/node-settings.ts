@@ -1,7 +1,6 @@
 import type { TelemetrySettings } from "../telemetry/telemetry-settings.ts";
-import type { ChangesSettings } from "./changes/changes-settings.ts";
 import type { PeersSettings } from "./peers/peers-settings.ts";
 import type { LimiterSettings } from "./policy-settings.ts";
 
 /** The settings that a node uses. */
-export type NodeSettings = LimiterSettings & PeersSettings & ChangesSettings & TelemetrySettings;
+export type NodeSettings = LimiterSettings & PeersSettings & TelemetrySettings;

@@ -1,7 +1,9 @@
 // The node behind the frontends: its limiter, its policies in force, its report, and its link to the other nodes.
 
+import { existsSync } from "node:fs";
 import { mkdir } from "node:fs/promises";
 import { hostname } from "node:os";
+import { join } from "node:path";
 import type { CheckRequest, Decision } from "tidegate";
 import {
   type Cluster,
@@ -12,12 +14,13 @@ import {
   singleNode,
   writeReport,
 } from "tidegate-control";
-import { type Timers, withoutOverlap } from "tidegate-control/base";
+import { type Timers, within, withoutOverlap } from "tidegate-control/base";
 import type { ClaimLog } from "tidegate-envoy-quota";
 import { readVersion } from "../base/version.ts";
 import { type Control, openControl } from "./changes/control.ts";
 import { SavedCounts } from "./counts/saved-counts.ts";
-import { type DataSettings, ownFolderOf, withChangesFile } from "./data-settings.ts";
+import { type DataSettings, MIGRATED, ownFolderOf } from "./data-settings.ts";
+import { Database } from "./database/database.ts";
 import { openDenials } from "./denials.ts";
 import type { HistorySettings } from "./history/history-settings.ts";
 import { openHistory } from "./history/open-history.ts";
@@ -59,24 +62,34 @@ export interface ServiceNode extends WatchedLimiter {
 
 type NodeParts = WatchedLimiter &
   Pick<NodeSurroundings, "logger" | "onlyWatches"> &
-  Pick<ServiceNode, "configuration" | "control" | "timers">;
+  Pick<ServiceNode, "configuration" | "control" | "timers"> & {
+    readonly database: Database | undefined;
+    readonly savesCounts: boolean;
+  };
 
-/** @throws TidegateError INVALID_OPTION if the configuration is wrong, or the file of changes cannot be read. */
+/** A disk that hangs must not keep the service from stopping. */
+const CLOSE_TIMEOUT_MS = 4_000;
+
+/** @throws TidegateError INVALID_OPTION if the configuration is wrong, or the database cannot be read. */
 export async function openNode(
-  settings: ServiceNode["configuration"] & DataSettings & { readonly host: string },
+  configuration: ServiceNode["configuration"] & DataSettings & { readonly host: string },
   rules: PolicyRules,
   around: NodeSurroundings,
 ): Promise<ServiceNode> {
-  const configuration = withChangesFile(settings);
-  const counts = await openData(settings, around);
+  const { database, counts, close } = await openData(configuration, around);
   const clock = counts?.clock ?? around.clock;
   const opened = await openLimiter(configuration, { ...around, clock }, counts).catch(
     async (error) => {
-      await counts?.close();
+      await close();
       throw error;
     },
   );
-  const watched = { ...opened, close: () => opened.close().finally(() => counts?.close()) };
+  const watched = {
+    ...opened,
+    database,
+    savesCounts: counts !== undefined,
+    close: () => opened.close().finally(close),
+  };
   try {
     const control = await openControl({ ...around, ...watched, configuration }, rules);
     if (counts?.loss) {
@@ -98,20 +111,37 @@ export async function openNode(
   }
 }
 
-/** Creates the folder of the node, and loads the counts if the node saves them. */
-async function openData(
-  settings: Parameters<typeof openNode>[0],
-  around: NodeSurroundings,
-): Promise<SavedCounts | undefined> {
+/** Opens the database of the node, if it has one, and loads the counts if the node saves them. */
+async function openData(settings: Parameters<typeof openNode>[0], around: NodeSurroundings) {
   const { data, host, store, maxMemory: maxBytes } = settings;
-  const directory = ownFolderOf(settings);
-  if (directory === undefined) return undefined;
-  // Each user of the folder reports its own failure.
-  await mkdir(directory, { recursive: true, mode: 0o700 }).catch(() => undefined);
-  if (around.store || (store !== "memory" && !settings.peers) || !data.counts) return undefined;
-  const counts = new SavedCounts({ ...around, directory, name: `${hostname()} ${host}`, maxBytes });
-  await counts.load();
-  return counts;
+  const { timers, logger } = around;
+  const folder = ownFolderOf(settings);
+  if (folder === undefined) return { async close() {} };
+  // Each user of the database reports its own failures.
+  await mkdir(folder, { recursive: true, mode: 0o700 }).catch(() => undefined);
+  const database = await new Database(logger).open(
+    folder,
+    `${hostname()} ${host} ${settings.peers?.port ?? ""}`,
+  );
+  const savesCounts = !around.store && (store === "memory" || settings.peers) && data.counts;
+  const counts = savesCounts ? new SavedCounts({ ...around, database, maxBytes }) : undefined;
+  await counts?.load();
+  if (
+    store !== "memory" &&
+    !settings.peers &&
+    !existsSync(join(folder, MIGRATED)) &&
+    (await database.readMeta("times").catch(() => undefined))
+  )
+    logger.warn(
+      {},
+      `the counts in ${folder} are ignored, because store is set; run \`tidegate migrate\` to add them to Redis`,
+    );
+  async function close() {
+    const closed = Promise.resolve(counts?.close()).then(() => database.close());
+    if (!(await within(CLOSE_TIMEOUT_MS, timers, closed)))
+      logger.warn({ reason: "the disk is too slow" }, "the latest counts may not have been saved");
+  }
+  return { database, counts, close };
 }
 
 function createNode(options: NodeParts): ServiceNode {
@@ -160,8 +190,8 @@ function createNode(options: NodeParts): ServiceNode {
       };
       const link = await openCluster(options, ownNode, stops);
       cluster = link.cluster;
-      const peerPort = options.configuration.peers?.port;
-      recorder = openHistory({ ...options, node: name, shared: cluster.steps, peerPort });
+      void options.database?.setOwner({ startedAt, savesCounts: options.savesCounts });
+      recorder = openHistory({ ...options, node: name, shared: cluster.steps });
       control.changes.follow(cluster);
       joined.resolve(link);
     },

@@ -26,7 +26,6 @@ for (const [settings, message] of [
     /coordination gossip, which/,
   ],
   [{ ports: { admin: 0 } }, /ports.admin must be a fixed port/],
-  [{ changes: { file: "a.jsonl" } }, /changes.file does not work with reusePort/],
   [{ log: { denials: { file: "a.jsonl" } } }, /log.denials.file does not work with reusePort/],
   [{ socket: "/tmp/a.sock" }, /socket does not work with reusePort/],
   [

@@ -1,21 +1,22 @@
 // `tidegate migrate`: adds the changes and the counts of a data directory to Redis.
 
 import { writeFile } from "node:fs/promises";
-import { join, resolve } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import { messageOf, redactRedisUrl } from "tidegate/internal/options";
 import { connectRedis } from "tidegate/internal/redis";
 import { type ChangeLog, pagesOf } from "tidegate-control";
 import { systemTimers } from "tidegate-control/base";
 import { ThroughRedis } from "tidegate-control/redis";
+import { namesIn } from "../../base/names-in.ts";
 import { loadConfiguration } from "../../configuration.ts";
-import { ChangeFile } from "../../node/changes/change-file.ts";
-import { CountsFolder } from "../../node/counts/counts-folder.ts";
+import { SavedChanges } from "../../node/changes/saved-changes.ts";
 import {
   directoryWithoutRedis,
   MIGRATED,
   nodeFoldersIn,
   withDataPaths,
 } from "../../node/data-settings.ts";
+import { Database, type Owner } from "../../node/database/database.ts";
 import { needsStore } from "../../node/store/store-settings.ts";
 import { CommandError, type Context, EXIT } from "../context.ts";
 import { reportProblems, reportWarnings } from "../report-problems.ts";
@@ -42,7 +43,7 @@ export async function migrate({ config, from }: MigrateOptions, context: Context
       'store is "memory"',
       "Set store in the configuration file, or TIDEGATE_STORE, to the URL of your Redis.",
     );
-  const nodes = await findNodes(
+  const databases = await openDatabases(
     from ? resolve(directory, from) : directoryWithoutRedis(settings, source),
   );
   const { prefix, tls } = settings.redis;
@@ -52,27 +53,25 @@ export async function migrate({ config, from }: MigrateOptions, context: Context
   const warn = (warning: string) => reportWarnings([warning], stderr);
   try {
     await redis.send(`${prefix}:{ping}`, ["MGET", `${prefix}:{ping}`], CONNECT_MS);
-    for (const { folder, counts } of nodes) {
-      const file = (!from && settings.changes?.file) || join(folder, "changes.jsonl");
-      const changeFile = new ChangeFile(file);
-      const log = await changeFile.read();
-      if (log) {
-        stdout.write(`${file}\n  changes in Redis: ${await moveChanges(log, shared, warn)}\n`);
-        await changeFile.save(log);
-      }
-      for (const saved of counts) {
-        const { added, known } = await moveCounts(saved, { redis, prefix, warn });
-        stdout.write(`${saved.path}\n  counts added: ${added}, added earlier: ${known}\n`);
-      }
-      await writeFile(join(folder, MIGRATED), `${systemTimers.timestamp()}\n`);
+    for (const database of databases) {
+      const saved = new SavedChanges(database);
+      const log = await saved.read();
+      stdout.write(
+        `${database.path}\n  changes in Redis: ${log ? await moveChanges(log, shared, warn) : 0}\n`,
+      );
+      if (log && !database.isInUse) await saved.save(log);
+      const { added, known } = await moveCounts(database, { redis, prefix, warn });
+      stdout.write(`  counts added: ${added}, added earlier: ${known}\n`);
     }
+    for (const { path } of databases)
+      await writeFile(join(dirname(path), MIGRATED), `${systemTimers.timestamp()}\n`);
   } catch (error) {
     throw new CommandError(
       `the migration is not complete: ${messageOf(error)}`,
       "Fix the problem and run the command again. Nothing will be counted twice.",
     );
   } finally {
-    await shared.close();
+    await Promise.all([shared, ...databases].map((open) => open.close()));
   }
   for (const [name, { coordination = settings.coordination }] of Object.entries(
     settings.policies,
@@ -87,21 +86,23 @@ export async function migrate({ config, from }: MigrateOptions, context: Context
 }
 
 /** @throws CommandError if the directory has no data, or a service still counts in it. */
-async function findNodes(directory: string) {
-  const nodes = [];
-  for (const folder of await nodeFoldersIn(directory)) {
-    const counts = await new CountsFolder(folder, "", systemTimers).survey();
-    const used = counts.find(({ isFree }) => !isFree);
-    if (used)
-      throw new CommandError(
-        `a running service is still saving its counts in ${used.path}`,
-        "Stop it, or restart it with Redis as its store. Then run the command again.",
-      );
-    nodes.push({ folder, counts });
-  }
-  if (nodes.length > 0) return nodes;
+async function openDatabases(directory: string): Promise<Database[]> {
+  const databases: Database[] = [];
+  for (const folder of await nodeFoldersIn(directory))
+    for (const name of (await namesIn(folder)).filter((name) =>
+      /^tidegate(-\d+)?\.db$/.test(name),
+    )) {
+      const database = await new Database().open(join(folder, name));
+      databases.push(database);
+      if (database.isInUse && (await database.readMeta<Owner>("owner"))?.savesCounts)
+        throw new CommandError(
+          `a running service is still saving its counts in ${database.path}`,
+          "Stop it, or restart it with Redis as its store. Then run the command again.",
+        );
+    }
+  if (databases.length > 0) return databases;
   throw new CommandError(
-    `${directory} contains no service folder, such as port-8080`,
+    `${directory} contains no database of a service, such as port-8080/tidegate.db`,
     "Pass the data directory with --from.",
   );
 }

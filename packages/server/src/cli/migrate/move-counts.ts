@@ -1,14 +1,14 @@
-// Adds the counts of one folder to Redis.
+// Adds the counts of one database to Redis.
 
 import { createHash } from "node:crypto";
-import { access, constants, writeFile } from "node:fs/promises";
-import { join } from "node:path";
+import { writeFile } from "node:fs/promises";
+import { basename, dirname, join } from "node:path";
 import { addBucket, addKey, createKeyNames, type RedisCommands } from "tidegate/internal/redis";
 import { SavedStore } from "tidegate/internal/service";
 import { namesIn } from "../../base/names-in.ts";
-import { listFiles, readFile, readTimes, SNAPSHOT_END } from "../../node/counts/counts-file.ts";
-import { type SurveyedFolder, unlisted } from "../../node/counts/counts-folder.ts";
-import { GOSSIP } from "../../node/counts/saved-counts.ts";
+import type { SaveTimes } from "../../node/counts/counts-clock.ts";
+import { GOSSIP, readCounts } from "../../node/counts/saved-counts.ts";
+import type { Database, Owner } from "../../node/database/database.ts";
 
 interface Target {
   readonly redis: RedisCommands;
@@ -19,15 +19,15 @@ interface Target {
 /** The largest `maxMemory`. */
 const MAX_BYTES = 2 ** 29;
 const KEYS_IN_FLIGHT = 32;
-/** Starts the name of an empty file. The rest is the id of the folder's counts. */
-const ID = "id-";
 
-export async function moveCounts(folder: SurveyedFolder, { redis, prefix, warn }: Target) {
-  const { store, digest, version } = await load(folder, warn);
-  // The digest gives a copy of the folder the same id. The file keeps it if a service uses the folder again.
-  const file = (await namesIn(folder.path)).find((name) => name.startsWith(ID)) ?? ID + digest;
-  await writeFile(join(folder.path, file), "");
-  const source = { id: file.slice(ID.length), version };
+export async function moveCounts(database: Database, { redis, prefix, warn }: Target) {
+  const { store, digest, version } = await load(database, warn);
+  // The digest gives a copy the same id. The name of an empty file keeps it if a service uses the database again.
+  const folder = dirname(database.path);
+  const start = `${basename(database.path)}.id-`;
+  const file = (await namesIn(folder)).find((name) => name.startsWith(start)) ?? start + digest;
+  await writeFile(join(folder, file), "");
+  const source = { id: file.slice(start.length), version };
   const nameOf = createKeyNames(prefix, undefined);
   const totals = { added: 0, known: 0, unused: 0, shared: 0 };
   const keys = store.keys();
@@ -44,31 +44,25 @@ export async function moveCounts(folder: SurveyedFolder, { redis, prefix, warn }
   await Promise.all(Array.from({ length: KEYS_IN_FLIGHT }, work));
   if (totals.shared > 0)
     warn(
-      `${folder.path} has counts that keys shared while the memory was full; they are not moved`,
+      `${database.path} has counts that keys shared while the memory was full; they are not moved`,
     );
   return totals;
 }
 
-async function load(folder: SurveyedFolder, warn: Target["warn"]) {
+async function load(database: Database, warn: Target["warn"]) {
   const store = new SavedStore({ maxBytes: MAX_BYTES });
   const reader = store.reader();
   const hash = createHash("sha256");
-  const { paths } = await listFiles(folder.path);
-  const replaced = unlisted(paths, folder.files);
   let hasGossip = false;
-  for (const path of paths.filter((path) => !replaced.includes(path))) {
-    // A lack of permission must not pass for damage.
-    await access(path, constants.R_OK);
-    const fault = await readFile(path, (page) => {
-      hash.update(page);
-      if (page.startsWith(GOSSIP)) hasGossip = true;
-      else if (page !== SNAPSHOT_END) reader.read(page);
-    });
-    if (fault) warn(`${path} is damaged (${fault}); only its intact lines are moved`);
-  }
-  if (hasGossip) warn(`${folder.path} has gossip counts; they are not moved`);
-  const times = await readTimes(paths);
+  const { fault } = await readCounts(database, (page) => {
+    hash.update(page);
+    if (page.startsWith(GOSSIP)) hasGossip = true;
+    else reader.read(page);
+  });
+  if (fault) warn(`${database.path} is damaged (${fault}); only its intact rows are moved`);
+  if (hasGossip) warn(`${database.path} has gossip counts; they are not moved`);
+  const times = await database.readMeta<SaveTimes>("times");
   // Two services may have equal counts.
-  hash.update(JSON.stringify([folder.name, times]));
+  hash.update(JSON.stringify([(await database.readMeta<Owner>("owner"))?.name, times]));
   return { store, digest: hash.digest("hex").slice(0, 12), version: times?.latestMs ?? 0 };
 }

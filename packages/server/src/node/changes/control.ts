@@ -16,9 +16,9 @@ import {
 import { withoutOverlap } from "tidegate-control/base";
 import type { Metric } from "../../telemetry/exposition.ts";
 import type { MetricRegistry } from "../../telemetry/metric-registry.ts";
-import { ChangeFile } from "./change-file.ts";
-import type { ChangesSettings } from "./changes-settings.ts";
+import type { Database } from "../database/database.ts";
 import { RecentBatches } from "./recent-batches.ts";
+import { SavedChanges } from "./saved-changes.ts";
 
 export interface Control extends Follower {
   readonly batches: RecentBatches;
@@ -26,23 +26,17 @@ export interface Control extends Follower {
 
 type ControlOptions = Omit<FollowerOptions, "applied" | "entries"> & {
   readonly limiter: Limiter;
-  readonly configuration: ChangesSettings;
+  readonly database: Database | undefined;
   readonly metrics: MetricRegistry;
 };
 
 /** More lines at once would hide the rest of the log. */
 const MAX_LINES = 20;
 
-/** @throws TidegateError INVALID_OPTION if the file of changes cannot be read. */
+/** @throws TidegateError INVALID_OPTION if the saved changes cannot be read. */
 export async function openControl(options: ControlOptions, rules: PolicyRules): Promise<Control> {
-  const { configuration, timers, sharedClock, logger } = options;
-  const path = configuration.changes?.file;
-  const rewritten = () =>
-    logger.warn(
-      { file: path },
-      "the changes file was deleted or modified by another process; saving the changes again",
-    );
-  const file = path === undefined ? undefined : new ChangeFile(path, rewritten);
+  const { configuration, database, timers, sharedClock, logger } = options;
+  const file = database && new SavedChanges(database);
   const batches = new RecentBatches();
   const applied = (added: readonly Change[]) => {
     batches.arrived(added);
@@ -58,7 +52,10 @@ export async function openControl(options: ControlOptions, rules: PolicyRules): 
   });
   options.metrics.add(() => controlMetrics(policies, problems));
   if (saved)
-    logger.info({ file: path, revision: policies.revision }, "applied the saved limit changes");
+    logger.info(
+      { file: database!.path, revision: policies.revision },
+      "applied the saved limit changes",
+    );
   const repeatBatches = withoutOverlap(() =>
     batches.repeat(changes, policies, sharedClock.nowMs()),
   );

@@ -9,37 +9,33 @@ import {
   type StepStore,
 } from "tidegate-control";
 import { toMs } from "tidegate-control/base";
-import type { ChangesSettings } from "../changes/changes-settings.ts";
+import type { Database } from "../database/database.ts";
 import type { HistorySettings } from "./history-settings.ts";
-import { removeExpired, stepsInFiles, stepsInMemory } from "./own-steps.ts";
+import { removeExpired, stepsInDatabase, stepsInMemory } from "./own-steps.ts";
 
 interface HistoryOptions extends Omit<RecorderOptions, "settings" | "store"> {
-  readonly configuration: HistorySettings & ChangesSettings;
+  readonly configuration: HistorySettings;
   /** Undefined without Redis. */
   readonly shared: StepStore | undefined;
-  /** Tells apart the directories of peers that share a configuration file. */
-  readonly peerPort: number | undefined;
+  readonly database: Database | undefined;
   readonly onlyWatches?: boolean;
 }
 
 /**
- * Returns undefined if the history is off. Deletes the files that the settings no longer allow. Steps in Redis only
+ * Returns undefined if the history is off. Deletes the steps that the settings no longer allow. Steps in Redis only
  * expire: other nodes may have other settings.
  */
 export function openHistory(options: HistoryOptions): Recorder | undefined {
-  const { configuration, shared, peerPort, timers, logger } = options;
+  const { configuration, shared, database, timers, logger } = options;
   const settings = { ...HISTORY_DEFAULTS, ...configuration.history };
   const keepMs = settings.enabled ? settings.keep : Number.NEGATIVE_INFINITY;
   const isExpired = (name: string) => expiryOf(name, keepMs) <= toMs(timers.timestamp());
-  const base = configuration.changes?.file?.replace(/(\.changes)?\.jsonl$/, "");
-  const directory = `${base}${peerPort === undefined ? "" : `.${peerPort}`}.history`;
   const warn = (error: unknown) =>
     logger.warn({ reason: messageOf(error) }, "cannot delete old history");
-  if (base) removeExpired(directory, isExpired).catch(warn);
+  if (database) removeExpired(database, isExpired).catch(warn);
   if (!settings.enabled) return undefined;
-  const lost = () => logger.warn({ directory }, "the history was deleted; starting a new one");
   const store =
-    shared ?? (base ? stepsInFiles(directory, isExpired, lost) : stepsInMemory(isExpired));
+    shared ?? (database ? stepsInDatabase(database, isExpired) : stepsInMemory(isExpired));
   // A dashboard only reads. Otherwise a closed laptop would go down in the history as an outage and a gap.
   const swap = options.onlyWatches ? async () => true : store.swap;
   return new Recorder({ ...options, settings, store: { ...store, swap } });

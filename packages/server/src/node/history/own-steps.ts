@@ -1,22 +1,16 @@
-// Where a node without Redis keeps its steps: one file for each, or its memory if it has no file of changes either.
+// Where a node without Redis keeps its steps: in its database, or in its memory if it has none.
 
-import { existsSync } from "node:fs";
-import { mkdir, readFile, rename, rm, writeFile } from "node:fs/promises";
-import { dirname, join } from "node:path";
 import type { StepStore } from "tidegate-control";
-import { drawBytes } from "tidegate-control/base";
-import { namesIn } from "../../base/names-in.ts";
+import type { Database, Statement } from "../database/database.ts";
 
 type IsExpired = (name: string) => boolean;
 
-const ignoring = (code: string) => (error: NodeJS.ErrnoException) => {
-  if (error.code !== code) throw error;
-  return null;
-};
-
-export async function removeExpired(directory: string, isExpired: IsExpired): Promise<void> {
-  for (const name of await namesIn(directory))
-    if (isExpired(name)) await rm(join(directory, name), { force: true });
+export async function removeExpired(database: Database, isExpired: IsExpired): Promise<void> {
+  const rows = await database.read<{ name: string }>("SELECT name FROM history");
+  const expired = rows.filter(({ name }) => isExpired(name));
+  await database.write(
+    ...expired.map(({ name }): Statement => ["DELETE FROM history WHERE name = ?", name]),
+  );
 }
 
 export function stepsInMemory(isExpired: IsExpired): StepStore {
@@ -31,34 +25,15 @@ export function stepsInMemory(isExpired: IsExpired): StepStore {
   };
 }
 
-/**
- * Nodes that share the directory may lose a write if they rename at the same moment, but never mix up steps.
- * @param lost called if the directory was deleted. No copy of its steps is in memory.
- */
-export function stepsInFiles(
-  directory: string,
-  isExpired: IsExpired,
-  lost?: () => void,
-): StepStore {
-  // The folder above is created again only if it was there at the start, as for the file of changes.
-  const options = { recursive: existsSync(dirname(directory)), mode: 0o700 };
-  let hasExisted = existsSync(directory);
-  const writer = drawBytes(4).toString("hex");
-  const read = (name: string) => readFile(join(directory, name), "utf8").catch(ignoring("ENOENT"));
+export function stepsInDatabase(database: Database, isExpired: IsExpired): StepStore {
+  const read = (name: string) =>
+    database.read<{ step: string }>("SELECT step FROM history WHERE name = ?", name);
   return {
-    get: (names) => Promise.all(names.map(read)),
+    get: (names) => Promise.all(names.map(async (name) => (await read(name))[0]?.step ?? null)),
     async swap(name, { before, after }) {
-      const created =
-        before === null && (await mkdir(directory, options).catch(ignoring("EEXIST")));
-      if (created && hasExisted) lost?.();
-      hasExisted = true;
-      // A draft that a crash leaves expires with its step.
-      const draft = join(directory, `${name}.${writer}`);
-      await writeFile(draft, after, { mode: 0o600 });
-      if ((await read(name)) !== before) return false;
-      await rename(draft, join(directory, name));
       // With each new step of ten minutes.
-      if (before === null && name.startsWith("10-")) await removeExpired(directory, isExpired);
+      if (before === null && name.startsWith("10-")) await removeExpired(database, isExpired);
+      await database.write(["REPLACE INTO history VALUES (?, ?)", name, after]);
       return true;
     },
   };

@@ -23,7 +23,7 @@ import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
 import { onlyLong } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
-import { CountsFile } from "../../../src/node/counts/counts-file.ts";
+import { Database, setMeta } from "../../../src/node/database/database.ts";
 import { POLICIES } from "../../config/support.ts";
 import { runHere } from "../support.ts";
 
@@ -64,12 +64,13 @@ async function setUp(t: TestContext, url: string) {
   let saves = 0;
   async function save(port = 8080) {
     saves += 1;
-    const folder = join(directory, `tidegate.data/port-${port}/counts`);
+    const folder = join(directory, `tidegate.data/port-${port}`);
     mkdirSync(folder, { recursive: true });
-    const file = new CountsFile(join(folder, `${saves}.rows`));
-    for (const page of store.snapshot()) file.add(page);
-    await file.write();
-    await file.recordSave({ savedMs: saves, latestMs: saves }).finally(() => file.close());
+    const database = await new Database().open(folder, "");
+    for (const page of store.snapshot())
+      await database.write(["INSERT INTO counts VALUES (NULL, crc32(?), ?)", page, page]);
+    await database.write(setMeta("times", { savedMs: saves, latestMs: saves }));
+    await database.close();
     if (saves === 1)
       cpSync(join(directory, "tidegate.data"), join(directory, "copy"), { recursive: true });
   }

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { existsSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
@@ -172,28 +172,24 @@ test("the export is a valid file with the same policies", async (context) => {
 });
 
 test("changes survive a restart, and a damaged file stops the start", async (context) => {
-  const changesFile = join(temporaryFolder("admin"), "changes.jsonl");
-  const first = await startNode(context, { changes: { file: changesFile } });
-  assert.equal(existsSync(changesFile), false);
+  const data = { directory: temporaryFolder("admin"), counts: false };
+  const first = await startNode(context, { data });
   await first.override({ key: "a", blocked: true });
-  assert.equal(
-    (await (await startNode(context, { changes: { file: changesFile } })).check("a")).allowed,
-    false,
-  );
-  writeFileSync(changesFile, "{");
-  await assert.rejects(
-    startNode(context, { changes: { file: changesFile } }),
-    /changes.file .* damaged.* Restore it/,
-  );
+  await first.service.drain();
+  const second = await startNode(context, { data });
+  assert.equal((await second.check("a")).allowed, false);
+  await second.service.drain();
+  writeFileSync(join(data.directory, "port-0/tidegate.db"), "no database");
+  await assert.rejects(startNode(context, { data }), /tidegate\.db cannot be read.* Restore it/);
 });
 
 test("a change that cannot be saved is rejected", async (context) => {
   const node = await startNode(context, {
-    changes: { file: join(temporaryFolder("admin"), "missing", "changes.jsonl") },
+    data: { directory: import.meta.filename, counts: false },
   });
   await assert.rejects(
     node.override({ key: "a", blocked: true }),
-    /503 Nothing was changed.* set changes.file/,
+    /503 Nothing was changed.* set data.directory/,
   );
   assert.equal((await node.check("a")).allowed, true);
 });

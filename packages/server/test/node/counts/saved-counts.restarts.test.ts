@@ -1,7 +1,7 @@
 // Real processes of the service keep their counts over a restart.
 
 import assert from "node:assert/strict";
-import { cpSync, existsSync, globSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
@@ -10,6 +10,10 @@ import { onlyLong } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { start } from "../../cli/support.ts";
 import { createHttpClient } from "../../service-support.ts";
+import { query } from "./support.ts";
+
+const FILE = "port-0/tidegate.db";
+const hasRows = (file: string, table: string) => query(file, `SELECT 1 FROM ${table}`).length > 0;
 
 const policies = (limit: number, window = "36500d") => `policies:
   quota: { limits: [{ algorithm: fixed-window, limit: ${limit}, window: ${window} }] }
@@ -76,8 +80,8 @@ test("counts, ids and permits outlast a stop, a kill, and a change of the limit"
   assert.equal(await second.take(123), 377);
   await second.take(1, { key: "the last call" });
   await eventually(() => {
-    const files = globSync(join(directory, "tidegate.data/port-0/counts/*.rows"));
-    assert.match(files.map((file) => readFileSync(file, "utf8")).join(), /the last call/);
+    const rows = query(join(directory, "tidegate.data", FILE), "SELECT page FROM counts");
+    assert.match(JSON.stringify(rows), /the last call/);
   });
   await second.stop("SIGKILL");
 
@@ -107,7 +111,7 @@ test("services in one directory find their own counts, blocks and history again"
   ] as const) {
     const service = await open(at);
     assert.deepEqual([await service.take(0), await service.blocked()], [left, keys]);
-    assert.ok(existsSync(join(directory, `tidegate.data/port-${ports[at]}/changes.history`)));
+    assert.ok(hasRows(join(directory, `tidegate.data/port-${ports[at]}/tidegate.db`), "history"));
   }
 });
 
@@ -120,18 +124,20 @@ test("services with one port and one directory, as in containers, lose no block"
   for (const service of services) await service.stop("SIGKILL");
   const next = await open();
   assert.equal(await next.blocked(), "abcd");
-  await next.block("e");
-  const files = globSync("changes.jsonl*", { cwd: join(directory, "tidegate.data/port-0") });
-  assert.deepEqual(files, ["changes.jsonl"]);
 });
 
-test("a start reports a directory that is not writable, and an old file of changes", async (t) => {
+test("a start reports a directory that is not writable, and files of an earlier version", async (t) => {
   const directory = temporaryFolder("admin");
-  for (const name of ["tidegate.data", "tidegate.changes.jsonl"])
-    writeFileSync(join(directory, name), "");
-  const { banner, log } = await serve(t, directory, policies(1_000));
+  const data = join(directory, "tidegate.data");
+  writeFileSync(data, "");
+  const { banner, stop } = await serve(t, directory, policies(1_000));
   assert.match(banner, /lost when it stops: \S+tidegate\.data is not writable/);
-  assert.match(log(), /tidegate\.changes\.jsonl is not read; set changes\.file/);
+  await stop("SIGTERM");
+  rmSync(data);
+  mkdirSync(join(data, "port-0/counts"), { recursive: true });
+  const { log } = await serve(t, directory, policies(1_000));
+  await eventually(() => assert.match(log(), /earlier version, which is ignored; delete counts/));
+  assert.doesNotMatch(log(), /experimental/i);
 });
 
 test("data.counts switches the files off, and data.directory moves them", {
@@ -147,9 +153,9 @@ test("data.counts switches the files off, and data.directory moves them", {
     const service = await serve(t, directory, yaml);
     assert.equal(await service.take(1), left);
     await service.stop("SIGTERM");
-    assert.equal(existsSync(join(directory, "a/b/port-0/counts")), counts);
+    assert.equal(hasRows(join(directory, "a/b", FILE), "counts"), counts);
   }
-  assert.ok(existsSync(join(directory, "a/b/port-0/changes.history")));
+  assert.ok(hasRows(join(directory, "a/b", FILE), "history"));
   assert.ok(!existsSync(join(directory, "tidegate.data")));
 });
 
@@ -225,9 +231,9 @@ test("a date that is too late is reported, and the counts before it can be resto
   const { open, data } = await withMonthlyQuotas(t);
   const late = await open(60);
   await late.assertLeaves(10, 990);
-  await late.logs(/saved at 2027-06-15.* the clock shows 2027-08-14.*counts\.backup/);
+  await late.logs(/saved at 2027-06-15.* the clock shows 2027-08-14.*db\.backup/);
   await late.stop("SIGTERM");
-  cpSync(join(data, "port-0/counts.backup"), join(data, "port-0/counts"), { recursive: true });
+  cpSync(join(data, `${FILE}.backup`), join(data, FILE));
   const right = await open();
   await right.assertLeaves(0, 500);
   assert.equal(await right.blocked(), "a");
@@ -241,8 +247,7 @@ test("a directory that is deleted under a service is written again", async (t) =
   const next = await open();
   await next.assertLeaves(0, 500);
   assert.equal(await next.blocked(), "a");
-  for (const name of ["counts files", "changes file", "history"])
-    assert.match(running.log(), new RegExp(`${name} (was|were) deleted`));
+  assert.match(running.log(), /the database was deleted/);
 });
 
 test("a backup that is copied over the directory restores counts and changes", async (t) => {
@@ -261,5 +266,4 @@ test("a backup that is copied over the directory restores counts and changes", a
     [await restored.take(0, { key: "bob" }), await restored.blocked()],
     [1_000, "a"],
   );
-  await restored.logs(/a backup .* renaming the others to \*\.replaced/);
 });

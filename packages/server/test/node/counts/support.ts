@@ -1,40 +1,29 @@
 // Saved counts on a real disk, without a service around them.
 
-import { readdirSync } from "node:fs";
 import { join } from "node:path";
+import { DatabaseSync } from "node:sqlite";
 import { createLimiter, fixedWindow, manualClock } from "tidegate";
 import { wrapStore } from "tidegate/internal";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
-import { systemTimers, type Timers } from "../../../../control/src/base/timers.ts";
+import { systemTimers } from "../../../../control/src/base/timers.ts";
 import { SavedCounts } from "../../../src/node/counts/saved-counts.ts";
+import { Database } from "../../../src/node/database/database.ts";
 import { createLogLines } from "../../service-support.ts";
 
-/** Nothing is saved unless the test asks for it. Time passes only while a service waits for another. */
-function timersWith(whileWaiting: () => unknown): Timers {
-  let nowMs = 0;
-  return {
-    ...systemTimers,
-    now: () => nowMs,
-    every: () => () => undefined,
-    after(ms, work) {
-      if (ms > 1_000) return () => undefined;
-      nowMs += ms;
-      Promise.resolve(whileWaiting()).then(work);
-      return () => undefined;
-    },
+/** Nothing is saved unless the test asks for it. */
+export async function open(directory: string, name = "", base = systemTimers) {
+  const [clock, logger] = [manualClock(), createLogLines()];
+  let tick = (): unknown => undefined;
+  const every = (_: number, work: () => unknown) => {
+    tick = work;
+    return () => undefined;
   };
-}
-
-export async function open(directory: string, host = 0, whileWaiting = (): unknown => undefined) {
-  const clock = manualClock();
-  const timers = timersWith(whileWaiting);
-  const logger = createLogLines();
+  const database = await new Database(logger).open(directory, name);
   const counts = new SavedCounts({
-    directory,
-    name: `host-${host}`,
+    database,
     maxBytes: 2 ** 27,
     clock,
-    timers,
+    timers: { ...base, every },
     logger,
   });
   await counts.load();
@@ -45,16 +34,13 @@ export async function open(directory: string, host = 0, whileWaiting = (): unkno
     clock,
   });
   const node = {
+    database,
+    counts,
     problems: [] as readonly string[],
     isStopping: false,
     log: logger.lines,
-    save: counts.save,
-    close() {
-      node.isStopping = true;
-      return counts.close();
-    },
-    /** Ends as after a failed start. */
-    fail: () => counts.close(),
+    save: async () => tick(),
+    close: () => counts.close().then(() => database.close()),
     take: (key: string, cost = 1) => limiter.checkNow({ policy: "api", key, cost })!,
     used: (key: string) => 1_000 - node.take(key, 0).remaining,
   };
@@ -67,9 +53,17 @@ export async function open(directory: string, host = 0, whileWaiting = (): unkno
   return node;
 }
 
-export const filesOf = (directory: string) => readdirSync(join(directory, "counts")).sort();
+/** Runs a statement on a connection of its own. */
+export function query(file: string, sql: string, ...parameters: (string | number)[]) {
+  const database = new DatabaseSync(file, { timeout: 10_000 });
+  try {
+    return database.prepare(sql).all(...parameters);
+  } finally {
+    database.close();
+  }
+}
 
-/** Returns a directory whose file has a line for each of the keys a, b and c. */
+/** Returns a directory whose database has a row for each of the keys a, b and c. */
 export async function withThreeKeys() {
   const directory = temporaryFolder("admin");
   const node = await open(directory);
@@ -78,5 +72,5 @@ export async function withThreeKeys() {
     node.take(key, 5);
   }
   await node.close();
-  return { directory, file: join(directory, "counts", "1.rows") };
+  return { directory, file: join(directory, "tidegate.db") };
 }

@@ -1,0 +1,131 @@
+// The log of changes in the database. A row has a page of changes, a line of JSON each. The head names the rows that
+// count, so a large write can take many ticks of the event loop, and still be atomic.
+
+import { messageOf } from "tidegate/internal/options";
+import { type Change, ChangeLog, DAMAGED, PAGE_BYTES, parseChange } from "tidegate-control";
+import { type Database, setMeta } from "../database/database.ts";
+
+const FORMAT = 2;
+const SELECT = `SELECT 0 AS id, value AS page FROM meta WHERE name = 'changes'
+  UNION ALL SELECT id, page FROM changes ORDER BY id`;
+
+interface Row {
+  readonly id: number;
+  readonly page: string;
+}
+
+export class SavedChanges {
+  readonly #database: Database;
+  /** The ids of the rows that count. */
+  #first = 1;
+  #last = 0;
+  /** The log's list at the last save. The rows have its first `#count` changes. */
+  #changes: readonly Change[] = [];
+  #count = 0;
+  #head = "";
+  #generation = 0;
+
+  constructor(database: Database) {
+    this.#database = database;
+  }
+
+  /**
+   * Returns the log, with the changes of replicas in the same folder; undefined if there is none.
+   * @throws TidegateError INVALID_OPTION if it cannot be read.
+   */
+  async read(): Promise<ChangeLog | undefined> {
+    const database = this.#database;
+    const own = await database
+      .read<Row>(SELECT)
+      .then(parseRows)
+      .catch((cause) => Promise.reject(database.unreadable(cause)));
+    const logs = own ? [own.log] : [];
+    if (own) this.#saved(own.log, own, own.log.changes.length);
+    for (const path of database.others) {
+      const other = await database
+        .peek<Row>(path, SELECT)
+        .then(parseRows)
+        .catch(() => undefined);
+      if (other) logs.push(other.log);
+    }
+    // The latest compaction goes first, so that an older log cannot bring dropped changes back.
+    const [log, ...rest] = logs.sort((a, b) => b.compactedAt.localeCompare(a.compactedAt));
+    for (const change of rest.flatMap(({ changes }) => changes))
+      if (log!.lacks(change)) log!.add(change);
+    return log;
+  }
+
+  /**
+   * Writes the log, and the changes that it is about to get. Call it once at a time.
+   * @throws Error with a remedy.
+   */
+  async save(log: ChangeLog, coming: readonly Change[] = []): Promise<void> {
+    if (this.#head === "" && log.changes.length + coming.length === 0) return;
+    try {
+      do await this.#write(log, coming);
+      while (this.#generation !== this.#database.generation);
+    } catch (cause) {
+      const remedy = "set data.directory to a writable directory with free space";
+      throw new Error(`${this.#database.path} cannot be written (${messageOf(cause)}); ${remedy}`, {
+        cause,
+      });
+    }
+  }
+
+  async #write(log: ChangeLog, coming: readonly Change[]): Promise<void> {
+    const database = this.#database;
+    const { generation } = database;
+    const appends = log.changes === this.#changes && generation === this.#generation;
+    const added = [...log.changes.slice(appends ? this.#count : 0), ...coming];
+    if (appends && added.length === 0 && JSON.stringify(headOf(log)) === this.#head)
+      return database.write();
+    const rows = { first: appends ? this.#first : this.#last + 1, last: this.#last };
+    let page = "";
+    for (const [index, change] of added.entries()) {
+      page += `${JSON.stringify(change)}\n`;
+      if (page.length < PAGE_BYTES && index < added.length - 1) continue;
+      rows.last += 1;
+      await database.write(["REPLACE INTO changes VALUES (?, ?)", rows.last, page]);
+      page = "";
+    }
+    if (generation !== database.generation) return;
+    await database.writeDurably(setMeta("changes", { format: FORMAT, ...headOf(log), ...rows }), [
+      "DELETE FROM changes WHERE id < ? OR id > ?",
+      rows.first,
+      rows.last,
+    ]);
+    this.#generation = generation;
+    this.#saved(log, rows, log.changes.length + coming.length);
+  }
+
+  #saved(log: ChangeLog, { first, last }: { first: number; last: number }, count: number): void {
+    this.#first = first;
+    this.#last = last;
+    this.#head = JSON.stringify(headOf(log));
+    this.#changes = log.changes;
+    this.#count = count;
+  }
+}
+
+const headOf = ({ secret, compactedAt, home }: ChangeLog) => ({ secret, compactedAt, home });
+
+function parseRows([head, ...rows]: readonly Row[]) {
+  if (head?.id !== 0) return undefined;
+  try {
+    const { format, secret, compactedAt, home, first, last } = JSON.parse(head.page);
+    const pages = rows.filter(({ id }) => id >= first && id <= last);
+    if (format === FORMAT && pages.length === last - first + 1) {
+      const log = new ChangeLog(secret);
+      for (const { page } of pages)
+        for (const change of page
+          .trimEnd()
+          .split("\n")
+          .map((line) => parseChange(line)))
+          if (log.lacks(change)) log.add(change);
+      return { log: Object.assign(log, { compactedAt, home }), first, last };
+    }
+  } catch {
+    // Its message could show the secret.
+  }
+  throw new Error(DAMAGED);
+}

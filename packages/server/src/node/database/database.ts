@@ -1,0 +1,152 @@
+// The database of SQLite in which a node keeps its counts, its changes and its history. See
+// docs/decisions/0124-the-service-on-sqlite.md.
+
+import { setFlagsFromString } from "node:v8";
+import { Worker } from "node:worker_threads";
+import { TidegateError } from "tidegate";
+import { messageOf } from "tidegate/internal/options";
+import type { Logger } from "tidegate-control/base";
+import type { Owner } from "./database-files.ts";
+import type { Calls, Statement } from "./database-worker.ts";
+
+export type { Owner, Statement };
+
+const WORKER = new URL("./database-worker.ts", import.meta.url);
+
+export const setMeta = (name: string, value: unknown): Statement => [
+  "REPLACE INTO meta VALUES (?, ?)",
+  name,
+  JSON.stringify(value),
+];
+
+export class Database {
+  path = "";
+  /** Rises when the file was deleted, replaced or damaged. The database is then empty: write everything again. */
+  generation = 0;
+  /** Why its data was incomplete at the start; undefined if there is no sign of that. */
+  loss: string | undefined;
+  /** The databases of replicas in the same folder. */
+  others: readonly string[] = [];
+  /** Whether it was opened by its path, and another process has it. Only read it then. */
+  isInUse = false;
+  /** Whether it was created beside others, for a service that may yet fail to start. */
+  #isSpare = false;
+  #owner: Owner = {};
+  #ended: Error | undefined;
+  readonly #worker: Worker;
+  readonly #logger: Logger | undefined;
+  /** The thread answers in order. */
+  readonly #calls: PromiseWithResolvers<unknown>[] = [];
+
+  constructor(logger?: Logger) {
+    this.#logger = logger;
+    // Node strips types by WebAssembly. If V8 frees such code while a new thread uses it, Node 24 aborts the process.
+    if (WORKER.pathname.endsWith(".ts")) setFlagsFromString("--no-wasm-code-gc");
+    this.#worker = new Worker(WORKER, {
+      execArgv: ["--disable-warning=ExperimentalWarning"],
+      resourceLimits: { maxYoungGenerationSizeMb: 8 },
+    });
+    this.#worker.on("message", ({ result, error, generation, path = this.path }) => {
+      if (generation !== this.generation)
+        logger?.warn(
+          { file: path },
+          "the database was deleted, replaced or damaged, so its history is lost; writing the counts and changes " +
+            "again. To restore a backup, stop the service first",
+        );
+      this.generation = generation;
+      this.path = path;
+      const call = this.#calls.shift()!;
+      if (this.#calls.length === 0) this.#worker.unref();
+      if (error === undefined) call.resolve(result);
+      else call.reject(new Error(error));
+    });
+    this.#worker.on("error", (error) => {
+      this.#ended = error;
+      for (const call of this.#calls.splice(0)) call.reject(error);
+    });
+  }
+
+  /**
+   * Locks a database in a folder. A folder that cannot be written is no error: each write then fails.
+   * @param name tells apart the services that share the folder. Without it, `place` is the path of a database.
+   * @throws TidegateError INVALID_OPTION if it cannot be read: without it, a node would lift blocks and overrides.
+   */
+  async open(place: string, name?: string): Promise<this> {
+    this.path = place;
+    const { others, isInUse, isNew, loss } = await this.#call("open", place, name).catch(
+      async (cause) => {
+        await this.close();
+        throw this.unreadable(cause);
+      },
+    );
+    this.others = others;
+    this.loss = loss;
+    this.isInUse = isInUse;
+    this.#owner = { name: name ?? "" };
+    this.#isSpare = isNew && others.length > 0;
+    if (this.#isSpare)
+      this.#logger?.warn(
+        { file: this.path },
+        "starting without saved counts and history: they are in use by another service",
+      );
+    return this;
+  }
+
+  unreadable(cause: unknown): TidegateError {
+    const message = `${this.path} cannot be read: ${messageOf(cause)}. Restore it, or remove it to start without its data`;
+    return new TidegateError("INVALID_OPTION", message, { field: "data.directory", cause });
+  }
+
+  /** Records that the service has started, or is stopping. A service that cannot start must not leave its name. */
+  async setOwner(state: Owner): Promise<void> {
+    this.#isSpare = false;
+    this.#owner = { ...this.#owner, ...state };
+    // Each user of the database reports its own failures.
+    await this.writeDurably(setMeta("owner", this.#owner)).catch(() => undefined);
+  }
+
+  read<Row>(...statement: Statement): Promise<Row[]> {
+    return this.#call("read", statement) as Promise<Row[]>;
+  }
+
+  async readMeta<Value>(name: string): Promise<Value | undefined> {
+    const [row] = await this.read<{ value: string }>("SELECT value FROM meta WHERE name = ?", name);
+    return row && JSON.parse(row.value);
+  }
+
+  /** Reads one of `others`. Returns no rows if that fails. */
+  peek<Row>(path: string, sql: string): Promise<Row[]> {
+    return this.#call("peek", path, sql) as Promise<Row[]>;
+  }
+
+  /** Runs a transaction that outlasts a kill. Without statements, it only updates `generation`. */
+  write(...statements: Statement[]): Promise<void> {
+    return this.#call("write", statements, false);
+  }
+
+  /** Runs a transaction that also outlasts a loss of power. */
+  writeDurably(...statements: Statement[]): Promise<void> {
+    return this.#call("write", statements, true);
+  }
+
+  /** Makes a backup beside the database, and returns its path. */
+  copy(ending: string): Promise<string> {
+    return this.#call("copy", ending);
+  }
+
+  async close(): Promise<void> {
+    const closed = this.#call("close", this.#isSpare);
+    this.#ended ??= new Error("the database is closed");
+    await closed.catch(() => undefined);
+    await this.#worker.terminate();
+  }
+
+  #call<Name extends keyof Calls>(name: Name, ...args: Parameters<Calls[Name]>) {
+    if (this.#ended) return Promise.reject(this.#ended);
+    const call = Promise.withResolvers();
+    this.#calls.push(call);
+    this.#worker.ref();
+    this.#worker.postMessage([name, ...args]);
+    return call.promise as Promise<ReturnType<Calls[Name]>>;
+  }
+}
