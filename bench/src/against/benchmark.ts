@@ -150,13 +150,17 @@ async function runManyKeys(path: string, names: Names, effort: Effort): Promise<
   const subjects = [names.there, names.here, names.again].map((contender): GrpcSubject => {
     return { contender, checkout: contender === names.here ? HERE : path, values: [] };
   });
-  await measureManyKeys(subjects, keys, effort);
+  const times = await measureManyKeys(subjects, keys, effort);
   return {
     title: `Against another checkout: unary gRPC, with ${keys.toLocaleString("en-US")} keys in use`,
     how:
       "Decisions per second of the service's processor time, over all its turns and the pauses between them. A " +
       "service saves its counts if that is the default of its checkout.",
-    measurements: subjects.map(({ contender, values }) => ({
+    measurements: subjects.map(({ contender, values }, at) => ({
+      columns: [
+        { title: "p99", unit: "ms", value: times[at]!.p99Ms },
+        { title: "start", unit: "ms", value: times[at]!.startMs },
+      ],
       contender,
       unit: "per second",
       values,

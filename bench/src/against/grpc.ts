@@ -1,6 +1,9 @@
 // Compares the services of two checkouts: their start, and unary gRPC with and without a token.
 
 import { hash } from "node:crypto";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import type { TidegateProcess } from "tidegate-test-support/tidegate-process";
 import type { Effort } from "../benchmark.ts";
 import { type Contender, startContender } from "../process/contender.ts";
@@ -74,24 +77,39 @@ export async function measureManyKeys(
   subjects: readonly GrpcSubject[],
   keys: number,
   { rounds, sliceMs }: Effort,
-): Promise<void> {
+): Promise<{ p99Ms: number; startMs: number }[]> {
+  const directory = mkdtempSync(join(tmpdir(), "tidegate-counts-"));
+  const yaml = `data: { directory: ${directory} }\n${MANY_KEYS_POLICIES}`;
+  const p99s = new Map<Contender, number>();
   const services: TidegateProcess[] = [];
   const loads: Contender[] = [];
   try {
     for (const { checkout } of subjects) {
-      services.push(await startServiceOf(checkout, MANY_KEYS_POLICIES));
+      services.push(await startServiceOf(checkout, yaml));
       loads.push(await fillKeys(services.at(-1)!, keys));
     }
     const before = await Promise.all(services.map(readTotals));
     for (let round = 0; round < rounds; round += 1)
       for (const load of round % 2 === 0 ? loads : loads.toReversed())
-        await load.measure({ sliceMs: 15 * sliceMs, keys });
+        p99s.set(load, (await load.measure({ sliceMs: 15 * sliceMs, keys })).p99Ms!);
     for (const [at, { values }] of subjects.entries()) {
       const { decisions, seconds } = await readTotals(services[at]!);
       values.push((decisions - before[at]!.decisions) / (seconds - before[at]!.seconds));
     }
+    const times = [];
+    for (const [at, { checkout }] of subjects.entries()) {
+      // The first start ends with a snapshot, so that the second reads each key once.
+      for (let start = 0; start < 2; start += 1) {
+        await services[at]!.drain();
+        services[at] = await startServiceOf(checkout, yaml, 20, services[at]!.httpPort);
+      }
+      times.push({ p99Ms: p99s.get(loads[at]!)!, startMs: services[at]!.readyMs });
+      await services[at]!.stop();
+    }
+    return times;
   } finally {
     for (const one of [...loads, ...services]) await one.stop();
+    rmSync(directory, { recursive: true });
   }
 }
 

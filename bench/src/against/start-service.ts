@@ -1,7 +1,11 @@
 // Starts the service of any checkout. Nothing needs to be installed there.
 
 import { fileURLToPath } from "node:url";
-import { startTidegate, type TidegateProcess } from "tidegate-test-support/tidegate-process";
+import {
+  restartTidegate,
+  startTidegate,
+  type TidegateProcess,
+} from "tidegate-test-support/tidegate-process";
 import { HERE } from "./checkout.ts";
 
 const COMMAND = fileURLToPath(new URL("./service.ts", import.meta.url));
@@ -11,9 +15,12 @@ export function startServiceOf(
   checkout: string,
   yaml: string,
   pollMs = 20,
+  httpPort?: number,
 ): Promise<TidegateProcess> {
   process.env.BENCH_CHECKOUT = checkout;
   // The library loads ioredis by require(), which the hooks of service.ts cannot redirect.
   process.env.NODE_PATH = `${HERE}node_modules`;
-  return startTidegate(yaml, pollMs, COMMAND);
+  return httpPort
+    ? restartTidegate(yaml, httpPort, [COMMAND])
+    : startTidegate(yaml, pollMs, COMMAND);
 }
