@@ -198,7 +198,7 @@ function throttleFrontend(redis: Redis): Frontend {
       !second &&
       !id &&
       first!.policy === "api" &&
-      (first!.limits ?? []).some(({ name }) => name === undefined),
+      (first!.limits ?? []).some(({ name }) => name === "api"),
     isPreferred: true,
     check: (request) => throttle(request as Request, 1),
     refund: (request) => throttle(request, -1),

@@ -47,7 +47,7 @@ test("a Redis user with the permissions of SECURITY.md can do everything", {
       mixed: {
         limits: [
           slidingLog({ limit: 3, window: "50ms" }),
-          slidingWindow({ limit: 9, window: "1h" }),
+          slidingWindow({ limit: 90, window: "1h" }),
           calendarWindow({ limit: 9, per: "day", soft: true }),
           leakyBucket({ rate: "100/s", queue: 9 }),
         ],
@@ -100,7 +100,7 @@ test("trap 24: a ping fails without a permission that the policies need", {
     context.after(() => limiter.close());
     await limiter.ping();
   };
-  await ping(slidingWindow({ limit: 9, window: "1h" }));
+  await ping(slidingWindow({ limit: 90, window: "1h" }));
   const message = /lacks a permission; `redis-cli ACL LOG` names it/;
   await assert.rejects(ping(slidingLog({ limit: 3, window: "1h" })), message);
   await assert.rejects(ping(concurrency({ limit: 3, ttl: "1m" })), message);
@@ -109,7 +109,7 @@ test("trap 24: a ping fails without a permission that the policies need", {
   await redis.client.call("ACL", "SETUSER", "tidegate", "+rpush", "-setrange");
   for (const algorithm of [slidingWindow, slidingLog]) {
     await redis.client.flushall();
-    await assert.rejects(ping(algorithm({ limit: 9, window: "1h" })), message);
+    await assert.rejects(ping(algorithm({ limit: 90, window: "1h" })), message);
   }
 });
 
