@@ -158,7 +158,7 @@ export function redisStore(options: RedisStoreOptions): Store {
     current,
     link: store.isServerless ? undefined : link,
   });
-  return wrapStore(shared, options);
+  return wrapStore(shared, checked);
 }
 
 function connect(options: RedisStoreOptions & { prefix: string; maxBatch: number }): InRedis {

@@ -18,6 +18,7 @@ import {
 } from "tidegate/drop-in";
 import { InMemory, wrapStore } from "tidegate/internal";
 import { redisStore } from "tidegate/redis";
+import { asDevServer } from "tidegate-test-support/dev-server";
 import { eventually } from "tidegate-test-support/eventually";
 import { fc } from "tidegate-test-support/fast-check";
 import { freePort } from "tidegate-test-support/free-port";
@@ -356,6 +357,7 @@ test("the numbers of a host are validated, and may be digits", async () => {
 test("two open stores with one name are reported once, but a reload and a restart are not", async (t) => {
   const { mock } = t.mock.method(process, "emitWarning", () => {});
   const store = memoryStore();
+  asDevServer(t);
   await betterAuthStorage({ store }).close();
   const reloaded = { store, prefix: "dev", singleton: "dev" };
   for (const options of [{ store }, { store: memoryStore() }, reloaded, reloaded])
@@ -363,6 +365,9 @@ test("two open stores with one name are reported once, but a reload and a restar
   assert.equal(mock.callCount(), 0);
   for (const options of [{ store }, { store }]) t.after(betterAuthStorage(options).close);
   assert.equal(mock.callCount(), 1);
+  process.env.NODE_ENV = "production";
+  t.after(betterAuthStorage(reloaded).close);
+  assert.equal(mock.callCount(), 2);
 });
 
 test("the storage for better-auth counts in seconds, and accepts any key and limit", async () => {

@@ -60,6 +60,29 @@ describe("many limiters in one process", { skip: withoutRedis }, () => {
       if (store) assert.ok(codes.filter((code) => code.endsWith("UNAVAILABLE")).length <= 1);
     });
 
+  test("report one failure once", async (t) => {
+    const { redis, codes, open } = await setUp(t);
+    const send = t.mock.fn((command: string, args: string[]) => redis.client.call(command, args));
+    const store = redisStore({ send });
+    const limiters = Array.from({ length: 8 }, () => open({ store }));
+    await countAllowed(limiters, "before");
+    send.mock.mockImplementation(() => Promise.reject(new Error("no route")));
+    await Promise.all(limiters.map((limiter) => limiter.check({ policy: "api", key: "ada" })));
+    await Promise.all(limiters.map((limiter) => limiter.close()));
+    assert.equal(codes.filter((code) => code === "TIDEGATE_STORE_FAILED").length, 1);
+  });
+
+  test("count apart in an outage if their clients differ in keyPrefix", async (t) => {
+    const { redis, open } = await setUp(t);
+    await redis.stop();
+    for (const keyPrefix of ["one:", "other:"]) {
+      const client = redis.client
+        .duplicate({ keyPrefix, retryStrategy: () => null })
+        .on("error", () => {});
+      assert.equal(await countAllowed([open({ store: redisStore({ client }) })], "ada"), 100);
+    }
+  });
+
   test("further limiters on a store send nothing, and the node leaves with the last", async (t) => {
     const { redis, open, nodesOf } = await setUp(t);
     const sent = t.mock.fn((command: string, args: string[]) => redis.client.call(command, args));

@@ -71,17 +71,22 @@ row("a window that starts with the first request of a key", async (t) => {
 
 test("the wrapper answers as the original does, and rejects with an Error in an outage", async (t) => {
   const { createRateLimiter } = await importWrapper("docs/coming-from/rate-limiter-flexible.md");
-  const store = redisStore({ url: `redis://127.0.0.1:${await freePort()}` });
-  await assert.rejects(createRateLimiter({ ...FIVE, store }).consume("ada"), Error);
+  const storeClient = new Redis(await freePort(), { retryStrategy: () => null }).on(
+    "error",
+    () => {},
+  );
+  await assert.rejects(createRateLimiter({ ...FIVE, storeClient }).consume("ada"), Error);
   const pass = fakeDate(t);
   const answerOf = (limiter: flexible.RateLimiterMemory) =>
     limiter.consume("ada").then(
-      ({ remainingPoints, msBeforeNext }) => [remainingPoints, msBeforeNext],
+      (result) => [result.remainingPoints, result.consumedPoints, result.msBeforeNext],
       (denial) => [denial instanceof Error, denial.msBeforeNext],
     );
   for (const blockDuration of [0, 100]) {
     const options = { ...FIVE, blockDuration, keyPrefix: "a:b/c" };
     const [old, wrapper] = [new RateLimiterMemory(options), createRateLimiter(options)];
+    for (const name of ["keyPrefix", "points", "duration"] as const)
+      assert.equal(wrapper[name], old[name]);
     for (let call = 0; call < 60; call += 1) {
       pass(7_000);
       if (call === 33) await Promise.all([old.delete("ada"), wrapper.delete("ada")]);

@@ -12,6 +12,7 @@ import { MAX_DURATION_MS } from "../options/duration.ts";
 import { MAX_UNITS, optionError, validateOptions, validateWord } from "../options/options.ts";
 import type { PolicyOptions } from "../policy/policy-options.ts";
 import { identityOf, type Store, unwrapStore } from "../ports/handles.ts";
+import { isDevServer } from "../runtime/host.ts";
 import { emitWarning } from "../runtime/warnings.ts";
 
 /** Options of all drop-in stores. */
@@ -124,7 +125,7 @@ export class Counter {
     const last = claims.get(name);
     const isReload =
       last && last.counter !== this && singleton && last.counter.#options.singleton === singleton;
-    const isTaken = last !== undefined && !isReload;
+    const isTaken = last !== undefined && !(isReload && isDevServer());
     if (last || claims.size < MAX_RULES) claims.set(name, { counter: this, isReported: isTaken });
     if (!isTaken || last.isReported) return;
     const message = `Two limiters of ${this.#name} have the prefix "${prefix}", and share their counts. ${remedy}`;

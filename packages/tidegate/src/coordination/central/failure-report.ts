@@ -8,6 +8,8 @@ import type { Timing } from "./timeout.ts";
 const DELAY_MS = 1_500;
 /** Shortest time between two reports. */
 const QUIET_MS = 10_000;
+/** By telemetry. The limiters on a store share it, and each would report the same failure. */
+const lastReports = new WeakMap<object, { readonly failure: string; readonly at: number }>();
 
 export interface FailureReportOptions extends Pick<Timing, "clock" | "timer"> {
   readonly telemetry: InternalTelemetry | undefined;
@@ -56,10 +58,15 @@ export class FailureReport {
   flush(): void {
     const { clock, telemetry } = this.#options;
     this.#cancel?.();
-    if (this.reason !== this.#reported) {
+    const failure = `${this.#where} failed (${this.reason})`;
+    const last = lastReports.get(telemetry ?? this);
+    const isOfOther = last?.failure === failure && last.at !== this.#reportedAt;
+    const isRepeat = isOfOther && Math.abs(clock.now() - last.at) < QUIET_MS * 1_000;
+    if (this.reason !== this.#reported && !isRepeat) {
       this.#reportedAt = clock.now();
+      lastReports.set(telemetry ?? this, { failure, at: this.#reportedAt });
       const message =
-        `${this.#calls === 1 ? "1 call" : `${this.#calls} calls`} to ${this.#where} failed (${this.reason}). ` +
+        `${this.#calls === 1 ? "1 call" : `${this.#calls} calls`} to ${failure}. ` +
         "The affected checks followed their policy's onStoreFailure setting instead of its limits.";
       telemetry?.onWarning?.({ code: "TIDEGATE_STORE_FAILED", message });
     }

@@ -2,7 +2,7 @@
 // See docs/decisions/0100-a-guest-in-the-database.md.
 
 import type pg from "pg";
-import { messageOf } from "../../errors.ts";
+import { isBug, messageOf } from "../../errors.ts";
 import { createSystemId } from "../../runtime/system.ts";
 import { createSystemClock } from "../../runtime/system-clock.ts";
 import { createPool, PostgresSession, type Statement, type TextRows } from "./postgres-session.ts";
@@ -129,8 +129,9 @@ export class InPostgres implements RowDatabase {
     this.#pool ??= createPool(this.#config);
     try {
       return new PostgresSession(await this.#pool.connect());
-    } catch (error) {
-      throw this.#withRemedy(error);
+    } catch (cause) {
+      // A function for the password may call fetch(), which fails with a TypeError.
+      throw this.#withRemedy(isBug(cause) ? new Error(messageOf(cause), { cause }) : cause);
     }
   }
 

@@ -1,0 +1,31 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { type AddressInfo, createServer } from "node:net";
+import { test } from "node:test";
+import { createLimiter, fixedWindow } from "tidegate";
+import { postgresStore } from "tidegate/postgres";
+import { eventually } from "tidegate-test-support/eventually";
+
+/** PostgreSQL's message AuthenticationCleartextPassword. */
+const ASK_FOR_PASSWORD = Buffer.from([82, 0, 0, 0, 8, 0, 0, 0, 3]);
+
+test("a password that cannot be fetched is an outage, although fetch throws a TypeError", async (t) => {
+  const server = createServer((socket) => {
+    socket.on("error", () => {}).once("data", () => socket.write(ASK_FOR_PASSWORD));
+    t.after(() => socket.destroy());
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  t.after(() => server.close());
+  const { address: host, port } = server.address() as AddressInfo;
+  const password = () => Promise.reject(new TypeError("fetch failed"));
+  const limiter = createLimiter({
+    store: postgresStore({ config: { host, port, user: "ada", password } }),
+    policies: { api: { limits: [fixedWindow({ limit: 5, window: "1m" })] } },
+    telemetry: { onWarning() {} },
+  });
+  t.after(() => limiter.close());
+  assert.equal((await limiter.check({ policy: "api", key: "ada" })).source, "fallback");
+  await eventually(() =>
+    assert.rejects(limiter.ping(), { code: "STORE_UNAVAILABLE", message: /fetch failed/ }),
+  );
+});
