@@ -3,6 +3,7 @@
 // Loaded now: on a busy machine that can take the whole second that a store waits for its first connection.
 import "ioredis";
 import { createLimiter, type Limiter, type PolicyOptions, type Telemetry } from "tidegate";
+import { createSystemClock } from "tidegate/internal";
 import { redactRedisUrl } from "tidegate/internal/options";
 import { redisStore } from "tidegate/redis";
 import { DemoError, sayDuration } from "./terminal.ts";
@@ -32,7 +33,15 @@ export async function openNodes(
   const { redis, nodes, shownAs = redis } = options;
   const limiters = Array.from({ length: nodes }, (_, node) => {
     const store = redisStore({ url: redis });
-    return createLimiter({ store, policies, telemetry: telemetryOf(node), expectedNodes: nodes });
+    // Without clocks of their own, the limiters of a process would be one node.
+    const clock = createSystemClock();
+    return createLimiter({
+      store,
+      clock,
+      policies,
+      telemetry: telemetryOf(node),
+      expectedNodes: nodes,
+    });
   });
   let failure = "";
   for (let attempt = 1; attempt <= ATTEMPTS; attempt += 1) {

@@ -2,9 +2,11 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { tokenBucket } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { onlyLong } from "tidegate-test-support/size";
+import { closeNodes, openNodes } from "../../../examples/demo/nodes.ts";
 import { startDemo } from "./start-demo.ts";
 
 /** Runs the first part of the demo, and stops it like Ctrl-C. */
@@ -29,6 +31,20 @@ test("nodes with separate connections share one limit in Redis", {
   const keys = await redis.client.keys("tidegate:v2:*shared*");
   assert.equal(new Set(keys.join().match(/demo:[\w-]+/g)).size, 2, "a key of its own for each run");
   for (const key of keys) assert.ok((await redis.client.pttl(key)) > 0, "which expires");
+});
+
+test("each node has its own share in an outage", { skip: withoutRedis }, async (t) => {
+  const redis = await startRedis();
+  t.after(() => redis.stop());
+  const limits = [tokenBucket({ capacity: 30, refill: "1/1d" })];
+  const api = { limits, onStoreFailure: "local", timeout: "1s" } as const;
+  const nodes = await openNodes({ redis: redis.url, nodes: 3 }, { api }, () => ({
+    onWarning() {},
+  }));
+  t.after(() => closeNodes(nodes));
+  await redis.stop();
+  for (const node of nodes)
+    assert.equal((await node.check({ policy: "api", key: "ada" })).remaining, 9);
 });
 
 test("a Redis that rejects writes is reported", {
