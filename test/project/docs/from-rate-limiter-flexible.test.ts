@@ -5,7 +5,6 @@ import { test } from "node:test";
 import { Redis } from "ioredis";
 import flexible from "rate-limiter-flexible";
 import { fixedWindow, type Limiter, leakyBucket, slidingLog, tokenBucket } from "tidegate";
-import { redisStore } from "tidegate/redis";
 import { freePort } from "tidegate-test-support/free-port";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import {

@@ -8,8 +8,8 @@ import type { Timing } from "./timeout.ts";
 const DELAY_MS = 1_500;
 /** Shortest time between two reports. */
 const QUIET_MS = 10_000;
-/** By telemetry. The limiters on a store share it, and each would report the same failure. */
-const lastReports = new WeakMap<object, { readonly failure: string; readonly at: number }>();
+/** By store, because each of its limiters would report the same failure to the same hook. */
+const lastReports = new WeakMap<object, { failure: string; hook: unknown; at: number }>();
 
 export interface FailureReportOptions extends Pick<Timing, "clock" | "timer"> {
   readonly telemetry: InternalTelemetry | undefined;
@@ -56,15 +56,17 @@ export class FailureReport {
 
   /** Reports the calls so far. */
   flush(): void {
-    const { clock, telemetry } = this.#options;
+    const { clock, telemetry, store } = this.#options;
     this.#cancel?.();
     const failure = `${this.#where} failed (${this.reason})`;
-    const last = lastReports.get(telemetry ?? this);
-    const isOfOther = last?.failure === failure && last.at !== this.#reportedAt;
+    const hook = telemetry?.onWarning;
+    const last = lastReports.get(store);
+    const isOfOther =
+      last?.failure === failure && last.hook === hook && last.at !== this.#reportedAt;
     const isRepeat = isOfOther && Math.abs(clock.now() - last.at) < QUIET_MS * 1_000;
     if (this.reason !== this.#reported && !isRepeat) {
       this.#reportedAt = clock.now();
-      lastReports.set(telemetry ?? this, { failure, at: this.#reportedAt });
+      lastReports.set(store, { failure, hook, at: this.#reportedAt });
       const message =
         `${this.#calls === 1 ? "1 call" : `${this.#calls} calls`} to ${failure}. ` +
         "The affected checks followed their policy's onStoreFailure setting instead of its limits.";
