@@ -240,7 +240,11 @@ class Drawer {
     if (coordination === "gossip" || oneIn(this.#features, 2)) return request;
     const { policy } = request;
     if (hasThrottle && oneIn(this.#features, 2))
-      return { ...request, cost: random.pick([1, 1, 2, 0]), limits: drawThrottle(this.#features) };
+      return {
+        ...request,
+        cost: random.pick([1, 1, 2, 0]),
+        limits: drawThrottle(this.#features, policy),
+      };
     return oneIn(this.#features, 3)
       ? { ...request, limits: random.pick(this.#ownLimits[policy]!) }
       : { ...request, plan: random.pick(Object.keys(this.policies[policy]!.plans!)) };

@@ -90,10 +90,17 @@ function withShare(features: Features, limits: Limit[], isOwn: boolean): Limit[]
   ];
 }
 
-/** Draws the limit of a call of CL.THROTTLE, which has the name of its policy. */
-export function drawThrottle({ random }: Features): Limit[] {
+/** Draws the limit of a call of CL.THROTTLE, which has the name of its policy. In other policies, it has none. */
+export function drawThrottle({ random }: Features, policy: string): Limit[] {
   const refill = random.pick(["1/86400s", "1/86400s", "1/1s"]);
-  return [{ algorithm: "token-bucket", name: "api", capacity: random.pick([2, 6]), refill }];
+  return [
+    {
+      algorithm: "token-bucket",
+      ...(policy === "api" && { name: policy }),
+      capacity: random.pick([2, 6]),
+      refill,
+    },
+  ];
 }
 
 /** @param nowMs about the time at which the override begins. */
