@@ -1,6 +1,7 @@
 // The faults that every shared store must survive, each with its rule. The fixture of a store supplies `cause`.
 
 import assert from "node:assert/strict";
+import { setImmediate } from "node:timers/promises";
 import { inspect } from "node:util";
 import type { TidegateError } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
@@ -224,13 +225,13 @@ export const FAULTS = {
     },
   }),
   withinLimit: fault({
-    title: "many nodes check one key that is far below its limit",
+    title: "many nodes check one key that is within its limit",
     rule: "No check is denied",
     pace: "heavy",
     run: servesWithinLimit,
   }),
   locked: fault<() => unknown>({
-    title: "other writers keep a key with a small limit locked",
+    title: "other writers keep a key locked for five seconds",
     rule: "Its checks are denied as `overload`",
     pace: "waits",
     async run(scene, lock) {
@@ -238,12 +239,14 @@ export const FAULTS = {
       await eventually(async () => assert.equal(await node.take("k"), "store"));
       const unlock = await lock();
       try {
-        // Five failures would open the circuit.
-        for (let count = 0; count < 6; count += 1)
-          assert.partialDeepStrictEqual(await node.check("k"), {
-            allowed: false,
-            source: "overload",
-          });
+        // Five failures in different ticks would open the circuit.
+        const checks = [];
+        while (checks.push(node.check("k")) < 6) await setImmediate();
+        for (const decision of await Promise.all([
+          ...checks,
+          checks[5]!.then(() => node.check("k")),
+        ]))
+          assert.partialDeepStrictEqual(decision, { allowed: false, source: "overload" });
       } finally {
         await unlock();
       }

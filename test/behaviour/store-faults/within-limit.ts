@@ -5,7 +5,7 @@ import { fixedWindow } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
 import type { Node, Scene } from "./scene.ts";
 
-const QUOTA = 10_000_000;
+const NODES = 16;
 const ROUNDS = 10;
 
 /** @param delay makes the store so distant that the nodes cannot all have a turn within their timeout. */
@@ -13,8 +13,8 @@ export async function servesWithinLimit(
   scene: Scene,
   delay: () => Promise<unknown>,
 ): Promise<void> {
-  const limits = [fixedWindow({ limit: QUOTA, window: "36500d" })];
-  const nodes = Array.from({ length: 16 }, () => scene.open({ limits }));
+  const limits = [fixedWindow({ limit: NODES * ROUNDS, window: "36500d" })];
+  const nodes = Array.from({ length: NODES }, () => scene.open({ limits }));
   await Promise.all(nodes.map((node) => node.ready()));
   await delay();
   let counted = 0;

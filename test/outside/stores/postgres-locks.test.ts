@@ -24,11 +24,11 @@ const lockRow = (key: string) =>
 const allowing = { ...api, timeout: "1s", onStoreFailure: "allow" } as const;
 
 for (const coordination of ["central", "hybrid"] as const) {
-  test(`${coordination}: a locked key near its limit is denied without a charge; others pass`, async (context) => {
+  test(`${coordination}: a locked key is denied and not charged, and the store decides others`, async (context) => {
     const key = `locked-${coordination}`;
     const first = open(context, {}).limiter;
     await eventually(() => first.ping());
-    await take(first, key, LIMIT - 5_000);
+    await take(first, key);
     const { limiter, warnings } = open(context, { api: { ...allowing, coordination } });
     await eventually(() => limiter.ping());
     const release = await hold(context, server.url, lockRow(key));
@@ -40,27 +40,9 @@ for (const coordination of ["central", "hybrid"] as const) {
     }
     assert.deepEqual(new Set(await Promise.all(flood)), new Set(["overload"]));
     await release();
-    assert.equal(await used(first, key), LIMIT - 5_000);
+    assert.equal(await used(first, key), 1);
     const codes = warnings.map(({ code }) => code);
     assert.deepEqual(codes, ["TIDEGATE_STORE_NOT_PERSISTENT", "TIDEGATE_OVERLOADED"]);
-  });
-
-  test(`${coordination}: a locked key far below its limit is allowed, and charged later`, async (context) => {
-    context.after(extendTimeouts());
-    const key = `roomy-${coordination}`;
-    const first = open(context, {}).limiter;
-    await take(first, key);
-    const { limiter } = open(context, { api: { ...allowing, coordination } });
-    const release = await hold(context, server.url, lockRow(key));
-    // Alone, because a lease would expire during the extended wait.
-    assert.equal(await take(limiter, key), "lease");
-    for (let round = 0; round < 5; round += 1) {
-      const sources = await Promise.all(Array.from({ length: 10 }, () => take(limiter, key)));
-      assert.deepEqual(new Set(sources), new Set(["lease"]));
-    }
-    await release();
-    await limiter.close();
-    assert.equal(await used(first, key), 52);
   });
 
   test(`${coordination}: 30 distant nodes on one key allow its limit, and no more`, async (context) => {

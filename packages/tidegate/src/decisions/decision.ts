@@ -19,8 +19,7 @@ import { BLOCKED, type Policy } from "../policy/policy.ts";
  * - "local": this node's memory.
  * - "store": the shared store.
  * - "cache": an earlier denial by the store that still holds.
- * - "lease": this node's memory, with units leased from the store, or on credit: with `maxOvershoot`, or while
- *   other nodes keep a key locked that is far below its limit.
+ * - "lease": this node's memory, with units leased from the store, or on the credit of `maxOvershoot`.
  *
  * If the store did not answer:
  * - "fail-open": the policy allows the request.

@@ -26,6 +26,8 @@ export interface StoreConnection {
   readonly restsWhenIdle: boolean;
   /** Rises whenever the store answers, but makes a call wait for a lock or a batch. A timeout meanwhile is overload. */
   readonly busyAnswers: number;
+  /** Whether the store answers, but nodes take turns on its locks. Timeouts stand still meanwhile. */
+  readonly isContended?: boolean | undefined;
   /**
    * Returns a promise until the first connection is open or has failed, a second at most; also after a routine loss of
    * the connection, or a pause of the process. Calls wait for it, and their timeout begins after it. Begins to connect

@@ -31,3 +31,6 @@ export function afterSteps(timer: Timer, delayMs: number, work: () => void): () 
   wait(STEPS);
   return () => cancel();
 }
+
+/** How long a call may wait for its turn on a locked key. Its timeout does not include that time. */
+export const LOCK_WAIT_MS = 5_000;

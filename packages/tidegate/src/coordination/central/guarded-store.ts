@@ -242,6 +242,10 @@ export class GuardedStore implements PolicyStore {
     return this.#store.connecting();
   }
 
+  get isContended(): boolean | undefined {
+    return this.#store.isContended;
+  }
+
   split<P extends Part>(parts: readonly P[]): readonly (readonly P[])[] {
     return this.#store.split(parts);
   }

@@ -7,7 +7,7 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Thenable } from "../../ports/eventual.ts";
 import type { Scheduler } from "../../ports/scheduler.ts";
 import type { StoreConnection } from "../../ports/shared-store.ts";
-import { STEPS, type Timer } from "../../ports/timer.ts";
+import { LOCK_WAIT_MS, STEPS, type Timer } from "../../ports/timer.ts";
 
 /** A call exceeded its timeout. */
 export class NoAnswerError extends Error {
@@ -50,9 +50,9 @@ export interface Load {
   shed(): Error;
 }
 
-/** A timeout begins when the store has a connection. */
+/** A timeout begins when the store has a connection, and stands still while the store waits for locks. */
 export interface TimeoutOptions extends Timing {
-  readonly store: Pick<StoreConnection, "connecting">;
+  readonly store: Pick<StoreConnection, "connecting" | "isContended">;
 }
 
 /** Calls that began in the same tick. */
@@ -126,14 +126,18 @@ export class Timeout {
     });
   }
 
-  #startTimer(tick: TickCalls, passed = 1): void {
-    const { timer, scheduler } = this.#timing;
+  #startTimer(tick: TickCalls, passed = 1, pausedMs = 0): void {
+    const { timer, scheduler, store } = this.#timing;
     // No timer is shorter than a millisecond.
     const steps = Math.min(STEPS, Math.ceil(this.#ms));
     tick.cancelTimer = timer.after(this.#ms / steps, () => {
+      if (store.isContended && pausedMs < LOCK_WAIT_MS) {
+        this.#startTimer(tick, passed, pausedMs + this.#ms / steps);
+        return;
+      }
       if (passed < steps) {
         tick.age = passed / steps;
-        this.#startTimer(tick, passed + 1);
+        this.#startTimer(tick, passed + 1, pausedMs);
         return;
       }
       // If this process was blocked, answers may have arrived already: read them first.

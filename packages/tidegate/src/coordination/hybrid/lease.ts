@@ -276,9 +276,7 @@ export class Lease {
   receive(request: SentLeaseRequest, outcome: Outcome, now: number, chance: number): void {
     const { ask } = request;
     const { units, blockedUs } = outcome.lease!;
-    // A grant on credit is small although the key has plenty of units left.
-    const isOnCredit = outcome.decision.source === "lease";
-    const isShort = !isOnCredit && (units < ask.want || units < request.missing);
+    const isShort = units < ask.want || units < request.missing;
     const backoff = isShort ? 1 + JITTER * chance : 0;
     const denied = units === 0 ? ask.smallest! : 0;
     const answer = new LastAnswer(this.policy, outcome, { backoff, denied }, now);
@@ -348,7 +346,7 @@ function grantOf(
     lastsUs: Math.min(lastsUs, windowLeftUs),
     // If the lease ends with a window, so would the next one: do not renew it early.
     renewUs: windowLeftUs > lastsUs ? lastsUs * RENEW_SHARE : Number.POSITIVE_INFINITY,
-    returnsUs: outcome.receipts[0] === undefined ? 0 : Math.min(resetUs, 3 * lastsUs),
+    returnsUs: Math.min(resetUs, 3 * lastsUs),
     takenAt: outcome.at,
     receipt: outcome.receipts[0]!,
   };

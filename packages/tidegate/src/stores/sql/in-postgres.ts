@@ -13,7 +13,7 @@ import {
   READ_CLOCK,
   ROLLBACK,
   SET_UP,
-  setUpLocks,
+  SET_UP_LOCKS,
 } from "./postgres-statements.ts";
 import type { RowDatabase, RowTransaction } from "./row-database.ts";
 
@@ -24,9 +24,6 @@ interface RowsRead {
   readonly skipped: Set<string>;
 }
 
-/** The server takes the locks from a node that is silent for this long. It doubles for a node that is only slow. */
-const LEAST_HOLD_MS = 100;
-const MOST_HOLD_MS = 1_000;
 /** After this many transactions that found and locked all their rows, the next one expects that too. */
 const EXPECTS_AFTER = 4;
 /** A wrong expectation costs a third round trip. If one takes longer than this, that could exceed a timeout. */
@@ -71,7 +68,6 @@ export class InPostgres implements RowDatabase {
   #role = "the role";
   /** Whether a commit got no answer, so that the server may still be working on it. */
   #hasAbandoned = false;
-  #holdMs = LEAST_HOLD_MS;
   /** Of the last row written. If a new row is inserted with its final expiry, its update leaves the indexes alone. */
   #expires = 0;
   /** Number of transactions since one has missed or skipped a row, or was slow. */
@@ -97,7 +93,6 @@ export class InPostgres implements RowDatabase {
         if (this.#hasAbandoned) await this.#endAbandoned(session);
         if (!this.#hasTable) await this.#prepare(session);
         await this.#run(session, transaction, isFirst);
-        this.#holdMs = Math.max(this.#holdMs - 1, LEAST_HOLD_MS);
         return session.end(false);
       } catch (error) {
         const { code } = error as { code?: string };
@@ -110,10 +105,8 @@ export class InPostgres implements RowDatabase {
         // The server may have closed an idle connection. The timeout of a short wait may strike outside its block.
         const mayPass =
           isLost || code === READ_ONLY || (code === TIMED_OUT && transaction.awaited.length > 0);
-        if (code === HELD_TOO_LONG) {
-          this.#holdMs = Math.min(2 * this.#holdMs, MOST_HOLD_MS);
-          this.#hasAbandoned = false;
-        } else if (code === NO_TABLE && this.#hasTable) this.#hasTable = false;
+        if (code === HELD_TOO_LONG) this.#hasAbandoned = false;
+        else if (code === NO_TABLE && this.#hasTable) this.#hasTable = false;
         else if (!mayPass || !isFirst || session.commits) throw this.#withRemedy(error);
       }
     }
@@ -181,7 +174,7 @@ export class InPostgres implements RowDatabase {
     transaction: RowTransaction,
     mayWait: boolean,
   ): Promise<RowsRead> {
-    const { names, locked, awaited } = transaction;
+    const { names, locked, awaited, ageMs } = transaction;
     const table = this.#table;
     if (locked.length === 0) {
       const results = await session.run(SET_UP, IS_STANDBY, table.read(names), READ_CLOCK);
@@ -190,7 +183,7 @@ export class InPostgres implements RowDatabase {
         code: READ_ONLY,
       });
     }
-    const lock = [setUpLocks(this.#holdMs), table.lock(locked)];
+    const lock = [SET_UP_LOCKS, table.lock(locked)];
     const hasAll = ({ stored, skipped }: RowsRead) =>
       skipped.size === 0 && locked.every((name) => stored.has(name));
     const statements: Statement[] = [];
@@ -201,7 +194,7 @@ export class InPostgres implements RowDatabase {
       statements.push(ROLLBACK);
     }
     statements.push(...table.addMissing(locked, this.#expires), BEGIN);
-    if (mayWait && awaited.length > 0) statements.push(...table.waitFor(awaited));
+    if (mayWait && awaited.length > 0) statements.push(...table.waitFor(awaited, ageMs));
     const results = await session.run(...statements, ...lock, table.read(names), READ_CLOCK);
     const granted = new Set(results.at(-3)!.map(([name]) => name));
     const read = rowsRead(

@@ -5,8 +5,13 @@ import type { RowChange } from "../rows/row-batch.ts";
 import type { Statement } from "./postgres-session.ts";
 import { TRANSACTION_MS } from "./row-database.ts";
 
-/** Longest wait for rows that were skipped before. The other calls of the batch wait with them. */
-const WAIT_MS = 25;
+/**
+ * The wait for rows that were skipped before. It is short, because the node's other calls wait too. It grows with the
+ * age of a call, so the oldest calls stay in the server's queue while younger ones leave it.
+ */
+const LEAST_WAIT_MS = 25;
+const MOST_WAIT_MS = 250;
+const WAIT_SHARE = 0.25;
 /** The server must give up before the store does: an abandoned statement would keep its connection. */
 const STATEMENT_MS = 0.8 * TRANSACTION_MS;
 /** With row_security off, a policy that would hide rows causes an error instead. */
@@ -26,13 +31,10 @@ export const IS_STANDBY: Statement = [`${ON_PRIMARY} SELECT pg_is_in_recovery()`
 export const BEGIN: Statement = ["BEGIN ISOLATION LEVEL READ COMMITTED"];
 export const ROLLBACK: Statement = ["ROLLBACK"];
 
-/** Like SET_UP. The server also ends the transaction, and frees its rows, if this node is silent for `holdMs`. */
-export function setUpLocks(holdMs: number): Statement {
-  return [
-    `SELECT ${SETTINGS}, set_config('idle_in_transaction_session_timeout', $1, true), ${MAX_AGE}`,
-    `${holdMs}`,
-  ];
-}
+/** Like SET_UP. The server also ends the transaction, and frees its rows, if this node is silent for a second. */
+export const SET_UP_LOCKS: Statement = [
+  `SELECT ${SETTINGS}, set_config('idle_in_transaction_session_timeout', '${TRANSACTION_MS}', true), ${MAX_AGE}`,
+];
 
 export class PostgresTable {
   /** With its schema. */
@@ -98,16 +100,17 @@ export class PostgresTable {
   }
 
   /**
-   * Locks all rows, or none if that takes longer than WAIT_MS. One order for all nodes prevents deadlocks, even if a
+   * Locks all rows, or none if that takes too long. One order for all nodes prevents deadlocks, even if a
    * migration has dropped the collation. Only a block of PL/pgSQL can go on after a timeout, and it has no parameters.
    */
-  waitFor(names: readonly string[]): Statement[] {
+  waitFor(names: readonly string[], ageMs: number): Statement[] {
     const block = `DO $$ BEGIN
       PERFORM FROM ${this.#quoted} WHERE name = ANY(${list("current_setting('tidegate.names')")})
         ORDER BY name COLLATE "C" FOR UPDATE;
       EXCEPTION WHEN query_canceled OR lock_not_available THEN NULL; END $$`;
-    const settings = `set_config('tidegate.names', $1, true), set_config('statement_timeout', '${WAIT_MS}', true)`;
-    return [[`SELECT ${settings}`, names.join("\n")], [block]];
+    const settings = `set_config('tidegate.names', $1, true), set_config('statement_timeout', $2, true)`;
+    const waitMs = Math.min(Math.max(Math.round(WAIT_SHARE * ageMs), LEAST_WAIT_MS), MOST_WAIT_MS);
+    return [[`SELECT ${settings}`, names.join("\n"), `${waitMs}`], [block]];
   }
 
   /** An upsert finds its rows by the index, whatever the statistics of the table are. */

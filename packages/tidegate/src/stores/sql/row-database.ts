@@ -13,6 +13,8 @@ export interface RowTransaction {
   readonly locked: readonly string[];
   /** Of these, the rows that are worth a short wait, because they were skipped before. */
   readonly awaited: readonly string[];
+  /** How long the oldest call has waited so far; 0 if further batches wait behind this one. */
+  readonly ageMs: number;
   /**
    * Decides on the rows that exist, at the database's time in microseconds. Returns the rows to write, and how many
    * expired rows to delete at most. Call it again only after a rollback.

@@ -62,7 +62,7 @@ test("a reservation that gets no lock is denied, and leaves nothing to settle", 
 });
 
 test("the charge for finished work outlasts a long lock", async (t) => {
-  const { limiter, charged } = await open(t, (elapsedMs) => elapsedMs < 5_000);
+  const { limiter, charged } = await open(t, (elapsedMs) => elapsedMs < 10_000);
   await limiter.check(busy, { chargeDenied: true });
   assert.equal(charged(), 1);
 });

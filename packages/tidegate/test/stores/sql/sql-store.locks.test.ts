@@ -1,0 +1,112 @@
+// Calls on a row that other nodes keep locked.
+
+import assert from "node:assert/strict";
+import { type TestContext, test } from "node:test";
+import { createLimiter, fixedWindow, type PolicyOptions } from "tidegate";
+import { wrapStore } from "tidegate/internal";
+import { asShared } from "tidegate-test-support/stores";
+import { InRows } from "../../../src/stores/sql/sql-store.ts";
+import { createManualClock } from "../../support/manual-clock.ts";
+import { createManualTimer } from "../../support/manual-timer.ts";
+
+const limitOf = (limit: number) => [fixedWindow({ limit, window: "36500d" })];
+const busy = { policy: "api", key: "busy" } as const;
+
+/** The row is skipped `locksLeft` times. Each such transaction takes 50 ms of the timeout of 250 ms. */
+async function open(t: TestContext, policy: Partial<PolicyOptions> = {}) {
+  const clock = createManualClock();
+  const timer = createManualTimer(clock);
+  const rows = new Map<string, string>();
+  const database = { locksLeft: 0, isDown: false };
+  t.mock.method(performance, "now", () => clock.now() / 1_000);
+  t.mock.method(Date, "now", () => clock.now() / 1_000);
+  const store = new InRows({
+    name: "the database",
+    timeoutMs: 250,
+    async transact({ names, locked, work }) {
+      if (database.isDown) throw new Error("no connection");
+      const skipped = new Set(
+        locked.filter((name) => name === "k:api:busy" && database.locksLeft-- > 0),
+      );
+      const stored = new Map([...rows].filter(([name]) => names.includes(name)));
+      for (const { name, text } of work(stored, clock.now(), skipped).changes) {
+        assert.ok(!skipped.has(name));
+        rows.set(name, text);
+      }
+      if (skipped.size > 0) await timer.advanceMs(50);
+    },
+  });
+  const limiter = createLimiter({
+    store: wrapStore(asShared(store)),
+    policies: { api: { limits: limitOf(3), timeout: 250, ...policy } },
+    telemetry: { onWarning() {} },
+    internal: { timer },
+  });
+  t.after(() => limiter.close());
+  await limiter.ping();
+  const used = async () => (await limiter.usage(busy)).limits[0]!.used;
+  return { limiter, store, database, used };
+}
+
+for (const coordination of ["central", "hybrid"] as const) {
+  test(`${coordination}: calls wait for a lock beyond their timeout, and get the last units`, async (t) => {
+    const { limiter, database, used } = await open(t, { coordination, limits: limitOf(20) });
+    database.locksLeft = 60;
+    const decisions = await Promise.all([
+      limiter.reserve(busy),
+      limiter.check(busy, { id: "first" }),
+      ...Array.from({ length: 18 }, () => limiter.check(busy)),
+    ]);
+    assert.deepEqual(
+      decisions.filter(({ allowed }) => !allowed),
+      [],
+    );
+    assert.equal(await used(), 20);
+  });
+}
+
+test("a check that gets no lock in five seconds is denied, and never charged", async (t) => {
+  const { limiter, database, used } = await open(t);
+  database.locksLeft = 100;
+  assert.equal((await limiter.check(busy)).source, "overload");
+  database.locksLeft = 0;
+  assert.equal(await used(), 0);
+});
+
+test("only a part of a flood waits beyond its timeout, so other keys pass", async (t) => {
+  const { limiter, database, used } = await open(t, { limits: limitOf(10_000) });
+  database.locksLeft = 80;
+  const flood = Array.from({ length: 3_000 }, () => limiter.check(busy));
+  await Promise.race(flood);
+  assert.equal((await limiter.check({ ...busy, key: "other" })).source, "store");
+  assert.ok(database.locksLeft > 0);
+  const allowed = (await Promise.all(flood)).filter((decision) => decision.allowed);
+  assert.deepEqual([allowed.length, await used()], [500, 500]);
+});
+
+test("timeouts apply again after a failure", async (t) => {
+  const { limiter, store, database } = await open(t);
+  database.locksLeft = 1;
+  await limiter.check(busy);
+  assert.ok(store.isContended);
+  database.isDown = true;
+  assert.equal((await limiter.check(busy)).source, "fail-open");
+  assert.ok(!store.isContended);
+});
+
+test("a denial that begins a block waits for the row", async (t) => {
+  const { limiter, database } = await open(t, { blockFor: "1h" });
+  await limiter.check({ ...busy, cost: 2 });
+  database.locksLeft = 2;
+  await limiter.check({ ...busy, cost: 2 });
+  assert.equal((await limiter.peek(busy)).allowed, false);
+});
+
+test("a denial that is charged waits for the row", async (t) => {
+  const { limiter, database, used } = await open(t);
+  for (const locksLeft of [0, 2]) {
+    database.locksLeft = locksLeft;
+    await limiter.check({ ...busy, cost: 2 }, { chargeDenied: true });
+  }
+  assert.equal(await used(), 4);
+});
