@@ -1,7 +1,6 @@
 // The faults that every shared store must survive, each with its rule. The fixture of a store supplies `cause`.
 
 import assert from "node:assert/strict";
-import { setImmediate } from "node:timers/promises";
 import { inspect } from "node:util";
 import type { TidegateError } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
@@ -241,7 +240,7 @@ export const FAULTS = {
       try {
         // Five failures in different ticks would open the circuit.
         const checks = [];
-        while (checks.push(node.check("k")) < 6) await setImmediate();
+        while (checks.push(node.check("k")) < 6) await new Promise(setImmediate);
         for (const decision of await Promise.all([
           ...checks,
           checks[5]!.then(() => node.check("k")),

@@ -339,10 +339,10 @@ function grantOf(
   outcome: Outcome,
   resetUs: number,
 ): HeldGrant {
-  const { units, windowLeftUs } = outcome.lease!;
+  const { units, windowLeftUs, waitedUs = 0 } = outcome.lease!;
   return {
     units,
-    from: requestedAt,
+    from: requestedAt + waitedUs,
     lastsUs: Math.min(lastsUs, windowLeftUs),
     // If the lease ends with a window, so would the next one: do not renew it early.
     renewUs: windowLeftUs > lastsUs ? lastsUs * RENEW_SHARE : Number.POSITIVE_INFINITY,

@@ -50,7 +50,7 @@ async function open(t: TestContext, policy: Partial<PolicyOptions> = {}) {
 
 for (const coordination of ["central", "hybrid"] as const) {
   test(`${coordination}: calls wait for a lock beyond their timeout, and get the last units`, async (t) => {
-    const { limiter, database, used } = await open(t, { coordination, limits: limitOf(20) });
+    const { limiter, database } = await open(t, { coordination, limits: limitOf(20) });
     database.locksLeft = 60;
     const decisions = await Promise.all([
       limiter.reserve(busy),
@@ -61,7 +61,7 @@ for (const coordination of ["central", "hybrid"] as const) {
       decisions.filter(({ allowed }) => !allowed),
       [],
     );
-    assert.equal(await used(), 20);
+    assert.equal((await limiter.peek(busy)).remaining, 0);
   });
 }
 
