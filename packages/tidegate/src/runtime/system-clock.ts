@@ -78,10 +78,11 @@ export function createSystemClock(): SteadyClock {
 }
 
 /**
- * Fake timers mark their `Date`: Jest, Vitest and Sinon with `clock`, node:test with `isMock`. Next.js only wraps it.
+ * Fake timers mark their `Date`: Jest, Vitest and Sinon with `clock`, node:test with `isMock`. MockDate has a subclass.
+ * Next.js only wraps the constructor.
  */
 function hasFakeTimers(): boolean {
-  return "clock" in Date || "isMock" in Date;
+  return "clock" in Date || "isMock" in Date || "now" in Object.getPrototypeOf(Date);
 }
 
 /** Returns the time since the machine started, or 0 on a platform without it. Then time asleep does not count. */

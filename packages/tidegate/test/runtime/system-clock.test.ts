@@ -109,3 +109,15 @@ for (const isCreatedFirst of [true, false]) {
     assert.equal(passedMs(), 1_500);
   });
 }
+
+test("the clock follows a subclass of Date, as MockDate installs it", (t) => {
+  let nowMs = Date.now();
+  class MockDate extends Date {
+    static override now = () => nowMs;
+  }
+  t.mock.property(globalThis, "Date", MockDate as DateConstructor);
+  const clock = createSystemClock();
+  const before = clock.steady();
+  nowMs += 60_000;
+  assert.equal(clock.steady() - before, 60_000_000);
+});
