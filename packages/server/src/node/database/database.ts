@@ -93,7 +93,8 @@ export class Database {
   }
 
   unreadable(cause: unknown): TidegateError {
-    const message = `${this.path} cannot be read: ${messageOf(cause)}. Restore it, or remove it to start without its data`;
+    const remedy = "Restore it, or remove it to start without its data";
+    const message = `${this.path} cannot be read: ${messageOf(cause)}. ${remedy}`;
     return new TidegateError("INVALID_OPTION", message, { field: "data.directory", cause });
   }
 
