@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { stripTypeScriptTypes } from "node:module";
 import { type TestContext, test } from "node:test";
-import { createLimiter, type LimiterOptions, manualClock, slidingLog } from "tidegate";
+import { createLimiter, isCounted, type LimiterOptions, manualClock, slidingLog } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
 import { extendTimeouts } from "tidegate-test-support/patient";
@@ -13,16 +13,24 @@ import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 const recipe = stripTypeScriptTypes(
   codeBlocks("docs/recipes/login.md")[0]!
     .code.replace(/^import .*/, "")
-    .replace('"5s"', '"50s"'),
+    .replace(': "5s"', ""),
 );
 const right = async () => true;
 const wrong = async () => false;
 
-function startNode(t: TestContext, more: Partial<LimiterOptions>) {
-  const load = new Function("createLimiter", "slidingLog", `${recipe}; return { limiter, logIn };`);
+function startNode(t: TestContext, more: Partial<LimiterOptions>, maxWait = "50s") {
+  const load = new Function(
+    "createLimiter",
+    "slidingLog",
+    "isCounted",
+    "maxWait",
+    `${recipe}; return { limiter, logIn };`,
+  );
   const { limiter, logIn } = load(
     (options: LimiterOptions) => createLimiter({ ...options, ...more }),
     slidingLog,
+    isCounted,
+    maxWait,
   );
   t.after(() => limiter.close());
   return (verify: () => Promise<boolean>): Promise<number> =>
@@ -39,6 +47,15 @@ test("the lockouts end 15 minutes, 2 hours and a day after the first wrong passw
     clock.advanceMs(60_001);
     assert.equal(await logIn(right), 200);
   }
+});
+
+test("an outage is no lockout", async (t) => {
+  const logIn = startNode(
+    t,
+    { store: redisStore({ url: "redis://127.0.0.1:1" }), telemetry: { onWarning() {} } },
+    "1ms",
+  );
+  assert.equal(await logIn(right), 503);
 });
 
 test("three nodes verify five wrong passwords, also among correct ones", {
