@@ -8,6 +8,9 @@ const FOREIGN =
   "this Redis may belong to another deployment, so this node exchanges no changes with it. To follow it, restart the " +
   "node without its saved changes. If it is the right Redis and has lost them, run `tidegate copy-changes`";
 
+/** A new Redis may run beside the one that it replaces for this long, as in a rolling update. */
+const OVERLAP_MS = 300_000;
+
 export class DeploymentGuard {
   /** Whether the last page was rejected. */
   isForeign = false;
@@ -38,15 +41,17 @@ export class DeploymentGuard {
   }
 
   /** Whether a Redis without this log has lost it. A new process may have started another log there meanwhile. */
-  #isSuccessor({ redis, secret }: LogPage): boolean {
-    const { address, createdMs, runId } = redis!;
+  #isSuccessor({ redis, secret, wallMs }: LogPage): boolean {
+    const { address, createdMs, runId, uptimeMs, onlyWatches } = redis!;
     const { home, lastAt } = this.#log;
     const last = this.#last;
     if (home !== address) return home === undefined && secret === "";
     if (createdMs > 0 && createdMs === last?.redis?.createdMs) return true;
+    if (runId !== "" && runId === last?.redis?.runId) return true;
     // The address of a dashboard may be a tunnel, so it trusts only the very same server.
-    if (runId !== undefined) return runId !== "" && runId === last?.redis?.runId;
-    // A log that existed beside this one is that of another deployment.
+    if (onlyWatches) return false;
+    // A server or a log that existed beside this one is that of another deployment.
+    if (last?.redis?.runId && wallMs - uptimeMs < last.wallMs - OVERLAP_MS) return false;
     return secret === "" || createdMs >= Math.floor(last?.wallMs ?? toMs(lastAt || 0));
   }
 }

@@ -11,6 +11,8 @@ interface LimitEdit {
   readonly plan?: string | undefined;
   readonly from?: Limit | undefined;
   readonly to?: Limit | undefined;
+  /** Without it, the plan must exist. */
+  readonly addsPlan?: true | undefined;
 }
 
 interface OptionEdit {
@@ -69,7 +71,7 @@ export function editsBetween(before: PolicyDefinition, after: PolicyDefinition):
       return { from, to: index < 0 ? undefined : added.splice(index, 1)[0] };
     });
     for (const { from, to = added.shift() } of pairs) edits.push({ plan, from, to });
-    for (const to of added) edits.push({ plan, to });
+    for (const to of added) edits.push({ plan, to, addsPlan: !old.lists.has(plan) || undefined });
   }
   for (const option of Object.keys({ ...old.options, ...next.options })) {
     const [from, to] = [old.options[option], next.options[option]];
@@ -102,15 +104,18 @@ export function applyEdits(written: PolicyDefinition, { edits }: PolicyEdits) {
       lists.set(edit.plan, sorted ?? []);
       continue;
     }
-    const { plan, from, to } = edit;
+    const { plan, from, to, addsPlan } = edit;
     const [list = [], candidates = []] = [lists.get(plan), unedited.get(plan)];
     // The file has taken the edit over.
     if (candidates.some((limit) => areEqual(limit, to))) continue;
-    const index = from ? list.indexOf(candidates[indexOfLimit(candidates, from)]!) : list.length;
-    if (index >= 0) {
+    // The file may have got a limit with the name of an added one.
+    const old = from ?? candidates.find(({ name }) => name && name === to!.name);
+    const found = old ? list.indexOf(candidates[indexOfLimit(candidates, old)]!) : -1;
+    const index = from || found >= 0 ? found : list.length;
+    if (index >= 0 && (addsPlan || unedited.has(plan))) {
       hides ||= !areEqual(list[index], from);
       lists.set(plan, list.toSpliced(index, 1, ...(to ? [to] : [])));
-    } else if (to) missing.push(edit);
+    } else missing.push(edit);
   }
   const plans = [...lists].filter(([plan, list]) => plan !== undefined && list.length > 0);
   const definition: PolicyDefinition = {

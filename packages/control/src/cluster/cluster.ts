@@ -34,8 +34,11 @@ export interface LogPage extends LogHead, ClockReading {
     readonly address: string;
     /** When this copy was created; 0 if there is none. */
     readonly createdMs: number;
-    /** Names the process of Redis; "" if it does not tell. Only a dashboard asks for it. */
-    readonly runId: string | undefined;
+    /** Names the process of Redis; "" if it does not tell. */
+    readonly runId: string;
+    readonly uptimeMs: number;
+    /** Whether the reader is a dashboard. */
+    readonly onlyWatches: boolean | undefined;
   };
 }
 

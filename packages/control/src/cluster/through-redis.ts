@@ -50,7 +50,7 @@ local isLost = tonumber(head[3] or -1) ~= count
 if isLost then head = { count, 0, 0, '', '', '', '' } end
 local digest, position = tonumber(head[1]), tonumber(head[2])`;
 
-/** Arguments: the known digest, a position, and whether to name the server. `rest` is "" after the last page. */
+/** Arguments: the known digest, and a position. `rest` is "" after the last page. */
 const READ = `${HEAD}
 local entries, bytes, rest = {}, 0, ''
 if digest ~= tonumber(ARGV[1]) then
@@ -63,8 +63,8 @@ if digest ~= tonumber(ARGV[1]) then
     end
   end
 end
-local runId = ARGV[3] == 'true' and string.match(tostring(redis.pcall('INFO', 'server')), 'run_id:(%x+)') or ''
-local state = { string.format('%.0f', digest), head[4], head[5], head[6], head[7], runId }
+local runId, uptime = string.match(tostring(redis.pcall('INFO', 'server')), 'run_id:(%x+).-uptime_in_seconds:(%d+)')
+local state = { string.format('%.0f', digest), head[4], head[5], head[6], head[7], runId or '', uptime or '' }
 return { state, redis.call('TIME'), position, entries, rest }`;
 
 const DISCARD = `${HEAD}
@@ -185,14 +185,10 @@ export class ThroughRedis implements Cluster, LogReplica {
     const { store = "", onlyWatches } = this.#node;
     const [[watched], reply] = await Promise.all([
       this.#get("watched"),
-      this.#onLog<[LogState, string[], number, string[], string]>(READ, [
-        known,
-        after,
-        `${onlyWatches}`,
-      ]),
+      this.#onLog<[LogState, string[], number, string[], string]>(READ, [known, after]),
     ]);
     const [state, [seconds, us], position, entries, rest] = reply;
-    const [digest, secret, compactedAt, lastAt, createdMs, runId] = state;
+    const [digest, secret, compactedAt, lastAt, createdMs, runId = "", uptime] = state;
     this.#secret = secret;
     // If this fails, the other nodes show this one as silent.
     this.#announce(watched !== null).catch(() => undefined);
@@ -208,7 +204,9 @@ export class ThroughRedis implements Cluster, LogReplica {
       redis: {
         address: `${store} ${this.#prefix}`,
         createdMs: Number(createdMs),
-        runId: onlyWatches ? runId : undefined,
+        runId,
+        uptimeMs: 1_000 * Number(uptime),
+        onlyWatches,
       },
     };
   }

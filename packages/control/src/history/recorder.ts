@@ -76,6 +76,7 @@ export class Recorder {
   #number = 0;
   /** In a row. */
   #failures = 0;
+  #reads = 0;
   #lastMinuteMs = 0;
   /** The start of the current ten seconds. */
   #sinceMs: number;
@@ -182,8 +183,13 @@ export class Recorder {
       if (!span.isOver) Object.assign(span, { seenMs: this.#now(), isOver: true });
     this.#record(sinceMs === this.#sinceMs ? tallies : []);
     // A store that is down must not delay the end of the process. A flush in flight may miss the last part.
-    await within(isDown ? CLOSE_MS / 10 : waitMs, timers, this.flush().then(this.flush));
-    if (this.#parts.length > 0 && !isDown)
+    const reads = this.#reads;
+    const flushed = this.flush().then(this.flush);
+    if (isDown) await within(CLOSE_MS / 10, timers, flushed);
+    // A starved process sees an outage, although the store answers.
+    if (isDown && reads === this.#reads) return;
+    await within(waitMs, timers, flushed);
+    if (this.#parts.length > 0)
       logger.warn(
         { reason: this.failure },
         "the last requests of this process may be missing from the history",
@@ -255,6 +261,7 @@ export class Recorder {
     let isWritten = false;
     for (let tries = 0; tries < MAX_TRIES; tries += 1) {
       const [before = null] = await store.get([name]);
+      this.#reads += 1;
       const stored = await unpack(before);
       isWritten = contains(stored, step.writers[0]!);
       if (stored.isNewer || (isWritten && !before!.includes("\n"))) return;

@@ -16,6 +16,10 @@ import { ThroughRedis } from "../../src/cluster/through-redis.ts";
 
 type Server = Awaited<ReturnType<typeof startRedis>>;
 
+/** The servers whose uptime gets three more digits. */
+const aged = new WeakSet<Server>();
+const age = (script: string) => script.replace("uptime or ''", "uptime .. '999'");
+
 async function startBoth(t: TestContext) {
   const both = await Promise.all([startRedis(), startRedis()]);
   t.after(() => Promise.all(both.map((server) => server.stop())));
@@ -32,7 +36,8 @@ async function open(first: Server, { onlyWatches = false, path = "", store = "" 
     { file, timers, problems, sharedClock, async changed() {} },
     await file?.read(),
   );
-  const send = (_: string, [command, ...args]: string[]) => server.client.call(command!, args);
+  const send = (_: string, [command, ...args]: string[]) =>
+    server.client.call(command!, aged.has(server) ? args.map(age) : args);
   const node = { name: "a", report: async () => "", onlyWatches, store };
   shared.follow(new ThroughRedis({ send, cluster: false, ordered: false }, "t", node, timers));
   await shared.catchUp();
@@ -115,6 +120,20 @@ describe("one log, one deployment", { skip: withoutRedis }, () => {
     await open(production);
     await dashboard.catchUp();
     assert.deepEqual(await keysIn(production), []);
+  });
+
+  test("a service restores a Redis that is flushed or new, but no empty one that ran beside its own", async (t) => {
+    const [staging, production] = await startBoth(t);
+    aged.add(staging).add(production);
+    const node = await open(staging);
+    await node.block("eve");
+    await staging.client.flushall();
+    await node.catchUp();
+    await node.moveTo(production);
+    assert.deepEqual([await keysIn(staging), await keysIn(production)], [["eve"], []]);
+    aged.delete(production);
+    await node.catchUp();
+    assert.deepEqual(await keysIn(production), ["eve"]);
   });
 
   test("a dashboard without changes moves on, and does not give two deployments one id", async (t) => {

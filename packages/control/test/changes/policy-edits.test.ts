@@ -48,3 +48,26 @@ test("the edits between two policies turn one into the other", () => {
     }),
   );
 });
+
+test("a limit that was added to a plan does not bring that plan back", () => {
+  const limits = [month(1)];
+  const added = editsBetween(
+    { limits, plans: { trial: [month(9)] } },
+    { limits, plans: { trial: [month(9), burst(5)] } },
+  );
+  const { definition, missing } = applyEdits({ limits }, added);
+  assert.deepEqual([definition, missing], [{ limits }, added.edits]);
+});
+
+const named = (name: string, capacity = 5) => ({ limits: [month(1), burst(capacity, { name })] });
+
+test("an added limit replaces a later one of its name", () => {
+  const added = editsBetween({ limits: [month(1)] }, named("a"));
+  const { definition, hides } = applyEdits(named("a", 9), added);
+  assert.deepEqual([definition, hides], [named("a"), true]);
+});
+
+test("a removed limit that returns under another name is reported", () => {
+  const removed = editsBetween(named("a"), { limits: [month(1)] });
+  assert.deepEqual(applyEdits(named("b"), removed).missing, removed.edits);
+});

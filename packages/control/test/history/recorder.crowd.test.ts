@@ -5,7 +5,7 @@ import { hash } from "node:crypto";
 import { test } from "node:test";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { stepsInMemory } from "../../../server/src/node/history/own-steps.ts";
-import { decisionWith } from "../../../server/test/service-support.ts";
+import { createManualTimers, decisionWith } from "../../../server/test/service-support.ts";
 import { HISTORY_DEFAULTS } from "../../src/cluster/applications.ts";
 import type { StepStore } from "../../src/cluster/cluster.ts";
 import { ThroughRedis } from "../../src/cluster/through-redis.ts";
@@ -120,4 +120,27 @@ test("a search puts the whole word first, and a count beyond the bound is a mini
     (await explain({ policy: "api", key: ann, to: "now" })).recent!.summary,
     /^At least 2 /,
   );
+});
+
+test("a node that sees an outage still waits for its last write if the store answers", async () => {
+  const timers = createManualTimers();
+  const steps = stepsInMemory(() => false);
+  let writes = 0;
+  const swap: StepStore["swap"] = async (name, change) => {
+    await timers.advance(300);
+    writes += 1;
+    return steps.swap(name, change);
+  };
+  const recorder = new Recorder({
+    node: "a",
+    settings: HISTORY_DEFAULTS,
+    store: { ...steps, swap },
+    telemetry: new ServiceTelemetry({}),
+    readiness: { check: () => ({ store: "unavailable", reason: "no answer", circuits: [] }) },
+    timers,
+    logger: console,
+  });
+  await timers.advance(1_000);
+  await recorder.close();
+  assert.equal(writes, TIERS.length);
 });

@@ -101,6 +101,7 @@ const policyEdits = resource(
         plan: v.optional(text("The plan of the limit")),
         from: optionalOf(v.unknown(), "Absent if it is added"),
         to: optionalOf(v.unknown(), "Absent if it is removed"),
+        addsPlan: optionalOf(v.literal(true), "The plan is added with this limit"),
         order: v.optional(listOf(v.unknown(), "Only sorts the limits, as in this list")),
       }),
     ),

@@ -119,10 +119,9 @@ async function openData(settings: Parameters<typeof openNode>[0], around: NodeSu
   if (folder === undefined) return { async close() {} };
   // Each user of the database reports its own failures.
   await mkdir(folder, { recursive: true, mode: 0o700 }).catch(() => undefined);
-  const database = await new Database(logger).open(
-    folder,
-    `${hostname()} ${host} ${settings.peers?.port ?? ""}`,
-  );
+  const database = new Database(logger);
+  await database.takeTurn(folder);
+  await database.open(folder, `${hostname()} ${host} ${settings.peers?.port ?? ""}`);
   const savesCounts = !around.store && (store === "memory" || settings.peers) && data.counts;
   const counts = savesCounts ? new SavedCounts({ ...around, database, maxBytes }) : undefined;
   await counts?.load();

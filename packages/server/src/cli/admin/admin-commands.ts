@@ -81,6 +81,7 @@ function addPolicy(program: Command, add: Add): void {
       collect,
     )
     .option("--only", "apply only --limit, and drop the policy's other limits")
+    .option("--dry-run", "show the difference, and save nothing")
     .option("--shadow", "count requests without denying any")
     .option("--no-shadow", "enforce the limits")
     .option(

@@ -53,14 +53,23 @@ export const GOSSIP = "g";
 
 /** Passes on each page that is intact. Returns the id of the last row, and the first fault. */
 export async function readCounts(database: Database, read: (page: string) => void) {
-  const sql =
-    "SELECT id, page, checksum = crc32(page) AS isIntact FROM counts WHERE id > ? ORDER BY id LIMIT 64";
+  type Row = { id: number; page: string; isIntact: number };
+  const select = "SELECT id, page, checksum = crc32(page) AS isIntact FROM counts WHERE";
   let fault: string | undefined;
   let lastId = 0;
+  async function* readToDamage(where: string, id: number) {
+    for (let row: Row | undefined; ; yield row) {
+      [row] = await database.read<Row>(`${select} ${where} LIMIT 1`, row?.id ?? id).catch(() => []);
+      if (!row) return;
+    }
+  }
   const readNext = () =>
-    database.read<{ id: number; page: string; isIntact: number }>(sql, lastId).catch((error) => {
+    database.read<Row>(`${select} id > ? ORDER BY id LIMIT 64`, lastId).catch(async (error) => {
       fault ??= messageOf(error);
-      return [];
+      // SQLite cannot step over a damaged page, so this approaches it from both ends.
+      const before = await Array.fromAsync(readToDamage("id > ? ORDER BY id", lastId));
+      const after = await Array.fromAsync(readToDamage("id < ? ORDER BY id DESC", Infinity));
+      return [...before, ...after.reverse()].filter(({ id }) => id > lastId);
     });
   for (let rows = await readNext(); rows.length > 0; ) {
     lastId = rows.at(-1)!.id;

@@ -24,7 +24,7 @@ export interface LockedFile {
 const SQLITE_BUSY = 5;
 /** The time for an owner to record that it is stopping, and the longest wait for its last counts. */
 const NOTICE_MS = 1_000;
-const STOP_MS = 30_000;
+export const STOP_MS = 30_000;
 
 export function pathsIn(folder: string): string[] {
   const names = existsSync(`${folder}/.`) ? readdirSync(folder) : [];

@@ -11,11 +11,20 @@ import {
   statSync,
   writeFileSync,
 } from "node:fs";
-import { dirname } from "node:path";
+import { dirname, join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
+import { pathToFileURL } from "node:url";
 import { parentPort } from "node:worker_threads";
 import { crc32 } from "node:zlib";
-import { type LockedFile, lockFree, lockNew, pathsIn, peek, tryLock } from "./database-files.ts";
+import {
+  type LockedFile,
+  lockFree,
+  lockNew,
+  pathsIn,
+  peek,
+  STOP_MS,
+  tryLock,
+} from "./database-files.ts";
 
 export type Statement = readonly [sql: string, ...parameters: (string | number)[]];
 export type Calls = typeof CALLS;
@@ -32,8 +41,12 @@ const SETUP = `PRAGMA page_size = 16384; PRAGMA journal_mode = WAL; PRAGMA journ
   PRAGMA user_version = ${FORMAT};
   COMMIT`;
 const SQLITE_CORRUPT = 11;
+const isDamage = (error: unknown) => Object(error).errcode % 256 === SQLITE_CORRUPT;
+/** READONLY, IOERR and CANTOPEN. */
+const SQLITE_DISK_ERRORS = [8, 10, 14];
 
 let file: LockedFile;
+let turn: LockedFile | undefined;
 let database: DatabaseSync | undefined;
 let hasTables = false;
 /** False until the first write, so that a full or read-only disk can still be read. */
@@ -49,13 +62,26 @@ function readStamp(): string {
   return main && log ? [main.ino, main.size, main.mtimeMs, log.ino, lock?.ino].join() : "";
 }
 
-function connect(): DatabaseSync {
+function connect(location = file.path): DatabaseSync {
   if (database) return database;
   if (!existsSync(file.path)) writeFileSync(file.path, "", { mode: 0o600 });
-  database = new DatabaseSync(file.path, { timeout: 1_000 });
+  database = new DatabaseSync(location, { timeout: 1_000 });
   // SQLite has no checksums of its own.
   database.function("crc32", (text) => crc32(String(text)));
   return database;
+}
+
+/** On a full or read-only disk, SQLite cannot create the index of its log. It then keeps that in memory. */
+function connectToRead(): DatabaseSync {
+  try {
+    if (!database) connect().exec("PRAGMA user_version");
+  } catch (error) {
+    disconnect();
+    if (!SQLITE_DISK_ERRORS.includes(Object(error).errcode % 256)) throw error;
+    const mode = existsSync(`${file.path}-wal`) ? "vfs=unix-none" : "immutable=1";
+    connect(`${pathToFileURL(file.path)}?mode=ro&${mode}`).exec("PRAGMA locking_mode = EXCLUSIVE");
+  }
+  return connect();
 }
 
 function disconnect(): void {
@@ -97,6 +123,12 @@ function usesLog(path: string): boolean {
 }
 
 const CALLS = {
+  /** Without a folder, it ends the turn. */
+  takeTurn(folder?: string): void {
+    turn?.lock?.close();
+    turn = folder ? tryLock(join(folder, "start"), STOP_MS) : undefined;
+  },
+
   /** Without a `name`, `place` is a database, and not a folder. */
   open(place: string, name?: string) {
     const locked = name === undefined ? tryLock(place) : lockFree(place, name);
@@ -108,7 +140,7 @@ const CALLS = {
     // A backup has no log. The one beside it is left from a crash, and would damage it.
     const hasLog = isInUse || usesLog(path);
     if (!hasLog) remove("-wal", "-shm");
-    const format = Number(connect().prepare("PRAGMA user_version").get()!.user_version);
+    const format = Number(connectToRead().prepare("PRAGMA user_version").get()!.user_version);
     if (format > FORMAT) throw new Error("a newer version of Tidegate wrote it");
     hasTables = format > 0;
     const isBackup = !hasLog && CALLS.read(["SELECT 1 FROM meta WHERE name = 'open'"]).length > 0;
@@ -118,12 +150,16 @@ const CALLS = {
 
   peek,
 
-  read: ([sql, ...parameters]: Statement) =>
-    hasTables
-      ? connect()
-          .prepare(sql)
-          .all(...parameters)
-      : [],
+  read([sql, ...parameters]: Statement) {
+    try {
+      const statement = hasTables ? connectToRead().prepare(sql) : undefined;
+      return statement?.all(...parameters) ?? [];
+    } catch (error) {
+      // The history reads before it writes, so no write would find this damage.
+      if (isSetUp && isDamage(error)) startAnew(".damaged");
+      throw error;
+    }
+  },
 
   write(statements: readonly Statement[], isDurable: boolean): void {
     if (isSetUp ? !stamp || readStamp() !== stamp : hasTables && !existsSync(file.path))
@@ -148,7 +184,8 @@ const CALLS = {
       if (isDurable) attempt("PRAGMA wal_checkpoint");
     } catch (error) {
       attempt("ROLLBACK");
-      if (Object(error).errcode % 256 === SQLITE_CORRUPT) startAnew(".damaged");
+      if (isDamage(error)) startAnew(".damaged");
+      if (!isSetUp) disconnect();
       throw error;
     } finally {
       stamp = readStamp();

@@ -62,8 +62,19 @@ export class Database {
     });
     this.#worker.on("error", (error) => {
       this.#ended = error;
-      for (const call of this.#calls.splice(0)) call.reject(error);
     });
+    // Answers may still arrive after an error, but not after the exit.
+    this.#worker.on("exit", () => {
+      for (const call of this.#calls.splice(0)) call.reject(this.#ended);
+    });
+  }
+
+  /**
+   * Waits until no other service is starting in the folder, and holds up others until setOwner(). Otherwise a second
+   * one, which has no counts to load, would take the port from the first.
+   */
+  takeTurn(folder: string): Promise<void> {
+    return this.#call("takeTurn", folder);
   }
 
   /**
@@ -93,7 +104,9 @@ export class Database {
   }
 
   unreadable(cause: unknown): TidegateError {
-    const remedy = "Restore it, or remove it to start without its data";
+    const remedy = /^EACCES/.test(messageOf(cause))
+      ? "Give the folder and its files to the user of the service"
+      : "Restore it, or remove it to start without its data";
     const message = `${this.path} cannot be read: ${messageOf(cause)}. ${remedy}`;
     return new TidegateError("INVALID_OPTION", message, { field: "data.directory", cause });
   }
@@ -104,6 +117,7 @@ export class Database {
     this.#owner = { ...this.#owner, ...state };
     // Each user of the database reports its own failures.
     await this.writeDurably(setMeta("owner", this.#owner)).catch(() => undefined);
+    await this.#call("takeTurn").catch(() => undefined);
   }
 
   read<Row>(...statement: Statement): Promise<Row[]> {

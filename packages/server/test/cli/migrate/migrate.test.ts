@@ -139,8 +139,9 @@ describe("tidegate migrate", { skip: withoutRedis }, () => {
     const { clock, inFiles, inRedis, save, migrate } = await setUp(t, redis.url);
     t.after(() => redis.stop());
     for (const [units, agoMs] of [
-      [20, 7 * DAY_MS],
-      [7, 0],
+      // A fair share rounds its refill down to 1/65,536 of a unit. After whole days, that would change `remaining`.
+      [20, 7.1 * DAY_MS],
+      [7, 1_000],
       [30, 0],
     ] as const) {
       clock.agoMs = agoMs;

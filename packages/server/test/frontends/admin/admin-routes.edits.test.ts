@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
-import { calendarWindow, tokenBucket } from "tidegate";
+import { calendarWindow, slidingWindow, tokenBucket } from "tidegate";
 import { hashToken } from "../../../src/access/token.ts";
 import { createConfiguration } from "../../../src/configuration.ts";
 import { runHere } from "../../cli/support.ts";
@@ -35,6 +35,8 @@ async function setUp(t: TestContext) {
 test("a raised limit leaves later plans and the other limits to the file", async (t) => {
   const { run, deploy, limits, problems, changes } = await setUp(t);
   assert.match((await run(`${RAISE},name=bust`)).stderr, /matches none of the policy's limits/);
+  assert.match((await run(`${RAISE},name=burst --dry-run`)).stdout, /50.* instead of .*10/);
+  assert.deepEqual(await changes(), []);
   await run(`${RAISE},name=burst`);
   assert.deepEqual((await changes())[0]!.after, { edits: [{ from: burst(10), to: burst(50) }] });
   await deploy({ limits: [burst(10), month(200)], plans: { pro: [month(5_000)] } });
@@ -111,4 +113,25 @@ test("the permission reset allows a reset in its policies, and no other change",
     adminOf(port, "reader").call("POST", "/policies/api/reset", key),
     /403 .*"reset"/,
   );
+});
+
+test("a small sliding window, which is a log, keeps its count through edits, an undo and an override", async (t) => {
+  const { check, run, deploy, override, explain, problems } = await setUp(t);
+  const request = { policy: "api", key: "ada" };
+  const left = async () =>
+    (await explain({ ...request, cost: 0 })).limits.map(({ remaining }) => remaining);
+  const sliding = (limit: number) => slidingWindow({ limit, window: "30d" });
+  await deploy({ limits: [sliding(10), month(100)] });
+  await check("ada", 3);
+  await run("policy set api --reason r --limit sliding-window,limit=50,window=30d");
+  await check("ada", 1);
+  assert.deepEqual(await left(), [46, 96]);
+  await deploy({ limits: [month(100), sliding(10)] });
+  assert.deepEqual(await left(), [96, 46]);
+  await check("ada", 1);
+  await run("undo 1 --reason r");
+  assert.deepEqual(await left(), [95, 5]);
+  await override({ key: "ada", limits: [sliding(30)] });
+  assert.deepEqual(await left(), [95, 25]);
+  assert.doesNotMatch(await problems(), /policy api/);
 });

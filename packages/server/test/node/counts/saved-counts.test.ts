@@ -10,6 +10,7 @@ import {
   renameSync,
   rmSync,
   statSync,
+  symlinkSync,
   truncateSync,
   writeFileSync,
 } from "node:fs";
@@ -17,7 +18,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { sleep, systemTimers } from "../../../../control/src/base/timers.ts";
-import type { Statement } from "../../../src/node/database/database.ts";
+import { Database, type Statement } from "../../../src/node/database/database.ts";
 import { open, query, withThreeKeys } from "./support.ts";
 
 /** Starts and stops a service. Returns the units of some keys, and its problems. */
@@ -33,6 +34,17 @@ function crashOf(directory: string): string {
   const copy = temporaryFolder("admin");
   execFileSync("cp", ["-R", `${directory}/.`, copy]);
   return copy;
+}
+
+/** Overwrites a leaf in the middle of a table. */
+function erasePage(file: string, table: string): void {
+  const leaves = query(
+    file,
+    "SELECT pageno FROM dbstat WHERE name = ? AND pagetype = 'leaf'",
+    table,
+  );
+  const end = 16_384 * Number(leaves[leaves.length >> 1]!.pageno);
+  writeFileSync(file, readFileSync(file).fill(0, end - 16_384, end));
 }
 
 test("an orderly stop loses nothing, and leaves one database that only its owner can read", async () => {
@@ -52,15 +64,71 @@ test("a changed row is skipped and reported, and the database is kept", async ()
 
 test("a damaged table of counts is reported, and a new database takes over", async () => {
   const { directory, file } = await withThreeKeys();
-  const end =
-    16_384 *
-    Number(query(file, "SELECT rootpage FROM sqlite_schema WHERE name = 'counts'")[0]!.rootpage);
-  writeFileSync(file, readFileSync(file).fill(0, end - 16_384, end));
+  erasePage(file, "counts");
   const node = await open(directory);
   assert.match(node.problems.join(), /is damaged .*malformed/);
   node.take("a");
   await node.close();
   assert.deepEqual(await restart(directory), [1, 0, 0]);
+});
+
+test("the counts before and after a damaged page are loaded", async () => {
+  const { directory, file } = await withThreeKeys();
+  const node = await open(directory);
+  for (let key = 0; key < 3_000; key += 1) {
+    if (key % 100 === 0) await node.save();
+    node.take(`${key}`);
+  }
+  node.take("c");
+  await node.close();
+  erasePage(file, "counts");
+  assert.match((await restart(directory)).join(), /^5,5,6,.*malformed/);
+  assert.deepEqual(await restart(directory), [5, 5, 6]);
+});
+
+test("a damaged history starts anew, and the counts stay", async () => {
+  const { directory, file } = await withThreeKeys();
+  erasePage(file, "history");
+  const node = await open(directory);
+  await node.save();
+  await assert.rejects(node.database.read("SELECT * FROM history"), /malformed/);
+  assert.deepEqual(await node.database.read("SELECT * FROM history"), []);
+  await node.close();
+  assert.deepEqual(await restart(directory), [5, 5, 5]);
+});
+
+test("a service starts with its counts if SQLite cannot create a file, as on a full disk", async () => {
+  const { directory } = await withThreeKeys();
+  const first = await open(directory);
+  first.take("a");
+  await first.save();
+  const copy = crashOf(directory);
+  await first.close();
+  const index = join(copy, "tidegate.db-shm");
+  rmSync(index);
+  symlinkSync("no/room", index);
+  const second = await open(copy);
+  second.take("b");
+  await second.save();
+  assert.match(second.problems.join(), /cannot be saved/);
+  rmSync(index);
+  await second.close();
+  assert.deepEqual(await restart(copy), [6, 6, 5]);
+});
+
+test("services start in turn, so that one without the counts cannot take the port", async () => {
+  const directory = temporaryFolder("admin");
+  const isFree = () => query(join(directory, "start-lock"), "BEGIN EXCLUSIVE");
+  const [first, second] = [new Database(), new Database()];
+  await first.takeTurn(directory);
+  await first.open(directory, "");
+  const turn = second.takeTurn(directory);
+  assert.equal(await Promise.race([turn, sleep(300, systemTimers).then(() => "waits")]), "waits");
+  await first.setOwner({});
+  await turn;
+  await second.close();
+  assert.doesNotThrow(isFree);
+  await first.close();
 });
 
 test("a cut database stops the start, and an empty one is a loss", async () => {
