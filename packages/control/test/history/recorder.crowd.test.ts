@@ -127,7 +127,7 @@ test("a node that sees an outage still waits for its last write if the store ans
   const steps = stepsInMemory(() => false);
   let writes = 0;
   const swap: StepStore["swap"] = async (name, change) => {
-    await timers.advance(300);
+    timers.advance(300);
     writes += 1;
     return steps.swap(name, change);
   };
@@ -140,7 +140,7 @@ test("a node that sees an outage still waits for its last write if the store ans
     timers,
     logger: console,
   });
-  await timers.advance(1_000);
+  timers.advance(1_000);
   await recorder.close();
   assert.equal(writes, TIERS.length);
 });

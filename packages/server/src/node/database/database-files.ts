@@ -27,10 +27,15 @@ const NOTICE_MS = 1_000;
 export const STOP_MS = 30_000;
 
 export function pathsIn(folder: string): string[] {
-  const names = existsSync(`${folder}/.`) ? readdirSync(folder) : [];
-  return names
-    .filter((name) => /^tidegate(-\d+)?\.db$/.test(name))
-    .map((name) => join(folder, name));
+  try {
+    return readdirSync(folder)
+      .filter((name) => /^tidegate(-\d+)?\.db$/.test(name))
+      .map((name) => join(folder, name));
+  } catch (error) {
+    // The folder of another user may have blocks.
+    if (!["ENOENT", "ENOTDIR"].includes(Object(error).code)) throw error;
+    return [];
+  }
 }
 
 /**

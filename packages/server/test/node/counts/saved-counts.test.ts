@@ -131,6 +131,12 @@ test("services start in turn, so that one without the counts cannot take the por
   await first.close();
 });
 
+test("a folder that cannot be read stops the start", async () => {
+  const folder = join(temporaryFolder("admin"), "loop");
+  symlinkSync(folder, folder);
+  await assert.rejects(open(folder), /loop cannot be read/);
+});
+
 test("a cut database stops the start, and an empty one is a loss", async () => {
   const { directory, file } = await withThreeKeys();
   truncateSync(file, 20_000);
