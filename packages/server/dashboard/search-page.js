@@ -53,7 +53,7 @@ export function SearchPage({ query }) {
     note="All policies · ${past.isLive ? "Traffic of the last hour" : past.note}" /><${Range} past=${past} />`;
   if (!past.history && !past.problem) return html`${head}<${Loading} />`;
   return html`${head}
-    <${Card} title="Keys that contain it" aside=${matches.length > 5 ? "denied ones first; add a word, such as the IP address" : "denied ones first"}>
+    <${Card} title="Keys that contain it" aside="denied ones first; add a word to narrow it">
       <${Rows} items=${matches} row=${row} size=${5} empty="None was recorded in this range. Try a longer one." />
     <//>
     <${Card} title="This exact key">
