@@ -134,8 +134,7 @@ for (const kind of ["files of peers", "Redis Cluster"]) {
     };
     const peers = await gossipOf(2);
     const start = (name: string, index: number) => {
-      const changes = { file: join(directory, `${name}.jsonl`) };
-      const asPeer = { ...peers[index], changes };
+      const asPeer = { ...peers[index], data: { directory: join(directory, name), counts: false } };
       return startRecording(
         context,
         { policies, ...(redis ? { store: redis.url } : asPeer) },

@@ -57,18 +57,18 @@ export async function readCounts(database: Database, read: (page: string) => voi
   const select = "SELECT id, page, checksum = crc32(page) AS isIntact FROM counts WHERE";
   let fault: string | undefined;
   let lastId = 0;
-  async function* readToDamage(where: string, id: number) {
-    for (let row: Row | undefined; ; yield row) {
-      [row] = await database.read<Row>(`${select} ${where} LIMIT 1`, row?.id ?? id).catch(() => []);
-      if (!row) return;
-    }
+  async function readToDamage(where: string, id: number, rows: Row[] = []): Promise<Row[]> {
+    const [row] = await database.read<Row>(`${select} ${where} LIMIT 1`, id).catch(() => []);
+    if (!row) return rows;
+    rows.push(row);
+    return readToDamage(where, row.id, rows);
   }
   const readNext = () =>
     database.read<Row>(`${select} id > ? ORDER BY id LIMIT 64`, lastId).catch(async (error) => {
       fault ??= messageOf(error);
       // SQLite cannot step over a damaged page, so this approaches it from both ends.
-      const before = await Array.fromAsync(readToDamage("id > ? ORDER BY id", lastId));
-      const after = await Array.fromAsync(readToDamage("id < ? ORDER BY id DESC", Infinity));
+      const before = await readToDamage("id > ? ORDER BY id", lastId);
+      const after = await readToDamage("id < ? ORDER BY id DESC", Infinity);
       return [...before, ...after.reverse()].filter(({ id }) => id > lastId);
     });
   for (let rows = await readNext(); rows.length > 0; ) {

@@ -119,7 +119,7 @@ test("a small sliding window, which is a log, keeps its count through edits, an 
   const { check, run, deploy, override, explain, problems } = await setUp(t);
   const request = { policy: "api", key: "ada" };
   const left = async () =>
-    (await explain({ ...request, cost: 0 })).limits.map(({ remaining }) => remaining);
+    (await explain({ ...request, cost: "0" })).limits.map(({ remaining }) => remaining);
   const sliding = (limit: number) => slidingWindow({ limit, window: "30d" });
   await deploy({ limits: [sliding(10), month(100)] });
   await check("ada", 3);
