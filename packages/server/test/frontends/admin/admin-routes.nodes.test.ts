@@ -35,8 +35,8 @@ async function prepare(context: TestContext, kind: string): Promise<() => Promis
   return async () => {
     const nodes: Node[] = [];
     for (const [index, gossip] of (await gossipOf(3)).entries()) {
-      const changes = { file: join(directory, `${index}.json`) };
-      const asPeer = { ...gossip, changes };
+      const data = { directory: join(directory, `${index}`), counts: false };
+      const asPeer = { ...gossip, data };
       nodes.push(
         await startNode(
           context,
