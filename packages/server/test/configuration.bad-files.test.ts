@@ -41,7 +41,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
     `${POLICIES}metrics: true\n`,
     '2:1: unknown key "metrics"; expected one of policies, applications, defaultPolicy, region, store, redis, ' +
       "coordination, expectedNodes, maxMemory, host, ports, reusePort, peers, gossip, envoy, forwardAuth, socket, " +
-      "resp, access, tls, tracing, log, drain, data, changes, history",
+      "resp, access, tls, tracing, log, drain, data, history",
   ],
   ["key twice", `${POLICIES}host: a\nhost: b\n`, "3:1: host is written twice, first in line 2"],
   [
@@ -215,7 +215,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
     "2:16: expectedNodes must be a whole number from 1 to 10000, got 10001",
   ],
   [
-    "a file of changes that is no name",
+    "a data directory that is no name",
     `${POLICIES}data: { directory: 7 }\n`,
     "2:20: data.directory must be the name of a directory, got 7",
   ],

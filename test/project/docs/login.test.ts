@@ -28,7 +28,6 @@ function startNode(t: TestContext, more: Partial<LimiterOptions>, maxWait = "50s
   );
   const { limiter, logIn } = load(
     (options: LimiterOptions) => createLimiter({ ...options, ...more }),
-    isCounted,
     slidingLog,
     isCounted,
     maxWait,

@@ -3,8 +3,13 @@
 
 import type { CoordinationName, PolicyOptions } from "tidegate";
 import type { Joinable, PolicyEntries } from "tidegate/internal";
-import { groupBy } from "tidegate/internal";
-import { canonicalKey, messageOf, optionError, validateName } from "tidegate/internal/options";
+import {
+  canonicalKey,
+  groupBy,
+  messageOf,
+  optionError,
+  validateName,
+} from "tidegate/internal/options";
 import { createQueue } from "../base/queue.ts";
 import { atOnce, inSlices, type Steps, type Timers } from "../base/timers.ts";
 import type { SharedClock } from "../cluster/shared-clock.ts";

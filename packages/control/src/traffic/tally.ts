@@ -1,6 +1,6 @@
 // The traffic of a policy in some period, for the status and the history. Tallies can be added in any order.
 
-import { groupBy } from "tidegate/internal";
+import { groupBy } from "tidegate/internal/options";
 import { estimateOf, unionOf } from "./distinct-keys.ts";
 
 /** The most keys of a tally in the history, by denials and by units. */

@@ -22,7 +22,6 @@ export { combineDecisions, withDegraded } from "../decisions/combine.ts";
 export { createUnlimited } from "../decisions/decision.ts";
 export { isUnavailable, OVERLOADED } from "../errors.ts";
 export { positiveInteger, validateOptions } from "../options/options.ts";
-export { groupBy } from "../platform/es2024.ts";
 export { IS_NODE } from "../platform/node-module.ts";
 export { sharedByCopies } from "../platform/shared-by-copies.ts";
 export { readBlockMs } from "../policy/block-duration.ts";

@@ -62,6 +62,7 @@ export {
   validateKeyPrefix,
 } from "../options/redis-url.ts";
 export { asTrustAnchors } from "../options/trust-anchors.ts";
+export { groupBy } from "../platform/es2024.ts";
 export type { CompiledPolicy } from "../policy/compile-policy.ts";
 export { compilePolicy, readPolicy } from "../policy/coordination-rules.ts";
 export { countedKey } from "../policy/counted-key.ts";

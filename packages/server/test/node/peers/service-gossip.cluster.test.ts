@@ -1,11 +1,12 @@
 // Three real services that gossip: one count, killed and frozen nodes, strangers, and the log lines and metrics of it.
 
 import assert from "node:assert/strict";
-import { globSync, readFileSync } from "node:fs";
+import { globSync } from "node:fs";
 import { test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { onlyLong } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { query } from "../counts/support.ts";
 import { type ClusterNode, withCluster } from "./cluster.ts";
 
 const FILE = `
@@ -41,10 +42,10 @@ async function takeUpTo(node: ClusterNode, policy: string, units: number): Promi
   return allowed;
 }
 
-/** Returns the complete lines of gossip in a folder of counts, decoded. */
+/** Returns the saved lines of gossip in the folder of a node, decoded. */
 function savedIn(folder: string): string {
-  const text = globSync(`${folder}/*.rows`).map((file) => readFileSync(file, "utf8"));
-  const lines = text.join("").matchAll(/^\w+ g\d+ \w+ (.+)\n/gm);
+  const text = query(`${folder}/tidegate.db`, "SELECT page FROM counts").map(({ page }) => page);
+  const lines = text.join("\n").matchAll(/^g\d+ \w+ (.+)$/gm);
   return Array.from(lines, ([, line]) => atob(line!)).join();
 }
 
@@ -128,7 +129,7 @@ test("nodes that are all killed get their counts back from their files, once", a
     await takeOnEach(15);
     await nodes[0]!.http("POST", "/v1/check", { policy: "api", key: "the last call" });
     await eventually(() => {
-      const folders = globSync(`${directory}/*/counts`);
+      const folders = globSync(`${directory}/*`);
       const saved = folders.filter((folder) => savedIn(folder).includes("the last call"));
       assert.equal(saved.length, 3);
     });

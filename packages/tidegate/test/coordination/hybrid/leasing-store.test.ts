@@ -151,7 +151,8 @@ const WAITS = [
   tokenBucket({ capacity: 20, refill: "3/s" }),
   tokenBucket({ capacity: 20, refill: "7/m" }),
   fixedWindow({ limit: 20, window: "7s" }),
-  slidingWindow({ limit: 20, window: "5s" }),
+  // A smaller one would be a log, which has no leases.
+  slidingWindow({ limit: 21, window: "5s" }),
   calendarWindow({ limit: 20, per: "day" }),
 ];
 
@@ -173,7 +174,7 @@ for (const limits of [...WAITS.map((limit) => [limit]), WAITS.slice(0, 4)]) {
         [20, 17, 5],
         [13, 8, 20],
         [13, 8, 9],
-        [0, 13, 8],
+        [0, 13, 9],
       ] as const) {
         const nodes = createHybridNodes(limits, { syncInterval }, { count: 2, asList });
         const { check, timer } = nodes;

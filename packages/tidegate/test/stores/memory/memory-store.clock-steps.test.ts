@@ -177,17 +177,17 @@ test("windows keep to the wall clock, and logs do not", async () => {
   }
 });
 
-/** Windows of one unit. Each jump ends two windows later. */
+/** Windows that one request uses up. Each jump ends two windows later. */
 const WINDOWS = [
   ["fixed", fixedWindow({ limit: 1, window: "10s" }), 10],
-  ["sliding", slidingWindow({ limit: 1, window: "10s" }), 10],
+  ["sliding", slidingWindow({ limit: 21, window: "10s" }), 10],
   ["from the first request", fixedWindow({ limit: 1, window: "10s", start: "first-request" }), 10],
   ["calendar", calendarWindow({ limit: 1, per: "day" }), 86_400],
 ] as const;
 
 for (const [name, limit, seconds] of WINDOWS) {
   const windowUs = seconds * SECOND_US;
-  const api = { policy: "api", key: "a" };
+  const api = { policy: "api", key: "a", cost: limit.limit };
 
   test(`trap 15: a wall clock that jumps ahead and back four times opens one window: ${name}`, async () => {
     const { limiter, time } = create({ api: { limits: [limit] } });
