@@ -21,6 +21,7 @@ export function* importResources(
 ): Steps<ImportedLimits> {
   const imported = new RatelimitImport(keepsExtras);
   const skipped: string[] = [];
+  let hasDomain = false;
   for (const { type, value } of resources) {
     if (type !== RESOURCE_TYPE) throw new Error(`a resource has the type ${show(type)}`);
     const { domain, descriptors } = decodeDomain(value);
@@ -30,6 +31,7 @@ export function* importResources(
       skipped.push("a resource without a domain is skipped");
       continue;
     }
+    hasDomain = true;
     imported.addDomain({ domain, descriptors: [] });
     for (const bytes of descriptors) {
       try {
@@ -43,6 +45,8 @@ export function* importResources(
       yield;
     }
   }
+  // A message of another kind can decode as an empty one. It must not lift all limits.
+  if (resources.length > 0 && !hasDomain) throw new Error("no resource has a domain");
   return imported.finish(skipped);
 }
 
