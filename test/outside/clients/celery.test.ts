@@ -16,16 +16,20 @@ const PACKAGES = "celery==5.7.0 dramatiq==2.2.1 redis==8.2.1 requests==2.34.2";
 const python = `PYTHONPATH='packages:${ROOT}clients/python/src' python3`;
 const crm = { policy: "crm", key: "our-account" };
 
-/** The second task of a key waits for an hour, and holds a permit meanwhile. */
+/** The second task of a key waits for an hour, and holds nothing meanwhile. */
 const HOURLY = `  hourly:
     limits: [{ algorithm: leaky-bucket, rate: 1/h, queue: 9 }, { algorithm: concurrency, limit: 1, ttl: 1h }]
 `;
 const WAIT = `
 def wait(key):
-    import crm, time
-    with crm.client.schedule("hourly", key, ttl=3600):
-        for _ in range(3600):
-            time.sleep(1)
+    import crm, os, time
+    os.mkdir(key)
+    try:
+        with crm.client.schedule("hourly", key, ttl=3600):
+            for _ in range(3600):
+                time.sleep(1)
+    finally:
+        os.mkdir(key + " ended")
 `;
 /** By name: the code that starts a task, and the code that interrupts it. */
 const INTERRUPTIONS = {
@@ -84,9 +88,19 @@ test(
                 assert.equal((await client.usage(request)).limits[1]!.held, count),
               );
             if (state === "waiting") await client.check(request);
-            await Promise.all([run(`key = '${request.key}'; ${start}`), holds(1)]);
+            await Promise.all([
+              run(`key = '${request.key}'; ${start}`),
+              holds(state === "working" ? 1 : 0),
+            ]);
+            await eventually(() => terminal.run(`test -d '${request.key}'`));
             if (interrupt) await run(`key = '${request.key}'; ${interrupt}`);
+            await eventually(() => terminal.run(`test -d '${request.key} ended'`));
             await holds(0);
+            assert.equal(
+              (await client.peek({ ...request, cost: 0 })).limits[0]!.remaining,
+              9,
+              "one slot is taken",
+            );
           });
       assert.equal(calls.length, 4);
 
