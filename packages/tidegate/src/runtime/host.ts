@@ -1,8 +1,8 @@
 /** Whether the host runs edited modules again, as the dev servers of Next.js and Vite and `bun --hot` do. */
 export function isDevServer(): boolean {
   try {
-    // Bundlers replace exactly this expression.
-    return process.env.NODE_ENV === "development" || process.execArgv.includes("--hot");
+    // Bundlers replace exactly the first expression. Next.js warns about any other use of a bare `process`.
+    return process.env.NODE_ENV === "development" || globalThis.process.execArgv.includes("--hot");
   } catch {
     // A browser has no `process`.
     return false;
