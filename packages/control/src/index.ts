@@ -31,7 +31,7 @@ export {
   type PublishedPolicy,
 } from "./changes/file-policies.ts";
 export { type Follower, type FollowerOptions, followChanges } from "./changes/follow-changes.ts";
-export { isBlockedSince, layered, optionsOf } from "./changes/layers.ts";
+export { isBlockedSince, layered, optionsOf, policyUnder } from "./changes/layers.ts";
 export { LivePolicies, type PolicySet } from "./changes/live-policies.ts";
 export { LivePolicy } from "./changes/live-policy.ts";
 export {

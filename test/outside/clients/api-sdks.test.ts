@@ -1,19 +1,15 @@
 // limitFetch in the SDKs of docs/api-headers.md, around other implementations of fetch, and against a real nginx.
 
 import assert from "node:assert/strict";
-import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { createServer } from "node:http";
-import { createRequire } from "node:module";
 import type { AddressInfo } from "node:net";
-import { join } from "node:path";
 import { text } from "node:stream/consumers";
-import { before, describe, type TestContext, test } from "node:test";
-import { promisify } from "node:util";
+import { describe, type TestContext, test } from "node:test";
 import { createLimiter, tokenBucket } from "tidegate";
 import { type LimitFetchOptions, limitFetch } from "tidegate/fetch";
 import { onlyRelease } from "tidegate-test-support/size";
-import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { install } from "../versions/install.ts";
 import { TLS_FILES } from "./addresses.ts";
 import { startProxies } from "./proxies.ts";
 
@@ -95,13 +91,8 @@ async function start(t: TestContext, denials: number, options: Partial<LimitFetc
 }
 
 describe("limitFetch with real clients", { skip: onlyRelease }, () => {
-  const folder = temporaryFolder("sdks");
-  const load = (name: string) =>
-    createRequire(join(folder, "package.json"))(name.replace(/@[\d.]+$/, ""));
-  before(async () => {
-    const args = ["install", "--prefix", folder, "--no-audit", "--ignore-scripts"];
-    await promisify(execFile)("npm", [...args, ...Object.keys(SDKS), ...FETCHES]);
-  });
+  const project = install(...Object.keys(SDKS), ...FETCHES);
+  const load = (name: string) => project.require(name.replace(/@[\d.]+$/, ""));
 
   for (const [name, post] of Object.entries(SDKS)) {
     test(`${name}: a denied POST is repeated with its body, and carried out once`, async (t) => {

@@ -9,8 +9,8 @@ import { type TestContext, test } from "node:test";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
 import { userEnvironment } from "tidegate-test-support/packed";
 import { onlyRelease } from "tidegate-test-support/size";
-import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { ROOT } from "../../tidy/repository-files.ts";
+import { install } from "../versions/install.ts";
 
 const OLDEST = {
   express: "4.18.0",
@@ -51,27 +51,12 @@ function runTests(t: TestContext, cwd: string, args: readonly string[]): void {
   t.diagnostic(`${passed} tests passed`);
 }
 
-/** Creates a project outside the repository, because bundlers ignore source files below node_modules. */
-function install(packages: readonly string[]): string {
-  const directory = temporaryFolder("frameworks");
-  run(directory, [
-    "npm",
-    "install",
-    "--prefix=.",
-    "--prefer-offline",
-    "--no-audit",
-    "--ignore-scripts",
-    ...packages,
-  ]);
-  return directory;
-}
-
 test("the oldest supported versions keep the contracts", {
   skip: onlyRelease,
   timeout: 600_000,
 }, (t) => {
   const pins = Object.entries(OLDEST);
-  const directory = install([...pins.map((pin) => pin.join("@")), ...NEST_PLATFORMS]);
+  const directory = install(...pins.map((pin) => pin.join("@")), ...NEST_PLATFORMS).folder;
   const hook = `--import=${import.meta.resolve("./resolve-from-cwd.ts")}`;
   const names = ["express", "fastify", "hono", "koa", "nest", "socket-io", "ws", "grpc"];
   runTests(t, directory, [
@@ -86,7 +71,7 @@ for (const [version, proxy] of Object.entries(NEXT)) {
     timeout: 600_000,
   }, (t) => {
     const library = join(ROOT, "packages/tidegate");
-    const directory = install([`next@${version}`, "react@19.2.0", "react-dom@19.2.0"]);
+    const directory = install(`next@${version}`, "react@19.2.0", "react-dom@19.2.0").folder;
     run(library, ["npm", "run", "prepack"]);
     for (const name of ["package.json", "dist"]) {
       cpSync(join(library, name), join(directory, "node_modules/tidegate", name), {

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { userEnvironment as env } from "tidegate-test-support/packed";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 
-/** Installs packages into a project of their own. */
+/** Installs packages into a project outside the repository, because bundlers ignore source files below node_modules. */
 export function install(...packages: string[]) {
   const cwd = temporaryFolder("versions");
   const run = (file: string, ...args: string[]) =>

@@ -57,11 +57,11 @@ export function isBlockedSince({ fileDigest }: Change, written: Change["after"])
 /** Returns the policy that results from the value of a change; undefined if it edits a policy that does not exist. */
 export function policyUnder(
   value: Change["after"],
-  file: FilePolicy | undefined,
+  written: PolicyDefinition | undefined,
 ): PolicyDefinition | undefined {
-  if (value === null) return file?.definition;
+  if (value === null) return written;
   return "edits" in value
-    ? file && applyEdits(file.definition, value).definition
+    ? written && applyEdits(written, value).definition
     : (value as PolicyDefinition);
 }
 

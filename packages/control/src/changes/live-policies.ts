@@ -241,7 +241,7 @@ export class LivePolicies {
     const rules = this.#rules;
     if (kind === "policy") {
       const build = this.#builds.get(name) ?? this.#newBuild(name);
-      const definition = policyUnder(value, build.file);
+      const definition = policyUnder(value, build.file?.definition);
       if (definition !== undefined) yield* build.checkDefinition(definition, rules);
     } else if (value !== null)
       this.byName.get(name)?.checkOverride(rules, { key, ...(value as OverrideDefinition) });

@@ -179,7 +179,7 @@ export class PolicyBuild {
     const change = this.#context.log.latest({ kind: "policy", policy: this.name });
     if (!change?.isSet) return undefined;
     try {
-      const definition = policyUnder(change.after, this.file);
+      const definition = policyUnder(change.after, this.file?.definition);
       if (definition === undefined) throw new Error(`policy ${this.name} no longer exists`);
       const policy = yield* this.#prepare(definition, this.rules, change);
       this.#report(WHOLE_POLICY, findHidden(change, this.file));

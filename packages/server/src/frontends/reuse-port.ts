@@ -7,9 +7,6 @@ import { needsStore } from "../node/store/store-settings.ts";
 import type { TelemetrySettings } from "../telemetry/telemetry-settings.ts";
 import type { CommonSettings } from "./frontend.ts";
 
-/** Services cannot share these paths. */
-const OWN_PATHS = ["socket"];
-
 /** Returns a problem if the policy counts in one process. */
 export function reusePortProblems({ name, options, coordination }: ProposedPolicy): FieldProblem[] {
   if (options === undefined || needsStore(coordination)) return [];
@@ -35,7 +32,7 @@ export const reusePortFeature: Feature<CommonSettings & Partial<TelemetrySetting
         "envoy.xds",
         "a new service would get requests before its limits; let Envoy balance the ports",
       );
-    const paths = log?.denials?.file === "stdout" ? OWN_PATHS : [...OWN_PATHS, "log.denials.file"];
+    const paths = log?.denials?.file === "stdout" ? ["socket"] : ["socket", "log.denials.file"];
     for (const path of paths.filter((path) => loading.isSet(path) && !loading.variables.has(path)))
       reject(path, "each service needs its own path; set it with the environment variable");
   },

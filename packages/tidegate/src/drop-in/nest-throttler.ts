@@ -55,7 +55,7 @@ export function nestThrottlerStorage(options: DropInOptions): NestThrottlerStora
   }
 
   return {
-    async increment(...[key, ttl, givenLimit, blockDuration, throttlerName]) {
+    async increment(key, ttl, givenLimit, blockDuration, throttlerName) {
       const windowMs = hostNumber("ttl", ttl);
       const limit = hostNumber("limit", givenLimit, OLD_VERSION);
       const blockMs = hostNumber("blockDuration", blockDuration);

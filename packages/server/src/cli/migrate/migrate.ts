@@ -7,7 +7,6 @@ import { connectRedis } from "tidegate/internal/redis";
 import { type ChangeLog, pagesOf } from "tidegate-control";
 import { systemTimers } from "tidegate-control/base";
 import { ThroughRedis } from "tidegate-control/redis";
-import { namesIn } from "../../base/names-in.ts";
 import { loadConfiguration } from "../../configuration.ts";
 import { SavedChanges } from "../../node/changes/saved-changes.ts";
 import {
@@ -17,6 +16,7 @@ import {
   withDataPaths,
 } from "../../node/data-settings.ts";
 import { Database, type Owner } from "../../node/database/database.ts";
+import { pathsIn } from "../../node/database/database-paths.ts";
 import { needsStore } from "../../node/store/store-settings.ts";
 import { CommandError, type Context, EXIT } from "../context.ts";
 import { reportProblems, reportWarnings } from "../report-problems.ts";
@@ -89,10 +89,8 @@ export async function migrate({ config, from }: MigrateOptions, context: Context
 async function openDatabases(directory: string): Promise<Database[]> {
   const databases: Database[] = [];
   for (const folder of await nodeFoldersIn(directory))
-    for (const name of (await namesIn(folder)).filter((name) =>
-      /^tidegate(-\d+)?\.db$/.test(name),
-    )) {
-      const database = await new Database().open(join(folder, name));
+    for (const path of pathsIn(folder)) {
+      const database = await new Database().open(path);
       databases.push(database);
       if (database.isInUse && (await database.readMeta<Owner>("owner"))?.savesCounts)
         throw new CommandError(

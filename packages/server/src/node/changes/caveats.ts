@@ -9,7 +9,7 @@ import type {
   OverrideDefinition,
   PolicyDefinition,
 } from "tidegate-control";
-import { applyEdits, NO_POLICIES } from "tidegate-control";
+import { NO_POLICIES, policyUnder } from "tidegate-control";
 import { sayUnusedOptions } from "../store/store-settings.ts";
 
 /** Names the limits and units of an override that its policy lacks. They may be misspelt. */
@@ -34,11 +34,8 @@ export function findCaveat(
     return "no connected application defines this policy";
   if (kind === "policy") {
     const written = policies.inFile(policy, undefined) as PolicyDefinition | null;
-    const options =
-      value && "edits" in value
-        ? written && applyEdits(written, value).definition
-        : (value as typeof written);
-    if (options === null) return undefined;
+    const options = value && policyUnder(value, written ?? undefined);
+    if (!options) return undefined;
     const [unit] = policies.byName.get(policy)?.lacks({ limits: options.limits, only: true }) ?? [];
     if (unit)
       return `the ${unit} is new to this policy, so check that requests name it in their cost`;

@@ -116,12 +116,10 @@ function parseRows([head, ...rows]: readonly Row[]) {
     const pages = rows.filter(({ id }) => id >= first && id <= last);
     if (format === FORMAT && pages.length === last - first + 1) {
       const log = new ChangeLog(secret);
-      for (const { page } of pages)
-        for (const change of page
-          .trimEnd()
-          .split("\n")
-          .map((line) => parseChange(line)))
-          if (log.lacks(change)) log.add(change);
+      for (const line of pages.flatMap(({ page }) => page.trimEnd().split("\n"))) {
+        const change = parseChange(line);
+        if (log.lacks(change)) log.add(change);
+      }
       return { log: Object.assign(log, { compactedAt, home }), first, last };
     }
   } catch {

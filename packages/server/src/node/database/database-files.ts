@@ -1,10 +1,9 @@
-// The databases in the folder of a node. There is one, unless replicas share the folder: they get tidegate-2.db, and so
-// on. This runs in the thread of the database.
+// Chooses and locks a database in the folder of a node. This runs in the thread of the database.
 
-import { existsSync, readdirSync } from "node:fs";
-import { join } from "node:path";
+import { existsSync } from "node:fs";
 import { DatabaseSync, type SQLOutputValue } from "node:sqlite";
 import { pathToFileURL } from "node:url";
+import { pathOf, pathsIn } from "./database-paths.ts";
 
 /** The row "owner" of the table `meta`. */
 export interface Owner {
@@ -25,18 +24,6 @@ const SQLITE_BUSY = 5;
 /** The time for an owner to record that it is stopping, and the longest wait for its last counts. */
 const NOTICE_MS = 1_000;
 export const STOP_MS = 30_000;
-
-export function pathsIn(folder: string): string[] {
-  try {
-    return readdirSync(folder)
-      .filter((name) => /^tidegate(-\d+)?\.db$/.test(name))
-      .map((name) => join(folder, name));
-  } catch (error) {
-    // The folder of another user may have blocks.
-    if (!["ENOENT", "ENOTDIR"].includes(Object(error).code)) throw error;
-    return [];
-  }
-}
 
 /**
  * Reads the database of another service, up to its last durable write; nothing if that fails. It uses neither locks nor
@@ -90,7 +77,7 @@ export function lockFree(folder: string, name: string): LockedFile {
 
 export function lockNew(folder: string): LockedFile {
   for (let number = 1; ; number += 1) {
-    const path = join(folder, number === 1 ? "tidegate.db" : `tidegate-${number}.db`);
+    const path = pathOf(folder, number);
     const locked = !existsSync(path) && tryLock(path);
     if (locked) return locked;
   }

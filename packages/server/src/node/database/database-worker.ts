@@ -16,15 +16,8 @@ import { DatabaseSync } from "node:sqlite";
 import { pathToFileURL } from "node:url";
 import { parentPort } from "node:worker_threads";
 import { crc32 } from "node:zlib";
-import {
-  type LockedFile,
-  lockFree,
-  lockNew,
-  pathsIn,
-  peek,
-  STOP_MS,
-  tryLock,
-} from "./database-files.ts";
+import { type LockedFile, lockFree, lockNew, peek, STOP_MS, tryLock } from "./database-files.ts";
+import { pathsIn } from "./database-paths.ts";
 
 export type Statement = readonly [sql: string, ...parameters: (string | number)[]];
 export type Calls = typeof CALLS;

@@ -1,11 +1,11 @@
 // The database of SQLite in which a node keeps its counts, its changes and its history. See
 // docs/decisions/0124-the-service-on-sqlite.md.
 
-import { setFlagsFromString } from "node:v8";
-import { Worker } from "node:worker_threads";
+import type { Worker } from "node:worker_threads";
 import { TidegateError } from "tidegate";
 import { messageOf } from "tidegate/internal/options";
 import type { Logger } from "tidegate-control/base";
+import { startWorker } from "../../base/start-worker.ts";
 import type { Owner } from "./database-files.ts";
 import type { Calls, Statement } from "./database-worker.ts";
 
@@ -40,12 +40,7 @@ export class Database {
 
   constructor(logger?: Logger) {
     this.#logger = logger;
-    // Node strips types by WebAssembly. If V8 frees such code while a new thread uses it, Node 24 aborts the process.
-    if (WORKER.pathname.endsWith(".ts")) setFlagsFromString("--no-wasm-code-gc");
-    this.#worker = new Worker(WORKER, {
-      execArgv: ["--disable-warning=ExperimentalWarning"],
-      resourceLimits: { maxYoungGenerationSizeMb: 8 },
-    });
+    this.#worker = startWorker(WORKER, { execArgv: ["--disable-warning=ExperimentalWarning"] });
     this.#worker.on("message", ({ result, error, generation, path = this.path }) => {
       if (generation !== this.generation)
         logger?.warn(

@@ -45,10 +45,8 @@ export function writeValue(rules: string, value: StoredValue): string {
 function readCounts(text: string): [Counts, string] {
   const counts = new Map<string, number[]>();
   let at = text.indexOf("|") + 1;
-  for (const first of text
-    .slice(0, at)
-    .replace(/~\d+=/g, "")
-    .match(/[^;|]+/g) ?? []) {
+  const head = text.slice(0, at).replace(/~\d+=/g, "");
+  for (const first of head.match(/[^;|]+/g) ?? []) {
     const rule = first.replace(/^.*=/, "");
     const end = at + 8 * (WIDTHS[rule.slice(0, 2)] ?? Number.parseInt(rule, 10));
     if (!(end <= text.length)) throw new Error("a count in Redis has an unknown format");

@@ -1,0 +1,15 @@
+import { setFlagsFromString } from "node:v8";
+import { Worker, type WorkerOptions } from "node:worker_threads";
+
+/** Starts a thread with a module of this package, from the sources or from the build. */
+export function startWorker(module: URL, { execArgv = [], ...options }: WorkerOptions): Worker {
+  const isSource = module.pathname.endsWith(".ts");
+  // Node strips types by WebAssembly. If V8 frees such code while a new thread uses it, Node 24 aborts the process.
+  if (isSource) setFlagsFromString("--no-wasm-code-gc");
+  return new Worker(module, {
+    ...options,
+    execArgv: isSource ? ["--conditions=@tidegate/source", ...execArgv] : execArgv,
+    // The default lets it grow to 128 MB.
+    resourceLimits: { maxYoungGenerationSizeMb: 8 },
+  });
+}
