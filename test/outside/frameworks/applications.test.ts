@@ -110,11 +110,12 @@ async function edit(t: TestContext, page: Page, file: string): Promise<void> {
   const source = readFileSync(file, "utf8");
   t.after(() => writeFileSync(file, source));
   for (let limit = 4; limit <= 13; limit++) {
-    writeFileSync(file, source.replace("hourly(3)", `hourly(${limit})`));
     const usage = `${limit - 1} of ${limit} API calls used`;
-    await eventually(async () =>
-      assert.ok((await (await page.request.get("/usage")).text()).includes(usage), usage),
-    );
+    await eventually(async () => {
+      // Each attempt saves again, because Vite ignores a change within 50 ms of the last one.
+      writeFileSync(file, source.replace("hourly(3)", `hourly(${limit})`));
+      assert.ok((await (await page.request.get("/usage")).text()).includes(usage), usage);
+    });
     for (const status of [200, 429]) assert.equal(await statusOf(page, "/api/price"), status);
   }
 }
