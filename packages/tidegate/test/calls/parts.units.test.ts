@@ -11,6 +11,7 @@ import {
   type Warning,
 } from "tidegate";
 import { wrapStore } from "tidegate/internal";
+import { createLimiter } from "../../src/create-limiter.ts";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createSharedStore } from "../support/shared-store.ts";
 import { createTestLimiter } from "../support/test-limiter.ts";
@@ -88,6 +89,25 @@ test("a number counts for every limit, a missing unit counts 0, and a check hold
   assert.deepEqual(warnings, []);
   for (const key of ["a", "b"]) await limiter.check({ policy: "jobs", key });
   assert.deepEqual(warnings, ["TIDEGATE_NO_PERMIT_HELD"]);
+});
+
+test("the warning about permits names the policy that has them", async () => {
+  const messages: string[] = [];
+  const limiter = createLimiter({
+    policies: {
+      api: {
+        limits: [tokenBucket({ capacity: 1, refill: "1/s" })],
+        overrides: [{ key: "vip", unlimited: true }],
+      },
+      jobs: { limits: [concurrency({ limit: 1, ttl: "1m" })] },
+    },
+    telemetry: { onWarning: ({ message }) => messages.push(message) },
+  });
+  await limiter.check([
+    { policy: "api", key: "vip" },
+    { policy: "jobs", key: "vip" },
+  ]);
+  assert.match(messages.join(), /^A check of policy jobs limits nothing/);
 });
 
 test("a cost by unit is reported if no limit of the call has a unit", async () => {
