@@ -8,7 +8,11 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { startRedis } from "tidegate-test-support/redis-server";
-import { startTidegate, type TidegateProcess } from "tidegate-test-support/tidegate-process";
+import {
+  restartTidegate,
+  startTidegate,
+  type TidegateProcess,
+} from "tidegate-test-support/tidegate-process";
 import type { Benchmark } from "../benchmark.ts";
 import type { Measurement } from "../report/section.ts";
 import { overridesSection } from "./overrides.ts";
@@ -66,10 +70,10 @@ async function measure(
   settings: readonly string[],
   count: number,
 ): Promise<Measurement> {
-  const start = () => Promise.all(settings.map((one) => startTidegate(`${one}\n${POLICIES}`)));
+  const files = settings.map((yaml) => `${yaml}\n${POLICIES}`);
   const keys = Array.from({ length: count }, (_, index) => `user:${index}`);
   const values: number[] = [];
-  let nodes = await start();
+  let nodes = await Promise.all(files.map((yaml) => startTidegate(yaml)));
   for (const [index, key] of keys.entries()) {
     // Otherwise each change would begin just after a poll.
     await sleep(Math.random() * 250);
@@ -80,7 +84,8 @@ async function measure(
     values.push(performance.now() - startMs);
   }
   await Promise.all(nodes.map((node) => node.stop()));
-  nodes = await start();
+  // The port names the folder of a node.
+  nodes = await Promise.all(nodes.map(({ httpPort }, at) => restartTidegate(files[at]!, httpPort)));
   const kept = await Promise.allSettled(keys.map((key) => requireDenied(nodes, key)));
   await Promise.all(nodes.map((node) => node.stop()));
   const lost = kept.filter(({ status }) => status === "rejected").length;

@@ -44,7 +44,7 @@ export async function overridesSection({ quick }: Effort): Promise<Section> {
     `coordination: gossip\npeers: { port: ${port}, members: [${members}], secret: the secret of this benchmark }`;
   const keepers: Keeper[] = [
     { name: "from an overridesFile", settings: [""], csv: join(directory, "customers.csv") },
-    { name: "at run time, in a file", settings: [""] },
+    { name: "at run time, in SQLite", settings: [""] },
     { name: "at run time, in Redis", settings: [`store: ${redis.url}`, `store: ${redis.url}`] },
     { name: "at run time, by gossip", settings: ports.map(asPeer) },
   ];
