@@ -337,14 +337,18 @@ test("the database gets a row for a change, ignores an unfinished one, and survi
   assert.match(keysOf((await openLog(folder)).log), /^abcde{5,15}$/);
 });
 
-test("a database that lacks a confirmed change is damaged", async () => {
-  const folder = temporaryFolder("admin");
-  const log = await openLog(folder);
-  for (const keys of ["ab", "c"]) await log.update(edit(keys));
-  await log.database.write(["DELETE FROM changes WHERE id = 2"]);
-  await log.database.close();
-  await assert.rejects(openLog(folder), /damaged.* Restore it/);
-});
+for (const [fault, sql] of Object.entries({
+  missing: "DELETE FROM changes WHERE id = 2",
+  altered: `UPDATE changes SET page = replace(page, '"c"', '"d"')`,
+}))
+  test(`a database is damaged if a confirmed change is ${fault}`, async () => {
+    const folder = temporaryFolder("admin");
+    const log = await openLog(folder);
+    for (const keys of ["ab", "c"]) await log.update(edit(keys));
+    await log.database.write([sql]);
+    await log.database.close();
+    await assert.rejects(openLog(folder), /damaged.* Restore it/);
+  });
 
 test("writers that share a folder lose no change, and bring no dropped one back", async () => {
   const folder = temporaryFolder("admin");

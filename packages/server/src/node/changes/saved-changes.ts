@@ -1,9 +1,10 @@
 // The log of changes in the database. A row has a page of changes, a line of JSON each. The head names the rows that
 // count, so a large write can take many ticks of the event loop, and still be atomic.
 
+import { crc32 } from "node:zlib";
 import { messageOf } from "tidegate/internal/options";
 import { type Change, ChangeLog, DAMAGED, PAGE_BYTES, parseChange } from "tidegate-control";
-import { type Database, setMeta } from "../database/database.ts";
+import { type Database, remedyFor, setMeta } from "../database/database.ts";
 
 const FORMAT = 2;
 const SELECT = `SELECT 0 AS id, value AS page FROM meta WHERE name = 'changes'
@@ -14,11 +15,16 @@ interface Row {
   readonly page: string;
 }
 
+/** The ids of the rows that count, and the CRC-32 of their pages. */
+interface Rows {
+  first: number;
+  last: number;
+  checksum: number;
+}
+
 export class SavedChanges {
   readonly #database: Database;
-  /** The ids of the rows that count. */
-  #first = 1;
-  #last = 0;
+  #rows: Rows = { first: 1, last: 0, checksum: 0 };
   /** The log's list at the last save. The rows have its first `#count` changes. */
   #changes: readonly Change[] = [];
   #count = 0;
@@ -40,7 +46,7 @@ export class SavedChanges {
       .then(parseRows)
       .catch((cause) => Promise.reject(database.unreadable(cause)));
     const logs = own ? [own.log] : [];
-    if (own) this.#saved(own.log, own, own.log.changes.length);
+    if (own) this.#saved(own.log, own.rows, own.log.changes.length);
     for (const path of database.others) {
       const other = await database
         .peek<Row>(path, SELECT)
@@ -65,7 +71,7 @@ export class SavedChanges {
       do await this.#write(log, coming);
       while (this.#generation !== this.#database.generation);
     } catch (cause) {
-      const remedy = "set data.directory to a writable directory with free space";
+      const remedy = remedyFor(cause);
       throw new Error(`${this.#database.path} cannot be written (${messageOf(cause)}); ${remedy}`, {
         cause,
       });
@@ -79,12 +85,14 @@ export class SavedChanges {
     const added = [...log.changes.slice(appends ? this.#count : 0), ...coming];
     if (appends && added.length === 0 && JSON.stringify(headOf(log)) === this.#head)
       return database.write();
-    const rows = { first: appends ? this.#first : this.#last + 1, last: this.#last };
+    const { last } = this.#rows;
+    const rows = appends ? { ...this.#rows } : { first: last + 1, last, checksum: 0 };
     let page = "";
     for (const [index, change] of added.entries()) {
       page += `${JSON.stringify(change)}\n`;
       if (page.length < PAGE_BYTES && index < added.length - 1) continue;
       rows.last += 1;
+      rows.checksum = crc32(page, rows.checksum);
       await database.write(["REPLACE INTO changes VALUES (?, ?)", rows.last, page]);
       page = "";
     }
@@ -98,9 +106,8 @@ export class SavedChanges {
     this.#saved(log, rows, log.changes.length + coming.length);
   }
 
-  #saved(log: ChangeLog, { first, last }: { first: number; last: number }, count: number): void {
-    this.#first = first;
-    this.#last = last;
+  #saved(log: ChangeLog, rows: Rows, count: number): void {
+    this.#rows = rows;
     this.#head = JSON.stringify(headOf(log));
     this.#changes = log.changes;
     this.#count = count;
@@ -112,15 +119,26 @@ const headOf = ({ secret, compactedAt, home }: ChangeLog) => ({ secret, compacte
 function parseRows([head, ...rows]: readonly Row[]) {
   if (head?.id !== 0) return undefined;
   try {
-    const { format, secret, compactedAt, home, first, last } = JSON.parse(head.page);
+    const {
+      format,
+      secret,
+      compactedAt,
+      home,
+      first,
+      last,
+      checksum: stated,
+    } = JSON.parse(head.page);
     const pages = rows.filter(({ id }) => id >= first && id <= last);
-    if (format === FORMAT && pages.length === last - first + 1) {
+    const checksum = pages.reduce((sum, { page }) => crc32(page, sum), 0);
+    // The first versions of this format wrote no checksum.
+    const isIntact = pages.length === last - first + 1 && checksum === (stated ?? checksum);
+    if (format === FORMAT && isIntact) {
       const log = new ChangeLog(secret);
       for (const line of pages.flatMap(({ page }) => page.trimEnd().split("\n"))) {
         const change = parseChange(line);
         if (log.lacks(change)) log.add(change);
       }
-      return { log: Object.assign(log, { compactedAt, home }), first, last };
+      return { log: Object.assign(log, { compactedAt, home }), rows: { first, last, checksum } };
     }
   } catch {
     // Its message could show the secret.

@@ -12,7 +12,7 @@ import {
   type Timers,
   withoutOverlap,
 } from "tidegate-control/base";
-import { type Database, type Statement, setMeta } from "../database/database.ts";
+import { type Database, remedyFor, type Statement, setMeta } from "../database/database.ts";
 import { CountsClock, type SaveTimes } from "./counts-clock.ts";
 
 export interface CountsOptions {
@@ -41,6 +41,8 @@ const LATE_MS = 700;
 const LATE_SHARES = 6;
 /** Spares small stores a snapshot every few seconds. */
 const LEAST_GROWTH_BYTES = 8 * 2 ** 20;
+/** Counts are synced and moved from the log into the main file this often. */
+const SYNC_EVERY_MS = 5_000;
 /** An idle service records the time this often. */
 const IDLE_MS = 60_000;
 /** Damage or a wrong clock is shown as a problem for this long. */
@@ -110,6 +112,8 @@ export class SavedCounts {
   /** All changes before this time are saved. */
   #savedMs = 0;
   #stampedMs = 0;
+  /** Infinite while all writes are synced. */
+  #syncAtMs = Infinity;
   /** The result of the last pause. */
   #shareMs = 0;
 
@@ -268,15 +272,17 @@ export class SavedCounts {
   async #flush(): Promise<void> {
     const { timers, database } = this.#options;
     const times = this.clock.stamp();
+    const syncs = timers.now() >= this.#syncAtMs;
     const isIdle =
-      this.#pending.length === 0 && Math.abs(times.savedMs - this.#stampedMs) < IDLE_MS;
-    const written = isIdle
-      ? database.write()
-      : database.write(...this.#pending, setMeta("times", times));
+      !syncs && this.#pending.length === 0 && Math.abs(times.savedMs - this.#stampedMs) < IDLE_MS;
+    const statements = isIdle ? [] : [...this.#pending, setMeta("times", times)];
+    const written = syncs ? database.writeDurably(...statements) : database.write(...statements);
     // It goes on at the end of a tick, so that the next pause is a whole one.
     [this.#shareMs] = await Promise.all([this.#pause(), written.then(() => nextTick(timers))]);
     this.#pending = [];
-    if (!isIdle) this.#stampedMs = times.savedMs;
+    if (isIdle) return;
+    this.#stampedMs = times.savedMs;
+    this.#syncAtMs = syncs ? Infinity : Math.min(this.#syncAtMs, timers.now() + SYNC_EVERY_MS);
   }
 
   #report(failure?: unknown): void {
@@ -285,8 +291,8 @@ export class SavedCounts {
     const problems: string[] = [];
     if (failure !== undefined)
       problems.push(
-        `the counts cannot be saved in ${database.path} (${messageOf(failure)}), so a restart would lose them; set ` +
-          "data.directory to a writable directory with free space, or set data.counts to false",
+        `the counts cannot be saved in ${database.path} (${messageOf(failure)}), so a restart would lose them; ` +
+          `${remedyFor(failure)}, or set data.counts to false`,
       );
     if (isRecent && this.#fault)
       problems.push(

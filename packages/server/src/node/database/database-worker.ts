@@ -1,16 +1,6 @@
 // The thread of a node's database. node:sqlite is synchronous, and no check may wait for the disk.
 
-import {
-  closeSync,
-  existsSync,
-  mkdirSync,
-  openSync,
-  readSync,
-  renameSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from "node:fs";
+import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { pathToFileURL } from "node:url";
@@ -18,6 +8,7 @@ import { parentPort } from "node:worker_threads";
 import { crc32 } from "node:zlib";
 import { type LockedFile, lockFree, lockNew, peek, STOP_MS, tryLock } from "./database-files.ts";
 import { pathsIn } from "./database-paths.ts";
+import { FileWatch } from "./file-watch.ts";
 
 export type Statement = readonly [sql: string, ...parameters: (string | number)[]];
 export type Calls = typeof CALLS;
@@ -33,6 +24,7 @@ const SETUP = `PRAGMA page_size = 16384; PRAGMA journal_mode = WAL; PRAGMA journ
   REPLACE INTO meta VALUES ('open', '');
   PRAGMA user_version = ${FORMAT};
   COMMIT`;
+const EMPTY = "the database is empty, and has no blocks or overrides either";
 const SQLITE_CORRUPT = 11;
 const isDamage = (error: unknown) => Object(error).errcode % 256 === SQLITE_CORRUPT;
 /** READONLY, IOERR and CANTOPEN. */
@@ -42,18 +34,9 @@ let file: LockedFile;
 let turn: LockedFile | undefined;
 let database: DatabaseSync | undefined;
 let hasTables = false;
-/** False until the first write, so that a full or read-only disk can still be read. */
-let isSetUp = false;
-/** The state of the files after our last call. Writes succeed even if they were deleted or overwritten since. */
-let stamp = "";
+/** Undefined until the first write, so that a full or read-only disk can still be read. */
+let watch: FileWatch | undefined;
 let generation = 0;
-
-function readStamp(): string {
-  const [main, log, lock] = ["", "-wal", "-lock"].map((end) =>
-    existsSync(file.path + end) ? statSync(file.path + end) : undefined,
-  );
-  return main && log ? [main.ino, main.size, main.mtimeMs, log.ino, lock?.ino].join() : "";
-}
 
 function connect(location = file.path): DatabaseSync {
   if (database) return database;
@@ -77,10 +60,15 @@ function connectToRead(): DatabaseSync {
   return connect();
 }
 
+function readPragma(name: string): unknown {
+  return Object.values(connectToRead().prepare(`PRAGMA ${name}`).get()!)[0];
+}
+
 function disconnect(): void {
   database?.close();
   database = undefined;
-  isSetUp = false;
+  watch?.close();
+  watch = undefined;
 }
 
 function remove(...endings: string[]): void {
@@ -106,15 +94,6 @@ function relock(): void {
   if (file.path !== path) generation += 1;
 }
 
-/** Whether the header says that the database has a write-ahead log (sqlite.org/fileformat.html, offset 18). */
-function usesLog(path: string): boolean {
-  const header = Buffer.alloc(19);
-  const descriptor = openSync(path, "r");
-  readSync(descriptor, header);
-  closeSync(descriptor);
-  return header[18] === 2;
-}
-
 const CALLS = {
   /** Without a folder, it ends the turn. */
   takeTurn(folder?: string): void {
@@ -131,14 +110,16 @@ const CALLS = {
     const others = pathsIn(dirname(path)).filter((other) => other !== path);
     if (!existsSync(path)) return { others, isInUse, isNew: true, loss: undefined };
     // A backup has no log. The one beside it is left from a crash, and would damage it.
-    const hasLog = isInUse || usesLog(path);
+    const hasLog = isInUse || FileWatch.usesLog(path);
     if (!hasLog) remove("-wal", "-shm");
-    const format = Number(connectToRead().prepare("PRAGMA user_version").get()!.user_version);
+    const format = Number(readPragma("user_version"));
     if (format > FORMAT) throw new Error("a newer version of Tidegate wrote it");
     hasTables = format > 0;
+    // A row that its index has lost would read as "no changes".
+    if (hasTables && readPragma("integrity_check(meta)") !== "ok") throw new Error("it is damaged");
     const isBackup = !hasLog && CALLS.read(["SELECT 1 FROM meta WHERE name = 'open'"]).length > 0;
     const loss = isBackup ? "the database was restored from a backup" : undefined;
-    return { others, isInUse, isNew: false, loss: hasTables ? loss : "the database is empty" };
+    return { others, isInUse, isNew: false, loss: hasTables ? loss : EMPTY };
   },
 
   peek,
@@ -149,22 +130,21 @@ const CALLS = {
       return statement?.all(...parameters) ?? [];
     } catch (error) {
       // The history reads before it writes, so no write would find this damage.
-      if (isSetUp && isDamage(error)) startAnew(".damaged");
+      if (watch && isDamage(error)) startAnew(".damaged");
       throw error;
     }
   },
 
   write(statements: readonly Statement[], isDurable: boolean): void {
-    if (isSetUp ? !stamp || readStamp() !== stamp : hasTables && !existsSync(file.path))
-      startAnew(".replaced");
+    if (watch ? !watch.isIntact() : hasTables && !existsSync(file.path)) startAnew(".replaced");
     if (statements.length === 0) return;
     try {
-      if (!isSetUp) {
+      if (!watch) {
         // The folder may have been deleted, or have become writable.
         disconnect();
         if (!file.lock || !existsSync(`${file.path}-lock`)) relock();
         connect().exec(SETUP);
-        isSetUp = true;
+        watch = new FileWatch(file.path, Number(readPragma("application_id")));
         hasTables = true;
       }
       connect().exec(`PRAGMA synchronous = ${isDurable ? "FULL" : "NORMAL"}; BEGIN IMMEDIATE`);
@@ -172,17 +152,17 @@ const CALLS = {
         connect()
           .prepare(sql)
           .run(...parameters);
+      if (isDurable) connect().exec(watch.nextMark());
       connect().exec("COMMIT");
-      // For peek().
+      // For peek(), and in case the log is lost.
       if (isDurable) attempt("PRAGMA wal_checkpoint");
     } catch (error) {
       attempt("ROLLBACK");
       if (isDamage(error)) startAnew(".damaged");
-      if (!isSetUp) disconnect();
+      if (!watch) disconnect();
       throw error;
-    } finally {
-      stamp = readStamp();
     }
+    if (!watch.isIntact()) startAnew(".replaced");
   },
 
   copy(ending: string): string {
@@ -194,7 +174,7 @@ const CALLS = {
   },
 
   close(removes: boolean): void {
-    if (isSetUp) attempt("DELETE FROM meta WHERE name = 'open'; PRAGMA journal_mode = DELETE");
+    if (watch) attempt("DELETE FROM meta WHERE name = 'open'; PRAGMA journal_mode = DELETE");
     disconnect();
     if (removes && file.lock) remove("");
     file?.lock?.close();

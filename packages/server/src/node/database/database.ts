@@ -19,6 +19,13 @@ export const setMeta = (name: string, value: unknown): Statement => [
   JSON.stringify(value),
 ];
 
+/** Returns the remedy for a failed write. */
+export function remedyFor(cause: unknown): string {
+  return messageOf(cause) === "database is locked"
+    ? "close the other program that has it open"
+    : "set data.directory to a writable directory with free space";
+}
+
 export class Database {
   path = "";
   /** Rises when the file was deleted, replaced or damaged. The database is then empty: write everything again. */
@@ -32,6 +39,8 @@ export class Database {
   /** Whether it was created beside others, for a service that may yet fail to start. */
   #isSpare = false;
   #owner: Owner = {};
+  /** Each durable write repeats the owner, so that a new generation gets it too. */
+  #ownerRow: Statement[] = [];
   #ended: Error | undefined;
   readonly #worker: Worker;
   readonly #logger: Logger | undefined;
@@ -110,8 +119,9 @@ export class Database {
   async setOwner(state: Owner): Promise<void> {
     this.#isSpare = false;
     this.#owner = { ...this.#owner, ...state };
+    this.#ownerRow = [setMeta("owner", this.#owner)];
     // Each user of the database reports its own failures.
-    await this.writeDurably(setMeta("owner", this.#owner)).catch(() => undefined);
+    await this.writeDurably().catch(() => undefined);
     await this.#call("takeTurn").catch(() => undefined);
   }
 
@@ -136,7 +146,7 @@ export class Database {
 
   /** Runs a transaction that also outlasts a loss of power. */
   writeDurably(...statements: Statement[]): Promise<void> {
-    return this.#call("write", statements, true);
+    return this.#call("write", [...statements, ...this.#ownerRow], true);
   }
 
   /** Makes a backup beside the database, and returns its path. */

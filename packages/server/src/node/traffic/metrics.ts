@@ -26,7 +26,7 @@ export async function* trafficMetrics(
   yield* failureMetrics(telemetry, series);
   yield {
     name: "rate_limiter_data_loss_timestamp_seconds",
-    help: "When this node last noticed that Redis or its files had lost counts; 0 if it never did.",
+    help: "When this node last noticed that Redis or its database had lost counts; 0 if it never did.",
     samples: Math.floor((telemetry.loss?.atMs ?? 0) / 1_000),
   };
   const held = new Map<PolicyCounts | undefined, number>();

@@ -12,9 +12,11 @@ import {
   statSync,
   symlinkSync,
   truncateSync,
+  utimesSync,
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
+import { DatabaseSync } from "node:sqlite";
 import { test } from "node:test";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { sleep, systemTimers } from "../../../../control/src/base/timers.ts";
@@ -143,7 +145,7 @@ test("a cut database stops the start, and an empty one is a loss", async () => {
   await assert.rejects(open(directory), /tidegate\.db cannot be read: .*malformed.* Restore it/);
   truncateSync(file, 0);
   const node = await open(directory);
-  assert.equal(node.counts.loss, "the database is empty");
+  assert.match(node.counts.loss!, /is empty, and has no blocks/);
   await node.close();
 });
 
@@ -205,6 +207,19 @@ test("a directory that cannot be created is reported, and one that is deleted is
   assert.deepEqual(await restart(directory, "a"), [1]);
 });
 
+test("a program that locks the database is reported, and nothing is lost once it ends", async () => {
+  const { directory, file } = await withThreeKeys();
+  const reader = new DatabaseSync(file);
+  reader.exec("BEGIN; SELECT * FROM meta");
+  const node = await open(directory);
+  node.take("a");
+  await node.save();
+  reader.close();
+  assert.match(node.problems.join(), /close the other program/);
+  await node.close();
+  assert.deepEqual(await restart(directory), [6, 5, 5]);
+});
+
 test("rows that have doubled are replaced", async () => {
   const directory = temporaryFolder("admin");
   const node = await open(directory);
@@ -232,14 +247,62 @@ for (const [name, fault] of Object.entries<(file: string) => void>({
     const node = await open(directory);
     node.take("a");
     await node.save();
-    // The times of files are coarse.
-    await sleep(20, systemTimers);
     fault(file);
     node.take("b");
     await node.close();
     assert.equal(node.log.filter(({ message }) => /deleted, replaced/.test(message)).length, 1);
     assert.deepEqual(await restart(directory), [6, 6, 5]);
   });
+
+test("a plain copy of the running database is noticed if it is copied back, and the owner is saved again", async () => {
+  const { directory, file } = await withThreeKeys();
+  const node = await open(directory);
+  await node.database.setOwner({ savesCounts: true });
+  const copy = join(crashOf(directory), "tidegate.db");
+  node.take("a");
+  await node.save();
+  await node.database.writeDurably();
+  copyFileSync(copy, file);
+  await node.database.writeDurably();
+  assert.equal(node.database.generation, 1);
+  assert.deepEqual(await node.database.readMeta("owner"), { name: "", savesCounts: true });
+  await node.close();
+  assert.deepEqual(await restart(directory), [6, 5, 5]);
+});
+
+for (const [name, visit] of Object.entries<(file: string) => void>({
+  "touches it": (file) => utimesSync(file, 1, 1),
+  "makes a checkpoint": (file) => query(file, "PRAGMA wal_checkpoint(TRUNCATE)"),
+}))
+  test(`a running service keeps its database if another program ${name}`, async () => {
+    const { directory, file } = await withThreeKeys();
+    const node = await open(directory);
+    for (let key = 0; key < 5_000; key += 1) node.take(`${key}`);
+    await node.save();
+    visit(file);
+    await node.close();
+    assert.equal(node.database.generation, 0);
+  });
+
+test("after five seconds, a count outlasts the loss of the log", async () => {
+  const { directory } = await withThreeKeys();
+  let nowMs = 0;
+  const node = await open(directory, "", { ...systemTimers, now: () => nowMs });
+  node.take("a");
+  await node.save();
+  nowMs += 5_000;
+  await node.save();
+  const crashed = crashOf(directory);
+  await node.close();
+  rmSync(join(crashed, "tidegate.db-wal"));
+  assert.deepEqual(await restart(crashed), [6, 5, 5]);
+});
+
+test("a row that its index cannot find stops the start", async () => {
+  const { directory, file } = await withThreeKeys();
+  writeFileSync(file, readFileSync(file, "latin1").replaceAll("times{", "timed{"), "latin1");
+  await assert.rejects(open(directory), /cannot be read: it is damaged/);
+});
 
 test("a backup of a running service is restored by one copy, also after a crash", async () => {
   const { directory, file } = await withThreeKeys();
