@@ -51,7 +51,8 @@ access:
 data:
   # Without a Redis, overrides and blocks are lost if all pods are deleted at once. The history and the counts of local
   # policies outlast a restart of the container, but are lost with each pod.
-  # To keep them, name a PersistentVolumeClaim that all pods can write to (ReadWriteMany).
+  # A PersistentVolumeClaim that all pods can write to (ReadWriteMany) keeps the overrides and blocks, and a part of the
+  # history. An upgrade still loses the local counts.
   volumeClaim: ""
 
 # Before an upgrade changes anything, a Job checks the new settings with the new image. If it fails, so does the upgrade.
