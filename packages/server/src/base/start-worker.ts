@@ -1,3 +1,4 @@
+import { getCompileCacheDir } from "node:module";
 import { setFlagsFromString } from "node:v8";
 import { Worker, type WorkerOptions } from "node:worker_threads";
 
@@ -8,6 +9,9 @@ export function startWorker(module: URL, { execArgv = [], ...options }: WorkerOp
   if (isSource) setFlagsFromString("--no-wasm-code-gc");
   return new Worker(module, {
     ...options,
+    // A thread does not inherit the compile cache.
+    // biome-ignore lint/style/noProcessEnv: passes the environment on, as Node does by default.
+    env: { NODE_COMPILE_CACHE: getCompileCacheDir() ?? "", ...process.env },
     execArgv: isSource ? ["--conditions=@tidegate/source", ...execArgv] : execArgv,
     // The default lets it grow to 128 MB.
     resourceLimits: { maxYoungGenerationSizeMb: 8 },
