@@ -145,7 +145,7 @@ test("a cut database stops the start, and an empty one is a loss", async () => {
   await assert.rejects(open(directory), /tidegate\.db cannot be read: .*malformed.* Restore it/);
   truncateSync(file, 0);
   const node = await open(directory);
-  assert.match(node.counts.loss!, /is empty, and has no blocks/);
+  assert.equal(node.counts.loss, "the database is empty, and has no blocks or overrides either");
   await node.close();
 });
 
