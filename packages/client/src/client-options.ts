@@ -5,6 +5,7 @@ import type { Timer } from "tidegate/internal";
 import { positiveInteger, validateOptions, validateTelemetry } from "tidegate/internal";
 import {
   FAILURE_ANSWERS,
+  hasFallback,
   invalid,
   optionError,
   validateDuration,
@@ -27,11 +28,11 @@ export interface ClientOptions {
   /** Decision if the service does not answer in time, for all policies. Default: `onStoreFailure` of each policy. */
   readonly onServiceFailure?: OnStoreFailure;
   /**
-   * Pass `localFallback` of this package to count in the client's memory under "local". Without it, the client allows
-   * the requests of such policies, and warns. `expectedClients` and `initialPolicies` need it.
+   * Pass `localFallback` of this package to count in the client's memory under "local" and "share". Without it, the
+   * client allows the requests of such policies, and warns. `expectedClients` and `initialPolicies` need it.
    */
   readonly localFallback?: LocalFallback;
-  /** Number of clients, 1 to 10,000; default 1. The fallback "local" divides each limit by it. */
+  /** Number of clients, 1 to 10,000; default 1. The fallback "share" divides each limit by it. */
   readonly expectedClients?: number;
   /** Policies for the fallback, until the service has sent its own. They matter if it is down from the start. */
   readonly initialPolicies?: Readonly<Record<string, PolicyOptions>>;
@@ -96,10 +97,11 @@ function validateFallback(options: ClientOptions): void {
   const { localFallback, onServiceFailure, expectedClients, initialPolicies } = options;
   if (typeof localFallback === "function") return;
   const isNeeded =
-    onServiceFailure === "local" || (expectedClients ?? initialPolicies) !== undefined;
+    hasFallback(onServiceFailure) || (expectedClients ?? initialPolicies) !== undefined;
   if (!isNeeded && localFallback === undefined) return;
   const expected = 'the localFallback function exported by "tidegate-client"';
-  const remedy = 'expectedClients, initialPolicies and onServiceFailure: "local" need it';
+  const remedy =
+    'expectedClients, initialPolicies and onServiceFailure: "local" or "share" need it';
   throw optionError("localFallback", expected, localFallback, remedy);
 }
 

@@ -12,7 +12,14 @@ import {
   type Warning,
 } from "tidegate";
 import { EXACT_KEY_WARNING, type InternalTelemetry } from "tidegate/internal";
-import { countedKey, invalid, messageOf, show, unknownName } from "tidegate/internal/options";
+import {
+  countedKey,
+  hasFallback,
+  invalid,
+  messageOf,
+  show,
+  unknownName,
+} from "tidegate/internal/options";
 import type { ClientSettings } from "./client-options.ts";
 import type { LocalFallback } from "./local-fallback.ts";
 import type { BatchAnswer, PolicyCatalog } from "./protocol.ts";
@@ -136,12 +143,12 @@ export class Mirror {
 
   #warnWithoutFallback({ policies }: PolicyCatalog): void {
     const { localFallback, onServiceFailure } = this.#settings;
-    const names = Object.keys(policies).filter(
-      (name) => policies[name]!.onStoreFailure === "local",
+    const names = Object.keys(policies).filter((name) =>
+      hasFallback(policies[name]!.onStoreFailure),
     );
     if (names.length === 0 || (localFallback ?? onServiceFailure) !== undefined) return;
     const message =
-      `These policies have onStoreFailure: local, but the client has no local fallback: ${names.join(", ")}. ` +
+      `These policies have onStoreFailure: local or share, but the client has no local fallback: ${names.join(", ")}. ` +
       "While the service is unavailable, it allows their requests without counting them. Import localFallback " +
       'from "tidegate-client", and pass it to createClient().';
     this.#telemetry.onWarning?.({ code: "TIDEGATE_NO_LOCAL_FALLBACK", message });

@@ -161,7 +161,8 @@ export const policyEntries = {
     otherwise: "`50ms`; for Envoy, [80 % of its timeout](gateways.md)",
   }),
   onStoreFailure: optional(word(FAILURE_ANSWERS), {
-    description: "the answer if the store times out: [`allow`, `deny` or `local`](failures.md)",
+    description:
+      "the answer if the store times out: [`allow`, `deny`, `local` or `share`](failures.md)",
     otherwise: "`allow`",
   }),
   syncInterval: optional(withUnit(option("syncInterval")), {

@@ -39,7 +39,7 @@ export interface LimiterOptions<Name extends string = string> {
   readonly maxBytes?: number | undefined;
   /**
    * Number of processes that share the store, 1 to 10,000; default 1. While the store is unavailable, policies with
-   * `onStoreFailure: "local"` divide their limits by it, unless the store has already returned the true number.
+   * `onStoreFailure: "share"` divide their limits by it, unless the store has already returned the true number.
    * Rejected without a shared store.
    */
   readonly expectedNodes?: number | undefined;

@@ -27,7 +27,7 @@ const MESSAGES = {
   back: "PostgreSQL is available again: limits are enforced.",
   unavailable: (_node: string, reason: string | undefined) =>
     `Limits are not enforced as configured: PostgreSQL is unavailable (${reason}). Until it is back, each policy ` +
-    "follows its onStoreFailure setting; by default, each process counts its share of a limit in memory.",
+    "follows its onStoreFailure setting; by default, each process counts the whole limit in its memory.",
 };
 
 /**

@@ -132,7 +132,7 @@ export class ServiceTelemetry implements InternalTelemetry {
     this.#listeners = listeners;
     const stored = Object.values(policies).filter(isStored);
     const announces = stored.some(
-      ({ onStoreFailure, overshoots }) => onStoreFailure === "local" || overshoots,
+      ({ onStoreFailure, overshoots }) => onStoreFailure === "share" || overshoots,
     );
     for (const operation of announces ? [...STORE_OPERATIONS, ANNOUNCE] : STORE_OPERATIONS) {
       if (stored.length > 0) this.storeCalls.set(operation, { ok: 0, error: 0 });

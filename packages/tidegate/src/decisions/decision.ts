@@ -24,7 +24,7 @@ import { BLOCKED, type Policy } from "../policy/policy.ts";
  * If the store did not answer:
  * - "fail-open": the policy allows the request.
  * - "fail-closed": the policy denies.
- * - "fallback": this node's memory, by its share of the limits.
+ * - "fallback": this node's memory, by the whole limits under "local", or by its part of them under "share".
  *
  * If more calls arrive than the store can answer in time:
  * - "overload": denied without a count.

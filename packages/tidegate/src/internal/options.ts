@@ -76,7 +76,12 @@ export {
   MAX_TIMEOUT_MS,
   readLimits,
 } from "../policy/policy.ts";
-export { COORDINATIONS, FAILURE_ANSWERS, PARTITIONS } from "../policy/policy-options.ts";
+export {
+  COORDINATIONS,
+  FAILURE_ANSWERS,
+  hasFallback,
+  PARTITIONS,
+} from "../policy/policy-options.ts";
 export {
   MAX_ID_LENGTH,
   MAX_KEY_LENGTH,

@@ -181,7 +181,7 @@ function freshnessOf(
 ): string {
   if (!isCounted(decision)) return "The counts are unknown until the store answers.";
   if (decision.source === "fallback")
-    return "Counted by this node alone, with its share of the limits, because the store is unavailable.";
+    return "Counted by this node alone, because the store is unavailable.";
   if (decision.source === "cache")
     return "From an earlier denial that this node has cached, because the store is unavailable.";
   if (coordination === "local" || (coordination === "gossip" && !node.gossip))

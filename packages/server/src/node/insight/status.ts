@@ -103,6 +103,7 @@ const EFFECTS = {
   allow: ["allows all requests", "allow all requests"],
   deny: ["denies all requests", "deny all requests"],
   local: ["is counted by each node alone", "are counted by each node alone"],
+  share: ["is divided among the nodes", "are divided among the nodes"],
 } as const;
 
 /** Returns the effect of an outage of Redis, and then its causes. Empty if there is no outage. */

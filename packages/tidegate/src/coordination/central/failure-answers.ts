@@ -5,6 +5,7 @@ import { type Decision, withCrossed, withoutStoreFields } from "../../decisions/
 import { createFailClosed, createFailOpen } from "../../decisions/store-failure.ts";
 import { isUnavailable, TidegateError } from "../../errors.ts";
 import { isNever, type Policy, shareOfPolicy } from "../../policy/policy.ts";
+import { hasFallback } from "../../policy/policy-options.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { partsOf } from "../../ports/parts.ts";
 import type {
@@ -111,7 +112,7 @@ export class FailureAnswers {
   }
 
   #shareOf(policy: Policy): Policy {
-    return shareOfPolicy(policy, this.#nodes());
+    return policy.onStoreFailure === "share" ? shareOfPolicy(policy, this.#nodes()) : policy;
   }
 }
 
@@ -138,7 +139,7 @@ export function throwUnavailable(_request: unknown, error: Error): never {
 }
 
 function isLocal({ onStoreFailure }: Policy): boolean {
-  return onStoreFailure === "local";
+  return hasFallback(onStoreFailure);
 }
 
 /**

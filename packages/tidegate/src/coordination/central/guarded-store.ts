@@ -113,7 +113,7 @@ export class GuardedStore implements PolicyStore {
     this.#shortestTimeoutMs = Math.min(this.#shortestTimeoutMs, policy.timeoutMs);
     if (this.#store.isServerless || this.#options.onlyWatches) return;
     if (policy.maxOvershoot > 0) this.#claimCredit(policy);
-    else if (policy.onStoreFailure !== "local") return;
+    else if (policy.onStoreFailure !== "share") return;
     if (!this.#isCounted) this.#nodes.join(this.#options.expectedNodes, this.#isDown);
     this.#isCounted = true;
   }
