@@ -18,7 +18,12 @@ import {
 import { RECOVERING_KEYS, type Run } from "./run-fault.ts";
 
 /** Source of decisions under each failure policy if the store does not respond. */
-const DEGRADED = { allow: "fail-open", deny: "fail-closed", local: "fallback" } as const;
+const DEGRADED = {
+  allow: "fail-open",
+  deny: "fail-closed",
+  local: "fallback",
+  share: "fallback",
+} as const;
 
 /** A timer may fire this much too early, in milliseconds. */
 const EARLY_MS = 2;
