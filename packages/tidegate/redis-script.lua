@@ -1601,8 +1601,8 @@ if nextKey or list and list[nextCommand] then
   local states, peeked = { nil }, {}
   local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
   setmetatable(F, { __index = function(_, n)
-    if n <= 81 then
-      if n <= 55 then
+    if n <= 83 then
+      if n <= 56 then
         if n <= 42 then
           if n <= 34 then
             if n <= 19 then
@@ -1618,14 +1618,14 @@ if nextKey or list and list[nextCommand] then
                   for position = nextKey or 1, nextKey and #policyOf or 0 do
                     local own = given[position + policyOf[position].shift]
                     if type(own) == 'string' then
-                      F[105](F[4](position), own) -- lease, stateOf
-                    elseif own then F[103](position, own) end -- checkAny
+                      F[108](F[4](position), own) -- lease, stateOf
+                    elseif own then F[106](position, own) end -- checkAny
                   end
                   local at = nextCommand
                   while list and list[at] do
                     local letter, first, last = list[at], at + 3, at + 3 * list[at + 1]
                     at = last + 3 + list[at + 2]
-                    local run = commons and letter == 't' and at == first + 3 and F[79] or (letter == 't' or letter == 'T') and F[13] or letter == 's' and F[24] or letter == 'c' and F[80] or letter == 'e' and F[129] or letter == 'g' and F[104] or letter == 'l' and F[107] or letter == 'z' and F[106] or letter == 'b' and F[108] or letter == 'u' and F[110] or F[109] -- takeShare, take, settle, takeOrCharge, extend, give, leaseListed, reset, blockKey, readUsage, peekKey
+                    local run = commons and letter == 't' and at == first + 3 and F[79] or (letter == 't' or letter == 'T') and F[13] or letter == 's' and F[24] or letter == 'c' and F[80] or letter == 'e' and F[132] or letter == 'g' and F[107] or letter == 'l' and F[110] or letter == 'z' and F[109] or letter == 'b' and F[111] or letter == 'u' and F[113] or F[112] -- takeShare, take, settle, takeOrCharge, extend, give, leaseListed, reset, blockKey, readUsage, peekKey
                     local levels
                     for i = first, isWatched and last or 0, 3 do
                       levels = F[71](levels, list[i]) -- addLevels
@@ -1735,10 +1735,10 @@ if nextKey or list and list[nextCommand] then
                   local policy, s, old, ledger = state.policy, state.s, state.value, state.ledger
                   if policy.common then s[1], s[2], s[3], s[4], s[5] = 0, 0, 0, 0, 0 end
                   local head, ends, tail, unused = policy.header, now, not ledger and state.ended or '', F[7](policy, s) -- unusedFrom
-                  if state.extras ~= policy.extras then head, ends = F[115](state) end -- headOf
+                  if state.extras ~= policy.extras then head, ends = F[118](state) end -- headOf
                   if ledger and now < ledger.ends then
                     local holds, refunds = ledger.holds, ledger.refunds or ''
-                    if refunds ~= '' and type(refunds) ~= 'string' then refunds = F[126](refunds, policy) end -- refundsText
+                    if refunds ~= '' and type(refunds) ~= 'string' then refunds = F[129](refunds, policy) end -- refundsText
                     tail = pack('<ddd', ledger.ends, ledger.resetAt, #holds / 40) .. holds .. refunds
                     if ends < ledger.ends then ends = ledger.ends end
                   end
@@ -1766,7 +1766,7 @@ if nextKey or list and list[nextCommand] then
                   call('PEXPIREAT', key, lastExpiryText)
                 end
                 F[10] = function(state, cost, isWaiter) -- peek
-                  local longest, waits, policy = state.extras.isShared and 0 or F[116](state), nil, state.policy -- blockedFor
+                  local longest, waits, policy = state.extras.isShared and 0 or F[119](state), nil, state.policy -- blockedFor
                   local limits, s, kinds, ats = state.limits, state.s, policy.kinds, policy.ats
                   for i = 1, #limits do
                     local limit, kind, at = limits[i], kinds[i], ats[i]
@@ -1795,11 +1795,11 @@ if nextKey or list and list[nextCommand] then
                   filled = n2 + width
                   if not hasDetails then return end
                   local held = wait > 0 and state.ledger and F[37](state) or 0 -- heldOf
-                  reply[filled + 1], reply[filled + 2] = F[70](wait), blockedUs or F[116](state) -- waitNumber, blockedFor
+                  reply[filled + 1], reply[filled + 2] = F[70](wait), blockedUs or F[119](state) -- waitNumber, blockedFor
                   filled = filled + 2
                   for i, limit in ipairs(policy.limits) do
                     local mark = units and s[policy.marks[i]] or 0
-                    if refunds and limit.isBucket then mark = F[120](refunds[i], mark) end -- positionTaken
+                    if refunds and limit.isBucket then mark = F[123](refunds[i], mark) end -- positionTaken
                     reply[filled + 1] = F[70](waits and waits[i] or 0) -- waitNumber
                     reply[filled + 2] = units and units[i] or 0
                     reply[filled + 3] = units and units.isCovered and -mark or mark
@@ -1880,7 +1880,7 @@ if nextKey or list and list[nextCommand] then
                     if taken then taken[i], taken.isCovered = units, isCovered or nil end
                   end
                   if policy.common and cost > 0 then F[63](policy.common, s) end -- publish
-                  if state.extras ~= policy.extras and cost > 0 and (permit or policy.hasCounts) then F[118](state) end -- choose
+                  if state.extras ~= policy.extras and cost > 0 and (permit or policy.hasCounts) then F[121](state) end -- choose
                 end
               else
                 F[16] = function(key, rules, cost, first) -- partText
@@ -1925,7 +1925,7 @@ if nextKey or list and list[nextCommand] then
               end
               F[21] = function(state) -- ledgerOf
                 local ledger = state.ledger or { ends = 0, resetAt = 0, holds = '', refunds = false }
-                if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[125](state, ledger.refunds) end -- readRefunds
+                if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[128](state, ledger.refunds) end -- readRefunds
                 state.ledger = ledger
                 return ledger
               end
@@ -1993,16 +1993,16 @@ if nextKey or list and list[nextCommand] then
                 if not actual or actual == cost then return end
                 local state = F[4](list[i]) -- stateOf
                 if actual > cost then return F[67](state, actual - cost) end -- charge
-                local layout = rules == state.policy.rules and state.policy or F[100](rules) -- layoutOf
+                local layout = rules == state.policy.rules and state.policy or F[103](rules) -- layoutOf
                 if not layout then return end
                 local marks, lacking = F[30](layout, cost, number, flags, from) -- receiptOf
-                if layout ~= state.policy then marks, lacking = F[101](layout, state.policy, cost, marks, lacking) end -- carryReceipt
+                if layout ~= state.policy then marks, lacking = F[104](layout, state.policy, cost, marks, lacking) end -- carryReceipt
                 F[68](state, cost - actual, at, marks, lacking) -- giveBack
               end
               F[27] = function(position, permit) -- release
                 local state = F[36](position) -- peekState
                 if not state.policy.hasPermits and state.extras.isShared then return false end
-                if state.policy.hasPermits and F[128](state) then -- isCurrent
+                if state.policy.hasPermits and F[131](state) then -- isCurrent
                   if not F[69](state, 'release', permit) then return false end -- onPermit
                   for i = 1, #state.limits do
                     if state.limits[i].entries then state.limits[i].skip = false end
@@ -2010,7 +2010,7 @@ if nextKey or list and list[nextCommand] then
                   states[position] = state
                   return true
                 end
-                return F[127](state, 'find', permit) and F[127](F[4](position), 'release', permit) -- onAnyPermit, onAnyPermit, stateOf
+                return F[130](state, 'find', permit) and F[130](F[4](position), 'release', permit) -- onAnyPermit, onAnyPermit, stateOf
               end
               F[28] = function(number, position) -- readPart
                 local key, rules, cost, count, flags, after = unpackNumbers('<Hc0sdHd', values[number], position)
@@ -2231,7 +2231,7 @@ if nextKey or list and list[nextCommand] then
               end
             end
           end
-        elseif n <= 48 then
+        elseif n <= 49 then
           if n <= 45 then
             if n <= 43 then
               F[43] = function(limit, s, at, units, id) -- putPermit
@@ -2383,6 +2383,9 @@ if nextKey or list and list[nextCommand] then
                   wait = math.min(wait, timeFor(limit, own))
                   if not limit.guaranteed then return wait end
                   return math.min(wait, math.max(untilCovered(limit, spent, amount), timeFor(limit, used + amount - limit.capacity * 65536)))
+                end, exceeds = function(limit, s, held)
+                  local _2, lead, _3, capacity, slope = read(limit, s)
+                  return (lead - held * 65536 / limit.weight) / slope > capacity / 2
                 end, take = function(limit, s, _2, cost)
                   join(limit, s)
                   local amount, size, used, lead, spent, capacity, slope = cost * 65536, s[7], read(limit, s)
@@ -2410,37 +2413,39 @@ if nextKey or list and list[nextCommand] then
                 end }
               end
             end
-          elseif n <= 46 then
-            F[46] = function() -- fixedWindow
-              return { width = 2, arity = 3, period = 1, create = function(capacity, window, grid)
-                if not grid then grid = window end
-                return { kind = 'fw', capacity = capacity, window = window, grid = grid }
-              end, advance = function(limit, s, at)
-                local start, window = s[at], limit.window
-                if now - start >= window then s[at + 1] = 0 end
-                if s[at + 1] == 0 or start - now > window then s[at] = now - now % limit.grid end
-              end, wait = function(limit, s, at, cost)
-                if cost > limit.capacity then return 2 ^ 1024 end
-                if cost == 0 or s[at + 1] + cost <= limit.capacity then return 0 end
-                return s[at] + limit.window - now
-              end, take = F[59], charge = F[57], give = F[58], consumed = F[60], unusedFrom = function(limit, s, at) -- takeCount, chargeCount, giveCount, countOf
-                return s[at + 1] > 0 and s[at] + limit.window or 0
-              end }
-            end
           elseif n <= 47 then
-            F[47] = function(limit, work) -- eachOldest
-              local key, from = limit.entries, limit.skip or 0
-              while true do
-                local list2 = call('LRANGE', key, from, from + 32 - 1)
-                for i = 1, #list2 do
-                  local instant, units = unpackNumbers('<dd', list2[i])
-                  if work(instant, units) then return end
+            if n <= 46 then
+              F[46] = function() -- fixedWindow
+                return { width = 2, arity = 3, period = 1, create = function(capacity, window, grid)
+                  if not grid then grid = window end
+                  return { kind = 'fw', capacity = capacity, window = window, grid = grid }
+                end, advance = function(limit, s, at)
+                  local start, window = s[at], limit.window
+                  if now - start >= window then s[at + 1] = 0 end
+                  if s[at + 1] == 0 or start - now > window then s[at] = now - now % limit.grid end
+                end, wait = function(limit, s, at, cost)
+                  if cost > limit.capacity then return 2 ^ 1024 end
+                  if cost == 0 or s[at + 1] + cost <= limit.capacity then return 0 end
+                  return s[at] + limit.window - now
+                end, take = F[59], charge = F[57], give = F[58], consumed = F[60], unusedFrom = function(limit, s, at) -- takeCount, chargeCount, giveCount, countOf
+                  return s[at + 1] > 0 and s[at] + limit.window or 0
+                end }
+              end
+            else
+              F[47] = function(limit, work) -- eachOldest
+                local key, from = limit.entries, limit.skip or 0
+                while true do
+                  local list2 = call('LRANGE', key, from, from + 32 - 1)
+                  for i = 1, #list2 do
+                    local instant, units = unpackNumbers('<dd', list2[i])
+                    if work(instant, units) then return end
+                  end
+                  if #list2 < 32 then return end
+                  from = from + 32
                 end
-                if #list2 < 32 then return end
-                from = from + 32
               end
             end
-          else
+          elseif n <= 48 then
             F[48] = function(key, instant) -- indexAt
               local low, high = -call('LLEN', key), -1
               while low < high do
@@ -2453,9 +2458,7 @@ if nextKey or list and list[nextCommand] then
               end
               return high
             end
-          end
-        elseif n <= 51 then
-          if n <= 49 then
+          else
             F[49] = function(limit, s, at) -- clearLog
               s[at], s[at + 1], s[at + 2] = 0, 0, 0
               if limit.skip then
@@ -2464,7 +2467,9 @@ if nextKey or list and list[nextCommand] then
                 F[65](limit.entries) -- drop
               end
             end
-          elseif n <= 50 then
+          end
+        elseif n <= 52 then
+          if n <= 50 then
             F[50] = function(limit, s, at, units, from, isJoined) -- pushEntry
               local instant, key = math.max(from, s[at + 1]), limit.entries
               local newest = s[at] > 0 and (isJoined or s[at + 1] == instant) and call('LINDEX', key, -1)
@@ -2479,7 +2484,7 @@ if nextKey or list and list[nextCommand] then
                 limit.renewed = true
               end
             end
-          else
+          elseif n <= 51 then
             F[51] = function() -- slidingLog
               return { width = 3, arity = 3, create = function(capacity, window, suffix)
                 return { kind = 'sl', capacity = capacity, window = window, suffix = suffix }
@@ -2561,13 +2566,13 @@ if nextKey or list and list[nextCommand] then
                 return s[at] > 0 and s[at + 1] + limit.window or 0
               end }
             end
-          end
-        elseif n <= 53 then
-          if n <= 52 then
+          else
             F[52] = function(limit, s, at) -- consumedOfWindow
               return s[at + 1] + math.min(math.ceil(s[at + 2] * (s[at] + limit.window - now) / limit.window), s[at + 2])
             end
-          else
+          end
+        elseif n <= 54 then
+          if n <= 53 then
             F[53] = function() -- slidingWindow
               return { width = 3, arity = 2, create = function(capacity, window)
                 return { kind = 'sw', capacity = capacity, window = window }
@@ -2620,49 +2625,47 @@ if nextKey or list and list[nextCommand] then
                 return s[at + 2] > 0 and s[at] + limit.window or 0
               end }
             end
+          else
+            F[54] = function(limit) -- unitsMax
+              return math.max(limit.capacity, math.min(math.floor(2 ^ 52 / limit.units), math.floor(3153600000000000 / (limit.period / limit.units))))
+            end
           end
-        elseif n <= 54 then
-          F[54] = function(limit) -- unitsMax
-            return math.max(limit.capacity, math.min(math.floor(2 ^ 52 / limit.units), math.floor(3153600000000000 / (limit.period / limit.units))))
-          end
-        else
+        elseif n <= 55 then
           F[55] = function(limit, s, at, units, used) -- overdraw
             F[33](limit, s, at, units) -- takeBucket
             s[at + 1] = s[at + 1] + math.max(used - limit.capacity, 0) * limit.units
           end
+        else
+          F[56] = function(limit, s, at, cost) -- waitForSlot
+            local delay = s[at] - now + (s[at + 1] % limit.units > 0 and 1 or 0)
+            return math.max(delay - (cost * limit.whole < 100000 and 5000 or 0), 0)
+          end
         end
-      elseif n <= 68 then
-        if n <= 61 then
-          if n <= 58 then
-            if n <= 56 then
-              F[56] = function(limit, s, at, cost) -- waitForSlot
-                local delay = s[at] - now + (s[at + 1] % limit.units > 0 and 1 or 0)
-                return math.max(delay - (cost * limit.whole < 100000 and 5000 or 0), 0)
-              end
-            elseif n <= 57 then
+      elseif n <= 69 then
+        if n <= 62 then
+          if n <= 59 then
+            if n <= 57 then
               F[57] = function(_2, s, at, units) -- chargeCount
                 s[at + 1] = math.max(s[at + 1], math.min(s[at + 1] + units, 4000000000000000))
               end
-            else
+            elseif n <= 58 then
               F[58] = function(_2, s, at, units, takenAt) -- giveCount
                 if takenAt >= s[at] then s[at + 1] = math.max(s[at + 1] - units, 0) end
               end
-            end
-          elseif n <= 59 then
-            F[59] = function(_2, s, at, units) -- takeCount
-              s[at + 1] = s[at + 1] + units
+            else
+              F[59] = function(_2, s, at, units) -- takeCount
+                s[at + 1] = s[at + 1] + units
+              end
             end
           elseif n <= 60 then
             F[60] = function(_2, s, at) -- countOf
               return s[at + 1]
             end
-          else
+          elseif n <= 61 then
             F[61] = function(common) -- commonEnd
               return common[3] + common.fillUs * 2 + 86400000000
             end
-          end
-        elseif n <= 64 then
-          if n <= 62 then
+          else
             F[62] = function(policy, position) -- readCommon
               local limit, tag, value = policy.limits[1], string.match(KEYS[position], '^[^}]*'), values[position]
               commons = commons or {}
@@ -2675,40 +2678,42 @@ if nextKey or list and list[nextCommand] then
               end
               limit.common, policy.common = commons[tag], commons[tag]
             end
-          elseif n <= 63 then
+          end
+        elseif n <= 65 then
+          if n <= 63 then
             F[63] = function(common, s) -- publish
               common[1], common[2], common[3], common[4], common[5] = s[1], s[2], s[3], s[4], s[5]
             end
-          else
+          elseif n <= 64 then
             F[64] = function() -- writeCommons
               for _2, common in pairs(commons) do
                 local value = pack('<ddddd', unpack(common))
                 if value ~= common.value then F[9](common.key, value, math.max(F[61](common), common[5], now), common.before) end -- write, commonEnd
               end
             end
-          end
-        elseif n <= 66 then
-          if n <= 65 then
+          else
             F[65] = function(key) -- drop
               if call('EXISTS', key) == 1 then call('DEL', key) end
             end
-          else
+          end
+        elseif n <= 67 then
+          if n <= 66 then
             F[66] = function(limit, kind, s, at, units) -- ownUnits
               if not (limit.soft and limit.isBucket) then return units end
               return math.min(units, math.max(limit.capacity - kind.consumed(limit, s, at), 0))
             end
-          end
-        elseif n <= 67 then
-          F[67] = function(state, units, storesChoice) -- charge
-            if storesChoice and state.policy.hasCounts then F[118](state) end -- choose
-            local s, kinds, ats = state.s, state.policy.kinds, state.policy.ats
-            for i, limit in ipairs(state.limits) do
-              kinds[i].advance(limit, s, ats[i])
-              kinds[i].charge(limit, s, ats[i], F[66](limit, kinds[i], s, ats[i], units)) -- ownUnits
+          else
+            F[67] = function(state, units, storesChoice) -- charge
+              if storesChoice and state.policy.hasCounts then F[121](state) end -- choose
+              local s, kinds, ats = state.s, state.policy.kinds, state.policy.ats
+              for i, limit in ipairs(state.limits) do
+                kinds[i].advance(limit, s, ats[i])
+                kinds[i].charge(limit, s, ats[i], F[66](limit, kinds[i], s, ats[i], units)) -- ownUnits
+              end
+              if state.policy.common then F[63](state.policy.common, s) end -- publish
             end
-            if state.policy.common then F[63](state.policy.common, s) end -- publish
           end
-        else
+        elseif n <= 68 then
           F[68] = function(state, units, takenAt, marks, lacking, isUndone) -- giveBack
             local ledger = state.ledger and F[21](state) -- ledgerOf
             if ledger and takenAt <= ledger.resetAt then return false end
@@ -2719,38 +2724,38 @@ if nextKey or list and list[nextCommand] then
               kind.advance(limit, s, at)
               if own > 0 and ledger and limit.isBucket then
                 local refunds, full = ledger.refunds and ledger.refunds[i], s[at] > now and s[at] or now
-                local last = refunds and F[119](refunds, full) or full -- positionOf
-                local size = kind.give(limit, s, at, own, mark and (refunds and F[121](refunds, mark) or mark) or takenAt) -- instantOf
+                local last = refunds and F[122](refunds, full) or full -- positionOf
+                local size = kind.give(limit, s, at, own, mark and (refunds and F[124](refunds, mark) or mark) or takenAt) -- instantOf
                 local isLast = mark == last and limit.whole > 0 and not (refunds and refunds.list[1])
                 if size > 0 and not isLast then
-                  ledger.refunds = ledger.refunds or F[125](state, '') -- readRefunds
-                  F[123](ledger.refunds[i], mark or last - size, size) -- addRefund
+                  ledger.refunds = ledger.refunds or F[128](state, '') -- readRefunds
+                  F[126](ledger.refunds[i], mark or last - size, size) -- addRefund
                 end
               elseif own > 0 then kind.give(limit, s, at, own, mark or takenAt, isUndone) end
             end
             if state.policy.common then F[63](state.policy.common, s) end -- publish
             return true
           end
-        end
-      elseif n <= 74 then
-        if n <= 71 then
-          if n <= 69 then
-            F[69] = function(state, action, permit) -- onPermit
-              local units, ends, limits, kinds, ats = nil, 2 ^ 1024, state.limits, state.policy.kinds, state.policy.ats
-              for i = 1, #limits do
-                kinds[i].advance(limits[i], state.s, ats[i])
-                if kinds[i][action] then
-                  local own, its = kinds[i][action](limits[i], state.s, ats[i], permit)
-                  if own and its < ends then units, ends = own, its end
-                end
+        else
+          F[69] = function(state, action, permit) -- onPermit
+            local units, ends, limits, kinds, ats = nil, 2 ^ 1024, state.limits, state.policy.kinds, state.policy.ats
+            for i = 1, #limits do
+              kinds[i].advance(limits[i], state.s, ats[i])
+              if kinds[i][action] then
+                local own, its = kinds[i][action](limits[i], state.s, ats[i], permit)
+                if own and its < ends then units, ends = own, its end
               end
-              return units, ends
             end
-          elseif n <= 70 then
+            return units, ends
+          end
+        end
+      elseif n <= 76 then
+        if n <= 72 then
+          if n <= 70 then
             F[70] = function(wait) -- waitNumber
               return wait == 2 ^ 1024 and -1 or wait
             end
-          else
+          elseif n <= 71 then
             F[71] = function(levels, position) -- addLevels
               if not policyOf[position].isWatched then return levels end
               local state = F[36](position) -- peekState
@@ -2766,35 +2771,35 @@ if nextKey or list and list[nextCommand] then
               end
               return levels
             end
-          end
-        elseif n <= 72 then
-          F[72] = function(levels) -- pushLevels
-            F[11]('!') -- push
-            for _2, level in ipairs(levels) do
-              F[11](level) -- push
+          else
+            F[72] = function(levels) -- pushLevels
+              F[11]('!') -- push
+              for _2, level in ipairs(levels) do
+                F[11](level) -- push
+              end
             end
           end
-        elseif n <= 73 then
-          F[73] = function(number) -- readOldest
-            local value = number and values[number]
-            if not value or #value < 24 then return nil end
-            local since, headStart, ends = unpackNumbers('<ddd', value)
-            if ends > now and ends <= now + 10000000 + 250000 then return string.sub(value, 25), since, headStart, ends end
+        elseif n <= 74 then
+          if n <= 73 then
+            F[73] = function(number) -- readOldest
+              local value = number and values[number]
+              if not value or #value < 24 then return nil end
+              local since, headStart, ends = unpackNumbers('<ddd', value)
+              if ends > now and ends <= now + 10000000 + 250000 then return string.sub(value, 25), since, headStart, ends end
+            end
+          else
+            F[74] = function(waiter, part) -- yieldFor
+              local id, since, headStart, ends = F[73](waiter[2 * part + 2]) -- readOldest
+              if not id or id == waiter[1] or since + headStart >= now - waiter[2] then return 0 end
+              return math.min(math.max(ends - 250000 - now, 5000), 100000)
+            end
           end
-        else
-          F[74] = function(waiter, part) -- yieldFor
-            local id, since, headStart, ends = F[73](waiter[2 * part + 2]) -- readOldest
-            if not id or id == waiter[1] or since + headStart >= now - waiter[2] then return 0 end
-            return math.min(math.max(ends - 250000 - now, 5000), 100000)
-          end
-        end
-      elseif n <= 77 then
-        if n <= 75 then
+        elseif n <= 75 then
           F[75] = function(waiter, part) -- isBehind
             local id, since = F[73](waiter[2 * part + 2]) -- readOldest
             return id and id ~= waiter[1] and since <= now - waiter[2]
           end
-        elseif n <= 76 then
+        else
           F[76] = function(waiter, isAllowed) -- recordWaiter
             for at = 4, #waiter, 2 do
               local number, keepUs, own = waiter[at], waiter[at + 1], now - waiter[2]
@@ -2808,25 +2813,25 @@ if nextKey or list and list[nextCommand] then
               end
             end
           end
-        else
+        end
+      elseif n <= 79 then
+        if n <= 77 then
           F[77] = function(state) -- readUnusual
-            local policy, value, position = state.policy, state.value, F[112](state) -- readExtras
+            local policy, value, position = state.policy, state.value, F[115](state) -- readExtras
             if not position then return nil end
             local offset = position + #policy.rules + 1
             local after = offset + 8 * policy.width
             if #value < after - 1 or string.sub(value, position, offset - 1) ~= policy.rules .. '|' then
-              state.s, after = F[99](state, position) -- carryOver
+              state.s, after = F[102](state, position) -- carryOver
             else
               state.s = F[6](policy.width, value, offset) -- readNumbers
             end
             if state.s and after <= #value then F[20](state, after) end -- loadLedger
             return state.s
           end
-        end
-      elseif n <= 79 then
-        if n <= 78 then
+        elseif n <= 78 then
           F[78] = function(first, last, delays) -- joinUnits
-            local waits, blocks = {}, {}
+            local waits, blocks, isCertain = {}, {}, {}
             local nameAt = function(i)
               return string.match(F[4](list[i]).key, '({[^}]*})[^}]*$') -- stateOf
             end
@@ -2834,14 +2839,19 @@ if nextKey or list and list[nextCommand] then
               local name = nameAt(i)
               delays[i] = delays[i] or { wait = 0 }
               waits[name] = math.max(waits[name] or 0, delays[i].wait)
-              blocks[name] = math.max(blocks[name] or 0, F[116](F[4](list[i]))) -- blockedFor, stateOf
+              blocks[name] = math.max(blocks[name] or 0, F[119](F[4](list[i]))) -- blockedFor, stateOf
+            end
+            for i = first, last, 3 do
+              local state, name = F[4](list[i]), nameAt(i) -- stateOf
+              local mayBlock = state.policy.blockUs > 0 and blocks[name] == 0 and waits[name] < 2 ^ 1024 and delays[i].waits
+              if mayBlock and F[90](state, list[i + 1], delays[i].waits) then isCertain[name] = true end -- recordDenial
             end
             for i = first, last, 3 do
               local state, delay, isShadow = F[4](list[i]), delays[i], list[i + 2] -- stateOf
               local wait, blockedUs, blockUs = waits[nameAt(i)], blocks[nameAt(i)], state.policy.blockUs
               if wait > 0 and (isShadow or blockUs > 0) then
-                if blockUs > 0 and blockedUs == 0 and wait < 2 ^ 1024 then
-                  F[117](state, blockUs) -- block
+                if blockUs > 0 and isCertain[nameAt(i)] then
+                  F[120](state, blockUs) -- block
                   blockedUs = blockUs
                 end
                 delay.wait, delay.blockedUs = math.max(isShadow and wait or delay.wait, blockedUs), blockedUs
@@ -2870,65 +2880,67 @@ if nextKey or list and list[nextCommand] then
             if values[position] ~= value then F[9](KEYS[position], values[position], s[10] > now and s[10] or now, before) end -- write
           end
         end
-      elseif n <= 80 then
-        F[80] = function(first, last) -- takeOrCharge
-          local start = filled
-          local longest, delays = F[13](first, last) -- take
-          for i = first, delays and last or 0, 3 do
-            local isLeft = longest > 0 or delays[i] and delays[i].wait > 0
-            if isLeft and list[i + 1] > 0 then F[67](F[4](list[i]), list[i + 1], true) end -- charge, stateOf
+      elseif n <= 81 then
+        if n <= 80 then
+          F[80] = function(first, last) -- takeOrCharge
+            local start = filled
+            local longest, delays = F[13](first, last) -- take
+            for i = first, delays and last or 0, 3 do
+              local isLeft = longest > 0 or delays[i] and delays[i].wait > 0
+              if isLeft and list[i + 1] > 0 then F[67](F[4](list[i]), list[i + 1], true) end -- charge, stateOf
+            end
+            if longest == 0 then return end
+            for n2 = start + 1, filled do
+              reply[n2] = nil
+            end
+            filled = start
+            F[35](0, first, last, true) -- answerStanding
           end
-          if longest == 0 then return end
-          for n2 = start + 1, filled do
-            reply[n2] = nil
+        else
+          F[81] = function(text) -- readLeaseRequest
+            requests = requests or {}
+            local request = requests[text]
+            if not request then
+              local node, want, least, most, spare, keepUs, held, waiting, smallest = string.match(text, '^l(........)(%d+),(%d+),(-?%d+),([^,]+),(%d+),(%d+),(%d+),(%d+)$')
+              if not node then return nil end
+              request = { node = node, want = tonumber(want), least = tonumber(least), most = tonumber(most), spare = tonumber(spare), keepUs = tonumber(keepUs), held = tonumber(held), waiting = tonumber(waiting), smallest = tonumber(smallest) }
+              requests[text] = request
+            end
+            return request
           end
-          filled = start
-          F[35](0, first, last, true) -- answerStanding
+        end
+      elseif n <= 82 then
+        F[82] = function(value, first, last, request) -- otherHolds
+          local total, others, count, kept, from = request.want, 0, 0, '', first
+          for at = first, last, 40 do
+            local instant, units, own, ends, name = unpackNumbers('<ddddc8', value, at)
+            local isKept = name ~= request.node and ends > now and units >= 0 and units < 2 ^ 53 and own >= 0 and own < 2 ^ 53
+            if isKept and count < 127 then
+              others, count = others + own, count + 1
+              if instant <= now and now - instant < 1000000 then total = total + units end
+            else
+              if from < at then kept = kept .. string.sub(value, from, at - 1) end
+              from = at + 40
+            end
+          end
+          if from < last then kept = kept .. string.sub(value, from, last) end
+          return total, others, kept
         end
       else
-        F[81] = function(text) -- readLeaseRequest
-          requests = requests or {}
-          local request = requests[text]
-          if not request then
-            local node, want, least, most, spare, keepUs, held, waiting, smallest = string.match(text, '^l(........)(%d+),(%d+),(-?%d+),([^,]+),(%d+),(%d+),(%d+),(%d+)$')
-            if not node then return nil end
-            request = { node = node, want = tonumber(want), least = tonumber(least), most = tonumber(most), spare = tonumber(spare), keepUs = tonumber(keepUs), held = tonumber(held), waiting = tonumber(waiting), smallest = tonumber(smallest) }
-            requests[text] = request
-          end
-          return request
+        F[83] = function(room, request, demand) -- grantOf
+          local want, least, most = request.want, request.least, request.most
+          if want == 0 or room <= 0 or room < request.smallest then return 0 end
+          local granted = room > demand and want + math.floor(request.spare * (room - demand)) or math.floor(room * want / demand)
+          if most >= 0 and granted > most and granted > want then granted = most > want and most or want end
+          if granted < least and room >= least then granted = least end
+          return granted < request.smallest and request.smallest or granted
         end
       end
-    elseif n <= 107 then
-      if n <= 94 then
-        if n <= 87 then
-          if n <= 84 then
-            if n <= 82 then
-              F[82] = function(value, first, last, request) -- otherHolds
-                local total, others, count, kept, from = request.want, 0, 0, '', first
-                for at = first, last, 40 do
-                  local instant, units, own, ends, name = unpackNumbers('<ddddc8', value, at)
-                  local isKept = name ~= request.node and ends > now and units >= 0 and units < 2 ^ 53 and own >= 0 and own < 2 ^ 53
-                  if isKept and count < 127 then
-                    others, count = others + own, count + 1
-                    if instant <= now and now - instant < 1000000 then total = total + units end
-                  else
-                    if from < at then kept = kept .. string.sub(value, from, at - 1) end
-                    from = at + 40
-                  end
-                end
-                if from < last then kept = kept .. string.sub(value, from, last) end
-                return total, others, kept
-              end
-            elseif n <= 83 then
-              F[83] = function(room, request, demand) -- grantOf
-                local want, least, most = request.want, request.least, request.most
-                if want == 0 or room <= 0 or room < request.smallest then return 0 end
-                local granted = room > demand and want + math.floor(request.spare * (room - demand)) or math.floor(room * want / demand)
-                if most >= 0 and granted > most and granted > want then granted = most > want and most or want end
-                if granted < least and room >= least then granted = least end
-                return granted < request.smallest and request.smallest or granted
-              end
-            else
+    elseif n <= 110 then
+      if n <= 96 then
+        if n <= 89 then
+          if n <= 86 then
+            if n <= 84 then
               F[84] = function(request, granted) -- holdOf
                 local units = request.held + granted
                 if units == 0 and request.want == 0 then return '', 0 end
@@ -2936,51 +2948,51 @@ if nextKey or list and list[nextCommand] then
                 if units >= request.waiting then units = units - request.waiting end
                 return pack('<ddddc8', now, request.want, units, last, request.node), last
               end
-            end
-          elseif n <= 85 then
-            F[85] = function(status, instant, units, ends) -- pushLongStatus
-              F[11](status) -- push
-              F[11](instant) -- push
-              F[11](units or 0) -- push
-              F[11](units and ends - now or 0) -- push
-            end
-          elseif n <= 86 then
-            F[86] = function(number, first, last, permit, asked, hash) -- repeatAnswer
-              local status, recordEnds, _2, at, from, to, ownAsked, ownHash = F[31](number) -- readRecord
-              if not status then return false end
-              if ownAsked ~= asked then
-                F[11](2) -- push
+            elseif n <= 85 then
+              F[85] = function(status, instant, units, ends) -- pushLongStatus
+                F[11](status) -- push
+                F[11](instant) -- push
+                F[11](units or 0) -- push
+                F[11](units and ends - now or 0) -- push
+              end
+            else
+              F[86] = function(number, first, last, permit, asked, hash) -- repeatAnswer
+                local status, recordEnds, _2, at, from, to, ownAsked, ownHash = F[31](number) -- readRecord
+                if not status then return false end
+                if ownAsked ~= asked then
+                  F[11](2) -- push
+                  return true
+                end
+                local isOver, position, units, ends = status == 'U', from, nil, 2 ^ 1024
+                for i = first, last, 3 do
+                  if position >= to then break end
+                  local after, _3, _4, _5, flags = F[28](number, position) -- readPart
+                  position = after
+                  if permit ~= '' and flags % 8 >= 4 and policyOf[list[i]].hasPermits then
+                    local own, its = F[69](F[4](list[i]), 'find', permit) -- onPermit, stateOf
+                    if not own then
+                      isOver = true
+                    elseif its < ends then units, ends = own, its end
+                  end
+                end
+                local isAllowed = not isOver and status ~= 'D'
+                if isOver or ownHash ~= hash then
+                  F[85](isAllowed and 4 or 3, isAllowed and at or recordEnds, isAllowed and units, ends) -- pushLongStatus
+                  F[35](nil, first, last, string.sub(asked, 1, 1) ~= '-') -- answerStanding
+                  return true
+                end
+                F[85](isAllowed and 7 or 6, at, units, ends) -- pushLongStatus
+                while from < to do
+                  local after, _3, _4, _5, _6, numbers = F[28](number, from) -- readPart
+                  for offset = numbers, after - 8, 8 do
+                    F[11]((unpackNumbers('<d', values[number], offset))) -- push
+                  end
+                  from = after
+                end
                 return true
               end
-              local isOver, position, units, ends = status == 'U', from, nil, 2 ^ 1024
-              for i = first, last, 3 do
-                if position >= to then break end
-                local after, _3, _4, _5, flags = F[28](number, position) -- readPart
-                position = after
-                if permit ~= '' and flags % 8 >= 4 and policyOf[list[i]].hasPermits then
-                  local own, its = F[69](F[4](list[i]), 'find', permit) -- onPermit, stateOf
-                  if not own then
-                    isOver = true
-                  elseif its < ends then units, ends = own, its end
-                end
-              end
-              local isAllowed = not isOver and status ~= 'D'
-              if isOver or ownHash ~= hash then
-                F[85](isAllowed and 4 or 3, isAllowed and at or recordEnds, isAllowed and units, ends) -- pushLongStatus
-                F[35](nil, first, last, string.sub(asked, 1, 1) ~= '-') -- answerStanding
-                return true
-              end
-              F[85](isAllowed and 7 or 6, at, units, ends) -- pushLongStatus
-              while from < to do
-                local after, _3, _4, _5, _6, numbers = F[28](number, from) -- readPart
-                for offset = numbers, after - 8, 8 do
-                  F[11]((unpackNumbers('<d', values[number], offset))) -- push
-                end
-                from = after
-              end
-              return true
             end
-          else
+          elseif n <= 87 then
             F[87] = function(first, last, permit) -- answerHeld
               local units, ends = nil, 2 ^ 1024
               for i = first, last, 3 do
@@ -2993,15 +3005,50 @@ if nextKey or list and list[nextCommand] then
               F[35](nil, first, last) -- answerStanding
               return true
             end
+          elseif n <= 88 then
+            F[88] = function(state, name, window, least, amount) -- addToTally
+              local ledger, start, id, kept, total = F[21](state), now - now % window, string.sub(name .. '        ', 1, 8), '', least -- ledgerOf
+              for position = 1, #ledger.holds, 40 do
+                local at, want, _2, ends, node = unpackNumbers('<ddddc8', ledger.holds, position)
+                if node == id and at == start and ends == start + window then total = math.max(total, want) end
+                if node ~= id and ends > now then kept = kept .. string.sub(ledger.holds, position, position + 40 - 1) end
+              end
+              if #kept < 5120 then kept = kept .. pack('<ddddc8', start, total + amount, 0, start + window, id) end
+              ledger.holds, ledger.ends = kept, math.max(ledger.ends, start + window)
+              return total + amount
+            end
+          else
+            F[89] = function(state, i, cost) -- recordAtLimit
+              local limit, kind, s, at = state.limits[i], state.policy.kinds[i], state.s, state.policy.ats[i]
+              if limit.kind == 'cc' or limit.kind == 'tb' and not limit.isBucket then return true end
+              local held = 0
+              F[37](state, function(instant, units) -- heldOf
+                if not kind.period or instant >= s[at] then held = held + units end
+              end)
+              if limit.kind == 'fs' then return kind.exceeds(limit, s, held) end
+              if held > 0 and kind.consumed(limit, s, at) - held + cost <= limit.capacity then return F[88](state, 'held' .. i - 1, 1000000, 0, 1) > limit.capacity end -- addToTally
+              if limit.kind ~= 'sw' then return true end
+              local spent = math.max(s[at + 1] - held, 0)
+              if spent + cost > limit.capacity then return true end
+              return F[88](state, 'sent' .. i - 1, limit.window, spent, cost) > limit.capacity -- addToTally
+            end
           end
-        elseif n <= 90 then
-          if n <= 88 then
-            F[88] = function(count) -- endOf
+        elseif n <= 92 then
+          if n <= 90 then
+            F[90] = function(state, cost, waits) -- recordDenial
+              local isCertain = false
+              for i, limit in ipairs(state.limits) do
+                if waits[i] and not limit.soft and F[89](state, i, cost) then isCertain = true end -- recordAtLimit
+              end
+              return isCertain
+            end
+          elseif n <= 91 then
+            F[91] = function(count) -- endOf
               local limit = count.limit
               return limit.kind and math.max(F[3](limit.kind).unusedFrom(limit, count.s, 1), now) or now -- kindOf
             end
-          elseif n <= 89 then
-            F[89] = function(count) -- usedOf
+          else
+            F[92] = function(count) -- usedOf
               local limit, s = count.limit, { unpack(count.s) }
               if limit.kind == 'sl' then return now - s[2] < limit.window and s[1] or 0 end
               if limit.kind == 'cc' or not limit.kind then return 0 end
@@ -3009,16 +3056,16 @@ if nextKey or list and list[nextCommand] then
               F[3](limit.kind).advance(limit, s, 1) -- kindOf
               return F[3](limit.kind).consumed(limit, s, 1) -- kindOf
             end
-          else
-            F[90] = function(merged) -- mergedUnits
+          end
+        elseif n <= 94 then
+          if n <= 93 then
+            F[93] = function(merged) -- mergedUnits
               local units, from, ends = unpack(merged)
               if now >= ends then return 0 end
               return now <= from and units or math.ceil(units * ((ends - now) / (ends - from)))
             end
-          end
-        elseif n <= 92 then
-          if n <= 91 then
-            F[91] = function(limit, s, at, used) -- raise
+          else
+            F[94] = function(limit, s, at, used) -- raise
               if used == 0 or limit.kind == 'cc' then return end
               local kind = F[3](limit.kind) -- kindOf
               kind.advance(limit, s, at)
@@ -3028,20 +3075,20 @@ if nextKey or list and list[nextCommand] then
               used, s[at] = math.min(used, F[54](limit)), 0 -- unitsMax
               F[55](limit, s, at, used, used) -- overdraw
             end
-          else
-            F[92] = function(way, limit, old, isSamePosition) -- continues
-              if way == 1 then return limit.name and limit.name == old.name end
-              if way == 4 then return isSamePosition and limit.ownPeriod == old.ownPeriod and not (limit.name and old.name) end
-              return (way == 3 or isSamePosition) and not limit.name and not old.name and limit.rule == old.rule
-            end
           end
-        elseif n <= 93 then
-          F[93] = function(present, limits) -- continuedCounts
+        elseif n <= 95 then
+          F[95] = function(way, limit, old, isSamePosition) -- continues
+            if way == 1 then return limit.name and limit.name == old.name end
+            if way == 4 then return isSamePosition and limit.ownPeriod == old.ownPeriod and not (limit.name and old.name) end
+            return (way == 3 or isSamePosition) and not limit.name and not old.name and limit.rule == old.rule
+          end
+        else
+          F[96] = function(present, limits) -- continuedCounts
             local from, isUsed = {}, {}
             for way = 1, 4 do
               for i = 1, #limits do
                 for n2 = 1, from[i] and 0 or #present do
-                  if not isUsed[n2] and F[92](way, limits[i], present[n2].limit, i == n2) then -- continues
+                  if not isUsed[n2] and F[95](way, limits[i], present[n2].limit, i == n2) then -- continues
                     from[i], isUsed[n2] = present[n2], true
                     break
                   end
@@ -3050,25 +3097,27 @@ if nextKey or list and list[nextCommand] then
             end
             return from
           end
-        else
-          F[94] = function(limit) -- withoutStart
-            return (string.gsub(limit.rule, '^6c[wp],(%l+),[^,]*', '%1'))
-          end
         end
-      elseif n <= 100 then
-        if n <= 97 then
-          if n <= 95 then
-            F[95] = function(old, limit) -- isMoved
-              return old.rule ~= limit.rule and F[94](old) == F[94](limit) -- withoutStart, withoutStart
+      elseif n <= 103 then
+        if n <= 99 then
+          if n <= 97 then
+            F[97] = function(limit) -- withoutStart
+              return (string.gsub(limit.rule, '^6c[wp],(%l+),[^,]*', '%1'))
             end
-          elseif n <= 96 then
-            F[96] = function(limit, other, own) -- isCopied
-              if not other or F[94](other.limit) ~= F[94](limit) then return false end -- withoutStart, withoutStart
-              if F[95](other.limit, limit) and F[88](other) <= now then return false end -- isMoved, endOf
-              return not own or limit.kind == 'cc' and other.s[1] > own.s[1]
+          elseif n <= 98 then
+            F[98] = function(old, limit) -- isMoved
+              return old.rule ~= limit.rule and F[97](old) == F[97](limit) -- withoutStart, withoutStart
             end
           else
-            F[97] = function(limit, from) -- copyEntries
+            F[99] = function(limit, other, own) -- isCopied
+              if not other or F[97](other.limit) ~= F[97](limit) then return false end -- withoutStart, withoutStart
+              if F[98](other.limit, limit) and F[91](other) <= now then return false end -- isMoved, endOf
+              return not own or limit.kind == 'cc' and other.s[1] > own.s[1]
+            end
+          end
+        elseif n <= 101 then
+          if n <= 100 then
+            F[100] = function(limit, from) -- copyEntries
               if from == limit.entries then return end
               if limit.skip then
                 limit.entries, limit.skip = from or limit.entries, from and 0 or 2 ^ 31
@@ -3087,71 +3136,71 @@ if nextKey or list and list[nextCommand] then
                 end
               end
             end
-          end
-        elseif n <= 98 then
-          F[98] = function(extras, absent, merged) -- setAbsent
-            local rankOf = function(count)
-              return count.limit.kind == 'cc' and 2 ^ 53 or F[88](count) -- endOf
-            end
-            while #absent > 16 do
-              local first = 1
-              for i = 2, #absent do
-                if rankOf(absent[i]) < rankOf(absent[first]) then first = i end
+          else
+            F[101] = function(extras, absent, merged) -- setAbsent
+              local rankOf = function(count)
+                return count.limit.kind == 'cc' and 2 ^ 53 or F[91](count) -- endOf
               end
-              local count = table.remove(absent, first)
-              local from = count.limit.kind == 'tb' and now or F[88](count) -- endOf
-              merged = { math.max(F[90](merged), F[89](count)), math.max(merged[2], from), math.max(merged[3], F[88](count)) } -- mergedUnits, usedOf, endOf
-            end
-            extras.absent, extras.merged, extras.absentUntil = absent, merged, merged[3]
-            for _2, count in ipairs(absent) do
-              extras.absentUntil = math.max(extras.absentUntil, F[88](count)) -- endOf
+              while #absent > 16 do
+                local first = 1
+                for i = 2, #absent do
+                  if rankOf(absent[i]) < rankOf(absent[first]) then first = i end
+                end
+                local count = table.remove(absent, first)
+                local from = count.limit.kind == 'tb' and now or F[91](count) -- endOf
+                merged = { math.max(F[93](merged), F[92](count)), math.max(merged[2], from), math.max(merged[3], F[91](count)) } -- mergedUnits, usedOf, endOf
+              end
+              extras.absent, extras.merged, extras.absentUntil = absent, merged, merged[3]
+              for _2, count in ipairs(absent) do
+                extras.absentUntil = math.max(extras.absentUntil, F[91](count)) -- endOf
+              end
             end
           end
-        elseif n <= 99 then
-          F[99] = function(state, position) -- carryOver
-            local counts, after = F[113](state.value, position, state.key) -- readCounts
+        elseif n <= 102 then
+          F[102] = function(state, position) -- carryOver
+            local counts, after = F[116](state.value, position, state.key) -- readCounts
             if not counts or #counts == 0 then return nil end
-            F[134](state.policy) -- nameLimits
+            F[137](state.policy) -- nameLimits
             local limits, s, isInForce, present = state.limits, {}, {}, #counts
-            local continued = F[93](counts, limits) -- continuedCounts
-            local absent, merged = F[114](state) -- absentOf
+            local continued = F[96](counts, limits) -- continuedCounts
+            local absent, merged = F[117](state) -- absentOf
             for _2, count in ipairs(absent) do
-              if F[88](count) > now then counts[#counts + 1] = count end -- endOf
+              if F[91](count) > now then counts[#counts + 1] = count end -- endOf
             end
             for i, limit in ipairs(limits) do
-              local id, at, placed, own, named, isPresent = F[133](limits, i), #s + 1, continued[i], nil, nil, false -- countId
+              local id, at, placed, own, named, isPresent = F[136](limits, i), #s + 1, continued[i], nil, nil, false -- countId
               local moved
               for n2, count in ipairs(counts) do
                 if count.id == id then own, isPresent = count, n2 <= present end
                 if not named and limit.name and count.limit.name == limit.name then named = count end
-                moved = moved or count.limit.name == limit.name and F[95](count.limit, limit) and F[88](count) > now and count -- isMoved, endOf
+                moved = moved or count.limit.name == limit.name and F[98](count.limit, limit) and F[91](count) > now and count -- isMoved, endOf
               end
-              local copied = F[96](limit, placed, own) and placed or F[96](limit, named, own) and named or own or moved -- isCopied, isCopied
-              local used = own and 0 or F[90](merged) -- mergedUnits
+              local copied = F[99](limit, placed, own) and placed or F[99](limit, named, own) and named or own or moved -- isCopied, isCopied
+              local used = own and 0 or F[93](merged) -- mergedUnits
               for n2 = 1, state.policy.kinds[i].width do
                 s[at + n2 - 1] = copied and copied.s[n2] or 0
               end
-              if copied and F[95](copied.limit, limit) then -- isMoved
+              if copied and F[98](copied.limit, limit) then -- isMoved
                 F[3]('cw').advance(limit, s, at) -- kindOf
                 F[3]('cw').move(limit, s, at) -- kindOf
                 if copied.limit.name == limit.name then copied.isReplaced = true end
               end
-              if limit.entries then F[97](limit, copied and copied.limit.entries) end -- copyEntries
-              if placed and placed ~= copied then used = math.max(used, F[89](placed)) end -- usedOf
-              if named and named ~= copied then used = math.max(used, F[89](named)) end -- usedOf
-              if not isPresent then F[91](limit, s, at, used) end -- raise
+              if limit.entries then F[100](limit, copied and copied.limit.entries) end -- copyEntries
+              if placed and placed ~= copied then used = math.max(used, F[92](placed)) end -- usedOf
+              if named and named ~= copied then used = math.max(used, F[92](named)) end -- usedOf
+              if not isPresent then F[94](limit, s, at, used) end -- raise
               isInForce[id] = true
             end
             absent = {}
             for _2, count in ipairs(counts) do
-              if not isInForce[count.id] and not count.isReplaced and F[88](count) > now then absent[#absent + 1] = count end -- endOf
+              if not isInForce[count.id] and not count.isReplaced and F[91](count) > now then absent[#absent + 1] = count end -- endOf
             end
-            F[98](state.extras, absent, merged) -- setAbsent
+            F[101](state.extras, absent, merged) -- setAbsent
             return s, after
           end
         else
-          F[100] = function(rules) -- layoutOf
-            local counts = F[113](rules .. '|' .. string.rep('\000', 512), 1, '') -- readCounts
+          F[103] = function(rules) -- layoutOf
+            local counts = F[116](rules .. '|' .. string.rep('\000', 512), 1, '') -- readCounts
             local layout = { counts = counts, limits = {}, marks = {}, width = 0 }
             for i, count in ipairs(counts or {}) do
               local limit = count.limit
@@ -3162,34 +3211,34 @@ if nextKey or list and list[nextCommand] then
             return counts and layout
           end
         end
-      elseif n <= 103 then
-        if n <= 101 then
-          F[101] = function(layout, policy, cost, marks, lacking) -- carryReceipt
-            F[134](policy) -- nameLimits
+      elseif n <= 106 then
+        if n <= 104 then
+          F[104] = function(layout, policy, cost, marks, lacking) -- carryReceipt
+            F[137](policy) -- nameLimits
             local limits = policy.limits
-            local continued, newMarks, newLacking = F[93](layout.counts, limits), {}, {} -- continuedCounts
+            local continued, newMarks, newLacking = F[96](layout.counts, limits), {}, {} -- continuedCounts
             for i, limit in ipairs(limits) do
               local from = continued[i]
-              from = from and F[94](from.limit) == F[94](limit) and from -- withoutStart, withoutStart
+              from = from and F[97](from.limit) == F[97](limit) and from -- withoutStart, withoutStart
               newMarks[i] = from and marks[from.index] or 0
-              if newMarks[i] > 0 and F[95](from.limit, limit) then newMarks[i] = -newMarks[i] end -- isMoved
+              if newMarks[i] > 0 and F[98](from.limit, limit) then newMarks[i] = -newMarks[i] end -- isMoved
               newLacking[i] = not from and cost or lacking and lacking[from.index] or 0
             end
             return newMarks, newLacking
           end
-        elseif n <= 102 then
-          F[102] = function(state, held, withChoice) -- pushReplyPrefix
+        elseif n <= 105 then
+          F[105] = function(state, held, withChoice) -- pushReplyPrefix
             local chosen = withChoice and state.policy.choice == '' and state.extras.choice or ''
-            if chosen == '' and held == 0 and F[116](state) == 0 then return end -- blockedFor
-            F[11](string.format('!%.0f %.0f ', F[116](state), held) .. chosen) -- push, blockedFor
+            if chosen == '' and held == 0 and F[119](state) == 0 then return end -- blockedFor
+            F[11](string.format('!%.0f %.0f ', F[119](state), held) .. chosen) -- push, blockedFor
           end
         else
-          F[103] = function(position, costs) -- checkAny
+          F[106] = function(position, costs) -- checkAny
             for _2, cost in ipairs(type(costs) == 'table' and costs or { costs == true and 1 or costs }) do
               local state = (cost > 0 and F[4] or F[36])(position) -- stateOf, peekState
               local s, ats, levels = state.s, state.policy.ats, state.policy.isWatched and F[71](nil, position) -- addLevels
               local isTaken = F[10](state, cost) == 0 and cost >= 0 -- peek
-              F[102](state, not isTaken and state.ledger and F[37](state) or 0) -- pushReplyPrefix, heldOf
+              F[105](state, not isTaken and state.ledger and F[37](state) or 0) -- pushReplyPrefix, heldOf
               if isTaken then F[15](state, cost) end -- takeFrom
               for i, limit in ipairs(state.limits) do
                 F[11](2 * (s[ats[i]] - now) + (isTaken and i == 1 and 1 or 0)) -- push
@@ -3201,9 +3250,9 @@ if nextKey or list and list[nextCommand] then
             end
           end
         end
-      elseif n <= 105 then
-        if n <= 104 then
-          F[104] = function(i, _2, takenAt, marks, lacking, undone, deniedUs, hold, number, ttlUs, asked, hash) -- give
+      elseif n <= 108 then
+        if n <= 107 then
+          F[107] = function(i, _2, takenAt, marks, lacking, undone, deniedUs, hold, number, ttlUs, asked, hash) -- give
             local status, ends = F[31](undone) -- readRecord
             if status then F[29](undone, 'U', math.min(ends, now + deniedUs)) end -- changeRecord
             if number and F[86](number, i, i, '', asked, hash) then return end -- repeatAnswer
@@ -3215,12 +3264,12 @@ if nextKey or list and list[nextCommand] then
             if number then F[17](number, done and 'A' or 'D', ttlUs, asked, hash, parts) end -- writeRecord
           end
         else
-          F[105] = function(state, text, returned) -- lease
+          F[108] = function(state, text, returned) -- lease
             local request, limits = F[81](text), state.limits -- readLeaseRequest
             for _2, back in ipairs(returned or {}) do
               if now - back[2] <= request.keepUs or not state.policy.hasBucket then F[68](state, unpack(back)) end -- giveBack
             end
-            local room, kinds, ats = F[116](state) > 0 and 0 or 2 ^ 1024, state.policy.kinds, state.policy.ats -- blockedFor
+            local room, kinds, ats = F[119](state) > 0 and 0 or 2 ^ 1024, state.policy.kinds, state.policy.ats -- blockedFor
             for i = 1, #limits do
               kinds[i].advance(limits[i], state.s, ats[i])
               room = math.min(room, limits[i].capacity - kinds[i].consumed(limits[i], state.s, ats[i]))
@@ -3232,7 +3281,7 @@ if nextKey or list and list[nextCommand] then
             ledger.holds, ledger.ends = holds .. hold, math.max(ledger.ends, ends)
             local refunds = granted > 0 and ledger.refunds
             if granted > 0 then F[15](state, granted) end -- takeFrom
-            F[102](state, 0) -- pushReplyPrefix
+            F[105](state, 0) -- pushReplyPrefix
             F[11](2 * granted + (refunds and 1 or 0)) -- push
             F[11](held) -- push
             for i = 1, #limits do
@@ -3243,12 +3292,12 @@ if nextKey or list and list[nextCommand] then
             end
             for i = 1, refunds and #limits or 0 do
               local first = state.s[ats[i]]
-              F[11](limits[i].isBucket and F[120](refunds[i], first) - first or 0) -- push, positionTaken
+              F[11](limits[i].isBucket and F[123](refunds[i], first) - first or 0) -- push, positionTaken
             end
           end
         end
-      elseif n <= 106 then
-        F[106] = function(i) -- reset
+      elseif n <= 109 then
+        F[109] = function(i) -- reset
           local ledger = F[21](F[4](list[i])) -- ledgerOf, stateOf
           ledger.resetAt, ledger.holds, ledger.ends = now, '', math.max(ledger.ends, now + 86400000000)
           values[list[i]], states[list[i]] = false, nil
@@ -3257,25 +3306,25 @@ if nextKey or list and list[nextCommand] then
           F[35](1, i, i) -- answerStanding
         end
       else
-        F[107] = function(i, _2, ...) -- leaseListed
-          F[105](F[4](list[i]), ...) -- lease, stateOf
+        F[110] = function(i, _2, ...) -- leaseListed
+          F[108](F[4](list[i]), ...) -- lease, stateOf
         end
       end
-    elseif n <= 120 then
-      if n <= 113 then
-        if n <= 110 then
-          if n <= 108 then
-            F[108] = function(i, _2, us) -- blockKey
-              F[117](F[4](list[i]), us) -- block, stateOf
+    elseif n <= 123 then
+      if n <= 116 then
+        if n <= 113 then
+          if n <= 111 then
+            F[111] = function(i, _2, us) -- blockKey
+              F[120](F[4](list[i]), us) -- block, stateOf
               F[35](1, i, i) -- answerStanding
             end
-          elseif n <= 109 then
-            F[109] = function(i) -- peekKey
+          elseif n <= 112 then
+            F[112] = function(i) -- peekKey
               F[35](0, i, i, true) -- answerStanding
             end
           else
-            F[110] = function(i) -- readUsage
-              F[102](F[36](list[i]), 0, true) -- pushReplyPrefix, peekState
+            F[113] = function(i) -- readUsage
+              F[105](F[36](list[i]), 0, true) -- pushReplyPrefix, peekState
               F[35](1, i, i) -- answerStanding
               F[11](0) -- push
               local count = filled
@@ -3290,55 +3339,55 @@ if nextKey or list and list[nextCommand] then
               end
             end
           end
-        elseif n <= 111 then
-          F[111] = function(state) -- ownExtras
+        elseif n <= 114 then
+          F[114] = function(state) -- ownExtras
             if state.extras.isShared then state.extras = { choice = state.extras.choice, blockedUntil = 0, blockUs = 0, absentUntil = 0, text = '' } end
             return state.extras
           end
-        elseif n <= 112 then
-          F[112] = function(state) -- readExtras
+        elseif n <= 115 then
+          F[115] = function(state) -- readExtras
             local value, position = state.value, 1
             if string.sub(value, 1, 1) == '!' then
               local head = #value > 33 and F[6](4, value, 2) -- readNumbers
               if not head or head[4] % 1 ~= 0 or head[4] > #value then return nil end
-              local extras = F[111](state) -- ownExtras
+              local extras = F[114](state) -- ownExtras
               position = 34 + head[4]
               if head[1] > now then extras.blockedUntil, extras.blockUs = math.min(head[1], now + head[2]), head[2] end
               if head[3] > now then extras.absentUntil, extras.text = head[3], string.sub(value, 34, position - 1) end
             end
             local choice, after = string.match(value, '^([^@|]+)@()', position)
-            if choice then F[111](state).choice = choice end -- ownExtras
+            if choice then F[114](state).choice = choice end -- ownExtras
             return after or position
           end
         else
-          F[113] = function(text, position, key) -- readCounts
+          F[116] = function(text, position, key) -- readCounts
             local ids, at = string.match(text, '^([%w,;/_+.=#~-]*)|()', position)
             if not ids then return nil end
             local counts, limits = {}, {}
             for id in string.gmatch(ids, '[^;]+') do
               local rule = string.match(id, '^(.*)#%d$')
-              local limit, i = F[132](rule or id), #counts + 1 -- limitOf
+              local limit, i = F[135](rule or id), #counts + 1 -- limitOf
               local s = limit and i <= 64 and #text >= at - 1 + 8 * limit.width and F[6](limit.width, text, at) -- readNumbers
               if not s then return nil end
               limits[i], at = limit, at + 8 * limit.width
-              counts[i] = { id = rule and id or F[133](limits, i), limit = limit, s = s } -- countId
+              counts[i] = { id = rule and id or F[136](limits, i), limit = limit, s = s } -- countId
               if limit.kind == 'sl' or limit.kind == 'cc' then limit.entries = key .. ':' .. counts[i].id end
             end
             return counts, at
           end
         end
-      elseif n <= 116 then
-        if n <= 114 then
-          F[114] = function(state) -- absentOf
-            local extras = F[111](state) -- ownExtras
+      elseif n <= 119 then
+        if n <= 117 then
+          F[117] = function(state) -- absentOf
+            local extras = F[114](state) -- ownExtras
             if not extras.absent then
               extras.merged = #extras.text > 24 and F[6](3, extras.text, 1) or { 0, 0, 0 } -- readNumbers
-              extras.absent = F[113](extras.text, 25, state.key) or {} -- readCounts
+              extras.absent = F[116](extras.text, 25, state.key) or {} -- readCounts
             end
             return extras.absent, extras.merged
           end
-        elseif n <= 115 then
-          F[115] = function(state) -- headOf
+        elseif n <= 118 then
+          F[118] = function(state) -- headOf
             local extras, policy = state.extras, state.policy
             local ends = extras.blockedUntil > extras.absentUntil and extras.blockedUntil or extras.absentUntil
             if ends == 0 and extras.choice == policy.choice then return policy.header, 0 end
@@ -3354,19 +3403,19 @@ if nextKey or list and list[nextCommand] then
             return head, ends
           end
         else
-          F[116] = function(state) -- blockedFor
+          F[119] = function(state) -- blockedFor
             local left = state.extras.blockedUntil - now
             return left > 0 and left or 0
           end
         end
-      elseif n <= 118 then
-        if n <= 117 then
-          F[117] = function(state, us) -- block
-            local extras = F[111](state) -- ownExtras
+      elseif n <= 121 then
+        if n <= 120 then
+          F[120] = function(state, us) -- block
+            local extras = F[114](state) -- ownExtras
             if now + us > extras.blockedUntil then extras.blockedUntil, extras.blockUs = now + us, us end
           end
         else
-          F[118] = function(state) -- choose
+          F[121] = function(state) -- choose
             if state.extras.isShared then
               state.extras = state.policy.extras
             else
@@ -3374,8 +3423,8 @@ if nextKey or list and list[nextCommand] then
             end
           end
         end
-      elseif n <= 119 then
-        F[119] = function(refunds, instant) -- positionOf
+      elseif n <= 122 then
+        F[122] = function(refunds, instant) -- positionOf
           local total = refunds.passed
           for i = 2, #refunds.list, 2 do
             total = total + refunds.list[i]
@@ -3383,16 +3432,16 @@ if nextKey or list and list[nextCommand] then
           return instant + total
         end
       else
-        F[120] = function(refunds, instant) -- positionTaken
-          local position, last = F[119](refunds, instant), refunds.list[#refunds.list - 1] -- positionOf
-          if last and last > position then refunds.passed, refunds.list = F[119](refunds, 0), {} end -- positionOf
+        F[123] = function(refunds, instant) -- positionTaken
+          local position, last = F[122](refunds, instant), refunds.list[#refunds.list - 1] -- positionOf
+          if last and last > position then refunds.passed, refunds.list = F[122](refunds, 0), {} end -- positionOf
           return position
         end
       end
-    elseif n <= 127 then
-      if n <= 123 then
-        if n <= 121 then
-          F[121] = function(refunds, position) -- instantOf
+    elseif n <= 130 then
+      if n <= 126 then
+        if n <= 124 then
+          F[124] = function(refunds, position) -- instantOf
             local instant, list2 = position - refunds.passed, refunds.list
             for i = 1, #list2, 2 do
               if list2[i] > position then break end
@@ -3400,13 +3449,13 @@ if nextKey or list and list[nextCommand] then
             end
             return instant
           end
-        elseif n <= 122 then
-          F[122] = function(list2, index) -- removeRefund
+        elseif n <= 125 then
+          F[125] = function(list2, index) -- removeRefund
             table.remove(list2, index)
             return table.remove(list2, index)
           end
         else
-          F[123] = function(refunds, position, size) -- addRefund
+          F[126] = function(refunds, position, size) -- addRefund
             local list2, index = refunds.list, 1
             while list2[index] and list2[index] <= position do
               index = index + 2
@@ -3414,32 +3463,32 @@ if nextKey or list and list[nextCommand] then
             table.insert(list2, index, position)
             table.insert(list2, index + 1, size)
             while list2[1] and list2[1] - refunds.passed - list2[2] <= now do
-              refunds.passed = refunds.passed + F[122](list2, 1) -- removeRefund
+              refunds.passed = refunds.passed + F[125](list2, 1) -- removeRefund
             end
             if #list2 <= 128 then return end
             local nearest = 3
             for i = 5, #list2, 2 do
               if list2[i] - list2[i - 2] < list2[nearest] - list2[nearest - 2] then nearest = i end
             end
-            list2[nearest - 1] = list2[nearest - 1] + F[122](list2, nearest) -- removeRefund
+            list2[nearest - 1] = list2[nearest - 1] + F[125](list2, nearest) -- removeRefund
           end
         end
-      elseif n <= 125 then
-        if n <= 124 then
-          F[124] = function(policy) -- idOf
+      elseif n <= 128 then
+        if n <= 127 then
+          F[127] = function(policy) -- idOf
             policy.id = policy.id or string.sub(redis.sha1hex(policy.rules), 1, 8)
             return policy.id
           end
         else
-          F[125] = function(state, value) -- readRefunds
+          F[128] = function(state, value) -- readRefunds
             local width = (#value - 8) / 8
             local numbers, all, n2, most = width > 0 and F[6](width, value, 9) or {}, {}, 1, 0 -- readNumbers
             while numbers[n2 + 1] and numbers[n2 + 1] % 1 == 0 and n2 + 1 + 2 * numbers[n2 + 1] <= width do
               local last = n2 + 1 + 2 * numbers[n2 + 1]
               local refunds = { passed = numbers[n2], list = { unpack(numbers, n2 + 2, last) } }
-              all[#all + 1], n2, most = refunds, last + 1, math.max(most, F[119](refunds, 0)) -- positionOf
+              all[#all + 1], n2, most = refunds, last + 1, math.max(most, F[122](refunds, 0)) -- positionOf
             end
-            if #all == #state.limits and string.sub(value, 1, 8) == F[124](state.policy) then return all end -- idOf
+            if #all == #state.limits and string.sub(value, 1, 8) == F[127](state.policy) then return all end -- idOf
             all = {}
             for i = 1, #state.limits do
               all[i] = { passed = most, list = {} }
@@ -3447,20 +3496,20 @@ if nextKey or list and list[nextCommand] then
             return all
           end
         end
-      elseif n <= 126 then
-        F[126] = function(all, policy) -- refundsText
+      elseif n <= 129 then
+        F[129] = function(all, policy) -- refundsText
           local text, isAny = '', false
           for i = 1, #all do
             local passed, list2 = all[i].passed, all[i].list
             isAny = isAny or passed > 0 or #list2 > 0
             text = text .. pack('<dd' .. string.rep('d', #list2), passed, #list2 / 2, unpack(list2))
           end
-          return isAny and F[124](policy) .. text or '' -- idOf
+          return isAny and F[127](policy) .. text or '' -- idOf
         end
       else
-        F[127] = function(state, action, permit) -- onAnyPermit
+        F[130] = function(state, action, permit) -- onAnyPermit
           local isHeld = state.policy.hasPermits and F[69](state, action, permit) ~= nil -- onPermit
-          for _2, count in ipairs(state.extras.absentUntil > now and F[114](state) or {}) do -- absentOf
+          for _2, count in ipairs(state.extras.absentUntil > now and F[117](state) or {}) do -- absentOf
             local isDone, units = pcall(function()
               if count.limit.kind ~= 'cc' then return nil end
               if action ~= 'find' then F[3]('cc').advance(count.limit, count.s, 1) end -- kindOf
@@ -3471,9 +3520,9 @@ if nextKey or list and list[nextCommand] then
           return isHeld
         end
       end
-    elseif n <= 130 then
-      if n <= 128 then
-        F[128] = function(state) -- isCurrent
+    elseif n <= 133 then
+      if n <= 131 then
+        F[131] = function(state) -- isCurrent
           if state.extras ~= state.policy.extras then return false end
           local limits, s, ats = state.policy.limits, state.s, state.policy.ats
           for i = 1, #limits do
@@ -3482,11 +3531,11 @@ if nextKey or list and list[nextCommand] then
           end
           return true
         end
-      elseif n <= 129 then
-        F[129] = function(first, last, permit, hasOnlyPermits) -- extend
+      elseif n <= 132 then
+        F[132] = function(first, last, permit, hasOnlyPermits) -- extend
           local held, isFound, isLost, isWhole = {}, false, false, hasOnlyPermits
           for i = first, last, 3 do
-            held[i] = F[127](F[36](list[i]), 'find', permit) and F[69](F[4](list[i]), 'extend', permit) or nil -- onAnyPermit, peekState, onPermit, stateOf
+            held[i] = F[130](F[36](list[i]), 'find', permit) and F[69](F[4](list[i]), 'extend', permit) or nil -- onAnyPermit, peekState, onPermit, stateOf
             if not held[i] and list[i + 1] > 0 then isWhole = false end
           end
           local extendPart = function(i, _2, _3, ttlUs, _4, _5, flags)
@@ -3504,29 +3553,29 @@ if nextKey or list and list[nextCommand] then
           F[35](done and 1 or 0, first, last) -- answerStanding
         end
       else
-        F[130] = function(number) -- isRuleNumber
+        F[133] = function(number) -- isRuleNumber
           return number > 0 and number < 2 ^ 53
         end
       end
-    elseif n <= 132 then
-      if n <= 131 then
-        F[131] = function(limit, text) -- named
+    elseif n <= 135 then
+      if n <= 134 then
+        F[134] = function(limit, text) -- named
           local equals = find(text, '=', 1, true)
           limit.name, limit.rule = equals and string.sub(text, 1, equals - 1), equals and string.sub(text, equals + 1) or text
           if string.sub(text, 1, 1) == '~' then limit.ownPeriod, limit.name = limit.name, nil end
           return limit
         end
       else
-        F[132] = function(text) -- limitOf
+        F[135] = function(text) -- limitOf
           local rule = string.match(text, '^[^=]*=(.*)$') or text
           local kind, first, second = string.match(rule, '^(%l%l),(%d+),(%d+)$')
           if not kind then kind, first = string.match(rule, '^(%l%l),(%d+)$') end
           first, second = tonumber(first), tonumber(second)
           local limit
           if kind == 'tb' or kind == 'lb' then
-            limit = second and F[130](first) and F[130](second) and F[3]('tb').create(0, first, second) -- isRuleNumber, isRuleNumber, kindOf
+            limit = second and F[133](first) and F[133](second) and F[3]('tb').create(0, first, second) -- isRuleNumber, isRuleNumber, kindOf
           elseif kind == 'fw' and second == 1 or (kind == 'fw' or kind == 'sw' or kind == 'sl') and not second then
-            limit = F[130](first) and F[3](kind).create(0, first, second) -- isRuleNumber, kindOf
+            limit = F[133](first) and F[3](kind).create(0, first, second) -- isRuleNumber, kindOf
           elseif find(rule, '^6c[wp],%l+,[%w/_+-]+$') then
             limit = F[3]('cw').create(0, 0, 0, 0, find(rule, '^6cp')) -- kindOf
           elseif rule == 'cc' then
@@ -3535,11 +3584,11 @@ if nextKey or list and list[nextCommand] then
             limit = { kind = 'fs' }
           elseif find(rule, '^%d%d?%l') then limit, reply.hasSkipped = { width = tonumber(string.match(rule, '^%d+')) }, true end
           if limit and limit.kind then limit.width = F[3](limit.kind).width end -- kindOf
-          return limit and F[131](limit, text) -- named
+          return limit and F[134](limit, text) -- named
         end
       end
-    elseif n <= 133 then
-      F[133] = function(limits, i) -- countId
+    elseif n <= 136 then
+      F[136] = function(limits, i) -- countId
         local limit, same = limits[i], 1
         if limit.name then return limit.name .. '=' .. limit.rule end
         for n2 = 1, i - 1 do
@@ -3548,10 +3597,10 @@ if nextKey or list and list[nextCommand] then
         return same > 1 and limit.rule .. '#' .. same or limit.rule
       end
     else
-      F[134] = function(policy) -- nameLimits
+      F[137] = function(policy) -- nameLimits
         local nextText = not policy.limits[1].rule and string.gmatch(policy.rules, '[^;]+')
         for i = 1, nextText and #policy.limits or 0 do
-          F[131](policy.limits[i], nextText()) -- named
+          F[134](policy.limits[i], nextText()) -- named
         end
       end
     end
@@ -3563,4 +3612,4 @@ elseif mayPack and filled < 7000 then return pack(string.rep('<d', filled), unpa
 return reply
 
 -- Written by `npm run lua`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script a6814c2058297e73a8ad9daa71c15d742a10d5fe and "user_script:12", see line 12.
+-- If an error of Redis names the script 3e183ba1a574d1d33f634c226a889758afcbe324 and "user_script:12", see line 12.

@@ -19,7 +19,10 @@ export const USAGE = {
     "answerStanding peekState",
   ].map((names) => names.split(" ")),
   /** Room for a function costs every call 50 instructions. Those of these files get it only if a call needs one. */
-  rareFiles: "changed-limits rules extras refunds leases commands reservations answers".split(" "),
+  rareFiles:
+    "changed-limits rules extras refunds leases commands reservations answers certain-excess".split(
+      " ",
+    ),
 };
 
 /** Returns the texts by their path in the repository. */

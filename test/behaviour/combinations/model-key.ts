@@ -32,6 +32,7 @@ export class ModelKey {
   refunds = 0;
 
   /** All keys of its policy. */
+  #heldDenials = 0;
   readonly #all: readonly ModelKey[];
 
   constructor(all: ModelKey[]) {
@@ -64,9 +65,33 @@ export class ModelKey {
 
   /** Whether a reservation may still count as held. */
   mayHold(nowMs: number): boolean {
-    return this.reservations.some(
+    return this.#lingering(nowMs).length > 0;
+  }
+
+  #lingering(nowMs: number) {
+    return this.reservations.filter(
       ({ hold }) => (hold.isLate ?? true) && nowMs < hold.endMs + hold.ttlMs,
     );
+  }
+
+  /** Whether a cost is a certain excess; undefined if that depends on the end of a hold, or on a tally of denials. */
+  exceeds(limit: ModelLimit, cost: number, nowMs: number): boolean | undefined {
+    if (limit.isSoft || this.wait(limit, cost, nowMs) === 0) return false;
+    const lacking = this.used(limit, nowMs) + cost - limit.size;
+    const maxHeld = this.#lingering(nowMs).reduce(
+      (sum, { charges }) =>
+        sum +
+        Math.max(
+          0,
+          ...charges.map((charge) => (charge.limit.unit === limit.unit ? charge.units : 0)),
+        ),
+      0,
+    );
+    if (limit.isPermit || limit.isQueue || lacking > maxHeld) return true;
+    this.#heldDenials += 1;
+    return lacking <= this.held(limit, nowMs) && this.#heldDenials <= limit.size
+      ? false
+      : undefined;
   }
 
   /** Returns the milliseconds until a limit has room for a cost; Infinity for never. */

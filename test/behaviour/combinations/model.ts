@@ -51,7 +51,7 @@ const choiceOf = ({ plan, limits }: Pick<Request, "plan" | "limits">) =>
 export class Model {
   readonly policies: Record<string, PolicyOptions>;
   /** If false, the limiter may count more than the model, and only allowed requests are judged. */
-  readonly isExact: boolean;
+  isExact: boolean;
   readonly #now: () => number;
   readonly #keys = new Map<string, ModelKey>();
   readonly #keysOfPolicy: Record<string, ModelKey[]> = { api: [], web: [] };
@@ -218,8 +218,14 @@ export class Model {
   #startBlock(target: Target): void {
     const { key, policy } = target;
     const wait = this.#wait(target);
-    if (wait > 0 && wait < Number.POSITIVE_INFINITY && key.blockedUntilMs <= this.#now())
-      key.blockedUntilMs = this.#now() + msOf(policy.blockFor);
+    const nowMs = this.#now();
+    if (!policy.blockFor || wait === 0 || !Number.isFinite(wait) || key.blockedUntilMs > nowMs)
+      return;
+    const verdicts = target.limits.map((limit) =>
+      key.exceeds(limit, costIn(target, limit.unit), nowMs),
+    );
+    if (verdicts.includes(true)) key.blockedUntilMs = nowMs + msOf(policy.blockFor);
+    else if (verdicts.includes(undefined)) this.isExact = false;
   }
 
   #choose(target: Target, isSure: boolean, holdsPermits: boolean): void {

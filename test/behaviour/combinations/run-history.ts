@@ -96,6 +96,8 @@ class Runner {
   }
 
   async run(step: Step): Promise<void> {
+    // The history ends if the model cannot tell whether a block has started.
+    if (this.isExact && !this.#model.isExact) return;
     // A reset separates the units before it from those after it by their time.
     if (!isPeek(step)) await this.#world.pass(1);
     const { frontend, ...action } = step;

@@ -2,8 +2,16 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { concurrency, fixedWindow, type PolicyOptions, tokenBucket } from "tidegate";
-import { inEveryWorld } from "../traps/worlds.ts";
+import {
+  concurrency,
+  fairShare,
+  fixedWindow,
+  type Limiter,
+  type PolicyOptions,
+  slidingWindow,
+  tokenBucket,
+} from "tidegate";
+import { ALGORITHMS, inEveryWorld } from "../traps/worlds.ts";
 
 const MINUTE_MS = 60_000;
 const login = { policy: "login", key: "k" };
@@ -49,6 +57,75 @@ inEveryWorld("blockFor", (world) => {
     assert.equal((await limiter.check(login)).retryAfterMs, 15 * MINUTE_MS, "a new block");
   });
 
+  const sliding = { limits: [slidingWindow({ limit: 100, window: "1m" })] };
+  const nextMinute = (plusMs: number) =>
+    world.pass(MINUTE_MS - (world.nowMs() % MINUTE_MS) + plusMs);
+  const isBlocked = async (limiter: Limiter, key = "k") =>
+    (await limiter.usage({ ...login, key })).blocked;
+
+  /** Returns how many of the checks are allowed. */
+  async function send(limiter: Limiter, count: number, key = "k") {
+    let allowed = 0;
+    for (let sent = 0; sent < count; sent += 1)
+      allowed += Number((await limiter.check({ ...login, key })).allowed);
+    return allowed;
+  }
+
+  test("a sliding window blocks at the first request beyond the limit, and not for its estimate", async () => {
+    for (const [before, allowed] of [
+      [0, 100],
+      [1, 99],
+      [60, 51],
+      [100, 18],
+    ] as const) {
+      const limiter = open(sliding);
+      await nextMinute(1_000);
+      await send(limiter, before);
+      await nextMinute(11_000);
+      assert.deepEqual([await send(limiter, 100), await isBlocked(limiter)], [allowed, false]);
+      assert.equal((await limiter.check(login)).limitName, "blocked");
+    }
+  });
+
+  test("a caller who retries when a sliding window tells it to is not blocked", async () => {
+    const limiter = open(sliding);
+    await nextMinute(1_000);
+    await limiter.check({ ...login, cost: 100 });
+    await nextMinute(2_000);
+    for (let sent = 0; sent < 25; sent += 1) {
+      const denied = await limiter.check({ ...login, cost: 10 });
+      assert.deepEqual([denied.allowed, denied.limitName], [false, "login"]);
+      await world.pass(denied.retryAfterMs!);
+      assert.equal((await limiter.check({ ...login, cost: 10 })).allowed, true);
+    }
+  });
+
+  for (const { name, limitOf } of ALGORITHMS.filter(({ name }) => name !== "leaky-bucket"))
+    test(`${name}: held units start a block only in a flood, or once they are spent`, async () => {
+      for (const [denials, used, blocked] of [
+        [30, 1, false],
+        [1, 30, true],
+        [31, 1, true],
+      ] as const) {
+        const limiter = open({ limits: [limitOf(30)] });
+        const estimate = await limiter.reserve({ ...login, cost: 30 });
+        assert.equal(await send(limiter, denials), 0);
+        await limiter.settle(estimate, used);
+        await limiter.check(login);
+        assert.equal(await isBlocked(limiter), blocked);
+      }
+    });
+
+  test("a fair share blocks a key that floods, and not a quiet one that finds the bucket empty", async () => {
+    const limiter = open({ limits: [fairShare({ capacity: 100, refill: "100/m" })] });
+    await limiter.check(login);
+    await limiter.check({ ...login, key: "large", cost: 99 });
+    assert.deepEqual([await send(limiter, 2), await isBlocked(limiter)], [0, false]);
+    await world.pass(MINUTE_MS);
+    await send(limiter, 101, "flood");
+    assert.equal(await isBlocked(limiter, "flood"), true);
+  });
+
   test("a limit that denies for longer than the block decides the time to retry", async () => {
     const limiter = open({ limits: [fixedWindow({ limit: 1, window: "1d" })] });
     await limiter.check(login);
@@ -91,9 +168,10 @@ inEveryWorld("blockFor", (world) => {
 
   test("refunds and settled reservations do not end a block", async () => {
     const limiter = open();
-    const reservation = await limiter.reserve({ ...login, cost: 2 });
-    assert.equal((await limiter.reserve(login)).retryAfterMs, 15 * MINUTE_MS);
-    await limiter.settle(reservation, 1);
+    const reservation = await limiter.reserve({ ...login, cost: 1 });
+    await limiter.check(login);
+    assert.equal((await limiter.reserve({ ...login, cost: 2 })).retryAfterMs, 15 * MINUTE_MS);
+    await limiter.settle(reservation, 0);
     await limiter.refund(login);
     assert.equal((await limiter.check(login)).retryAfterMs, 15 * MINUTE_MS);
     await world.pass(15 * MINUTE_MS);

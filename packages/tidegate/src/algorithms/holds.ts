@@ -6,7 +6,7 @@ import { mapLimits, type State } from "./state.ts";
 
 /** All instants are in microseconds. */
 export interface KeyHold {
-  /** The node with the lease; "" for reservations. */
+  /** The node with the lease; "" for reservations; or the name of a tally, see certain-excess.ts. */
   readonly node: string;
   /** Units that the node has requested. */
   readonly want: number;
@@ -27,7 +27,7 @@ export interface HoldChange extends Pick<KeyHold, "at" | "held"> {
 /** Maximum number of holds of a key. The units of further ones count as spent. */
 export const MAX_HOLDS = 128;
 
-/** Time to retry for a request that lacks only held units or permits, in microseconds. Lua twin: take.lua. */
+/** Time to retry for a request that lacks only held units or permits, in microseconds. */
 export const HELD_RETRY_US = 1_000_000;
 
 /** Returns the holds after units of reservations were added or removed. */

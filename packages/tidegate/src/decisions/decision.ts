@@ -109,7 +109,7 @@ export interface StoreDecision extends Decision {
   readonly unreached?: readonly Crossing[];
   /**
    * In the denial of a fair share: the microseconds until the key alone could be allowed. `retryAfterMs` may be longer,
-   * for a backoff or for other keys of its list.
+   * for a backoff or for other keys of its list. 0 in a denial that must not be cached.
    */
   readonly earliestUs?: number;
   /** In the denial of a waiter: another limiter has an older one for this key. */

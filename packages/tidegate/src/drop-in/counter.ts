@@ -48,7 +48,7 @@ export interface HitRule {
 /** The numbers may come from a function of the request, so their cache is bounded. */
 const MAX_RULES = 1_000;
 /** Above this limit, a log of all hits would take too much memory. */
-const MAX_LOGGED = 10_000;
+export const MAX_LOGGED = 10_000;
 
 interface HostTraits {
   readonly defaultOnFailure?: "error" | "local";

@@ -3,7 +3,7 @@
 import { isCounted } from "../decisions/decision.ts";
 import { MAX_UNITS, optionError } from "../options/options.ts";
 import { nodeModule } from "../platform/node-module.ts";
-import { Counter, type DropInOptions, type HitRule, hostNumber } from "./counter.ts";
+import { Counter, type DropInOptions, type HitRule, hostNumber, MAX_LOGGED } from "./counter.ts";
 
 const OLD_VERSION = 'with an older throttler than version 6, upgrade it or use "tidegate/nest"';
 
@@ -49,6 +49,9 @@ export function nestThrottlerStorage(options: DropInOptions): NestThrottlerStora
     const waitMs = retryAfterMs ?? windowMs;
     const startsShortBlock = !allowed && blockMs > 0 && blockMs < windowMs && waitMs >= blockMs;
     if (!startsShortBlock || !isCounted(decision)) return { allowed, hits, waitMs };
+    // Above that limit, a denial may rest on an estimate, and start no block. Only a block denies a cost of 0.
+    if (limit > MAX_LOGGED && (await counter.call("peek", key, { ...rule, cost: 0 })).allowed)
+      return { allowed, hits, waitMs };
     // The throttler starts a new count after a block. The hits would outlast this one.
     await counter.call("refund", key, { ...rule, cost: Math.min(Math.floor(limit), MAX_UNITS) });
     return { allowed, hits, waitMs: blockMs };

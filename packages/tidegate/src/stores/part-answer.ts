@@ -135,6 +135,9 @@ export function outcomeOf(
       const earliestUs =
         waits[0] === 0 ? 0 : waitFairShare(policy.fairShare, state, cost, 0, false);
       decisions[index] = { ...decision, earliestUs: Math.max(earliestUs, blockedUs) };
+    } else if (policy.blockUs > 0 && blockedUs === 0 && wait > 0 && Number.isFinite(wait)) {
+      // The next denial may start the block, so it must reach the store.
+      decisions[index] = { ...decision, earliestUs: 0 };
     }
     if (isBehind) decisions[index] = { ...decisions[index]!, isBehind };
     receipts[index] = receipt;

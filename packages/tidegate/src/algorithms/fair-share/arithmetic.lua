@@ -84,6 +84,10 @@ local function fairShare()
       if not limit.guaranteed then return wait end
       return min(wait, max(untilCovered(limit, spent, amount), timeFor(limit, used + amount - limit.capacity * SCALE)))
     end,
+    exceeds = function(limit, s, held)
+      local _, lead, _, capacity, slope = read(limit, s)
+      return (lead - held * SCALE / limit.weight) / slope > capacity / 2
+    end,
     take = function(limit, s, _, cost)
       -- Another key of the same call may have taken units since the advance.
       join(limit, s)

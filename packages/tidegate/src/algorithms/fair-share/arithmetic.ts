@@ -129,6 +129,12 @@ export function waitFairShare(
   return Math.min(wait, untilFull, Math.max(untilCovered(limit, amounts, amount), untilFree));
 }
 
+/** Whether a key would be denied with half of the bucket free, even without its `held` units. No quiet key is. */
+export function exceedsFairShare(limit: FairShareLimit, state: State, held: number): boolean {
+  const { capacity, lead, slope } = read(limit, state);
+  return (lead - (held * SCALE) / limit.weight) / slope > capacity / 2;
+}
+
 /** Takes `cost` units, which must be available. Returns whether the guarantee paid. */
 export function takeFairShare(limit: FairShareLimit, state: State, cost: number): boolean {
   const { numbers, at } = state;

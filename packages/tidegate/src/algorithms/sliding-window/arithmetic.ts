@@ -9,7 +9,7 @@
 //
 // Delay: it denies for at most one window longer than a log would. Of n units taken in a window, the m-th is available
 // again after m / n of the next one, so a burst at the start of a window is fully back one window late. A key that
-// sends requests all the time gets L - 1 units per window; with L = 1, one unit in every second window.
+// sends requests all the time gets L minus one cost per window; at a cost of L, one request in every second window.
 //
 // Clock: after a step back by more than a window, the count of the current window stays, units of the previous one may
 // become free, and no key is locked out for more than one extra window.

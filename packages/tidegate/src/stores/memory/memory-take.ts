@@ -11,6 +11,7 @@ import { groupBy } from "../../platform/es2024.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
 import { hasOnlyPermits, nameOfKey } from "../../ports/parts.ts";
 import type { Part, TakeCommand } from "../../ports/store.ts";
+import { recordDenial } from "./certain-excess.ts";
 import { isShared, permitName } from "./key-space.ts";
 import type { Located, MemoryKeys } from "./memory-keys.ts";
 
@@ -62,7 +63,7 @@ function findWaits(
     if (found.wait > 0 && !policy.shadow) isAllowed = false;
     if (found.wait > 0 && (policy.shadow || policy.blockUs > 0)) isJoined = true;
   }
-  if (isJoined) joinUnits(parts, located, now);
+  if (isJoined) joinUnits(keys, parts, located, now);
   return isAllowed;
 }
 
@@ -135,20 +136,31 @@ function peekShare(
 }
 
 /**
- * Lets the units of a key share a denial. In shadow mode, none of them is taken then. With `blockFor`, all are blocked,
- * unless the cost is above a limit: no wait would allow it. A shared location belongs to many keys.
+ * Lets the units of a key share a denial. In shadow mode, none of them is taken then. With `blockFor`, a certain excess
+ * blocks all, unless the cost is above a limit: no wait would allow it. A shared location belongs to many keys.
  */
-function joinUnits(parts: readonly Part[], located: readonly Located[], now: number): void {
+function joinUnits(
+  keys: MemoryKeys,
+  parts: readonly Part[],
+  located: readonly Located[],
+  now: number,
+): void {
   for (const indexes of groupBy(parts.keys(), (index) => nameOfKey(parts[index]!)).values()) {
     const wait = Math.max(...indexes.map((index) => located[index]!.wait));
     const blockedUs = Math.max(...indexes.map((index) => located[index]!.blockedUs));
+    const mayBlock = blockedUs === 0 && wait < Number.POSITIVE_INFINITY;
+    const blockable = indexes.filter(
+      (index) =>
+        mayBlock && parts[index]!.policy.blockUs > 0 && !isShared(located[index]!.location),
+    );
+    const isCertain = blockable
+      .map((index) => recordDenial(keys, parts[index]!, located[index]!))
+      .includes(true);
     for (const index of indexes) {
       const { shadow, blockUs } = parts[index]!.policy;
       if (wait === 0 || (!shadow && blockUs === 0)) continue;
       const found = located[index]!;
-      const starts =
-        blockedUs === 0 && wait < Number.POSITIVE_INFINITY && !isShared(found.location);
-      found.blockedUs = starts ? blockUs : blockedUs;
+      found.blockedUs = isCertain && blockable.includes(index) ? blockUs : blockedUs;
       if (found.blockedUs > blockedUs)
         found.location.table.block(found.location.slot, blockUs, now);
       found.wait = Math.max(shadow ? wait : found.wait, found.blockedUs);

@@ -36,6 +36,14 @@ test("a denial is requested once, and then answered from memory for 0.9 s", asyn
   assert.equal(asked(), announced + 1);
 });
 
+test("a denial that has started no block is not cached, so a flood is still blocked", async () => {
+  const { limiter } = createGuardedLimiter({ allow: { limits, blockFor: "2h" } });
+  await limiter.reserve({ ...request, cost: 10 });
+  for (let time = 0; time < 10; time += 1)
+    assert.deepEqual(brief(await limiter.check(request)), [false, 0, 1_000, "store"]);
+  assert.equal((await limiter.check(request)).limitName, "blocked");
+});
+
 test("a block is answered from memory, and all the time while the store is down", async () => {
   const { limiter, store, timer, goDown } = createGuardedLimiter({
     ...POLICIES,

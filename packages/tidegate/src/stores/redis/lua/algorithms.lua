@@ -13,6 +13,7 @@
 --   consumed(limit, s, at)                units in use
 --   unusedFrom(limit, s, at)              the instant from which the state is as if never used, or any past one
 --   find, release, extend(limit, s, at, id)   only of permits: return the units and the end of one; nil if not held
+--   exceeds(limit, s, held)               only of a fair share: whether the key is far beyond its share
 --   mark                                  offset of the number that identifies units just taken; 0 if left out
 --   period                                1 if the first number of the state is the start of a period
 -- plain-checks.lua lists the plain kinds. The linker inlines their `create`, `advance`, `wait`, `take`, `consumed` and

@@ -4,6 +4,8 @@ local pack, unpackNumbers, sub, LARGEST, now, HOLD, HOLD_SIZE, MAX_HOLDS = ...
 
 -- Stands for reservations in the place of a node's id.
 local NO_NODE = '        '
+-- Time to retry for a request that lacks only held units, in microseconds.
+local HELD_RETRY_US = 1000000
 
 -- Returns the end and the last reset of the ledger at `offset` of a value, and the first and last position of its
 -- holds; nil if it has refunds or is malformed. See ledger.lua.
@@ -56,4 +58,4 @@ local function latestStart(state)
   return latest
 end
 
-return NO_NODE, readHolds, withHold, heldOf, latestStart
+return NO_NODE, readHolds, withHold, heldOf, latestStart, HELD_RETRY_US

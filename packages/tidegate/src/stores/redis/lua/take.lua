@@ -3,16 +3,14 @@
 local now, reply, filled, pack, find, ceil, max, min, list, values, write, NEVER, readNumbers, blockedFor, block,
   policyOf, states, peeked, stateOf, TAKEN, HAS_PERMIT, peek, takeFrom, charge, keepRefunds, append, commons, publish,
   partText, writeRecord, push, answerStanding, repeatAnswer, answerHeld, yieldFor, recordWaiter, HAS_HOLD, changeHold,
-  latestStart, AT_THEIR_COSTS, STORE_CHOICE, BEHIND, isBehind = ...
+  latestStart, AT_THEIR_COSTS, STORE_CHOICE, BEHIND, isBehind, HELD_RETRY_US, recordDenial = ...
 
 -- Longest life of the record of a denial, in microseconds. Twin of decision.ts, which says why.
 local DENIAL_US = 10000000
--- The same while units are held. Twin of algorithms/holds.ts.
-local HELD_RETRY_US = 1000000
 
 -- Lets the units of a key share a denial. Twin of joinUnits() in memory-take.ts, which says how.
 local function joinUnits(first, last, delays)
-  local waits, blocks = {}, {}
+  local waits, blocks, isCertain = {}, {}, {}
   -- The last braces have the policy and the key. A hash tag may come before them, and the unit after them.
   local function nameAt(i) return string.match(stateOf(list[i]).key, '({[^}]*})[^}]*$') end
   for i = first, last, 3 do
@@ -22,10 +20,15 @@ local function joinUnits(first, last, delays)
     blocks[name] = max(blocks[name] or 0, blockedFor(stateOf(list[i])))
   end
   for i = first, last, 3 do
+    local state, name = stateOf(list[i]), nameAt(i)
+    local mayBlock = state.policy.blockUs > 0 and blocks[name] == 0 and waits[name] < NEVER and delays[i].waits
+    if mayBlock and recordDenial(state, list[i + 1], delays[i].waits) then isCertain[name] = true end
+  end
+  for i = first, last, 3 do
     local state, delay, isShadow = stateOf(list[i]), delays[i], list[i + 2]
     local wait, blockedUs, blockUs = waits[nameAt(i)], blocks[nameAt(i)], state.policy.blockUs
     if wait > 0 and (isShadow or blockUs > 0) then
-      if blockUs > 0 and blockedUs == 0 and wait < NEVER then
+      if blockUs > 0 and isCertain[nameAt(i)] then
         block(state, blockUs)
         blockedUs = blockUs
       end
