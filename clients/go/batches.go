@@ -1,6 +1,7 @@
 package tidegate
 
 import (
+	"context"
 	"sync"
 	"time"
 )
@@ -18,16 +19,24 @@ type batchKind struct {
 	isBusy bool
 }
 
+// outgoing is a call with the context of its caller.
+type outgoing struct {
+	ctx     context.Context
+	encoded []byte
+}
+
 // A batch is the calls of one request.
 type batch struct {
-	calls [][]byte
+	calls []outgoing
 	timer *time.Timer   // nil unless the batch has waited
 	done  chan struct{} // closed when reply and err are set
 	reply reply
 	err   error
 }
 
-func newBatch(first []byte) *batch { return &batch{calls: [][]byte{first}, done: make(chan struct{})} }
+func newBatch(first outgoing) *batch {
+	return &batch{calls: []outgoing{first}, done: make(chan struct{})}
+}
 
 // batches lets concurrent checks share a request. A batch is sent when it is full, when no other is in flight, or
 // after maxGatherTime.
@@ -39,9 +48,9 @@ type batches struct {
 }
 
 // add sends an encoded call. It returns the batch, and the index of the call in it.
-func (b *batches) add(kind batchKind, encoded []byte, mayShare bool) (*batch, int) {
-	if !mayShare || len(encoded) > maxCallBytes/maxBatchCalls {
-		alone := newBatch(encoded)
+func (b *batches) add(kind batchKind, call outgoing, mayShare bool) (*batch, int) {
+	if !mayShare || len(call.encoded) > maxCallBytes/maxBatchCalls {
+		alone := newBatch(call)
 		go func() {
 			defer close(alone.done)
 			alone.reply, alone.err = b.remote.send(alone.calls, nil, kind.isBusy)
@@ -51,12 +60,12 @@ func (b *batches) add(kind batchKind, encoded []byte, mayShare bool) (*batch, in
 	b.mutex.Lock()
 	defer b.mutex.Unlock()
 	if open := b.open[kind]; open != nil {
-		if open.calls = append(open.calls, encoded); len(open.calls) == maxBatchCalls {
+		if open.calls = append(open.calls, call); len(open.calls) == maxBatchCalls {
 			b.flush(kind)
 		}
 		return open, len(open.calls) - 1
 	}
-	created := newBatch(encoded)
+	created := newBatch(call)
 	if b.inFlight == 0 {
 		b.send(kind, created)
 		return created, 0

@@ -28,9 +28,9 @@ type Options struct {
 	URLs             []string      // HTTP ports of the service; calls go to the first that is available
 	Token            string        // a token of the service
 	TLS              *tls.Config   // for a private authority or a client certificate
-	Timeout          time.Duration // for a whole call; default 250 ms
+	Timeout          time.Duration // how long the service may be silent; default 250 ms
 	OnServiceFailure FailureMode   // replaces the onStoreFailure of all policies
-	ExpectedClients  int           // Local divides each limit by this number; default 1
+	ExpectedClients  int           // Share divides each limit by this number; default 1
 	Logger           *slog.Logger  // default slog.Default()
 }
 
@@ -42,8 +42,8 @@ func (o Options) validate() error {
 		return mistake("Token must be printable ASCII without spaces; check for a trailing newline")
 	case o.Timeout < time.Millisecond || o.Timeout > time.Minute:
 		return mistake("Timeout must be from 1ms to 1m, got %v", o.Timeout)
-	case !slices.Contains([]FailureMode{"", Allow, Deny, Local}, o.OnServiceFailure):
-		return mistake("OnServiceFailure must be Allow, Deny or Local, got %q", o.OnServiceFailure)
+	case !slices.Contains([]FailureMode{"", Allow, Deny, Local, Share}, o.OnServiceFailure):
+		return mistake("OnServiceFailure must be Allow, Deny, Local or Share, got %q", o.OnServiceFailure)
 	case o.ExpectedClients < 1:
 		return mistake("ExpectedClients must be at least 1, got %d", o.ExpectedClients)
 	}
@@ -120,13 +120,14 @@ func (c *Client) decide(ctx context.Context, method string, hint *waiter, reques
 	// A call that may wait for a permit would hold up its batch.
 	isCheck := method == "check" || method == "guard" && !c.remote.catalog.Load().mayAwaitPermit(requests[0])
 	isBusy, leave := c.remote.busyKeys.enter(requests)
-	sent, index := c.remote.batches.add(batchKind{requests[0].Policy, isBusy}, encoded, isCheck && len(requests) == 1)
+	kind := batchKind{requests[0].Policy, isBusy}
+	sent, index := c.remote.batches.add(kind, outgoing{ctx, encoded}, isCheck && len(requests) == 1)
 	return await(ctx, sent.done, func() (*Reservation, error) {
 		leave()
 		reservation, err := c.remote.reservation(sent, index)
 		if errors.Is(err, errOverload) {
 			c.remote.warn(`This process is too busy to make its calls in time. Some are denied with the source ` +
-				`"overload". Make fewer calls at once, or raise the client's Timeout.`)
+				`"overload". Make fewer calls at once.`)
 		}
 		if errors.Is(err, ErrUnavailable) {
 			reservation, err = c.fallback.decide(c.remote.catalog.Load(), method, requests, errors.Is(err, errOverload))

@@ -3,7 +3,6 @@ package tidegate
 import (
 	"cmp"
 	"fmt"
-	"hash/maphash"
 	"maps"
 	"math"
 	"net/http"
@@ -19,13 +18,11 @@ type FailureMode string
 const (
 	Allow FailureMode = "allow"
 	Deny  FailureMode = "deny"
-	Local FailureMode = "local" // counts in the memory of the process
+	Local FailureMode = "local" // counts the whole limit in the memory of the process
+	Share FailureMode = "share" // the same, with the limit divided by ExpectedClients
 )
 
-const (
-	slots        = 65_536
-	problemTypes = "https://iana.org/assignments/http-problem-types#"
-)
+const problemTypes = "https://iana.org/assignments/http-problem-types#"
 
 type catalog struct {
 	Version, DefaultPolicy string
@@ -39,10 +36,10 @@ type policy struct {
 }
 
 type limit struct {
-	Name, Algorithm, Unit string
-	Limit                 int64
-	WindowMs              float64
-	Soft                  bool
+	Name, Algorithm, Unit, Start string
+	Limit                        int64
+	WindowMs                     float64
+	Soft                         bool
 }
 
 func (l limit) hasPermits() bool { return l.Algorithm == "concurrency" }
@@ -97,33 +94,22 @@ func (c *catalog) find(request Request) (string, []limit, error) {
 	return name, slices.DeleteFunc(slices.Clone(limits), func(l limit) bool { return l.Soft }), nil
 }
 
-type bucketID struct {
-	policy, limit string
-	slot          uint64
-}
-
-// bucket counts one limit for the keys with one hash. A rate.Limiter could not take back a part of a reservation.
-type bucket struct {
-	used float64
-	at   time.Time
-}
-
 // fallback decides without the service.
 type fallback struct {
 	Options
-	seed    maphash.Seed
 	mutex   sync.Mutex
-	buckets map[bucketID]*bucket
+	buckets buckets
 }
 
 func newFallback(options Options) *fallback {
-	return &fallback{Options: options, seed: maphash.MakeSeed(), buckets: map[bucketID]*bucket{}}
+	return &fallback{Options: options, buckets: newBuckets()}
 }
 
 // decide charges the requests one by one, and takes all charges back unless all are allowed.
 func (f *fallback) decide(known *catalog, method string, requests []Request, isOverload bool) (*Reservation, error) {
 	f.mutex.Lock()
 	defer f.mutex.Unlock()
+	f.buckets.makeRoom()
 	var parts []*Decision
 	taken := &localHold{mutex: &f.mutex}
 	for _, request := range requests {
@@ -167,10 +153,10 @@ func (f *fallback) decideOne(
 	if request.Cost == nil {
 		request.Cost = Units(1)
 	}
-	// Only the service can read the limits of a request.
+	// Only the service can validate the limits of a request.
 	readable := limits
 	if request.Limits != nil {
-		readable = nil
+		readable, limits = nil, ownLimits(request, limits)
 	}
 	open := Decision{Allowed: true, Policy: request.Policy, Key: request.Key, Source: "fail-open"}
 	open.LimitName, open.Limit, open.Remaining = "unlimited", maxUnits, maxUnits
@@ -192,8 +178,8 @@ func (f *fallback) decideOne(
 		open.Source = "overload"
 	case mode == Deny:
 		open.Source = "fail-closed"
-	case mode == Local && len(limits) > 0:
-		decision, charges := f.count(method, request, limits)
+	case (mode == Local || mode == Share) && known != nil && len(limits) > 0:
+		decision, charges := f.count(method, mode, request, limits)
 		return decision, charges, nil
 	default:
 		return open, nil, nil
@@ -208,24 +194,37 @@ type charge struct {
 	amount, size int64
 }
 
-func (f *fallback) count(method string, request Request, limits []limit) (Decision, []charge) {
+func (f *fallback) count(method string, mode FailureMode, request Request, limits []limit) (Decision, []charge) {
 	var decisions []*Decision
 	var charges []charge
-	for _, l := range limits {
+	clients := int64(1)
+	if mode == Share {
+		clients = int64(f.ExpectedClients)
+	}
+	for position, l := range limits {
 		amount, _ := request.Cost.amount(l.Unit)
-		size := max(1, l.Limit/int64(f.ExpectedClients))
-		perMs := float64(size) / l.WindowMs
-		b := f.refilled(request, l, perMs)
+		size, b := max(1, l.Limit/clients), f.buckets.find(request, l, position)
+		b.refill(l, float64(l.Limit)/float64(clients))
+		if method == "refund" {
+			if !b.isShared && !l.hasPermits() {
+				b.used = max(0, b.used-float64(amount))
+			}
+			amount = 0
+		}
+		// A cost above the share passes when the share is full, and leaves a debt.
+		needed := min(amount, size)
 		own := Decision{Allowed: true, Policy: request.Policy, Key: request.Key, Source: "fallback"}
 		own.LimitName, own.Limit, own.Remaining = l.Name, size, max(0, size-int64(math.Ceil(b.used)))
 		switch {
-		case amount > size:
+		case amount > l.Limit:
+			own = own.denied(Never)
+		case needed > own.Remaining && l.hasPermits():
+			own.OnlyHeld = true
 			own = own.denied(time.Second)
-		case amount > own.Remaining:
-			own.OnlyHeld = l.hasPermits()
-			own = own.denied(duration((b.used + float64(amount-size)) / perMs))
+		case needed > own.Remaining:
+			own = own.denied(max(time.Until(b.returnedAt(b.used+float64(needed-size))), time.Millisecond))
 		case method != "check" || !l.hasPermits():
-			own.Remaining -= amount
+			own.Remaining -= needed
 			charges = append(charges, charge{l, b, amount, size})
 		}
 		decisions = append(decisions, &own)
@@ -236,15 +235,29 @@ func (f *fallback) count(method string, request Request, limits []limit) (Decisi
 	return strictest(decisions), charges
 }
 
-func (f *fallback) refilled(request Request, l limit, perMs float64) *bucket {
-	id := bucketID{policy: request.Policy, limit: l.Name}
-	if l.Algorithm != "fair-share" {
-		id.slot = maphash.String(f.seed, request.Key) % slots
+// change refunds or resets the client's own count. It returns false if the policy has none.
+func (f *fallback) change(known *catalog, method string, request Request) (Decision, bool) {
+	if known == nil || validateRequests([]Request{request}) != nil {
+		return Decision{}, false
 	}
-	b, now := cmp.Or(f.buckets[id], &bucket{}), time.Now()
-	b.used, b.at = max(0, b.used-now.Sub(b.at).Seconds()*1000*perMs), now
-	f.buckets[id] = b
-	return b
+	name, limits, err := known.find(request)
+	mode := cmp.Or(f.OnServiceFailure, known.Policies[name].OnStoreFailure)
+	if limits = ownLimits(request, limits); err != nil || len(limits) == 0 || mode != Local && mode != Share {
+		return Decision{}, false
+	}
+	if request.Policy = name; request.Cost == nil {
+		request.Cost = Units(1)
+	}
+	f.mutex.Lock()
+	defer f.mutex.Unlock()
+	if method == "refund" {
+		decision, _ := f.count(method, mode, request, limits)
+		return decision, true
+	}
+	for _, l := range slices.Concat(append(slices.Collect(maps.Values(known.Limits[name])), limits)...) {
+		delete(f.buckets.own, f.buckets.nameOf(request, l))
+	}
+	return Decision{}, true
 }
 
 // localHold is a reservation that the fallback has granted.
@@ -277,7 +290,7 @@ func (h *localHold) correct(settlement Settlement) {
 					actual = amount
 				}
 			}
-			c.used = min(max(0, c.used+float64(actual-c.amount)), 2*float64(c.size))
+			c.used = min(max(0, c.used+float64(actual-c.amount)), float64(c.size+c.Limit))
 		}
 	}
 }

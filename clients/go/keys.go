@@ -2,6 +2,7 @@ package tidegate
 
 import (
 	"context"
+	"errors"
 	"regexp"
 	"slices"
 	"time"
@@ -43,11 +44,17 @@ func (c *Client) Usage(ctx context.Context, requests ...Request) (all []Usage, e
 	return all, nil
 }
 
-// Refund returns the cost of a request that was allowed.
+// Refund returns the cost of a request that was allowed. During an outage, Local and Share change the client's own count
+// instead, as they do for [Client.Reset].
 func (c *Client) Refund(ctx context.Context, request Request) (Decision, error) {
 	refund := requestBody(request)
 	refund.ID = text(request.ID)
 	result, err := fetch[result](ctx, c, "refund", refund)
+	if isOutage(err) {
+		if decision, ok := c.fallback.change(c.remote.catalog.Load(), "refund", request); ok {
+			return decision, nil
+		}
+	}
 	return result.decision(), err
 }
 
@@ -55,8 +62,16 @@ func (c *Client) Refund(ctx context.Context, request Request) (Decision, error) 
 func (c *Client) Reset(ctx context.Context, request Request) error {
 	c.warnOfPattern(request.Key)
 	_, err := fetch[any](ctx, c, "reset", keyBody(request))
+	// Also after an answer, or the count of one outage would come back in the next.
+	if request.Cost = nil; err == nil || isOutage(err) {
+		if _, ok := c.fallback.change(c.remote.catalog.Load(), "reset", request); ok {
+			return nil
+		}
+	}
 	return err
 }
+
+func isOutage(err error) bool { return errors.Is(err, ErrUnavailable) && !errors.Is(err, errOverload) }
 
 // Block denies a key on all nodes for some time. It ignores the cost.
 func (c *Client) Block(ctx context.Context, request Request, length time.Duration) error {
@@ -67,7 +82,7 @@ func (c *Client) Block(ctx context.Context, request Request, length time.Duratio
 	return err
 }
 
-// fetch makes a call that no fallback can answer.
+// fetch makes a call without the fallback.
 func fetch[T any](ctx context.Context, c *Client, method string, body body) (result T, err error) {
 	if err := ctx.Err(); err != nil {
 		return result, err

@@ -50,22 +50,12 @@ type endpoint struct {
 	answeredAt atomic.Pointer[time.Time]
 }
 
-// callQueue has a turn for each call that may be in flight.
-type callQueue struct {
-	turns  chan struct{}
-	taking chan struct{} // a FIFO lock for taking turns
-}
-
-func newCallQueue() callQueue {
-	return callQueue{make(chan struct{}, maxInFlight), make(chan struct{}, 1)}
-}
-
 type remote struct {
 	Options
 	endpoints []*endpoint
 	transport *http.Transport
-	quiet     callQueue
-	busy      callQueue
+	quiet     *callQueue
+	busy      *callQueue
 	busyKeys  busyKeys
 	batches   batches
 	catalog   atomic.Pointer[catalog]
@@ -165,7 +155,7 @@ func (r *remote) call(one call, granter *endpoint, result any) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	reply, err := r.send([][]byte{encoded}, granter, false)
+	reply, err := r.send([]outgoing{{context.Background(), encoded}}, granter, false)
 	if err != nil {
 		return answer{}, err
 	}
@@ -187,54 +177,104 @@ func (r reply) read(index int, result any) (answer, error) {
 	return own, nil
 }
 
-// send posts the calls to the first endpoint that is available. A settlement or an extension tries its granter first.
-func (r *remote) send(calls [][]byte, granter *endpoint, isBusy bool) (reply, error) {
+// send waits for a turn, and posts the calls. A settlement or an extension tries its granter first, and waits for no
+// turn, because a flood would then keep permits from returning.
+func (r *remote) send(calls []outgoing, granter *endpoint, isBusy bool) (reply, error) {
+	endpoints, queuedAt := r.endpoints, time.Now()
+	if granter != nil {
+		at := slices.Index(endpoints, granter)
+		endpoints = slices.Concat(endpoints[at:at+1], endpoints[:at], endpoints[at+1:])
+	} else if release := r.takeTurns(calls, isBusy); release != nil {
+		defer release()
+	} else {
+		return reply{}, errOverload
+	}
+	// A caller who has left a long queue is not charged.
+	var encoded [][]byte
+	var dropped []int
+	for at, call := range calls {
+		if call.ctx.Err() != nil && time.Since(queuedAt) > r.Timeout/2 {
+			dropped = append(dropped, at)
+		} else {
+			encoded = append(encoded, call.encoded)
+		}
+	}
+	if dropped != nil && encoded == nil {
+		return reply{}, context.Canceled
+	}
+	result, err := r.tryEndpoints(endpoints, encoded, queuedAt, isBusy)
+	if err != nil {
+		return reply{}, err
+	}
+	for _, at := range dropped {
+		result.Answers = slices.Insert(result.Answers, at, answer{})
+	}
+	return result, nil
+}
+
+// tryEndpoints posts the calls to the first endpoint that is available.
+func (r *remote) tryEndpoints(endpoints []*endpoint, calls [][]byte, queuedAt time.Time, isBusy bool) (reply, error) {
+	giveUpAt := queuedAt.Add(max(maxQueueTime, r.Timeout))
+	if time.Now().After(giveUpAt) {
+		return reply{}, errOverload
+	}
 	version, _ := text(cmp.Or(r.catalog.Load(), &catalog{}).Version).MarshalJSON()
 	body := fmt.Appendf(nil, `{"ready":true,"timeoutMs":%d,"catalogVersion":%s,"calls":[%s]}`,
 		r.Timeout.Milliseconds(), version, bytes.Join(calls, []byte(",")))
 	longest := max(r.Timeout, time.Second)
 	// The meter comes first: in a flood, the wait for its mutex is long, and would count as the service's time.
-	lag := r.lag.read(longest)
-	started, hasFailed := time.Now(), false
-	// A late call shows no outage if others of its burst were answered meanwhile, or if this process was too busy.
-	isOverloaded := func(e *endpoint) bool {
-		isInBurst := r.crowdedAt.Load().After(started)
-		return isInBurst && e.answeredAt.Load().After(started) || r.lag.read(longest)-lag > time.Since(started)/3
-	}
-	endpoints := r.endpoints
-	if granter != nil {
-		// A settlement waits for no turn, because a flood would then keep permits from returning.
-		at := slices.Index(endpoints, granter)
-		endpoints = slices.Concat(endpoints[at:at+1], endpoints[:at], endpoints[at+1:])
-	} else {
-		release := r.takeTurns(max(len(calls), 1), isBusy)
-		defer release()
+	lag, lagAt := r.lag.read(longest), time.Now()
+	started, isBehindFailure := r.silentSince(queuedAt)
+	// A flood that has made the service stall must not pass for that reason.
+	isFlood := func(e *endpoint) bool {
+		return isBusy && r.crowdedAt.Load().After(queuedAt) && e.answeredAt.Load().After(queuedAt)
 	}
 	for _, e := range endpoints {
-		state, now := e.breaker.State(), time.Now()
+		if isBehindFailure && isFlood(e) {
+			return reply{}, errOverload
+		}
+		state := e.breaker.State()
 		if state == gobreaker.StateOpen {
 			continue
-		}
-		// The call has lost its time in this process. Only the failure of a call ahead of it can show an outage.
-		isLate := granter == nil && !hasFailed && now.Sub(started) > r.Timeout/2
-		if isLate && (r.failedAt.Load().Before(started) || isOverloaded(e)) {
-			return reply{}, errOverload
 		}
 		deadline := started.Add(r.Timeout)
 		if e.last.Load() == nil {
 			deadline = started.Add(longest)
 		}
-		if now.After(deadline) {
+		if time.Now().After(deadline) && r.failedAt.Load().After(started) {
 			break
+		}
+		wasMoved := false
+		// A late call gets more time once if this process was too busy. In a burst, it gets more for as long as that
+		// lasts, or other calls are answered.
+		moreTime := func() (time.Duration, error) {
+			before, span, isInBurst := lag, time.Since(lagAt), r.crowdedAt.Load().After(queuedAt)
+			lag, lagAt = r.lag.read(longest), time.Now()
+			more := r.Timeout - time.Since(*e.answeredAt.Load())
+			if lag-before > span/3 {
+				more = r.Timeout
+			} else if more <= 0 || !isInBurst {
+				return 0, context.DeadlineExceeded
+			}
+			if lagAt.After(giveUpAt) || wasMoved && !isInBurst {
+				return 0, errOverload
+			}
+			wasMoved = true
+			return more, nil
 		}
 		wasSent := false
 		result, err := e.breaker.Execute(func() (reply, error) {
-			result, err := r.post(e, deadline, body, len(calls))
-			if err != nil && time.Until(deadline) <= 0 && isOverloaded(e) {
+			ctx, stop := withMovingDeadline(deadline, moreTime)
+			defer stop()
+			result, err := r.post(ctx, e, body, len(calls))
+			if err != nil && (context.Cause(ctx) == errOverload || ctx.Err() != nil && isFlood(e)) {
+				if context.Cause(ctx) != errOverload {
+					r.failedAt.Store(new(time.Now()))
+				}
 				return result, errOverload
 			}
 			e.last.Store(&err)
-			if hasFailed = err != nil; hasFailed && state == gobreaker.StateClosed {
+			if err != nil && state == gobreaker.StateClosed {
 				r.failedAt.Store(new(time.Now()))
 			}
 			wasSent = !errors.Is(err, errNotSent) && !errors.Is(err, errRejected)
@@ -248,34 +288,6 @@ func (r *remote) send(calls [][]byte, granter *endpoint, isBusy bool) (reply, er
 		}
 	}
 	return reply{}, r.outage()
-}
-
-// takeTurns takes one for each call. Without the lock, several batches could each hold a part, and wait for the rest.
-func (r *remote) takeTurns(count int, isBusy bool) (release func()) {
-	queue := r.quiet
-	if isBusy {
-		queue = r.busy
-	}
-	queue.taking <- struct{}{}
-	for range count {
-		r.takeTurn(queue)
-	}
-	<-queue.taking
-	return func() {
-		for range count {
-			<-queue.turns
-		}
-	}
-}
-
-// takeTurn needs no timeout: the calls ahead end within their own timeouts.
-func (r *remote) takeTurn(queue callQueue) {
-	select {
-	case queue.turns <- struct{}{}:
-	default:
-		queue.turns <- struct{}{}
-		r.crowdedAt.Store(new(time.Now()))
-	}
 }
 
 func (r *remote) outage() error {
@@ -327,9 +339,7 @@ func (r *remote) roundTrip(ctx context.Context, url string, body []byte) (*http.
 	return nil, fmt.Errorf("%w: %v", errNotSent, err)
 }
 
-func (r *remote) post(e *endpoint, deadline time.Time, body []byte, count int) (reply, error) {
-	ctx, cancel := context.WithDeadline(context.Background(), deadline)
-	defer cancel()
+func (r *remote) post(ctx context.Context, e *endpoint, body []byte, count int) (reply, error) {
 	response, err := r.roundTrip(ctx, e.url+"/v1/batch", body)
 	if err != nil {
 		return reply{}, err

@@ -4,6 +4,7 @@ package tidegate
 
 import (
 	"context"
+	"crypto/rand"
 	"io"
 	"log/slog"
 	"net"
@@ -31,23 +32,42 @@ func expectSource(t *testing.T, client *Client, want string) {
 	}
 }
 
-// In a flood, the calls ahead may all end as overload, without an answer or a failure.
-func TestALateCallIsADenialIfNoCallHasFailed(t *testing.T) {
-	for _, wait := range []time.Duration{200 * time.Millisecond, 2 * time.Second} {
+// fill takes all turns, and returns them after the wait.
+func fill(client *Client, wait time.Duration) {
+	time.AfterFunc(wait, client.remote.takeTurns(make([]outgoing, maxInFlight), false))
+}
+
+func TestACallIsShedUnsentAfterFiveSecondsOrIfTheQueueIsFull(t *testing.T) {
+	for _, isFull := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			client := silentClient(t)
-			for range maxInFlight {
-				client.remote.takeTurn(client.remote.quiet)
+			if isFull {
+				client.remote.quiet.bytes.Store(maxQueuedBytes)
+			} else {
+				fill(client, 5001*time.Millisecond)
 			}
 			var log strings.Builder
 			client.remote.Logger = slog.New(slog.NewTextHandler(&log, nil))
-			time.AfterFunc(wait, func() { <-client.remote.quiet.turns })
 			expectSource(t, client, "overload")
-			if !strings.Contains(log.String(), "too busy") {
-				t.Errorf("the log lacks the reason: %q", log.String())
-			}
+			expect(t, "true <nil>", strings.Contains(log.String(), "too busy"), client.remote.endpoints[0].last.Load())
 		})
 	}
+}
+
+func TestACallerWhoHasLeftTheQueueIsNotCharged(t *testing.T) {
+	expectBatches(t, "[2]", func(t *testing.T, client *Client, _ *distant) {
+		fill(client, 40*time.Second)
+		together(5, func(index int) {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			key, want := rand.Text(), ""
+			if index == 2 || index == 4 {
+				ctx, want = t.Context(), key
+			}
+			decision, _ := client.Check(ctx, Request{Policy: "api", Key: key})
+			expect(t, want, decision.Key)
+		})
+	})
 }
 
 func TestALateCallBehindAFailedCallIsAnOutage(t *testing.T) {
@@ -65,18 +85,17 @@ func TestALateCallBehindAFailedCallIsAnOutage(t *testing.T) {
 }
 
 // A busy service accepts new connections late, so the first calls of a burst may wait longest.
-func TestATimeoutInABurstIsADenialIfOthersAreAnswered(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		client := silentClient(t)
-		time.AfterFunc(time.Millisecond, func() {
-			for range maxInFlight {
-				client.remote.takeTurn(client.remote.quiet)
-			}
+func TestInABurstTheTimeoutBeginsWithTheLastAnswer(t *testing.T) {
+	for isBusy, want := range map[bool]string{false: "false 450ms", true: "true 450ms"} {
+		synctest.Test(t, func(t *testing.T) {
+			r, started := silentClient(t).remote, time.Now()
+			r.endpoints[0].last.Store(new(error))
+			time.AfterFunc(200*time.Millisecond, func() {
+				r.crowdedAt.Store(new(time.Now()))
+				r.endpoints[0].answeredAt.Store(new(time.Now()))
+			})
+			_, err := r.send(nil, nil, isBusy)
+			expect(t, want, err == errOverload, time.Since(started))
 		})
-		time.AfterFunc(2*time.Millisecond, func() {
-			<-client.remote.quiet.turns
-			client.remote.endpoints[0].answeredAt.Store(new(time.Now()))
-		})
-		expectSource(t, client, "overload")
-	})
+	}
 }

@@ -8,7 +8,7 @@ import threading
 import unittest
 from unittest import mock
 
-from tidegate_client import AsyncClient, TidegateError
+from tidegate_client import AsyncClient, TidegateError, _buckets, _callers
 from tidegate_client._async_client import guard_request
 
 
@@ -87,6 +87,23 @@ class Batches(unittest.IsolatedAsyncioTestCase):
         finally:
             may_answer.set()
             await flood
+
+    async def test_calls_beyond_the_memory_of_the_queue_are_shed_unsent(self):
+        may_answer = threading.Event()
+        self.before_answer = lambda: may_answer.wait(30)
+        with mock.patch.object(_callers, "MAX_QUEUED_BYTES", 40_000), self.assertLogs("tidegate_client"):
+            checks = [self.check(str(number)) for number in range(64)]
+            await checks[-1]
+            may_answer.set()
+            self.assertEqual([(await check).source for check in checks], ["local"] * 32 + ["overload"] * 32)
+        self.assertEqual(self.sizes, [32])
+
+    async def test_a_full_fallback_keeps_its_counts_and_limits_new_keys(self):
+        self.client._sync._own.remote.catalog["policies"]["api"]["onStoreFailure"] = "local"
+        self.before_answer = mock.Mock(side_effect=OSError("cut"))
+        with mock.patch.object(_buckets, "MAX_OWN_BUCKETS", 1):
+            allowed = [bool(await self.check(key, cost=3)) for key in ("old", "new", "old", "new")]
+        self.assertEqual(allowed, [True, True, False, False])
 
     async def test_a_middleware_shares_a_request_within_a_policy_without_permits(self):
         await asyncio.gather(*(self.guard(policy) for policy in ["api", "queue", "jobs"] * 2))

@@ -57,7 +57,7 @@ class Calls(unittest.TestCase):
         self.assertTrue(self.client.check("jobs", "a"))
 
     def test_a_process_that_is_too_busy_denies_and_opens_no_circuit(self):
-        queued.since = time.monotonic() - 1.1
+        queued.since = time.monotonic() - 5.1
         with self.assertLogs("tidegate_client") as logs:
             decision = Client(URL, timeout=1).check("api", "busy")
         self.assertEqual([one.message for one in logs.records], [_client.SHED])
@@ -65,23 +65,24 @@ class Calls(unittest.TestCase):
 
     def test_an_answer_that_has_arrived_is_read_after_the_timeout(self):
         ours, theirs = socket.socketpair()
-        with ours, theirs, _connections.Reader(ours, end=0) as reader:
+        with ours, theirs, _connections.Reader(ours, end=lambda: 0) as reader:
             theirs.send(b"late")
             self.assertEqual(reader.read(9), b"late")
             self.assertRaises(TimeoutError, reader.read, 9)
 
-    def test_a_late_call_is_a_denial_unless_a_call_ahead_has_failed(self):
+    def test_a_late_call_is_sent_unless_a_call_ahead_has_failed(self):
         """In a flood, the calls ahead may all end as overload, without an answer or a failure."""
 
         def check_behind(ending):
             client, since = Client(URL, timeout=1), time.monotonic() - 2
             client._own.remote._endpoints[0].is_new = False
-            with mock.patch.object(client._own.remote, "_post", side_effect=ending):
+            remote = client._own.remote
+            with mock.patch.object(remote, "_post", wraps=remote._post, side_effect=[ending, mock.DEFAULT]):
                 client.check("api", "ahead")
                 queued.since = since
                 return client.check("api", "late").source
 
-        self.assertEqual(check_behind(OverloadError("too busy")), "overload")
+        self.assertEqual(check_behind(OverloadError("too busy")), "local")
         self.assertEqual(check_behind(TimeoutError()), "fail-open")
 
     def test_a_timeout_in_a_burst_is_a_denial_if_others_are_answered(self):

@@ -2,9 +2,8 @@
 
 import asyncio
 import math
-import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
-from concurrent.futures import Executor, Future, wait
+from concurrent.futures import Future, wait
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 from functools import wraps
 from ssl import SSLContext
@@ -12,22 +11,16 @@ from typing import Any, Concatenate, ParamSpec, TypeVar, Unpack
 
 from ._batches import abandon, decide_in_batch
 from ._busy_keys import name_of
+from ._callers import bytes_of
 from ._client import Client, Requests, advance, duration
 from ._decision import Cost, Decision, Fields, Json, OnFailure, Settlement, TidegateError, body_of, present
-from ._remote import queued
 
 P = ParamSpec("P")
 T = TypeVar("T")
 
 
-def submit(threads: Executor, work: Callable[[], T]) -> Future[T]:
-    since = time.monotonic()
-
-    def run() -> T:
-        queued.since = since
-        return work()
-
-    return threads.submit(run)
+FUTURES_BYTES = 3_000
+"""The memory that a call needs in addition if it goes alone."""
 
 
 async def hold(client: Client, body: Json, take: Callable[[], T], cancelled: Callable[[], object] = lambda: None) -> T:
@@ -39,7 +32,8 @@ async def hold(client: Client, body: Json, take: Callable[[], T], cancelled: Cal
         cancelled()
 
     own, name = client._own, name_of(body)
-    future = submit(own.busy_callers if own.busy_keys.enter(name) else own.callers, take)
+    threads = own.busy_callers if own.busy_keys.enter(name) else own.callers
+    future = threads.enqueue(take, FUTURES_BYTES + bytes_of(repr(body)))
     future.add_done_callback(lambda _: own.busy_keys.leave(name))
     try:
         return await asyncio.wrap_future(future)
@@ -71,7 +65,8 @@ def awaitable(
     @wraps(method)
     async def call(self: "AsyncClient", /, *args: P.args, **kwargs: P.kwargs) -> T:
         threads = self._sync._own.settlers if is_urgent else self._sync._own.callers
-        return await asyncio.wrap_future(submit(threads, lambda: method(self._sync, *args, **kwargs)))
+        size = 0 if is_urgent else FUTURES_BYTES + bytes_of(repr((args, kwargs)))
+        return await asyncio.wrap_future(threads.enqueue(lambda: method(self._sync, *args, **kwargs), size))
 
     return call
 
@@ -127,7 +122,7 @@ class AsyncClient:
             wait(earlier)
             return self._sync.settle(reservation, used)
 
-        reservation._settling.append(future := submit(self._sync._own.settlers, settle))
+        reservation._settling.append(future := self._sync._own.settlers.enqueue(settle))
         return await asyncio.shield(asyncio.wrap_future(future))
 
     async def close(self, timeout: float = 5) -> None:  # noqa: ASYNC109 (it goes on after the timeout)

@@ -1,15 +1,15 @@
 """Sends the checks of one tick of an event loop in one request, so they also cross to a thread and back together."""
 
 import asyncio
-import time
 from collections.abc import Hashable
 from dataclasses import dataclass
 from functools import partial
 
 from ._busy_keys import name_of
+from ._callers import bytes_of
 from ._client import Client
 from ._decision import Decision, Json, TidegateError
-from ._remote import MAX_BYTES, MAX_IN_FLIGHT, encode_call, queued, require_result
+from ._remote import MAX_BYTES, MAX_IN_FLIGHT, encode_call, require_result
 
 # Two batches can be in flight, so the answer to one shows that the timeout of the other is no outage.
 MAX_CALLS = MAX_IN_FLIGHT // 2
@@ -39,7 +39,7 @@ def decide_in_batch(client: Client, method: str, body: Json) -> asyncio.Future[D
 
 
 def start(client: Client, calls: list[Call]) -> None:
-    """The timeout begins here, so a blocked event loop does not use it up."""
+    """The time in the queue begins here, so a blocked event loop does not use it up."""
     busy_keys = client._own.busy_keys
     quiet: list[Call] = []
     busy: list[Call] = []
@@ -51,20 +51,19 @@ def start(client: Client, calls: list[Call]) -> None:
 
 
 def submit_batch(client: Client, batch: list[Call], is_busy: bool) -> None:
-    own = client._own
+    own, size = client._own, sum(bytes_of(call.encoded) for call in batch)
     try:
-        sent = (own.busy_callers if is_busy else own.callers).submit(send, client, batch, time.monotonic(), is_busy)
+        sent = (own.busy_callers if is_busy else own.callers).enqueue(partial(send, client, batch, is_busy), size)
         sent.add_done_callback(lambda _: own.busy_keys.leave(*(call.name for call in batch)))
     except RuntimeError as error:
         # Python starts no thread while it exits.
         deliver(client, batch, [error] * len(batch))
 
 
-def send(client: Client, batch: list[Call], since: float, is_busy: bool) -> None:
+def send(client: Client, batch: list[Call], is_busy: bool) -> None:
     """Runs in a thread."""
     if not (calls := [call for call in batch if not call.future.done()]):
         return
-    queued.since = since
     failure: Exception | None = None
     try:
         url, answers = client._own.remote.send([call.encoded for call in calls], is_busy=is_busy)

@@ -7,13 +7,13 @@ import re
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, closing, contextmanager, suppress
 from dataclasses import dataclass
 from ssl import SSLContext
 from typing import Any, Unpack, get_args
 
 from ._busy_keys import BusyKeys
+from ._callers import Callers
 from ._decision import (
     MAX_LIST,
     CheckRequest,
@@ -36,7 +36,7 @@ from ._decision import (
 )
 from ._fallback import Fallback, has_permits
 from ._keeper import Keeper
-from ._remote import MAX_IN_FLIGHT, OverloadError, Remote
+from ._remote import OverloadError, Remote
 from ._turns import Job, Steps
 from ._wait_queues import Waiter, WaitQueues
 
@@ -52,7 +52,7 @@ EXACT_KEY = (
 )
 SHED = (
     'This process is too busy to make its calls in time. Some are denied with the source "overload". Make fewer calls '
-    "at once, or raise the client's timeout."
+    "at once."
 )
 
 
@@ -77,9 +77,7 @@ class Process:
         self.batches: dict[tuple[object, str], list[Any]] = {}
         # For tasks. They start threads only when used. Busy keys and settlements have their own, so that a flood
         # delays no other call.
-        self.callers, self.busy_callers, self.settlers = (
-            ThreadPoolExecutor(MAX_IN_FLIGHT, "tidegate") for _ in range(3)
-        )
+        self.callers, self.busy_callers, self.settlers = Callers(), Callers(), Callers()
         self.busy_keys = BusyKeys()
 
 
@@ -184,7 +182,7 @@ class Client:
         return any(callable(held) or self._own.keeper.extend(held) for held in reservation._held)
 
     def usage(self, policy: str, key: str, **choice: Unpack[Choice]) -> Usage:
-        """Returns the true counts of a key, or raises UnavailableError, like the four calls below."""
+        """Returns the true counts of a key, or raises UnavailableError."""
         return read_usage(self._own.remote.call("usage", body_of(policy, key, choice))[1]["result"])
 
     def usage_all(self, requests: Sequence[CheckRequest]) -> list[Usage]:
@@ -193,12 +191,23 @@ class Client:
         return [read_usage(one) for body in bodies for one in self._own.remote.call("usage", body)[1]["result"]]
 
     def refund(self, policy: str, key: str, *, id: str | None = None, **fields: Unpack[Fields]) -> Decision:
-        """Returns the units that were taken last."""
-        return read_decision(self._own.remote.call("refund", body_of(policy, key, fields) | present(id=id))[1])
+        """Returns the units that were taken last. In an outage, "local" and "share" change the client's own count."""
+        body = body_of(policy, key, fields) | present(id=id)
+        try:
+            return read_decision(self._own.remote.call("refund", body)[1])
+        except UnavailableError as error:
+            return self._change_fallback("refund", body, error)
 
     def reset(self, policy: str, key: str, **choice: Unpack[Choice]) -> None:
-        """Clears the counts of a key, releases its permits and ends its block."""
-        self._change_key("reset", body_of(policy, key, choice))
+        """Clears the counts of a key, releases its permits and ends its block. In an outage, see refund()."""
+        body = body_of(policy, key, choice)
+        try:
+            self._change_key("reset", body)
+        except UnavailableError as error:
+            self._change_fallback("reset", body, error)
+        else:
+            # Otherwise the count of one outage would come back in the next.
+            self._own.fallback.change(self._own.remote.catalog, "reset", body)
 
     def block(self, policy: str, key: str, seconds: float | str, **choice: Unpack[Choice]) -> None:
         """Denies a key on all nodes. `seconds` may be the text of a Retry-After, which blocks for a day at most."""
@@ -249,6 +258,12 @@ class Client:
             )
             self._processes.setdefault(pid, created)
         return self._processes[pid]
+
+    def _change_fallback(self, method: str, body: Json, error: UnavailableError) -> Decision:
+        own = self._own
+        if isinstance(error, OverloadError) or not (decision := own.fallback.change(own.remote.catalog, method, body)):
+            raise error
+        return decision
 
     def _change_key(self, method: str, body: Json) -> None:
         self._own.remote.call(method, body)

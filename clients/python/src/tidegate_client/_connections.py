@@ -6,6 +6,7 @@ import ssl
 import threading
 import time
 from collections import deque
+from collections.abc import Callable
 from concurrent.futures import Future
 from contextlib import suppress
 from http.client import HTTPConnection, HTTPResponse, HTTPSConnection
@@ -17,6 +18,9 @@ MAX_IDLE = 128
 IDLE_SECONDS = 15
 OPEN_SECONDS = 5
 MAX_RESPONSE_BYTES = 2**26
+
+Deadline = Callable[[], float]
+"""Returns the instant at which a wait ends. It may move on meanwhile."""
 
 
 class NotSentError(Exception):
@@ -37,14 +41,15 @@ class Connections:
         # With the time of the wall clock, which goes on while a machine is suspended.
         self._idle: deque[tuple[HTTPConnection, float]] = deque()
 
-    def post(self, data: bytes, end: float, least: float) -> tuple[int, bytes]:
+    def post(self, data: bytes, end: Deadline, least: float) -> tuple[int, bytes]:
         """Waits until `end`. Once it is sent, the service has `least` seconds, however late this process is."""
         connection = self._find_idle() or self._open(end, least)
         sock = connection.sock
         try:
-            sock.settimeout(max(end - time.monotonic(), least))
+            sock.settimeout(max(end() - time.monotonic(), least))
             sock.sendall(b"%bContent-Length: %d\r\n\r\n%b" % (self._head, len(data), data))
-            status, body, will_close = read_response(sock, max(end, time.monotonic() + least))
+            earliest = time.monotonic() + least
+            status, body, will_close = read_response(sock, lambda: max(end(), earliest))
         except BaseException:
             connection.close()
             raise
@@ -83,7 +88,7 @@ class Connections:
                 connection.close()
         return None
 
-    def _open(self, end: float, least: float) -> HTTPConnection:
+    def _open(self, end: Deadline, least: float) -> HTTPConnection:
         """Opens it in a thread, because a lookup has no timeout. A late connection serves the next call."""
         opened: Future[HTTPConnection] = Future()
 
@@ -104,17 +109,18 @@ class Connections:
         except RuntimeError:
             # Python starts no thread while it exits.
             connect()
-        with suppress(TimeoutError):
-            opened.exception(max(end - time.monotonic(), 0))
+        while not opened.done() and (left := end() - time.monotonic()) > 0:
+            with suppress(TimeoutError):
+                opened.exception(left)
         try:
             # If this process has woken late, the thread has had no time either.
-            return opened.result(least if time.monotonic() > end + least / 2 else 0)
+            return opened.result(least if time.monotonic() > end() + least / 2 else 0)
         except Exception as error:
             opened.add_done_callback(lambda late: None if late.exception() else self._keep(late.result()))
             raise NotSentError(str(error) or "no connection within the timeout") from error
 
 
-def read_response(sock: socket.socket, end: float) -> tuple[int, bytes, bool]:
+def read_response(sock: socket.socket, end: Deadline) -> tuple[int, bytes, bool]:
     """Returns the status, the body, and whether the connection ends.
 
     http.client would double the processor time of a check, so it is skipped for a plain response that is complete.
@@ -135,10 +141,10 @@ def read_response(sock: socket.socket, end: float) -> tuple[int, bytes, bool]:
         return response.status, body, response.will_close
 
 
-def receive(sock: socket.socket, end: float, size: int) -> bytes:
+def receive(sock: socket.socket, end: Deadline, size: int) -> bytes:
     """Waits until a deadline. Bytes that have arrived are read after it too: a busy process is no outage."""
-    with suppress(TimeoutError):
-        if (left := end - time.monotonic()) > 0:
+    while (left := end() - time.monotonic()) > 0:
+        with suppress(TimeoutError):
             sock.settimeout(left)
             return sock.recv(size)
     try:
@@ -151,7 +157,7 @@ def receive(sock: socket.socket, end: float, size: int) -> bytes:
 class Reader(io.RawIOBase):
     """A socket for HTTPResponse. It begins with the bytes that were already received, and has a deadline."""
 
-    def __init__(self, sock: socket.socket, end: float, received: bytes = b"") -> None:
+    def __init__(self, sock: socket.socket, end: Deadline, received: bytes = b"") -> None:
         self._sock, self._end, self._received = sock, end, io.BytesIO(received)
 
     def makefile(self, _mode: str) -> io.BufferedReader:

@@ -7,7 +7,7 @@ from typing import Any, Literal, Required, TypedDict
 
 Cost = int | dict[str, int]
 """Units for every limit, or an amount for each unit, such as {"tokens": 1200}."""
-OnFailure = Literal["allow", "deny", "local"]
+OnFailure = Literal["allow", "deny", "local", "share"]
 Json = dict[str, Any]
 
 Limits = Sequence[Mapping[str, Any]]

@@ -3,34 +3,23 @@
 import math
 import threading
 import time
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from itertools import chain, repeat
 
+from ._buckets import Buckets
 from ._decision import MAX_UNITS, Cost, Decision, Json, OnFailure, TidegateError, requests_in
+from ._own_limits import read_own_limits
 
-SLOTS = 65_536
 RETRY_SECONDS = 1.0
 WAIT_UNITS = ("days", 86400), ("hours", 3600), ("minutes", 60), ("seconds", 1)
 PROBLEM_TYPES = "https://iana.org/assignments/http-problem-types#"
-
-
-@dataclass
-class Bucket:
-    """The count of one limit, for the keys with one hash."""
-
-    used: float = 0
-    at: float = 0
-
-    def refill(self, per_second: float) -> None:
-        now = time.monotonic()
-        self.used, self.at = max(0, self.used - (now - self.at) * per_second), now
 
 
 class Fallback:
     def __init__(self, mode: OnFailure | None, clients: int) -> None:
         self._mode = mode
         self._clients = clients
-        self._buckets: dict[tuple[str, str, int], Bucket] = {}
+        self._buckets = Buckets()
         self._lock = threading.RLock()
 
     def decide(self, catalog: Json | None, method: str, body: Json, is_overload: bool) -> Decision:
@@ -45,6 +34,7 @@ class Fallback:
                         part._held.pop()(own)
 
         with self._lock:
+            self._buckets.make_room()
             try:
                 parts.extend(self._decide(catalog, method, one, is_overload) for one in requests_in(body))
             except TidegateError:
@@ -56,22 +46,31 @@ class Fallback:
         held = [settle] if any(part._held for part in parts) else []
         return replace(decision, parts=list(parts) if "requests" in body else [], _held=held)
 
+    def change(self, catalog: Json | None, method: str, request: Json) -> Decision | None:
+        """Refunds or resets the client's own count. Returns None if the policy has none."""
+        if not catalog:
+            return None
+        try:
+            name, policy, limits = find_policy(catalog, request)
+        except TidegateError:
+            return None
+        mode = self._mode or policy.get("onStoreFailure")
+        if mode not in ("local", "share") or not limits:
+            return None
+        with self._lock:
+            if method == "refund":
+                return replace(self._count(request | {"policy": name}, mode, limits, method), _held=[])
+            for limit in chain(limits, *catalog["limits"][name].values()):
+                self._buckets.remove(name, request["key"], limit)
+        return allow(name, request["key"], "fallback")
+
     def _decide(self, catalog: Json | None, method: str, request: Json, is_overload: bool) -> Decision:
         name, policy, limits = find_policy(catalog, request) if catalog else ("", {}, [])
         mode = "deny" if is_overload else self._mode or policy.get("onStoreFailure", "allow")
         cost = request.get("cost", 1)
-        # Only the service can read the limits of a request.
+        # Only the service can validate the limits of a request.
         known = [] if "limits" in request else limits
-        allowed = Decision(
-            allowed=True,
-            policy=name or request["policy"],
-            key=request["key"],
-            source="fail-open",
-            limit_name="unlimited",
-            limit=MAX_UNITS,
-            remaining=MAX_UNITS,
-            retry_after=0,
-        )
+        allowed = allow(name or request["policy"], request["key"], "fail-open")
         if policy.get("shadow") or cost == 0 or (known and not any(amount_of(cost, limit) for limit in known)):
             return allowed
         for limit in known:
@@ -81,34 +80,42 @@ class Fallback:
         if mode == "deny":
             source = "overload" if is_overload else "fail-closed"
             return deny(replace(allowed, source=source, remaining=0), RETRY_SECONDS)
-        if mode == "local" and limits:
-            return self._count(replace(allowed, source="fallback"), name, limits, cost, method)
+        if mode in ("local", "share") and limits:
+            return self._count(request | {"policy": name}, mode, limits, method)
         return allowed
 
-    def _count(self, base: Decision, policy: str, limits: list[Json], cost: Cost, method: str) -> Decision:
+    def _count(self, request: Json, mode: str, limits: list[Json], method: str) -> Decision:
+        base, clients = allow(request["policy"], request["key"], "fallback"), self._clients if mode == "share" else 1
         decisions, charges = [], []
-        for limit in limits:
-            size, amount = max(1, limit["limit"] // self._clients), amount_of(cost, limit)
-            rate = size * 1000 / limit["windowMs"]
-            slot = 0 if limit["algorithm"] == "fair-share" else hash(base.key) % SLOTS
-            bucket = self._buckets.setdefault((policy, limit["name"], slot), Bucket())
-            bucket.refill(rate)
-            left = max(0, math.floor(size - bucket.used))
+        for position, limit in enumerate(limits):
+            size, amount = max(1, limit["limit"] // clients), amount_of(request.get("cost", 1), limit)
+            bucket = self._buckets.find(base.policy, base.key, limit, position)
+            bucket.refill(limit, limit["limit"] / clients)
+            if method == "refund":
+                if not bucket.is_shared and not has_permits(limit):
+                    bucket.used = max(0, bucket.used - amount)
+                amount = 0
+            # A cost above the share passes when the share is full, and leaves a debt.
+            needed, left = min(amount, size), max(0, math.floor(size - bucket.used))
             own = replace(base, limit_name=limit["name"], limit=size, remaining=left)
-            if amount > left:
-                own = replace(own, only_held=has_permits(limit) and amount <= size)
-                decisions.append(deny(own, RETRY_SECONDS if amount > size else (bucket.used + amount - size) / rate))
+            if amount > limit["limit"]:
+                decisions.append(deny(own, None))
+            elif needed > left and has_permits(limit):
+                decisions.append(deny(replace(own, only_held=True), RETRY_SECONDS))
+            elif needed > left:
+                wait = bucket.returned_at(bucket.used + needed - size) - time.monotonic()
+                decisions.append(deny(own, max(wait, 0.001)))
             elif method == "check" and has_permits(limit):
                 decisions.append(own)
             else:
-                decisions.append(replace(own, remaining=left - amount))
+                decisions.append(replace(own, remaining=left - needed))
                 charges.append((limit, bucket, amount, size))
 
         def settle(used: Cost | None) -> None:
             for limit, bucket, amount, size in charges:
                 true = used.get(limit.get("unit", "")) if isinstance(used, dict) else used
                 true = 0 if has_permits(limit) else amount if true is None else true
-                bucket.used = min(max(0, bucket.used + true - amount), 2 * size)
+                bucket.used = min(max(0, bucket.used + true - amount), size + limit["limit"])
 
         decision = min(decisions, key=strictness)
         if not decision.allowed:
@@ -118,12 +125,16 @@ class Fallback:
         return replace(decision, _held=[settle])
 
 
+def allow(policy: str, key: str, source: str) -> Decision:
+    return Decision(allowed=True, policy=policy, key=key, source=source, limit_name="unlimited", limit=MAX_UNITS, remaining=MAX_UNITS, retry_after=0)
+
+
 def strictness(decision: Decision) -> tuple[float, int]:
     return -(math.inf if decision.retry_after is None else decision.retry_after), decision.remaining
 
 
 def find_policy(catalog: Json, request: Json) -> tuple[str, Json, list[Json]]:
-    """Returns the name of the policy that decides, its settings, and its limits that are not soft."""
+    """Returns the name of the policy that decides, its settings, and the request's limits that are not soft."""
     name = request["policy"] if request["policy"] in catalog["policies"] else catalog.get("defaultPolicy")
     if name is None:
         raise TidegateError(f"policy must be one of {list(catalog['policies'])}, got {request['policy']!r}")
@@ -136,7 +147,8 @@ def find_policy(catalog: Json, request: Json) -> tuple[str, Json, list[Json]]:
         known = {limit.get("unit") for plan in catalog["limits"][name].values() for limit in plan}
         if unknown := cost.keys() - known:
             raise TidegateError(f"cost must be given in {sorted(units)}, got {sorted(unknown)}")
-    return name, catalog["policies"][name], [limit for limit in limits if not limit["soft"]]
+    own = read_own_limits(request)
+    return name, catalog["policies"][name], [limit for limit in limits if not limit["soft"]] if own is None else own
 
 
 def amount_of(cost: Cost, limit: Json) -> int:

@@ -6,15 +6,17 @@ import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass
+from functools import partial
 from http.client import HTTPException
 from ssl import SSLContext
 from time import monotonic
 
 from ._busy_keys import BusyKeys, name_of
-from ._connections import Connections, NotSentError
+from ._connections import Connections, Deadline, NotSentError
 from ._decision import Json, TidegateError, UnavailableError
 
 MAX_IN_FLIGHT = 64
+MAX_QUEUE_SECONDS = 5
 MAX_BYTES = 500_000
 MAX_FAILURES = 5
 BATCH = '{"ready":true,"timeoutMs":%d,"catalogVersion":%s,"calls":[%s]}'
@@ -104,13 +106,16 @@ class CallQueue:
         self._taking_turns = threading.RLock()
 
     @contextmanager
-    def take(self, count: int) -> Iterator[None]:
+    def take(self, count: int, end: float) -> Iterator[None]:
         """Takes one for each call. Without the lock, several batches could each hold a part, and wait for the rest."""
         taken = 0
         try:
-            with self._taking_turns:
-                while taken < count:
-                    taken += self._turns.acquire()
+            if monotonic() < end:
+                with self._taking_turns:
+                    while taken < count and self._turns.acquire(timeout=max(end - monotonic(), 0)):
+                        taken += 1
+            if taken < count:
+                raise OverloadError(OVERLOADED)
             yield
         finally:
             if taken:
@@ -150,29 +155,35 @@ class Remote:
         version = to_json(self.catalog["version"] if self.catalog else "")
         data = BATCH % (round(self._timeout * 1000), version, ",".join(calls))
         queue = self._busy_queue if is_busy else self._quiet_queue
-        # The wait needs no timeout: the calls ahead end within their own timeouts. A settlement does not wait, because
-        # a flood would then keep permits from returning.
-        with nullcontext() if first else queue.take(len(calls) or 1):
+        give_up_at = started + max(MAX_QUEUE_SECONDS, self._timeout)
+        # A settlement does not wait, because a flood would then keep permits from returning.
+        with nullcontext() if first else queue.take(len(calls) or 1, give_up_at):
             waited = 0 if first else monotonic() - started
             if waited > self._timeout / 10 or not queue.has_free_turn():
                 self._crowded_at = monotonic()
+            # The wait counts towards the timeout only if a call ahead has failed since the last answer.
+            silent_since = max(started, self._answered_at)
+            if not (is_behind_failure := self._failed_at > silent_since):
+                silent_since = monotonic()
             for endpoint in sorted(self._endpoints, key=lambda one: one.url != first):
+                # A flood that has made the service stall must not pass for that reason.
+                if is_busy and is_behind_failure and self._is_in_burst(endpoint, started):
+                    raise OverloadError(OVERLOADED)
                 with self._lock:
                     if not endpoint.may_send():
                         continue
-                timeout = max(self._timeout, 1 if endpoint.is_new else 0)
-                # A late call shows no outage if others were answered while it waited, or if none has failed.
-                if waited > timeout / 2 and (self._answered_at > started or self._failed_at <= started):
-                    raise OverloadError(OVERLOADED)
-                if (end := started + timeout) <= monotonic() and self._failed_at > started:
+                end = silent_since + max(self._timeout, 1 if endpoint.is_new else 0)
+                if end <= monotonic() and self._failed_at > silent_since:
                     break
                 try:
-                    answers = self._post(endpoint, data, len(calls), end)
+                    deadline = partial(self._move_deadline, endpoint, end, started, give_up_at)
+                    answers = self._post(endpoint, data, len(calls), deadline)
                 except (NotSentError, HTTPException, OSError, ValueError) as error:
-                    # Nor does a timeout in a burst, if the endpoint has answered others.
-                    is_late = isinstance(error.__cause__ or error, TimeoutError)
-                    if is_late and min(self._crowded_at, endpoint.answered_at) > started:
-                        raise OverloadError(OVERLOADED) from None
+                    if isinstance(error.__cause__ or error, TimeoutError) and self._is_in_burst(endpoint, started):
+                        if is_silent := monotonic() >= endpoint.answered_at + self._timeout:
+                            self._failed_at = monotonic()
+                        if is_busy or not is_silent:
+                            raise OverloadError(OVERLOADED) from None
                     self._fail(endpoint, error)
                     if calls and not isinstance(error, NotSentError):
                         break
@@ -190,6 +201,16 @@ class Remote:
         for endpoint in self._endpoints:
             endpoint.connections.close()
 
+    def _is_in_burst(self, endpoint: Endpoint, started: float) -> bool:
+        """Whether calls have waited, and the endpoint has answered, since a call started."""
+        return min(self._crowded_at, endpoint.answered_at) > started
+
+    def _move_deadline(self, endpoint: Endpoint, end: float, started: float, give_up_at: float) -> float:
+        """A late call gets more time while others of its burst are answered."""
+        if not self._is_in_burst(endpoint, started):
+            return end
+        return max(end, min(endpoint.answered_at, give_up_at) + self._timeout)
+
     def _fail(self, endpoint: Endpoint, error: Exception) -> None:
         self._failed_at = monotonic()
         if is_mistake := isinstance(error, RejectedError) and self.catalog is None:
@@ -199,7 +220,7 @@ class Remote:
         if has_opened:
             log.warning(REJECTED if is_mistake else UNAVAILABLE, endpoint.url, error)
 
-    def _post(self, endpoint: Endpoint, data: str, count: int, end: float) -> list[Json]:
+    def _post(self, endpoint: Endpoint, data: str, count: int, end: Deadline) -> list[Json]:
         status, text = endpoint.connections.post(data.encode(), end, self._timeout / 2)
         reply = json.loads(text) if text.startswith(b"{") else {}
         if status == 200 and isinstance(answers := reply.get("answers"), list) and len(answers) == count:

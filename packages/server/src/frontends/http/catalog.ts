@@ -38,15 +38,25 @@ export function catalogOf(set: PolicySet, caller: Caller): Catalog {
 /** Adds the limits as plain numbers, for clients that cannot read the form of the configuration file. */
 export function withLimits(known: Catalog, limiter: Limiter): Catalog {
   const limits = Object.entries(known.policies).map(([name, policy]) => {
-    const plans = Object.keys((policy as PolicyOptions).plans ?? {}).flatMap((plan) => {
+    const options = policy as PolicyOptions;
+    const describe = (plan?: string) => {
+      const written = (plan === undefined ? options.limits : options.plans?.[plan]) ?? [];
+      const windows = written.flat().filter((limit) => limit.algorithm === "fixed-window");
+      return limiter
+        .describe(name, undefined, { plan })
+        .limits.map((limit) =>
+          limit.algorithm === "fixed-window" ? { ...limit, start: windows.shift()?.start } : limit,
+        );
+    };
+    const plans = Object.keys(options.plans ?? {}).flatMap((plan) => {
       try {
-        return [[plan, limiter.describe(name, undefined, { plan }).limits]];
+        return [[plan, describe(plan)]];
       } catch {
         // Under gossip, only an override can choose a plan.
         return [];
       }
     });
-    return [name, { ...Object.fromEntries(plans), "": limiter.describe(name).limits }];
+    return [name, { ...Object.fromEntries(plans), "": describe() }];
   });
   return { ...known, limits: Object.fromEntries(limits) };
 }
