@@ -7,6 +7,10 @@ policies:
       pro: [{ name: daily, algorithm: token-bucket, capacity: 4, refill: 4/d }]
   closed: { <<: *two, onStoreFailure: deny }
   shared: { <<: *two, onStoreFailure: local }
+  divided: { <<: *two, onStoreFailure: share, blockFor: 7d }
+  once:
+    onStoreFailure: local
+    limits: [{ name: once, algorithm: fixed-window, limit: 1, window: 1d, start: first-request }]
   trial: { <<: *two, onStoreFailure: deny, shadow: true }
   tokens:
     onStoreFailure: local
@@ -374,6 +378,11 @@ cases:
     - { burst: { policy: api, count: 2000, others: 50 }, expect: { allowed: 50 } }
     - { warnings: {}, expect: { count: 0 } }
 
+  a batch queues while the service answers:
+    - open: { url: [slow], timeoutMs: 1500 }
+    - { ping: {}, expect: {} }
+    - { burst: { policy: closed, count: 700, others: 700 }, expect: { allowed: 700 } }
+
   large calls at the same time do not exceed the size of a request:
     - open: {}
     - { burst: { policy: api, key: k, count: 40 }, repeatKey: 65536, expect: { allowed: 2 } }
@@ -526,13 +535,43 @@ cases:
     - { check: { policy: closed }, eventually: true, expect: { allowed: true, source: local } }
 
   the options replace the answer of a policy, and divide its limit:
-    - open: { url: [counted], onServiceFailure: local, expectedClients: 2 }
+    - open: { url: [counted], onServiceFailure: share, expectedClients: 2 }
     - { ping: {}, expect: {} }
     - service: disconnect
     - { check: { policy: closed }, expect: { allowed: true, source: fallback, limit: 1 } }
     - { check: { policy: closed }, expect: { allowed: false, source: fallback } }
-    - { check: { policy: closed, key: large, cost: 2 }, expect: { allowed: false, retryAfterMs: 1000 } }
     - { check: { policy: trial }, times: 3, expect: { allowed: true } }
+
+  share blocks no key, and passes a cost above the share at the share's rate:
+    - open: { url: [counted], expectedClients: 2 }
+    - { ping: {}, expect: {} }
+    - service: disconnect
+    - { check: { policy: divided, cost: 2 }, expect: { allowed: true, source: fallback, remaining: 0 } }
+    - { check: { policy: divided, cost: 2 }, times: 2, expect: { allowed: false, retryAfterMs: '/^172\d{6}$/' } }
+    - { check: { policy: divided }, expect: { allowed: false, limitName: daily, retryAfterMs: '/^172\d{6}$/' } }
+    - { check: { policy: divided, key: large, cost: 3 }, expect: { allowed: false, retryAfterMs: null } }
+    - { refund: { policy: divided }, expect: { error: /unavailable/ } }
+    - { reset: { policy: divided }, expect: { error: /unavailable/ } }
+
+  local gives each key its whole limit, and can refund and reset:
+    - open: { url: [counted], expectedClients: 2 }
+    - { ping: {}, expect: {} }
+    - service: cut
+    - { check: { policy: shared }, times: 2, expect: { allowed: true, source: fallback, limit: 2 } }
+    - { refund: { policy: shared }, expect: { source: fallback, remaining: 1 } }
+    - { check: { policy: shared, cost: 2 }, expect: { allowed: false } }
+    - { reset: { policy: shared }, expect: {} }
+    - { check: { policy: shared, cost: 2 }, expect: { allowed: true } }
+    - { check: { policy: shared, key: own, cost: 7, limits: *own }, expect: { allowed: true, limit: 7 } }
+    - { check: { policy: shared, key: own, limits: *own }, expect: { allowed: false, retryAfterMs: '/^86\d{6}$/' } }
+    - { burst: { policy: once, count: 1000, others: 1000 }, expect: { allowed: 1000 } }
+    - { check: { policy: once }, expect: { allowed: true } }
+    - { check: { policy: once }, expect: { allowed: false, retryAfterMs: '/^86\d{6}$/' } }
+    - service: mend
+    - { peek: { policy: shared }, eventually: true, expect: { source: local } }
+    - { reset: { policy: shared }, expect: {} }
+    - service: cut
+    - { check: { policy: shared, cost: 2 }, expect: { allowed: true, source: fallback } }
 
   a middleware sends the headers, and a denial with its problem:
     - open: {}

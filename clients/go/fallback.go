@@ -235,14 +235,14 @@ func (f *fallback) count(method string, mode FailureMode, request Request, limit
 	return strictest(decisions), charges
 }
 
-// change refunds or resets the client's own count. It returns false if the policy has none.
-func (f *fallback) change(known *catalog, method string, request Request) (Decision, bool) {
+// change refunds or resets the client's own count. In place of the service, only Local can.
+func (f *fallback) change(known *catalog, method string, request Request, isOutage bool) (Decision, bool) {
 	if known == nil || validateRequests([]Request{request}) != nil {
 		return Decision{}, false
 	}
 	name, limits, err := known.find(request)
 	mode := cmp.Or(f.OnServiceFailure, known.Policies[name].OnStoreFailure)
-	if limits = ownLimits(request, limits); err != nil || len(limits) == 0 || mode != Local && mode != Share {
+	if limits = ownLimits(request, limits); err != nil || len(limits) == 0 || isOutage && mode != Local {
 		return Decision{}, false
 	}
 	if request.Policy = name; request.Cost == nil {

@@ -44,14 +44,14 @@ func (c *Client) Usage(ctx context.Context, requests ...Request) (all []Usage, e
 	return all, nil
 }
 
-// Refund returns the cost of a request that was allowed. During an outage, Local and Share change the client's own count
-// instead, as they do for [Client.Reset].
+// Refund returns the cost of a request that was allowed. During an outage, Local changes the client's own count
+// instead, as it does for [Client.Reset].
 func (c *Client) Refund(ctx context.Context, request Request) (Decision, error) {
 	refund := requestBody(request)
 	refund.ID = text(request.ID)
 	result, err := fetch[result](ctx, c, "refund", refund)
 	if isOutage(err) {
-		if decision, ok := c.fallback.change(c.remote.catalog.Load(), "refund", request); ok {
+		if decision, ok := c.fallback.change(c.remote.catalog.Load(), "refund", request, true); ok {
 			return decision, nil
 		}
 	}
@@ -64,7 +64,7 @@ func (c *Client) Reset(ctx context.Context, request Request) error {
 	_, err := fetch[any](ctx, c, "reset", keyBody(request))
 	// Also after an answer, or the count of one outage would come back in the next.
 	if request.Cost = nil; err == nil || isOutage(err) {
-		if _, ok := c.fallback.change(c.remote.catalog.Load(), "reset", request); ok {
+		if _, ok := c.fallback.change(c.remote.catalog.Load(), "reset", request, err != nil); ok {
 			return nil
 		}
 	}

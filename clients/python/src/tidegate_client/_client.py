@@ -191,7 +191,7 @@ class Client:
         return [read_usage(one) for body in bodies for one in self._own.remote.call("usage", body)[1]["result"]]
 
     def refund(self, policy: str, key: str, *, id: str | None = None, **fields: Unpack[Fields]) -> Decision:
-        """Returns the units that were taken last. In an outage, "local" and "share" change the client's own count."""
+        """Returns the units that were taken last. In an outage, "local" changes the client's own count."""
         body = body_of(policy, key, fields) | present(id=id)
         try:
             return read_decision(self._own.remote.call("refund", body)[1])
@@ -207,7 +207,7 @@ class Client:
             self._change_fallback("reset", body, error)
         else:
             # Otherwise the count of one outage would come back in the next.
-            self._own.fallback.change(self._own.remote.catalog, "reset", body)
+            self._own.fallback.change(self._own.remote.catalog, "reset", body, is_outage=False)
 
     def block(self, policy: str, key: str, seconds: float | str, **choice: Unpack[Choice]) -> None:
         """Denies a key on all nodes. `seconds` may be the text of a Retry-After, which blocks for a day at most."""
@@ -261,7 +261,9 @@ class Client:
 
     def _change_fallback(self, method: str, body: Json, error: UnavailableError) -> Decision:
         own = self._own
-        if isinstance(error, OverloadError) or not (decision := own.fallback.change(own.remote.catalog, method, body)):
+        if isinstance(error, OverloadError):
+            raise error
+        if (decision := own.fallback.change(own.remote.catalog, method, body, is_outage=True)) is None:
             raise error
         return decision
 

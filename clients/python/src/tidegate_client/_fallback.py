@@ -46,8 +46,8 @@ class Fallback:
         held = [settle] if any(part._held for part in parts) else []
         return replace(decision, parts=list(parts) if "requests" in body else [], _held=held)
 
-    def change(self, catalog: Json | None, method: str, request: Json) -> Decision | None:
-        """Refunds or resets the client's own count. Returns None if the policy has none."""
+    def change(self, catalog: Json | None, method: str, request: Json, is_outage: bool) -> Decision | None:
+        """Refunds or resets the client's own count. In place of the service, only "local" can; else returns None."""
         if not catalog:
             return None
         try:
@@ -55,7 +55,7 @@ class Fallback:
         except TidegateError:
             return None
         mode = self._mode or policy.get("onStoreFailure")
-        if mode not in ("local", "share") or not limits:
+        if not limits or (is_outage and mode != "local"):
             return None
         with self._lock:
             if method == "refund":
@@ -126,7 +126,16 @@ class Fallback:
 
 
 def allow(policy: str, key: str, source: str) -> Decision:
-    return Decision(allowed=True, policy=policy, key=key, source=source, limit_name="unlimited", limit=MAX_UNITS, remaining=MAX_UNITS, retry_after=0)
+    return Decision(
+        allowed=True,
+        policy=policy,
+        key=key,
+        source=source,
+        limit_name="unlimited",
+        limit=MAX_UNITS,
+        remaining=MAX_UNITS,
+        retry_after=0,
+    )
 
 
 def strictness(decision: Decision) -> tuple[float, int]:
