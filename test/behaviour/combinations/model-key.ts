@@ -31,8 +31,8 @@ export class ModelKey {
   readonly requested = new Map<string, LimitChoice>();
   refunds = 0;
 
-  /** All keys of its policy. */
   #heldDenials = 0;
+  /** All keys of its policy. */
   readonly #all: readonly ModelKey[];
 
   constructor(all: ModelKey[]) {
@@ -87,7 +87,9 @@ export class ModelKey {
         ),
       0,
     );
-    if (limit.isPermit || limit.isQueue || lacking > maxHeld) return true;
+    // A refund lowers the charges, but not their holds.
+    const isSpent = this.refunds > 0 ? !this.mayHold(nowMs) : lacking > maxHeld;
+    if (limit.isPermit || limit.isQueue || isSpent) return true;
     this.#heldDenials += 1;
     return lacking <= this.held(limit, nowMs) && this.#heldDenials <= limit.size
       ? false
