@@ -54,7 +54,7 @@ class Fallback:
             name, policy, limits = find_policy(catalog, request)
         except TidegateError:
             return None
-        mode = self._mode or policy.get("onStoreFailure")
+        mode = self._mode or policy.get("onStoreFailure", "allow")
         if not limits or (is_outage and mode != "local"):
             return None
         with self._lock:
