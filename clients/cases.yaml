@@ -378,11 +378,6 @@ cases:
     - { burst: { policy: api, count: 2000, others: 50 }, expect: { allowed: 50 } }
     - { warnings: {}, expect: { count: 0 } }
 
-  a batch queues while the service answers:
-    - open: { url: [slow], timeoutMs: 1500 }
-    - { ping: {}, expect: {} }
-    - { burst: { policy: closed, count: 700, others: 700 }, expect: { allowed: 700 } }
-
   large calls at the same time do not exceed the size of a request:
     - open: {}
     - { burst: { policy: api, key: k, count: 40 }, repeatKey: 65536, expect: { allowed: 2 } }

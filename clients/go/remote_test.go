@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -66,6 +67,23 @@ func TestACallerWhoHasLeftTheQueueIsNotCharged(t *testing.T) {
 			}
 			decision, _ := client.Check(ctx, Request{Policy: "api", Key: key})
 			expect(t, want, decision.Key)
+		})
+	})
+}
+
+func TestABatchOfOneKeyIsServedAndDelaysNoOtherKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client, _ := New(Options{URLs: []string{os.Getenv("TIDEGATE_URL")}, Timeout: 1500 * time.Millisecond})
+		client.remote.transport.RegisterProtocol("http", &distant{})
+		hot, started := rand.Text(), time.Now()
+		together(250, func(index int) {
+			if index < 249 {
+				decision, _ := client.Check(t.Context(), Request{Policy: "api", Key: hot})
+				expect(t, "local", decision.Source)
+			} else {
+				decision, _ := client.Check(t.Context(), Request{Policy: "api", Key: rand.Text()})
+				expect(t, "true 1.001s", decision.Allowed, time.Since(started))
+			}
 		})
 	})
 }
