@@ -11,9 +11,9 @@ policies:
     onStoreFailure: deny
     limits:
       - { algorithm: token-bucket, capacity: 5, refill: 5/m }
-  # Each node decides from leases, with a few calls to Valkey per second.
+  # Each node decides from leases, with a few calls to Valkey per second. Without Valkey, the nodes divide the limit.
   search:
     coordination: hybrid
-    onStoreFailure: local
+    onStoreFailure: share
     limits:
       - { algorithm: token-bucket, capacity: 1000, refill: 1000/s }

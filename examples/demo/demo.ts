@@ -1,4 +1,4 @@
-// The demo: nodes share one limit in a Redis. Then it is killed, started again, frozen and thawed, and three
+// The demo: nodes share one limit in a Redis. Then it is killed, started again, frozen and thawed, and four
 // policies show how they do without it. The demo leaves nothing behind.
 
 import { randomUUID } from "node:crypto";
@@ -22,6 +22,7 @@ import {
   BURST,
   CHECKS_PER_SECOND,
   DemoTally,
+  LIMIT_PER_SECOND,
   policiesFor,
   startTraffic,
   TIMEOUT_MS,
@@ -77,11 +78,11 @@ export async function demo(options: DemoOptions, stopped: Promise<void>): Promis
 function introduceFaults({ nodes, seconds }: DemoOptions): string {
   const checks = CHECKS_PER_SECOND * nodes;
   return `
-  ${paint("bold", "2. Redis fails.")} Three policies each get ${checks} checks per second, and allow ${checks / 2} \
+  ${paint("bold", "2. Redis fails.")} Four policies each get ${checks} checks per second, and allow ${LIMIT_PER_SECOND} \
 (after a burst of ${BURST * nodes}).
      If Redis (the store) does not answer within ${TIMEOUT_MS} ms, onStoreFailure of the policy does: allow, deny,
-     or local (each node enforces its share of the limit). A node whose circuit is open does not wait
-     for Redis. Takes ${sayDuration(seconds * 1_000)}; Ctrl-C stops it.
+     local (each node allows the whole limit) or share (the nodes divide the limit).
+     A node whose circuit is open does not wait for Redis. Takes ${sayDuration(seconds * 1_000)}; Ctrl-C stops it.
 
 ${sayHeader()}`;
 }

@@ -7,9 +7,10 @@ import { type DemoTally, MODES, TIMEOUT_MS, TOLERANCE_MS } from "./traffic.ts";
 /** The state of a Redis that works. */
 export const UP = "up";
 
-const MODE_WIDTH = 22;
+/** Room for two numbers and the longest source. */
+const WIDTHS = { allow: 20, deny: 22, local: 19, share: 19 };
 /** Columns of a line. */
-export const LINE_WIDTH = 9 + 9 + 12 + MODES.length * MODE_WIDTH + 8 + 5;
+export const LINE_WIDTH = 9 + 9 + 12 + MODES.reduce((sum, mode) => sum + WIDTHS[mode], 0) + 8 + 5;
 
 /** A second, or the time between two faults. */
 export interface Period {
@@ -23,8 +24,8 @@ export interface Period {
 
 /** Returns the two lines above the columns. */
 export function sayHeader(): string {
-  const columns = MODES.map(() => " yes   no by".padEnd(MODE_WIDTH)).join("");
-  const modes = MODES.map((mode) => mode.padEnd(MODE_WIDTH)).join("");
+  const columns = MODES.map((mode) => " yes   no by".padEnd(WIDTHS[mode])).join("");
+  const modes = MODES.map((mode) => mode.padEnd(WIDTHS[mode])).join("");
   const lines = [
     `${" ".repeat(30)}${modes} slowest`,
     `${" ".repeat(9)}${"Redis".padEnd(9)}${"circuits".padEnd(12)}${columns}  answer`,
@@ -39,7 +40,7 @@ export function sayPeriod(label: string, period: Period): string {
   const cells = MODES.map((mode) => {
     const { allowed, denied, sources } = tally.counts.get(mode)!;
     const [first, ...others] = [...sources].sort(([, one], [, other]) => other - one);
-    const by = `${first?.[0] ?? ""}${others.length > 0 ? "+" : ""}`.padEnd(MODE_WIDTH - 10);
+    const by = `${first?.[0] ?? ""}${others.length > 0 ? "+" : ""}`.padEnd(WIDTHS[mode] - 10);
     return `${paint("green", perSecond(allowed))} ${paint("red", perSecond(denied))} ${by}`;
   });
   const slowestMs = tally.slowest.tookMs;

@@ -11,11 +11,13 @@ import { watchStalls } from "./stalls.ts";
 import { every } from "./timers.ts";
 
 /** The policies, each named after its `onStoreFailure`. */
-export const MODES = ["allow", "deny", "local"] as const;
+export const MODES = ["allow", "deny", "local", "share"] as const;
 export type Mode = (typeof MODES)[number];
 
-/** Checks of one policy by one node. The limit allows half of them. */
+/** Checks of one policy by one node. */
 export const CHECKS_PER_SECOND = 20;
+/** Below the checks of one node, so that "local" denies some too. */
+export const LIMIT_PER_SECOND = 12;
 /** The capacity of the limit, for each node. */
 export const BURST = 2;
 
@@ -31,10 +33,9 @@ export interface DemoTiming {
   readonly stalledMs: number;
 }
 
-/** Creates the policies: one limit for all nodes, and three ways to do without Redis. */
+/** Creates the policies: one limit for all nodes, and four ways to do without Redis. */
 export function policiesFor(nodes: number): Record<string, PolicyOptions> {
-  const units = (CHECKS_PER_SECOND / 2) * nodes;
-  const limits = [tokenBucket({ capacity: BURST * nodes, refill: `${units}/s` })];
+  const limits = [tokenBucket({ capacity: BURST * nodes, refill: `${LIMIT_PER_SECOND}/s` })];
   return Object.fromEntries(MODES.map((mode) => [mode, { limits, onStoreFailure: mode }]));
 }
 

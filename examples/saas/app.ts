@@ -96,7 +96,7 @@ export function createSaas({ customers, sendMail, store, clock }: SaasOptions) {
     clock,
     coordination: "central",
     policies: {
-      api: { limits: FREE, thresholds: { month: ["80%", "100%"] } },
+      api: { limits: FREE, thresholds: { month: ["80%", "100%"] }, onStoreFailure: "local" },
       exports: { limits: allowance(), onStoreFailure: "deny" },
       credits: { limits: credits(1), onStoreFailure: "deny" },
     },

@@ -47,8 +47,8 @@ policies:
       # after at most 30 seconds.
       - { algorithm: concurrency, limit: 3, ttl: 30s }
 
-  # More options of a policy. If Redis does not answer within the timeout, onStoreFailure decides: allow, deny, or
-  # local, which applies this node's share of the limits in its own memory.
+  # More options of a policy. If Redis does not answer within the timeout, onStoreFailure decides: allow, deny,
+  # local, which counts the whole limits in each node's memory, or share, which divides them among the nodes.
   #
   # calls:
   #   limits:
@@ -75,7 +75,7 @@ policies:
 # The policy for requests that name no policy or an unknown one. Without it, such requests are rejected.
 # defaultPolicy: api
 
-# Number of nodes that share the Redis. Policies with onStoreFailure: local divide their limits by it until the node has
+# Number of nodes that share the Redis. Policies with onStoreFailure: share divide their limits by it until the node has
 # read the actual number from Redis.
 # expectedNodes: 3
 

@@ -59,7 +59,7 @@ groups:
           description: >-
             Redis does not answer in time for {{ $value | humanizePercentage }} of the requests of policy
             {{ $labels.policy }}. Its onStoreFailure setting answers them: allow passes them all, deny stops them all,
-            local counts them on each node.
+            local and share count them on each node.
           runbook_url: docs/operations.md#tidegatedegraded
           dashboard_url: >-
             /#/policy?name={{ $labels.policy }}&at={{ query "time()" | first | value | printf "%.0f" }}

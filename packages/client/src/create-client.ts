@@ -57,13 +57,17 @@ export function createClient<Name extends string = string>(options: ClientOption
     }) as Limiter["usage"],
     refund: (request, options) =>
       runCall("refund", options, () =>
-        remote.call({ method: "refund", body: withId(checkBody(request), options?.id) }),
+        remote.call(
+          { method: "refund", body: withId(checkBody(request), options?.id) },
+          { local: () => mirror.limiter.refund(request, options) },
+        ),
       ),
     reset: (request, options) =>
       runCall("reset", options, async () => {
-        await remote.call({ method: "reset", body: keyBody(request) });
+        const local = () => mirror.limiter.reset(request);
+        await remote.call({ method: "reset", body: keyBody(request) }, { local });
         warnOfPattern(request.key);
-        await inMirror(() => mirror.limiter.reset(request));
+        await inMirror(local);
       }),
     block: (request, duration, options) =>
       runCall("block", options, async () => {

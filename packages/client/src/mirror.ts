@@ -4,6 +4,7 @@
 import {
   type CheckRequest,
   type Decision,
+  isCounted,
   type KeyStatus,
   type LimitChoice,
   type Limiter,
@@ -35,8 +36,8 @@ export class Mirror {
   /** By policy, and by plan: "" for none. */
   readonly #descriptions = new Map<string, Map<string, PolicyDescription>>();
   /** Both are undefined without `localFallback`. */
-  readonly #createLimiter: ReturnType<LocalFallback> | undefined;
-  #limiter: Limiter | undefined;
+  readonly #createFallback: ReturnType<LocalFallback> | undefined;
+  #fallback: ReturnType<ReturnType<LocalFallback>> | undefined;
   readonly #settings: ClientSettings;
   readonly #telemetry: InternalTelemetry;
   readonly #overrides = new Map<string, PolicyDescription>();
@@ -44,13 +45,13 @@ export class Mirror {
   constructor(settings: ClientSettings, telemetry: InternalTelemetry) {
     this.#settings = settings;
     this.#telemetry = telemetry;
-    this.#createLimiter = settings.localFallback?.(settings.expectedClients ?? 1);
+    this.#createFallback = settings.localFallback?.(settings.expectedClients ?? 1);
     this.#openLimiter({ policies: settings.initialPolicies ?? {} });
   }
 
   /** Decides the requests for which decide() returns undefined. */
   get limiter(): Limiter {
-    if (this.#limiter !== undefined) return this.#limiter;
+    if (this.#fallback !== undefined) return this.#fallback.limiter;
     throw noPolicies();
   }
 
@@ -61,7 +62,7 @@ export class Mirror {
       const isClosed = onServiceFailure === "deny" && request.cost !== 0;
       return isClosed ? failClosed(request) : failOpen(request);
     }
-    if (this.#limiter !== undefined) return undefined;
+    if (this.#fallback !== undefined) return undefined;
     const policy = this.#describeCommon(request.policy, request.key, request);
     const answer = onServiceFailure ?? this.#catalog!.policies[policy.name]!.onStoreFailure;
     return decideUncounted(policy, request, answer === "deny" ? "fail-closed" : "fail-open");
@@ -82,12 +83,26 @@ export class Mirror {
     );
   }
 
+  /** Whether `limiter` refunds and resets the keys of a policy while the service is unavailable. */
+  isLocal(policy: string | undefined): boolean {
+    return !this.lacks(policy) && this.#fallback?.isLocal(policy) === true;
+  }
+
+  /** Ends the fallback's blocks of the keys that the service has allowed. */
+  observe({ result }: BatchAnswer, askedAt: number): void {
+    if (this.#fallback === undefined) return;
+    for (const answer of [result].flat() as Decision[])
+      for (const decision of answer.parts ?? [answer])
+        if (decision && isCounted(decision)) this.#fallback.observe(decision, askedAt);
+  }
+
   update(catalog: PolicyCatalog): void {
     if (catalog.version === this.version) return;
     this.version = catalog.version;
     this.#catalog = catalog;
     this.#descriptions.clear();
     this.#warnWithoutFallback(catalog);
+    this.#warnWithoutShare(catalog);
     try {
       for (const [name, { shadow = false }] of Object.entries(catalog.policies)) {
         const plans = new Map<string, PolicyDescription>();
@@ -125,7 +140,7 @@ export class Mirror {
 
   /** Describes a policy or a plan, whatever override the key has. */
   #describeCommon(policy = "", key?: string, choice: LimitChoice = {}): PolicyDescription {
-    if (this.#limiter !== undefined) return this.#limiter.describe(policy, key, choice);
+    if (this.#fallback !== undefined) return this.#fallback.limiter.describe(policy, key, choice);
     const all = this.#descriptions;
     if (all.size === 0) throw noPolicies();
     const standard = key === undefined ? undefined : this.#catalog?.defaultPolicy;
@@ -154,6 +169,18 @@ export class Mirror {
     this.#telemetry.onWarning?.({ code: "TIDEGATE_NO_LOCAL_FALLBACK", message });
   }
 
+  #warnWithoutShare({ policies }: PolicyCatalog): void {
+    const { expectedClients = 1, onServiceFailure } = this.#settings;
+    const answers = Object.values(policies).map(
+      (policy) => onServiceFailure ?? policy.onStoreFailure,
+    );
+    if (expectedClients === 1 || answers.includes("share")) return;
+    const message =
+      `expectedClients: ${expectedClients} has no effect, because only the fallback "share" divides a limit. Set ` +
+      'onStoreFailure or onServiceFailure to "share", or leave expectedClients out.';
+    this.#telemetry.onWarning?.({ code: "TIDEGATE_NOTHING_TO_DIVIDE", message });
+  }
+
   #openLimiter(catalog: Omit<PolicyCatalog, "version" | "limits">): void {
     const { policies, defaultPolicy, region } = catalog;
     const { onServiceFailure } = this.#settings;
@@ -167,7 +194,7 @@ export class Mirror {
       // The client reports this one itself.
       if (warning.code !== EXACT_KEY_WARNING.code) this.#telemetry.onWarning?.(warning);
     };
-    this.#limiter = this.#createLimiter?.({ ...options, telemetry: { onWarning } });
+    this.#fallback = this.#createFallback?.({ ...options, telemetry: { onWarning } });
   }
 }
 

@@ -50,6 +50,8 @@ export type RequestDenials = readonly (Decision | undefined)[];
 export interface CallHandlers<Result> {
   /** Decides without the service. Without it, the call rejects with STORE_UNAVAILABLE. */
   readonly fallback?: (denials: RequestDenials) => Promise<Result>;
+  /** Makes a change in the client's memory, if the service is unavailable and the policy's fallback is "local". */
+  readonly local?: () => Promise<Result>;
   /** Receives a result that arrives after the timeout; undefined if the call was sent, and none will arrive. */
   readonly late?: ((result: Result | undefined) => void) | undefined;
   /** The reservation that the call changes. The node that granted it may be the only one that has its permits. */
@@ -105,11 +107,12 @@ export class Remote {
   /** Like `call`, but also while the client closes. */
   async send<Result>(
     call: RemoteCall,
-    { fallback, late, held }: CallHandlers<Result> = {},
+    { fallback, local, late, held }: CallHandlers<Result> = {},
   ): Promise<Result> {
     const requests = listIn(call.body);
     const receiveLate =
       late && (({ result, problem }: BatchAnswer) => problem || late(result as Result));
+    const askedAt = this.#clock.now();
     let answer: BatchAnswer;
     try {
       const url = held && Reflect.get(held, ORIGIN);
@@ -122,6 +125,8 @@ export class Remote {
       });
       if (isRejection(answer.problem)) throw errorOf(answer.problem!);
     } catch (error) {
+      const isDown = isUnavailable(error) && error !== OVERLOADED;
+      if (local && isDown && this.mirror.isLocal(requests[0]!.policy)) return local();
       if (fallback === undefined || !isUnavailable(error)) throw error;
       // Without policies, the fallback would allow everybody for ever.
       const rejecting = this.#endpoints.find(({ rejection }) => rejection !== undefined);
@@ -136,6 +141,7 @@ export class Remote {
     }
     if (answer.problem !== undefined) throw errorOf(answer.problem);
     this.mirror.remember(requests, answer);
+    if (fallback !== undefined) this.mirror.observe(answer, askedAt);
     if (this.telemetry.onThreshold !== undefined)
       for (const result of [answer.result].flat()) reportCrossed(this.telemetry, Object(result));
     if (answer.url && call.method === "reserve") Reflect.set(answer.result!, ORIGIN, answer.url);

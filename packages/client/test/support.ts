@@ -30,7 +30,7 @@ export const POLICIES = {
     onStoreFailure: "local",
   },
   strict: { limits: upTo(4), onStoreFailure: "deny" },
-  shared: { limits: upTo(4), onStoreFailure: "local" },
+  shared: { limits: upTo(4), onStoreFailure: "share" },
   jobs: { limits: [concurrency({ limit: 1, ttl: "1h" })], onStoreFailure: "local" },
 } satisfies Record<string, PolicyOptions>;
 

@@ -4,7 +4,7 @@
 import { hostname } from "node:os";
 import { threadId } from "node:worker_threads";
 import type { Limiter, Warning } from "tidegate";
-import { type Joinable, type StoreLink, sharedByCopies } from "tidegate/internal";
+import { type Joinable, resetInStore, type StoreLink, sharedByCopies } from "tidegate/internal";
 import type { RedisCommands } from "tidegate/internal/redis";
 import {
   type Change,
@@ -168,7 +168,7 @@ export class ApplicationNode {
         if (!(await this.#redis.send(mark, ["SET", mark, "1", "NX", "PX", `${60 * MINUTE_MS}`], 0)))
           return;
       }
-      await this.#limiter.reset({ policy, key: key! });
+      await resetInStore(this.#limiter, { policy, key: key! });
     } catch (reason) {
       if (!this.#closed)
         this.#logger.warn({ reason }, `the reset #${revision} failed; run it again`);

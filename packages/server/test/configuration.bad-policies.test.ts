@@ -131,12 +131,12 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "onStoreFailure misspelt",
     setting("onStoreFailure: alow"),
-    '4:21: policies.api.onStoreFailure must be allow, deny or local, got "alow"; did you mean allow?',
+    '4:21: policies.api.onStoreFailure must be allow, deny, local or share, got "alow"; did you mean allow?',
   ],
   [
     "onStoreFailure as a boolean",
     setting("onStoreFailure: true"),
-    "4:21: policies.api.onStoreFailure must be allow, deny or local, got true",
+    "4:21: policies.api.onStoreFailure must be allow, deny, local or share, got true",
   ],
   [
     "syncInterval without unit",

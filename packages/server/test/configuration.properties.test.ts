@@ -121,7 +121,7 @@ const policy = fc
         shadow: fc.boolean(),
         idTtl: fc.constantFrom("10s", "1d"),
         timeout: fc.constantFrom("1ms", "50ms", "1s"),
-        onStoreFailure: fc.constantFrom("allow", "deny", "local"),
+        onStoreFailure: fc.constantFrom("allow", "deny", "local", "share"),
         overrides: overridesOf(own),
       },
       { requiredKeys: ["limits"] },

@@ -177,3 +177,12 @@ test("envoy.files reads a file of any name, and reports a skipped one", async (c
   assert.equal(await ask("user=ann"), "OK 4");
   assert.match(warnings.join(), /no limit with the name "gone".*README.md" is not read/);
 });
+
+test("expectedNodes is reported if no policy divides its limits", async () => {
+  const warningsOf = async (answer: string) => {
+    const file = `store: redis://127.0.0.1\nexpectedNodes: 3\n${policy(`onStoreFailure: ${answer}`)}`;
+    return (await load(file)).warnings.join();
+  };
+  assert.match(await warningsOf("local"), /^expectedNodes has no effect/);
+  assert.equal(await warningsOf("share"), "");
+});

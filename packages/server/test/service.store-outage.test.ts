@@ -98,6 +98,9 @@ describe("store outage", { skip: withoutRedis }, () => {
     const settle = { policy: "api", key: "a", id: "i", used: 1 };
     assert.match((await http("POST", "/v1/settle", settle)).text, /"settled":false,"pending":true/);
     assert.equal((await http("POST", "/v1/refund", { policy: "api", key: "a" })).status, 503);
+    const own = { policy: "search", key: "b" };
+    assert.match((await http("POST", "/v1/refund", own)).text, /"source":"fallback"/);
+    assert.ok((await http("POST", "/v1/reset", own)).status < 300);
     const degraded: (number | undefined)[] = [];
     for (const [index, mode] of ["allow", "deny", "local"].entries()) {
       const series = `rate_limiter_degraded_total{policy="${POLICIES[index]}",mode="${mode}"}`;

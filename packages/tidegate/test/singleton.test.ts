@@ -129,11 +129,11 @@ test("after 20 edits, Redis has one connection and one node", { skip: withoutRed
   t.after(stop);
   asDevServer(t);
   for (let edit = 1; edit <= 20; edit += 1) {
-    const policies = patient({ api: { ...policyOf(edit), onStoreFailure: "local" } });
+    const policies = patient({ api: { ...policyOf(edit), onStoreFailure: "share" } });
     await load({ store: redisStore({ url }), policies }).check(ann);
   }
   await eventually(async () => {
     assert.match(await client.info("clients"), /connected_clients:2\b/, "with that of the test");
-    assert.equal(await client.zcard("tidegate:nodes"), 1);
+    assert.equal(await client.zcount("tidegate:nodes", 0, "+inf"), 1);
   });
 });

@@ -174,10 +174,9 @@ test("a long log stays whole, and limiters count each other", async (context) =>
     clock.advanceMs(1);
     assert.equal((await store.decide(log, "k", 1, true)).remaining, left);
   }
-  assert.deepEqual(
-    await Promise.all([store.announce("a", 5_000), store.announce("b", 9_000)]),
-    [1, 2],
-  );
+  const announce = async (node: string, ttlMs: number) =>
+    (await store.announce(node, ttlMs, "api"))[0]![1];
+  assert.deepEqual(await Promise.all([announce("a", 5_000), announce("b", 9_000)]), [1, 2]);
   clock.advanceMs(6_000);
-  assert.deepEqual([await store.announce("c", 5_000), await store.announce("b", 0)], [2, 1]);
+  assert.deepEqual([await announce("c", 5_000), await announce("b", 0)], [2, 1]);
 });

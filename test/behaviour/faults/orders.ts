@@ -3,7 +3,7 @@
 import type { OnStoreFailure } from "../../../packages/tidegate/src/policy/policy-options.ts";
 
 /** All failure policies. */
-export const MODES: readonly OnStoreFailure[] = ["allow", "deny", "local"];
+export const MODES: readonly OnStoreFailure[] = ["allow", "deny", "local", "share"];
 
 /** Coordinations, one set of columns each in the table. */
 export const COORDINATIONS = ["central", "hybrid"] as const;

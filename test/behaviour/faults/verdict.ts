@@ -38,7 +38,7 @@ export function wrongAnswers(run: Run, mode: OnStoreFailure): string[] {
     ...wrongSources(run, sumOfTallies(reports), mode),
     ...wrongWhileDown(run, sumOfTallies(reports), mode),
     ...wrongLeases(run, reports),
-    ...wronglyAllowed(run, reports),
+    ...wronglyAllowed(run, mode, reports),
     ...wrongCharges(run, reports),
     ...wrongRecovery(reports),
     ...wrongShards(run, mode, reports),
@@ -108,12 +108,15 @@ function wrongLeases({ fault, reports: nodes, downAtMs }: Run, reports: readonly
   });
 }
 
-/** The store and its leases must not allow more than the limit. Shares may exceed it by one unit for each node. */
-function wronglyAllowed(run: Run, reports: readonly ModeReport[]): string[] {
+/**
+ * The store and its leases must not allow more than the limit. Shares may exceed it by one unit for each node, and
+ * "local" allows it on each node.
+ */
+function wronglyAllowed(run: Run, mode: OnStoreFailure, reports: readonly ModeReport[]): string[] {
   const lives = 1 + (run.fault.losses ?? 0);
   const nodes = run.reports.length;
   const byStore = new Map<string, number>();
-  const byShares = new Map<string, number>();
+  const byFallback = new Map<string, number>();
   const wrong: string[] = [];
   let hotLate = 0;
   for (const { allowed } of reports) {
@@ -121,7 +124,7 @@ function wronglyAllowed(run: Run, reports: readonly ModeReport[]): string[] {
       const [key, phase, source] = name.split(" ") as [string, string, string];
       if (key === SUM_KEY) continue;
       const isStored = source === "store" || source === "lease";
-      const sums = isStored ? byStore : source === "fallback" ? byShares : undefined;
+      const sums = isStored ? byStore : source === "fallback" ? byFallback : undefined;
       sums?.set(key, (sums.get(key) ?? 0) + units);
       if (key === HOT_KEY && isStored && phase !== "before") hotLate += units;
     }
@@ -130,9 +133,9 @@ function wronglyAllowed(run: Run, reports: readonly ModeReport[]): string[] {
     const bound = lives * POOL_LIMIT;
     if (units > bound) wrong.push(`${units} of ${bound} units of ${key} allowed by the store`);
   }
-  for (const [key, units] of byShares) {
-    const bound = POOL_LIMIT + nodes;
-    if (units > bound) wrong.push(`${units} of ${bound} units of ${key} allowed by shares`);
+  for (const [key, units] of byFallback) {
+    const bound = mode === "local" ? POOL_LIMIT * nodes : POOL_LIMIT + nodes;
+    if (units > bound) wrong.push(`${units} of ${bound} units of ${key} allowed by the fallback`);
   }
   if (hotLate > 0 && lives === 1 && run.fault.fromTheStart !== true) {
     wrong.push(`${hotLate} units allowed by the store of a key that was used up`);

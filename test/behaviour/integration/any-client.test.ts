@@ -220,7 +220,7 @@ describe("any client", { skip: withoutRedis }, () => {
         return () => timers.delete(cancel) && cancel();
       },
     };
-    const policies = { api: { ...api, onStoreFailure: "local" } } as const;
+    const policies = { api: { ...api, onStoreFailure: "share" } } as const;
     const { limiter, warnings, request, check } = open(
       t,
       { client },

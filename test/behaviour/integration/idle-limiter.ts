@@ -18,7 +18,7 @@ function open(): Limiter {
   return createLimiter<string>({
     store,
     coordination,
-    policies: patient({ api: { limits, onStoreFailure: "local" } }),
+    policies: patient({ api: { limits, onStoreFailure: "share" } }),
   });
 }
 

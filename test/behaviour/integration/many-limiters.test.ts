@@ -25,7 +25,7 @@ async function setUp(t: TestContext) {
     { store = redisStore({ url: redis.url }), ...options }: Partial<LimiterOptions> = {},
     more?: Partial<PolicyOptions>,
   ) {
-    const policies = { api: patiently({ limits, onStoreFailure: "local", ...more }) };
+    const policies = { api: patiently({ limits, onStoreFailure: "share", ...more }) };
     const limiter = createLimiter<string>({ store, policies, telemetry, ...options });
     t.after(() => limiter.close());
     return limiter;
@@ -33,7 +33,7 @@ async function setUp(t: TestContext) {
   /** A ping follows the first announcement on its connection. */
   async function nodesOf(limiters: Limiter[]) {
     for (const limiter of [...limiters, ...limiters]) await eventually(() => limiter.ping());
-    return redis.client.zcard("tidegate:nodes");
+    return redis.client.zcount("tidegate:nodes", 0, "+inf");
   }
   return { redis, codes, open, nodesOf };
 }

@@ -177,7 +177,7 @@ export class Nodes {
       api: audited("central"),
       web: audited("hybrid"),
       // Each key of these two comes once, and must leave no trace.
-      visitors: { ...(this.store && { coordination: "hybrid", onStoreFailure: "local" }), limits },
+      visitors: { ...(this.store && { coordination: "hybrid", onStoreFailure: "share" }), limits },
       jobs: { limits: this.store ? lists : limits },
     };
   }

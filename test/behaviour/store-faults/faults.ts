@@ -63,6 +63,21 @@ async function survives(node: Node, { reason, repair }: Outage): Promise<void> {
   assert.equal(await node.used("during"), 0);
 }
 
+async function countsAlone(node: Node): Promise<void> {
+  const request = { policy: "api", key: "alone" } as const;
+  assert.partialDeepStrictEqual(await node.check("alone", LIMIT), {
+    allowed: true,
+    source: "fallback",
+  });
+  assert.partialDeepStrictEqual(await node.limiter.refund(request), {
+    remaining: 1,
+    source: "fallback",
+  });
+  await node.limiter.reset(request);
+  assert.equal((await node.check("alone")).remaining, LIMIT - 1);
+  await node.limiter.close();
+}
+
 async function outageAtStart(scene: Scene, cause: () => Promise<Outage>): Promise<void> {
   const outage = await cause();
   await survives(scene.open(), outage);
@@ -97,7 +112,15 @@ async function losesData(scene: Scene, cause: () => Promise<Restore>): Promise<v
 const OUTAGE = "An outage";
 
 export const FAULTS = {
-  down: fault({ title: "unreachable at the start", rule: OUTAGE, run: outageAtStart }),
+  down: fault({
+    title: "unreachable at the start",
+    rule: OUTAGE,
+    async run(scene, cause: () => Promise<Outage>) {
+      const outage = await cause();
+      await countsAlone(scene.open({ onStoreFailure: "local" }));
+      await survives(scene.open(), outage);
+    },
+  }),
   password: fault({ title: "wrong password", rule: OUTAGE, run: outageAtStart }),
   permission: fault({ title: "missing permission", rule: OUTAGE, run: outageAtStart }),
   readOnly: fault({ title: "read-only", rule: OUTAGE, run: outageAtStart }),
@@ -320,12 +343,12 @@ export const FAULTS = {
   }),
   idle: fault<() => unknown>({
     title: "no calls",
-    rule: "The limiter soon sends nothing, also with `onStoreFailure: local`",
+    rule: "The limiter soon sends nothing, also with `onStoreFailure: share`",
     pace: "waits",
     async run(scene, watch) {
       const traffic = await watch();
       const atStart = traffic();
-      await scene.open({ onStoreFailure: "local" }).ready();
+      await scene.open({ onStoreFailure: "share" }).ready();
       assert.notEqual(traffic(), atStart);
       await eventually(async () => {
         const before = traffic();

@@ -47,7 +47,7 @@ test("an application appears, a key is blocked, and a policy returns to its code
   const limiter = createLimiter({
     store: redisStore({ url: redis.url, prefix: "shop" }),
     policies: {
-      login: { limits: [tokenBucket({ capacity: 5, refill: "1/m" })], onStoreFailure: "local" },
+      login: { limits: [tokenBucket({ capacity: 5, refill: "1/m" })], onStoreFailure: "share" },
       api: { limits: [tokenBucket({ capacity: 3, refill: "1/d" })], coordination: "local" },
     },
   });
@@ -97,7 +97,7 @@ test("an application appears, a key is blocked, and a policy returns to its code
   assert.match(await ask("nodes"), /revision \d+, dashboard\n/);
   await assertUsable(page);
   // The dashboard takes no share of the limits in an outage.
-  await eventually(async () => assert.equal(await redis.client.zcard("shop:nodes"), 1));
+  await eventually(async () => assert.equal(await redis.client.zcount("shop:nodes", 0, "+inf"), 1));
 
   const other = await joinBlog(t, redis.url);
   await see(own, "define login differently");

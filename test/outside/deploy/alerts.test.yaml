@@ -27,7 +27,7 @@ tests:
               summary: Limits of api are not enforced as configured
               description: >-
                 Redis does not answer in time for 100% of the requests of policy api. Its onStoreFailure setting answers
-                them: allow passes them all, deny stops them all, local counts them on each node.
+                them: allow passes them all, deny stops them all, local and share count them on each node.
               runbook_url: docs/operations.md#tidegatedegraded
               dashboard_url: /#/policy?name=api&at=900
 

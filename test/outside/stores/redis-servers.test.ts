@@ -142,8 +142,8 @@ async function assertShared(context: TestContext, url: string): Promise<void> {
   const store = protocolOf(redisStore({ url, prefix: `nodes${prefixes}` })) as SharedTestStore;
   store.attach(undefined);
   context.after(() => store.detach(undefined));
-  await store.announce("one", 60_000);
-  assert.equal(await store.announce("other", 60_000), 2);
+  await store.announce("one", 60_000, "api");
+  assert.deepEqual(await store.announce("other", 60_000, "api"), [["api", 2]]);
 }
 
 for (const [name, bin] of STORES) {

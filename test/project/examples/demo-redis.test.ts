@@ -37,7 +37,7 @@ test("each node has its own share in an outage", { skip: withoutRedis }, async (
   const redis = await startRedis();
   t.after(() => redis.stop());
   const limits = [tokenBucket({ capacity: 30, refill: "1/1d" })];
-  const api = { limits, onStoreFailure: "local", timeout: "1s" } as const;
+  const api = { limits, onStoreFailure: "share", timeout: "1s" } as const;
   const nodes = await openNodes({ redis: redis.url, nodes: 3 }, { api }, () => ({
     onWarning() {},
   }));

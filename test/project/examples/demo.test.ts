@@ -53,7 +53,7 @@ describe("demo", { skip: withoutRedis, concurrency: true }, () => {
       /With the count in Redis: +\d+ \+ \d+ \+ \d+ = 100 allowed: exactly the limit\n/,
       / 1 s up /,
       /\* kill -9 \d+: Redis and its counts are gone/,
-      / \d s killed .*fail-open.*fail-closed.*fallback/,
+      / \d s killed .*fail-open.*fail-closed.*fallback.*fallback/,
       /\* Redis runs again, without data, as process \d+/,
       /\* Redis decides again, .* after it came back\./,
       /\* kill -STOP \d+/,
@@ -99,7 +99,7 @@ describe("demo", { skip: withoutRedis, concurrency: true }, () => {
     assertInOrder(stdout, [
       /2 nodes share a Redis that will fail: redis:\/\/\*\*\*@127\.0\.0\.1:\d+\/3, through a proxy/,
       /\* All connections to Redis are closed, and new ones are refused/,
-      / \d s cut off .*fail-open.*fail-closed.*fallback/,
+      / \d s cut off .*fail-open.*fail-closed.*fallback.*fallback/,
       /\* Redis accepts connections again/,
       /\* The proxy stops forwarding data/,
       / \d s stalled /,

@@ -249,7 +249,7 @@ describe("explain", together, () => {
         ...upTo(10),
         regions,
         coordination,
-        onStoreFailure: "local",
+        onStoreFailure: "share",
       } as const;
       const limiter = await join({ region: "eu", policies: { api: policy } });
       await limiter.check({ ...EVE, cost: 5 });

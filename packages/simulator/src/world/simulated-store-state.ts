@@ -1,6 +1,6 @@
 // The data of a simulated store: the library's memory store, and the limiters that have announced themselves.
 
-import { InMemory } from "tidegate/internal";
+import { countRosters, InMemory, type RosterCounts } from "tidegate/internal";
 import { createSeededRandom } from "./seeded-random.ts";
 import type { VirtualTime } from "./virtual-time.ts";
 
@@ -8,7 +8,7 @@ import type { VirtualTime } from "./virtual-time.ts";
 export class SimulatedStoreState {
   readonly memory: InMemory;
   readonly #time: VirtualTime;
-  readonly #limiters = new Map<string, number>();
+  readonly #limiters = new Map<string, { readonly untilUs: number; readonly roster: string }>();
 
   constructor(time: VirtualTime, seed: number) {
     this.#time = time;
@@ -17,16 +17,16 @@ export class SimulatedStoreState {
   }
 
   /**
-   * Registers a limiter for `ttlMs`, or removes it if that is 0. Returns the number of registered limiters, like
+   * Registers a limiter for `ttlMs`, or removes it if that is 0. Returns the rosters of all registered limiters, like
    * `announce` of a `Store`.
    */
-  announce(limiter: string, ttlMs: number): number {
+  announce(limiter: string, ttlMs: number, roster: string): RosterCounts {
     const now = this.#time.nowUs;
     if (ttlMs === 0) this.#limiters.delete(limiter);
-    else this.#limiters.set(limiter, now + ttlMs * 1_000);
-    for (const [name, untilUs] of this.#limiters) {
+    else this.#limiters.set(limiter, { untilUs: now + ttlMs * 1_000, roster });
+    for (const [name, { untilUs }] of this.#limiters) {
       if (untilUs <= now) this.#limiters.delete(name);
     }
-    return this.#limiters.size;
+    return countRosters(Array.from(this.#limiters.values(), (entry) => entry.roster));
   }
 }

@@ -3,7 +3,7 @@
 
 import type { Decision } from "tidegate";
 import { TidegateError } from "tidegate";
-import type { Command, Outcome, Part, Policy, RemoteStore } from "tidegate/internal";
+import type { Command, Outcome, Part, Policy, RemoteStore, RosterCounts } from "tidegate/internal";
 import { nameOfPart } from "tidegate/internal";
 import type { SimulatedNetwork } from "./simulated-network.ts";
 import { SimulatedStoreState } from "./simulated-store-state.ts";
@@ -123,7 +123,7 @@ export class SimulatedStore {
   }
 
   /** Returns the number of nodes, and records its changes. */
-  announce(limiter: string, ttlMs: number): number {
+  announce(limiter: string, ttlMs: number, roster: string): RosterCounts {
     const { nowUs } = this.time;
     const members = this.#members;
     this.#firstAnnouncedUs ??= nowUs;
@@ -133,7 +133,7 @@ export class SimulatedStore {
         this.movedShares += weight / (members.size + 1);
     if (!members.has(limiter)) this.movedShares += weight / (members.size + 1);
     members.set(limiter, nowUs + 1_000 * ttlMs);
-    return this.do((state) => state.announce(limiter, ttlMs));
+    return this.do((state) => state.announce(limiter, ttlMs, roster));
   }
 
   /** Returns the remaining units of a key. */
@@ -210,7 +210,8 @@ export function connect(
     },
     split: (parts) => [parts],
     ping: () => call(() => {}),
-    announce: (limiter, ttlMs) => connection.call(() => store.announce(limiter, ttlMs)),
+    announce: (limiter, ttlMs, roster) =>
+      connection.call(() => store.announce(limiter, ttlMs, roster)),
     attach() {},
     detach() {},
   };

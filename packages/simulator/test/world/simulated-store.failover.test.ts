@@ -109,7 +109,7 @@ test("registrations of nodes are lost in a failover too", () => {
   const { store, time } = failing;
   const announce = (atMs: number, name: string) => {
     time.nowUs = START_US + 1_000 * atMs;
-    return store.do((state) => state.announce(name, 5_000));
+    return store.do((state) => state.announce(name, 5_000, "api"))[0]![1];
   };
   announce(0, "first");
   assert.equal(announce(800, "second"), 2);

@@ -27,7 +27,7 @@ export interface DropInOptions {
   readonly timeout?: string | number;
   /**
    * If the store does not answer: "error" passes STORE_UNAVAILABLE to the library, "allow" ignores it, and "local"
-   * counts in the memory of this process. Default "error"; for better-auth, "local".
+   * counts the whole limit in the memory of each process. Default "error"; for better-auth, "local".
    */
   readonly onStoreFailure?: "error" | "allow" | "local";
 }
@@ -52,11 +52,6 @@ export const MAX_LOGGED = 10_000;
 
 interface HostTraits {
   readonly defaultOnFailure?: "error" | "local";
-  /**
-   * Whether the library removes hits again, as after a correct login. The fallback of a limiter can neither refund nor
-   * reset, so "local" then counts in a second limiter.
-   */
-  readonly removesHits?: boolean;
 }
 
 /** The last open counter that has claimed each name. */
@@ -70,15 +65,13 @@ export class Counter {
   readonly #options: DropInOptions;
   readonly #policy: PolicyOptions;
   #limiter!: Limiter;
-  readonly #needsMemory: boolean;
-  #memory: Limiter | undefined;
   #isOpen = false;
   readonly #limits = new Map<string, readonly Limit[]>();
   readonly #blockingPolicies = new Set<string>();
 
   /** @param name of the other library; it becomes the name of the policy. */
   constructor(name: string, options: DropInOptions, traits: HostTraits = {}) {
-    const { defaultOnFailure = "error", removesHits = false } = traits;
+    const { defaultOnFailure = "error" } = traits;
     validateOptions(`the store for ${name}`, options, [
       "store",
       "singleton",
@@ -92,11 +85,10 @@ export class Counter {
     validateWord("onStoreFailure", onStoreFailure, ["error", "allow", "local"]);
     this.#name = name;
     this.#options = { store, prefix, onStoreFailure, singleton: options.singleton };
-    this.#needsMemory = onStoreFailure === "local" && removesHits;
     this.#policy = {
       limits: [limitOf({ windowMs: 60_000 })],
       timeout,
-      onStoreFailure: onStoreFailure === "local" && !removesHits ? "local" : "allow",
+      onStoreFailure: onStoreFailure === "local" ? "local" : "allow",
     };
     this.open();
   }
@@ -109,10 +101,6 @@ export class Counter {
       store: this.#options.store,
       policies: { [this.#name]: this.#policy },
     });
-    if (this.#needsMemory)
-      this.#memory = createLimiter({
-        policies: { [this.#name]: { limits: this.#policy.limits! } },
-      });
     this.#blockingPolicies.clear();
     this.#isOpen = true;
   }
@@ -146,7 +134,7 @@ export class Counter {
           "STORE_UNAVAILABLE",
           "the store of the rate limiter does not answer",
         );
-      decision = await (this.#memory?.[method](request) ?? decision ?? this.#limiter.peek(request));
+      decision ??= await this.#limiter.peek(request);
     }
     // A hit that the store has missed counts as the first.
     return {
@@ -157,17 +145,14 @@ export class Counter {
 
   async reset(key: readonly unknown[]): Promise<void> {
     const request = { policy: this.#name, key: this.#keyOf(key) };
-    await Promise.all([
-      this.#memory?.reset(request),
-      this.#limiter.reset(request).catch(this.#ignoreOutage),
-    ]);
+    await this.#limiter.reset(request).catch(this.#ignoreOutage);
   }
 
   async close(): Promise<void> {
     this.#isOpen = false;
     const claims = claimsOf(this.#options.store);
     for (const [name, { counter }] of claims) if (counter === this) claims.delete(name);
-    await Promise.all([this.#limiter.close(), this.#memory?.close()]);
+    await this.#limiter.close();
   }
 
   readonly #ignoreOutage = (error: unknown): undefined => {

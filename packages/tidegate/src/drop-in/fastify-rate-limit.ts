@@ -47,7 +47,7 @@ interface PluginSettings {
  * await app.register(fastifyRateLimit, { max: 100, timeWindow: 60_000, store });
  */
 export function fastifyRateLimitStore(options: DropInOptions): FastifyRateLimitStore {
-  const counter = new Counter("fastify-rate-limit", options, { removesHits: true });
+  const counter = new Counter("fastify-rate-limit", options);
   return class TidegateStore implements Counts {
     static close = () => counter.close();
     readonly #scope: string;

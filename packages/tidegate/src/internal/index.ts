@@ -2,8 +2,9 @@
 // API, and may change in any release.
 
 export type { CompiledLimit } from "../algorithms/dispatch.ts";
-export { runCall } from "../calls/call-context.ts";
+export { contextOf, runCall } from "../calls/call-context.ts";
 export { type Joinable, joinableOf } from "../calls/joinable.ts";
+export { resetInStore } from "../calls/key-calls.ts";
 export type { PolicyEditor, PolicyEntries } from "../calls/policy-entries.ts";
 export { createQueuePositions } from "../calls/queue-positions.ts";
 export { readingAll } from "../calls/read-all.ts";
@@ -52,7 +53,12 @@ export {
 export { nameOfPart } from "../ports/parts.ts";
 export type { Random } from "../ports/random.ts";
 export type { Scheduler } from "../ports/scheduler.ts";
-export type { RemoteStore, StoreLink } from "../ports/shared-store.ts";
+export {
+  countRosters,
+  type RemoteStore,
+  type RosterCounts,
+  type StoreLink,
+} from "../ports/shared-store.ts";
 export type { Command, Outcome, Part, PolicyStore } from "../ports/store.ts";
 export type {
   GossipMessage,

@@ -78,6 +78,7 @@ export {
 } from "../policy/policy.ts";
 export {
   COORDINATIONS,
+  dependsOnNodes,
   FAILURE_ANSWERS,
   hasFallback,
   PARTITIONS,

@@ -45,10 +45,20 @@ export interface RemoteStore extends Omit<StoreProtocol, "ping">, StoreConnectio
   /** Names the server that holds a key; "" if there is only one. */
   nodeOf(policy: Policy, key: string): string;
   /**
-   * Registers `node` as a user of the store for the next `ttlMs`; 0 removes it.
-   * @returns the number of registered nodes.
+   * Registers `node` for the next `ttlMs`; 0 removes it.
+   * @param roster the names of its policies that depend on the number of nodes, as one string.
+   * @returns the rosters of all registered nodes.
    */
-  announce(node: string, ttlMs: number): Promise<number>;
+  announce(node: string, ttlMs: number, roster: string): Promise<RosterCounts>;
+}
+
+/** Each roster with the number of nodes that have it. */
+export type RosterCounts = readonly (readonly [roster: string, nodes: number])[];
+
+export function countRosters(rosters: readonly string[]): RosterCounts {
+  const counts = new Map<string, number>();
+  for (const roster of rosters) counts.set(roster, (counts.get(roster) ?? 0) + 1);
+  return [...counts];
 }
 
 /** A remote store with its coordinations. */

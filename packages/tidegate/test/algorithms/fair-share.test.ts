@@ -245,7 +245,7 @@ test("during an outage, the keys of a node share its part of the bucket", async 
   const clock = createManualClock();
   const store = createSharedStore(clock);
   const { limiter } = createTestLimiter(
-    { api: { limits: [SHARE], onStoreFailure: "local" } },
+    { api: { limits: [SHARE], onStoreFailure: "share" } },
     { clock, store: wrapStore(store), expectedNodes: 4 },
   );
   store.decide = () => Promise.reject(new TidegateError("STORE_UNAVAILABLE", "Redis is down"));

@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createLimiter, manualClock, type PolicyOptions, tokenBucket } from "tidegate";
+import { contextOf } from "tidegate/internal";
 import { compilePolicy } from "tidegate/internal/options";
-import { contextOf } from "tidegate/internal/service";
 
 const bucket = (capacity: number, unit?: string) => [
   tokenBucket({ capacity, refill: "1/h", ...(unit && { unit }) }),

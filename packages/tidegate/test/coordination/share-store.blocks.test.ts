@@ -101,7 +101,7 @@ test("a block replaces a cached denial", async () => {
 });
 
 test("the fallback keeps absent counts, and a block that the store did not get", async () => {
-  const { a, quota, shared } = await createNodes("central", { onStoreFailure: "local" });
+  const { a, quota, shared } = await createNodes("central", { onStoreFailure: "share" });
   shared.set("down");
   await a.check(quota);
   await a.check();

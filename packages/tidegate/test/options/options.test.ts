@@ -213,7 +213,7 @@ const table: Rejected[] = [
   [
     "failure policy unknown",
     () => createLimiter({ policies: { api: { ...api, onStoreFailure: untyped("open") } } }),
-    'policies.api.onStoreFailure must be allow, deny or local, got "open"',
+    'policies.api.onStoreFailure must be allow, deny, local or share, got "open"',
   ],
   [
     "no nodes",

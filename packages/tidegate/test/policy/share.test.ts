@@ -14,7 +14,8 @@ import {
 } from "tidegate";
 import { InMemory } from "tidegate/internal";
 import { fc } from "tidegate-test-support/fast-check";
-import { createPolicy, shareOfPolicy } from "../../src/policy/policy.ts";
+import { shareOfPolicy } from "../../src/policy/node-share.ts";
+import { createPolicy } from "../../src/policy/policy.ts";
 import { partOfLimit } from "../../src/policy/share.ts";
 import { hardLimit } from "../support/any-limit.ts";
 import { createManualClock } from "../support/manual-clock.ts";
@@ -89,15 +90,16 @@ test("a share of a policy keeps its name and settings; the share of one node is 
   const policy = createPolicy("api", { limits, nearLimit: "75%", shadow: true, timeout: "20ms" });
   assert.equal(shareOfPolicy(policy, 1), policy);
   const share = shareOfPolicy(policy, 4);
-  assert.deepEqual(share.limitNames, ["minute", "burst"]);
+  // The third limit carries the debt of the window.
+  assert.deepEqual(share.limitNames, ["minute", "burst", "minute"]);
   assert.deepEqual(
     share.limits.map(({ limit }) => limit),
-    [25, 2],
+    [25, 2, 50],
   );
-  assert.deepEqual(share.nearRemaining, [6, 0]);
+  assert.deepEqual(share.nearRemaining, [6, 0, 6]);
   assert.deepEqual(
     [share.name, share.shadow, share.timeoutMs, share.width],
-    ["api", true, 20, policy.width],
+    ["api", true, 20, policy.width + 2],
   );
   assert.notEqual(share.identity, policy.identity);
   assert.notEqual(share.identity, shareOfPolicy(policy, 3).identity);

@@ -106,10 +106,10 @@ export function createFaultyStore(clock: ManualClock, { cluster = false } = {}):
     },
     split: (parts) => (cluster ? [...Map.groupBy(parts, ({ key }) => key[0]).values()] : [parts]),
     ping: (node?: string) => call("ping", node ?? "", () => {}),
-    announce(limiter, ttlMs) {
+    announce(limiter, ttlMs, roster) {
       return call("announce", "", () => {
         this.announced.push([limiter, ttlMs]);
-        return this.nodes;
+        return [[roster, this.nodes] as const];
       });
     },
     attach: (telemetry) => memory.attach(telemetry),

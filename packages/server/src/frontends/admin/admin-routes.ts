@@ -1,6 +1,7 @@
 // The routes under /admin/v1. A caller needs the permission `read` to see a policy, and `admin` to change it.
 // `read` and `reset` are enough to reset a key.
 
+import { resetInStore } from "tidegate/internal";
 import { countedKey, requestError, validateName } from "tidegate/internal/options";
 import {
   applyEdits,
@@ -364,7 +365,7 @@ async function reset(call: EditCall, { key }: FieldsOf<typeof keyRequest>) {
     value: null,
     before,
   }));
-  await node.limiter.reset({ policy, key }).catch(() => {
+  await resetInStore(node.limiter, { policy, key }).catch(() => {
     throw new ProblemError(
       "store-unavailable",
       "The reset is recorded, but the store did not confirm it; try again.",

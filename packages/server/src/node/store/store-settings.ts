@@ -4,6 +4,7 @@ import type { CoordinationName, PolicyOptions } from "tidegate";
 import {
   COORDINATIONS,
   DEFAULT_KEY_PREFIX,
+  dependsOnNodes,
   didYouMean,
   invalid,
   parseRedisUrl,
@@ -80,7 +81,7 @@ const schema = {
   }),
   expectedNodes: optional(whole(1, 10_000), {
     description:
-      "number of nodes that share the store, 1 to 10,000, [until Redis has reported it](failures.md); " +
+      "number of nodes for `onStoreFailure: share`, 1 to 10,000, [until Redis has reported it](failures.md); " +
       "rejected if the store is memory",
     otherwise: "`1`",
   }),
@@ -172,6 +173,17 @@ function checkRedis(settings: WithPolicies, loading: Loading): void {
         "no policy would use it: set coordination to central or hybrid, or leave the store out",
     });
   }
+  // The Helm chart always sets the variable. Envoy's quotas and policies may need the number too.
+  const isInFile = loading.isSet("expectedNodes") && !loading.variables.has("expectedNodes");
+  if (
+    isKnown &&
+    isInFile &&
+    !loading.isSet("envoy") &&
+    !Object.values(settings.policies).some(dependsOnNodes)
+  )
+    loading.warnings.push(
+      "expectedNodes has no effect, because no policy has onStoreFailure: share or a maxOvershoot; leave it out",
+    );
   const [first] = loading.setIn("redis.tls");
   if (first && !parseRedisUrl(store).tls)
     loading.report(first, { expected: "left out unless store starts with rediss://" });

@@ -115,7 +115,9 @@ function* failureMetrics(telemetry: ServiceTelemetry, policies: CountsByLabel): 
       return SOURCES.flatMap((name, source) => {
         const mode = DEGRADED_MODES[name];
         const value = allowed[source]! + denied[source]!;
-        const isConfigured = isStored(facts) && facts.onStoreFailure === mode;
+        // Both fallbacks have the same source, and so the same mode.
+        const configured = facts.onStoreFailure === "share" ? "local" : facts.onStoreFailure;
+        const isConfigured = isStored(facts) && configured === mode;
         return mode && (isConfigured || value !== 0) ? [{ labels: { policy, mode }, value }] : [];
       });
     }),

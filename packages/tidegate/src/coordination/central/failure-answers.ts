@@ -4,18 +4,14 @@ import { combineDecisions } from "../../decisions/combine.ts";
 import { type Decision, withCrossed, withoutStoreFields } from "../../decisions/decision.ts";
 import { createFailClosed, createFailOpen } from "../../decisions/store-failure.ts";
 import { isUnavailable, TidegateError } from "../../errors.ts";
-import { isNever, type Policy, shareOfPolicy } from "../../policy/policy.ts";
+import { shareOfPolicy, withinShare } from "../../policy/node-share.ts";
+import { isNever, type Policy } from "../../policy/policy.ts";
 import { hasFallback } from "../../policy/policy-options.ts";
 import type { Clock } from "../../ports/clock.ts";
-import { partsOf } from "../../ports/parts.ts";
-import type {
-  Command,
-  LeaseCommand,
-  LocalStore,
-  Outcome,
-  Part,
-  TakeCommand,
-} from "../../ports/store.ts";
+import { nameOfKey, partsOf } from "../../ports/parts.ts";
+import type { Command, LeaseCommand, Outcome, Part, TakeCommand } from "../../ports/store.ts";
+import type { InMemory } from "../../stores/memory/memory-store.ts";
+import { isLifted, liftBlock, withoutBlock } from "./lifted-blocks.ts";
 
 /** Time to retry, if the next call to the store is not scheduled. */
 const RETRY_MS = 1_000;
@@ -24,12 +20,12 @@ const RETRY_MS = 1_000;
 export type ChangeCommand = Exclude<Command, TakeCommand | LeaseCommand>;
 
 export class FailureAnswers {
-  readonly #memory: LocalStore;
+  readonly #memory: InMemory;
   readonly #clock: Clock;
-  readonly #nodes: () => number;
+  readonly #nodes: (policy: Policy) => number;
 
-  /** @param nodes returns the number of nodes that share each limit. */
-  constructor(memory: LocalStore, clock: Clock, nodes: () => number) {
+  /** @param nodes returns the number of nodes that have a policy. */
+  constructor(memory: InMemory, clock: Clock, nodes: (policy: Policy) => number) {
     this.#memory = memory;
     this.#clock = clock;
     this.#nodes = nodes;
@@ -40,46 +36,62 @@ export class FailureAnswers {
    * @param retryMs milliseconds until the store is asked again; 0 if unknown.
    */
   decide({ policy, key, cost }: Part, consume: boolean, retryMs: number): Decision {
-    if (!isLocal(policy)) return this.#answer(policy, key, cost, retryMs);
-    const decision = this.#memory.decide(this.#shareOf(policy), key, cost, consume);
-    return asFallback(decision, isNever(policy, cost) ? null : retryMs);
+    if (!countsHere(policy)) return this.#answer(policy, key, cost, retryMs);
+    const [part] = this.#ownParts([{ policy, key, cost }]);
+    const decision = this.#memory.decide(part!.policy, key, cost, consume);
+    return this.#asFallback(policy, decision);
   }
 
-  /** Allows all parts or none. Parts of `local` policies are counted in memory, the others are not counted. */
+  /** Allows all parts or none. Parts under "local" and "share" are counted in memory, the others are not counted. */
   take(take: TakeCommand, retryMs: number): Outcome {
     const now = this.#clock.now();
     const decisions = take.parts.map((part) => {
       const { policy, key, cost } = part;
-      if (!isLocal(policy)) return this.#answer(policy, key, cost, retryMs);
+      if (!countsHere(policy)) return this.#answer(policy, key, cost, retryMs);
       return isNever(policy, cost) ? this.decide(part, false, retryMs) : undefined;
     });
     const isDenied = decisions.some((decision) => decision?.allowed === false);
-    const hasOwn = take.parts.some(({ policy }) => isLocal(policy));
+    const hasOwn = take.parts.some(({ policy }) => countsHere(policy));
     if (isDenied && hasOwn && take.chargeDenied) this.#inMemory(take, decisions);
     if (isDenied || !hasOwn) return uncountedOutcome(decisions, now);
-    const outcome = this.#inMemory(take, decisions, retryMs);
+    const outcome = this.#inMemory(take, decisions);
     const receipts = outcome.receipts.map((receipt) => receipt && { ...receipt, isFallback: true });
     return { ...outcome, receipts };
   }
 
   /** Changes units or permits that were taken in memory. Undefined if the store must get the command. */
   change(command: ChangeCommand): Outcome | undefined {
-    if (!partsOf(command).some(({ policy }) => isLocal(policy))) return undefined;
+    if (!partsOf(command).some(({ policy }) => countsHere(policy))) return undefined;
     if (command.kind === "give")
       return command.receipt?.isFallback ? this.#inMemory(command) : undefined;
     // Before the store is asked, so that the block holds here even if the store is down.
     if (command.kind === "block") this.#inMemory(command);
     if (!("parts" in command)) return undefined;
     const others = command.parts.map(({ policy, key }) =>
-      isLocal(policy) ? undefined : this.#answer(policy, key, 0, 0),
+      countsHere(policy) ? undefined : this.#answer(policy, key, 0, 0),
     );
     const outcome = this.#inMemory(command, others);
     return outcome.done ? outcome : undefined;
   }
 
+  /** Refunds or resets in memory, in place of the store. Undefined for other commands, and unless under "local". */
+  changeAlone(command: ChangeCommand): Outcome | undefined {
+    const isRefund = command.kind === "give" && command.takenAt === Number.POSITIVE_INFINITY;
+    if (!isRefund && command.kind !== "reset") return undefined;
+    return command.part.policy.onStoreFailure === "local" ? this.#inMemory(command) : undefined;
+  }
+
+  /**
+   * Receives a decision of the store. If it allows the key, a block in memory ends.
+   * @param askedAt when the store was called.
+   */
+  observe(policy: Policy, key: string, { allowed, shadow }: Decision, askedAt: number): void {
+    if (allowed && !shadow && countsHere(policy)) liftBlock(this.#memory, policy, key, askedAt);
+  }
+
   /** Clears a key in memory. */
   reset(command: Extract<Command, { kind: "reset" }>): void {
-    if (isLocal(command.part.policy)) this.#inMemory(command);
+    if (countsHere(command.part.policy)) this.#inMemory(command);
   }
 
   #answer(policy: Policy, key: string, cost: number, retryMs: number): Decision {
@@ -90,29 +102,47 @@ export class FailureAnswers {
   }
 
   /**
-   * Runs a command in memory, for its parts of `local` policies.
+   * Runs a command in memory, for its parts under "local" and "share".
    * @param others by part, the decisions for the other policies.
    */
-  #inMemory(command: Command, others: Outcome["decisions"] = [], retryMs = 0): Outcome {
+  #inMemory(command: Command, others: Outcome["decisions"] = []): Outcome {
     const all = partsOf(command);
-    const parts = all
-      .filter(({ policy }) => isLocal(policy))
-      .map((part) => ({ ...part, policy: this.#shareOf(part.policy) }));
+    const parts = this.#ownParts(all);
     const localCommand =
       "parts" in command ? { ...command, parts } : { ...command, part: parts[0]! };
     const outcome = this.#memory.run(localCommand);
     let count = 0;
-    const positions = all.map(({ policy }) => (isLocal(policy) ? count++ : -1));
+    const positions = all.map(({ policy }) => (countsHere(policy) ? count++ : -1));
     const decisions = positions.map((position, index) =>
-      position < 0 ? others[index]! : asFallback(outcome.decisions[position]!, retryMs),
+      position < 0
+        ? others[index]!
+        : this.#asFallback(all[index]!.policy, outcome.decisions[position]!),
     );
     const receipts =
       outcome.receipts.length === 0 ? [] : positions.map((at) => outcome.receipts[at]);
     return { ...outcome, decision: combineDecisions(decisions), decisions, receipts };
   }
 
-  #shareOf(policy: Policy): Policy {
-    return policy.onStoreFailure === "share" ? shareOfPolicy(policy, this.#nodes()) : policy;
+  /** Returns the parts that this node counts alone, with the limits that it applies to them. */
+  #ownParts(all: readonly Part[]): Part[] {
+    const parts = all.filter(({ policy }) => countsHere(policy));
+    // The units of a key share their block.
+    const lifted = parts.filter((part) => isLifted(this.#memory, part)).map(nameOfKey);
+    return parts.map((part) => {
+      const { policy } = part;
+      if (policy.onStoreFailure === "share")
+        return { ...part, policy: shareOfPolicy(policy, this.#nodes(policy), neededBy(part, all)) };
+      return lifted.includes(nameOfKey(part)) ? { ...part, policy: withoutBlock(policy) } : part;
+    });
+  }
+
+  #asFallback(policy: Policy, decision: Decision): Decision {
+    const shown =
+      policy.onStoreFailure === "share"
+        ? withinShare(decision, shareOfPolicy(policy, this.#nodes(policy)))
+        : decision;
+    // The count of this node is not that of the key.
+    return { ...withCrossed(withoutStoreFields(shown)), source: "fallback" };
   }
 }
 
@@ -138,21 +168,12 @@ export function throwUnavailable(_request: unknown, error: Error): never {
   throw new TidegateError("STORE_UNAVAILABLE", message, { cause: error });
 }
 
-function isLocal({ onStoreFailure }: Policy): boolean {
+function countsHere({ onStoreFailure }: Policy): boolean {
   return hasFallback(onStoreFailure);
 }
 
-/**
- * Marks a decision as a fallback. A cost above this node's share may still be within the whole limit. It then gets a
- * time to retry instead of "never".
- * @param retryMs milliseconds until the store is asked again; 0 if unknown, null if the cost exceeds the whole limit.
- */
-function asFallback(decision: Decision, retryMs: number | null): Decision {
-  const beyond = decision.retryAfterMs === null && retryMs !== null;
-  return {
-    // The count of this node is not that of the key.
-    ...withCrossed(withoutStoreFields(decision)),
-    retryAfterMs: beyond ? retryMs || RETRY_MS : decision.retryAfterMs,
-    source: "fallback",
-  };
+/** Returns the units that a command needs from the limits of a part. The keys of a fair share use one bucket. */
+function neededBy({ policy, cost }: Part, all: readonly Part[]): number {
+  if (!policy.fairShare) return cost;
+  return all.reduce((sum, part) => sum + (part.policy.name === policy.name ? part.cost : 0), 0);
 }

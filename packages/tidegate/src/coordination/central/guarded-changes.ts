@@ -1,7 +1,8 @@
 // The commands that only the store can answer: leases, payments, usage, and changes of keys and of reservations.
-// `onStoreFailure` does not apply to them: without an answer in time, they reject.
+// Without an answer in time, they reject. Only `onStoreFailure: "local"` refunds and resets in memory instead.
 
 import type { Decision } from "../../decisions/decision.ts";
+import { isUnavailable, OVERLOADED } from "../../errors.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { nameOfPart, partsOf } from "../../ports/parts.ts";
 import type { RemoteStore } from "../../ports/shared-store.ts";
@@ -71,6 +72,8 @@ export class GuardedChanges {
 
   readonly #leases: QueuedKind<Routed<LeaseCommand>, Outcome> = {
     ...this.#changes,
+    arrived: ({ command: { part } }, { decision }, startedAt) =>
+      this.#options.answers.observe(part.policy, part.key, decision, startedAt),
     // Returns the units of a grant that came too late.
     late: ({ command: { part, ask } }, { lease, receipts, at }) => {
       const [receipt] = receipts;
@@ -118,15 +121,27 @@ export class GuardedChanges {
     );
   }
 
-  /** Changes a key in the store. If the store gives no answer in time, rejects with STORE_UNAVAILABLE. */
-  async change(command: ChangeCommand): Promise<Outcome> {
+  /** Changes a key in the store, or else in the fallback. If neither can, rejects with STORE_UNAVAILABLE. */
+  change(command: ChangeCommand): Promise<Outcome> {
+    return this.#changeInStore(command).catch((error) => {
+      const { answers, denials, clock } = this.#options;
+      const outcome = isUnavailable(error) && error !== OVERLOADED && answers.changeAlone(command);
+      if (!outcome) throw error;
+      // Not after a refund: one unit would give a key that the store has denied the whole limit of this node.
+      if (command.kind === "reset")
+        denials.drop(command.part.policy, command.part.key, clock.now());
+      return outcome;
+    });
+  }
+
+  async #changeInStore(command: ChangeCommand): Promise<Outcome> {
     const parts = partsOf(command);
     const circuit = this.#options.circuits.ofParts(parts);
     // The cached denials stay: they are all that this node has.
     if (circuit.state !== "closed") throw circuit.openError();
     try {
       const outcome = await this.#send(command);
-      // Only after the store: if it fails, the caller gets the error and nothing is cleared.
+      // Only after the store: a reset that rejects must clear nothing.
       if (command.kind === "reset") this.#options.answers.reset(command);
       return outcome;
     } finally {

@@ -20,10 +20,10 @@ import { type CallQueue, HEAVY, type QueuedKind } from "./call-queue.ts";
 import type { Circuit } from "./circuit.ts";
 import { Circuits } from "./circuits.ts";
 import { DenialCache } from "./denial-cache.ts";
+import { DividedPolicies } from "./divided-policies.ts";
 import { FailureAnswers, shed, uncountedOutcome } from "./failure-answers.ts";
 import { GuardedChanges } from "./guarded-changes.ts";
 import { LateTakes } from "./late-takes.ts";
-import { type LiveNodes, liveNodesOf } from "./live-nodes.ts";
 import { joinNode, type ProcessNode } from "./process-node.ts";
 import { NoAnswerError, type TimedCall, withinTimeout } from "./timeout.ts";
 
@@ -72,8 +72,7 @@ export class GuardedStore implements PolicyStore {
   readonly #denials: DenialCache;
   readonly #circuits: Circuits;
   readonly #node: ProcessNode;
-  #nodes: LiveNodes;
-  #isCounted = false;
+  readonly #divided: DividedPolicies;
   readonly #isDown = () => this.#users > 0 && this.#circuits.down !== undefined;
   readonly #answers: FailureAnswers;
   readonly #changes: GuardedChanges;
@@ -94,8 +93,8 @@ export class GuardedStore implements PolicyStore {
     });
     this.#denials = new DenialCache(options.cacheDenials ? undefined : 0);
     this.#node = joinNode(options);
-    this.#nodes = liveNodesOf(options);
-    this.#answers = new FailureAnswers(this.#node.memory, clock, () => this.#nodes.count);
+    this.#divided = new DividedPolicies(options, this.#node, this.#isDown);
+    this.#answers = new FailureAnswers(this.#node.memory, clock, (policy) => this.nodesOf(policy));
     this.#changes = new GuardedChanges({
       store,
       clock,
@@ -111,25 +110,11 @@ export class GuardedStore implements PolicyStore {
   use(policy: Policy): void {
     this.#store.use(policy);
     this.#shortestTimeoutMs = Math.min(this.#shortestTimeoutMs, policy.timeoutMs);
-    if (this.#store.isServerless || this.#options.onlyWatches) return;
-    if (policy.maxOvershoot > 0) this.#claimCredit(policy);
-    else if (policy.onStoreFailure !== "share") return;
-    if (!this.#isCounted) this.#nodes.join(this.#options.expectedNodes, this.#isDown);
-    this.#isCounted = true;
+    this.#divided.set(policy);
   }
 
-  /** Each limiter has credit of its own, so a second one with the same policy must count as a node of its own. */
-  #claimCredit({ name }: Policy): void {
-    const { creditHolders } = this.#node;
-    if (!creditHolders.has(name)) creditHolders.set(name, this);
-    if (creditHolders.get(name) === this || this.#nodes !== liveNodesOf(this.#options)) return;
-    this.#leaveCount();
-    this.#nodes = liveNodesOf({ ...this.#options, nodeName: undefined });
-  }
-
-  #leaveCount(): void {
-    if (this.#isCounted) this.#nodes.leave(this.#isDown);
-    this.#isCounted = false;
+  forget(name: string): void {
+    this.#divided.delete(name);
   }
 
   decide(
@@ -138,7 +123,7 @@ export class GuardedStore implements PolicyStore {
     cost: number,
     consume: boolean,
   ): Decision | Promise<Decision> {
-    this.#nodes.wake(this.#isDown);
+    this.#divided.wake();
     const circuit = this.#circuits.of(policy, key);
     const check = { policy, key, cost, consume, circuit };
     const known = this.#decideKnown(check, circuit.state !== "closed");
@@ -175,6 +160,7 @@ export class GuardedStore implements PolicyStore {
       return this.#denials.find(policy, key, cost, now, true) ?? shed([check], now).decision;
     },
     arrived: ({ policy, key, cost, consume }, decision, startedAt) => {
+      this.#answers.observe(policy, key, decision, startedAt);
       if (consume && !decision.allowed) this.#denials.add(policy, key, cost, decision, startedAt);
     },
     late: ({ cost, consume }, decision) => {
@@ -185,7 +171,7 @@ export class GuardedStore implements PolicyStore {
   };
 
   run(command: Command): Outcome | Promise<Outcome> {
-    this.#nodes.wake(this.#isDown);
+    this.#divided.wake();
     switch (command.kind) {
       case "take":
         return this.#take(command);
@@ -203,15 +189,15 @@ export class GuardedStore implements PolicyStore {
     return this.#changes.pay(part);
   }
 
-  /** The number of nodes that share the store, at the last count. */
-  get nodes(): number {
-    return this.#nodes.count;
+  /** Returns the number of nodes that have a policy, at the last count. */
+  nodesOf(policy: Policy): number {
+    return this.#divided.countOf(policy)?.value ?? this.#options.expectedNodes;
   }
 
   /** Whether that number is certain, and all nodes have it. Like a call, it keeps this node counted. */
-  hasCountedNodes(now: number): boolean {
-    this.#nodes.wake(this.#isDown);
-    return this.#nodes.certainAt(now) !== undefined;
+  hasCountedNodes(policy: Policy, now: number): boolean {
+    this.#divided.wake();
+    return this.#divided.countOf(policy)?.isCertain(now) ?? false;
   }
 
   /** Whether the server of a key is known to be unavailable, so that it gets no requests. */
@@ -273,10 +259,10 @@ export class GuardedStore implements PolicyStore {
   }
 
   async detach(telemetry: InternalTelemetry | undefined): Promise<void> {
-    if (this.#users === 1) this.#leaveCount();
+    if (this.#users === 1) this.#divided.clear();
     this.#users -= 1;
     if (this.#users === 0) {
-      this.#node.leave(this);
+      this.#node.leave();
       this.#circuits.stop();
       this.#late.stop();
       this.#denials.clear();
@@ -337,6 +323,8 @@ export class GuardedStore implements PolicyStore {
       return outcome;
     },
     arrived: ({ command: take }, { decision, decisions }, startedAt) => {
+      for (const [index, { policy, key }] of take.parts.entries())
+        this.#answers.observe(policy, key, decisions[index] ?? decision, startedAt);
       // A waiter may only have yielded to another one.
       if (decision.allowed || mayBeRecorded(take) || take.waiter) return;
       for (const [index, { policy, key, cost }] of take.parts.entries()) {

@@ -1,74 +1,46 @@
-// Counts the nodes that share the store. Each announces itself about once a second. While the store is
-// unavailable, the last count stays in use.
+// Counts the nodes that have each policy. A node announces itself about once a second, with one call for all its
+// policies. While the store is unavailable, the last counts stay in use.
 
 import type { Random } from "../../ports/random.ts";
-import type { RemoteStore } from "../../ports/shared-store.ts";
-import type { StoreContext } from "../../ports/store.ts";
+import type { RemoteStore, RosterCounts } from "../../ports/shared-store.ts";
 import { BACKGROUND } from "../../ports/timer.ts";
 import { createSystemId } from "../../runtime/system.ts";
-import { processId } from "./process-node.ts";
+import { ANNOUNCE_MS, GONE_MS, NodeCount } from "./node-count.ts";
 import { type TimedCall, type Timing, withinTimeout } from "./timeout.ts";
 
-/** Longest time between announcements, and the silence after which a node is no longer counted. */
-const ANNOUNCE_MS = 1_000;
-const GONE_MS = 5_000;
 /** Timeout of an announcement. A client that the application provides may queue it for long, or lose its answer. */
 const ANSWER_MS = 30_000;
-/**
- * Consecutive lower answers before the count falls. They span about GONE_MS: after an outage the store's list is empty,
- * so the first node to announce itself only seems to be alone.
- */
-const LOWER_ANSWERS = Math.ceil(GONE_MS / (0.75 * ANNOUNCE_MS));
-
-/** Consecutive answers after which the count is certain: by then all nodes have announced themselves. */
-const CERTAIN_ANSWERS = 4;
-/** How long an answer is valid after its request was sent. Other nodes count this one for more than twice as long. */
-const FRESH_US = 2_000_000;
-
 /** Announcements after the last call, if the store has `restsWhenIdle`. */
 const IDLE_ANNOUNCEMENTS = 6;
+/** Between the names of a roster. No name of a policy contains it. */
+const SEPARATOR = ":";
+
+/** A node as it announces itself, on all of its connections. */
+export interface Member {
+  /** Created with the first policy, because a Worker has no random numbers while it loads. */
+  id?: string;
+  /** By the name of a policy: the number of limiters that have it. */
+  readonly policies: Map<string, number>;
+}
 
 export interface LiveNodesOptions extends Timing {
   readonly store: RemoteStore;
-  /** Called only for an announcement, because a Worker has no random numbers while it loads. */
-  readonly createId: () => string;
-  /** Number of nodes to assume until the store has reported it. */
-  readonly expectedNodes: number;
+  readonly member: Member;
   readonly random: Random;
 }
 
 /** Whether a limiter finds the store unavailable. Announcements are then skipped. */
-type IsDown = () => boolean;
-
-const ofProcess = new WeakMap<RemoteStore, LiveNodes>();
-
-/** Returns the count for a limiter. Those of one node share it, and so the announcements, on each connection. */
-export function liveNodesOf(context: StoreContext & { readonly store: RemoteStore }): LiveNodes {
-  const { store, nodeName, timer, scheduler, random, expectedNodes } = context;
-  const clock = { now: context.clock.steady.bind(context.clock) };
-  const options = { store, timer, scheduler, random, expectedNodes, clock };
-  if (nodeName === undefined || store.isServerless)
-    return new LiveNodes({ ...options, createId: createSystemId });
-  if (!ofProcess.has(store))
-    ofProcess.set(store, new LiveNodes({ ...options, createId: processId }));
-  return ofProcess.get(store)!;
-}
+export type IsDown = () => boolean;
 
 export class LiveNodes {
-  /** Number of nodes, from the last announcements that were answered. */
-  count: number;
-  /** Consecutive answers below `count`. */
-  #lower: number[] = [];
-  /** Consecutive announcements that were answered. */
-  #answered = 0;
-  /** When the last of them was sent. Nodes that joined later may be missing from its answer. */
-  #askedAt = 0;
   readonly #options: LiveNodesOptions;
+  readonly #counts = new Map<string, NodeCount>();
+  /** The highest count at the last answer. A new policy starts with it, because it may be added during an outage. */
+  #highest = 1;
   #cancelNext: (() => void) | undefined;
-  #announcement: TimedCall<number> | undefined;
-  #id = "";
-  #limiters = 0;
-  #hasAnswer = false;
+  #announcement: TimedCall<RosterCounts> | undefined;
+  /** Calls of `join` without a `leave`. */
+  #joined = 0;
   /** Of the limiter that has made the last call. */
   #isDown: IsDown | undefined;
   /** Announcements since the last call. */
@@ -77,81 +49,86 @@ export class LiveNodes {
 
   constructor(options: LiveNodesOptions) {
     this.#options = options;
-    this.count = options.expectedNodes;
   }
 
-  /** Returns the count; undefined if some nodes may not have counted each other yet. */
-  certainAt(now: number): number | undefined {
-    return this.#answered >= CERTAIN_ANSWERS && this.#isFresh(now) ? this.count : undefined;
-  }
-
-  #isFresh(now: number): boolean {
-    const age = now - this.#askedAt;
-    return age >= 0 && age < FRESH_US;
-  }
-
-  /** Adds a limiter. The first one starts the announcements. */
-  join(expectedNodes: number, isDown: IsDown): void {
-    if (!this.#hasAnswer) this.count = Math.max(this.count, expectedNodes);
-    this.#id ||= this.#options.createId();
-    this.#limiters += 1;
+  /** Adds a policy of a limiter, and returns its count. The first one starts the announcements. */
+  join(policy: string, expectedNodes: number, isDown: IsDown): NodeCount {
+    const { member } = this.#options;
+    member.id ??= createSystemId();
+    member.policies.set(policy, (member.policies.get(policy) ?? 0) + 1);
+    const count = this.#counts.get(policy) ?? new NodeCount(this.#highest);
+    this.#counts.set(policy, count);
+    count.expect(expectedNodes);
+    this.#joined += 1;
     this.wake(isDown);
+    return count;
   }
 
-  /** Call it with each call of a limiter. A node that has rested joins like a new one, but with its last count. */
+  /** Call it with each call of a limiter. A node that has rested joins like a new one, but with its last counts. */
   wake(isDown: IsDown): void {
     this.#isDown = isDown;
     this.#sinceCall = 0;
-    if (!this.#isResting || this.#limiters === 0) return;
+    if (!this.#isResting || this.#joined === 0) return;
     this.#isResting = false;
-    this.#lower = [];
-    void this.#announce();
+    for (const count of this.#counts.values()) count.resume();
+    this.#announceSoon();
   }
 
-  /** Removes a limiter. After the last one, announces that this node leaves, without waiting for an answer. */
-  leave(isDown: IsDown): void {
-    this.#limiters -= 1;
-    if (this.#limiters > 0 || this.#isResting) return;
+  /** Removes a policy of a limiter. After the last one, announces that this node leaves, and waits for no answer. */
+  leave(policy: string, isDown: IsDown): void {
+    const { member, store } = this.#options;
+    const limiters = member.policies.get(policy)! - 1;
+    if (limiters > 0) member.policies.set(policy, limiters);
+    else for (const byName of [member.policies, this.#counts]) byName.delete(policy);
+    this.#joined -= 1;
+    if (this.#joined > 0) return;
+    this.#counts.clear();
+    if (this.#isResting) return;
     this.#isResting = true;
-    this.#answered = 0;
     this.#cancelNext?.();
     this.#announcement?.end(new Error("the limiter was closed"));
     this.#announcement = undefined;
     // If this fails, the other nodes stop counting this one after GONE_MS.
-    if (!isDown()) this.#options.store.announce(this.#id, 0).catch(() => undefined);
+    if (member.policies.size === 0 && !isDown())
+      store.announce(member.id!, 0, "").catch(() => undefined);
+  }
+
+  /** Waits for a microtask, so that the first announcement has all policies of a new limiter. */
+  #announceSoon(): void {
+    let isCancelled = false;
+    this.#cancelNext = () => {
+      isCancelled = true;
+    };
+    void Promise.resolve().then(() => (isCancelled ? undefined : this.#announce()));
   }
 
   async #announce(): Promise<void> {
-    const { store, timer, random, clock } = this.#options;
+    const { store, member, timer, random, clock } = this.#options;
     const askedAt = clock.now();
-    const announce = () => store.announce(this.#id, GONE_MS);
+    const counts = [...this.#counts];
+    const announce = () =>
+      store.announce(member.id!, GONE_MS, [...member.policies.keys()].sort().join(SEPARATOR));
     const call = this.#isDown?.() ? undefined : withinTimeout(ANSWER_MS, this.#options, announce);
     this.#announcement = call;
-    const answer = call && (await call.answer.catch(() => undefined));
+    const answer = call && (await call.answer.then(nodesByPolicy).catch(() => undefined));
     // The node has left meanwhile.
     if (this.#announcement !== call) return;
-    if (answer === undefined) {
-      // `count` stays as it is.
-      this.#lower = [];
-      this.#answered = 0;
-    } else {
-      this.#update(answer);
-      this.#answered = this.#isFresh(clock.now()) ? this.#answered + 1 : 1;
-      this.#askedAt = askedAt;
+    for (const [policy, count] of counts) {
+      if (answer?.has(policy)) count.update(answer.get(policy)!, askedAt, clock.now());
+      else count.interrupt();
     }
+    if (answer) this.#highest = counts.reduce((max, [, { value }]) => Math.max(max, value), 1);
     this.#sinceCall += 1;
     this.#isResting = store.restsWhenIdle && this.#sinceCall >= IDLE_ANNOUNCEMENTS;
     if (this.#isResting) return;
     const delayMs = Math.ceil(ANNOUNCE_MS * (0.75 + 0.25 * random.next()));
     this.#cancelNext = timer.after(delayMs, () => void this.#announce(), BACKGROUND);
   }
+}
 
-  #update(answer: number): void {
-    // Also rejects NaN.
-    if (!(answer >= 1)) return;
-    this.#hasAnswer = true;
-    if (answer < this.count && this.#lower.push(answer) < LOWER_ANSWERS) return;
-    this.count = Math.max(answer, ...this.#lower);
-    this.#lower = [];
-  }
+function nodesByPolicy(rosters: RosterCounts): Map<string, number> {
+  const sums = new Map<string, number>();
+  for (const [roster, nodes] of rosters)
+    for (const policy of roster.split(SEPARATOR)) sums.set(policy, (sums.get(policy) ?? 0) + nodes);
+  return sums;
 }

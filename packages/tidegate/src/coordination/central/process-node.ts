@@ -2,35 +2,37 @@
 // limit together during an outage. See docs/decisions/0122-a-node-is-a-process.md.
 
 import { sharedByCopies } from "../../platform/shared-by-copies.ts";
-import type { LocalStore, StoreContext } from "../../ports/store.ts";
-import { createSystemId } from "../../runtime/system.ts";
+import type { RemoteStore } from "../../ports/shared-store.ts";
+import type { StoreContext } from "../../ports/store.ts";
 import { InMemory } from "../../stores/memory/memory-store.ts";
+import type { LiveNodes, Member } from "./live-nodes.ts";
 
 /** The part that the limiters of a process with the same store options have in common. */
 export interface ProcessNode {
-  /** Counts this node's share of each limit while the store is unavailable. */
-  readonly memory: LocalStore;
+  /** Has this node's counts while the store is unavailable. */
+  readonly memory: InMemory;
+  readonly member: Member;
+  /** The limiters of one connection share their announcements. */
+  readonly liveNodes: WeakMap<RemoteStore, LiveNodes>;
   /** By the name of a policy with `maxOvershoot`: the limiter that has the credit of this node. */
   readonly creditHolders: Map<string, object>;
   /** The last limiter to leave takes the counts with it. */
-  leave(limiter: object): void;
+  leave(): void;
 }
-
-export const processId = (): string => sharedByCopies("processId", createSystemId);
 
 /** Returns the node of a limiter: a new one if it has no `nodeName`. */
 export function joinNode(context: StoreContext): ProcessNode {
   const { nodeName = "" } = context;
-  const mapOf = <Value>(name: string): Map<string, Value> =>
-    nodeName ? sharedByCopies(name, () => new Map()) : new Map();
-  const nodes = mapOf<ProcessNode & { limiters: number }>("nodes");
+  const nodes: Map<string, ProcessNode & { limiters: number }> = nodeName
+    ? sharedByCopies("nodes", () => new Map())
+    : new Map();
   const node = nodes.get(nodeName) ?? {
     memory: new InMemory(context),
-    creditHolders: mapOf<object>("creditHolders"),
+    member: { policies: new Map() },
+    liveNodes: new WeakMap(),
+    creditHolders: new Map(),
     limiters: 0,
-    leave(limiter: object) {
-      for (const [name, holder] of node.creditHolders)
-        if (holder === limiter) node.creditHolders.delete(name);
+    leave() {
       node.limiters -= 1;
       if (node.limiters === 0) nodes.delete(nodeName);
     },

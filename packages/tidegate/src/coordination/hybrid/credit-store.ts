@@ -84,9 +84,9 @@ export class CreditStore implements PolicyStore {
     // An override or a request may bring other limits.
     if (policy.maxOvershoot === 0 || !takesCredit(policy)) return false;
     const { store, telemetry } = this.#options;
-    if (creditOf(policy, store.nodes) >= 1) return true;
+    if (creditOf(policy, store.nodesOf(policy)) >= 1) return true;
     const name = withoutUnit(policy.name);
-    if (!this.#warned.has(name)) telemetry?.onWarning?.(noCredit(policy, store.nodes));
+    if (!this.#warned.has(name)) telemetry?.onWarning?.(noCredit(policy, store.nodesOf(policy)));
     this.#warned.add(name);
     return false;
   }
@@ -95,12 +95,12 @@ export class CreditStore implements PolicyStore {
   #cover(parts: readonly Part[]): Covered[] {
     const { store, clock } = this.#options;
     const now = clock.steady();
-    const isCertain = store.hasCountedNodes(now);
     this.#accounts.sweep(parts.length, now);
     const covered: Covered[] = [];
     for (const part of parts) {
+      const isCertain = store.hasCountedNodes(part.policy, now);
       const account = this.#accounts.open(part);
-      if (!account?.update(part.policy, store.nodes, now)) continue;
+      if (!account?.update(part.policy, store.nodesOf(part.policy), now)) continue;
       const isDown = store.isDown(part.policy, part.key);
       const denial = account.denial(part.cost, now, isDown);
       if (denial !== undefined || (isCertain && !isDown && account.hasRoom(part.cost, now)))
@@ -205,6 +205,10 @@ export class CreditStore implements PolicyStore {
   use(policy: Policy): void {
     this.#leases.use(policy);
     this.#hasCredit(policy);
+  }
+
+  forget(name: string): void {
+    this.#options.store.forget(name);
   }
 
   split<P extends Part>(parts: readonly P[], isPlain?: boolean): readonly (readonly P[])[] {

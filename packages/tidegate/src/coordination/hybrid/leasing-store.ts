@@ -120,7 +120,7 @@ export class LeasingStore implements PolicyStore {
     let isCleared = false;
     try {
       const outcome = await this.#store.run(command);
-      isCleared = command.kind === "reset";
+      isCleared = command.kind === "reset" && outcome.decision.source !== "fallback";
       return outcome;
     } finally {
       end(isCleared);

@@ -6,7 +6,7 @@ import { messageOf, OVERLOADED, unavailable } from "../../errors.ts";
 import { groupBy } from "../../platform/es2024.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { partsOf } from "../../ports/parts.ts";
-import type { RemoteStore } from "../../ports/shared-store.ts";
+import type { RemoteStore, RosterCounts } from "../../ports/shared-store.ts";
 import type { Command, Outcome, Part } from "../../ports/store.ts";
 import { createSystemId, microtaskScheduler } from "../../runtime/system.ts";
 import type { RowCall, RowResult } from "../rows/row-batch.ts";
@@ -69,8 +69,8 @@ export class InObjects implements RemoteStore {
     return this.#add(`${OBJECT_PREFIX}0`, { kind: "ping" });
   }
 
-  announce(limiter: string, ttlMs: number): Promise<number> {
-    return this.#add(`${OBJECT_PREFIX}0`, { kind: "announce", limiter, ttlMs });
+  announce(limiter: string, ttlMs: number, roster: string): Promise<RosterCounts> {
+    return this.#add(`${OBJECT_PREFIX}0`, { kind: "announce", limiter, ttlMs, roster });
   }
 
   connecting(): undefined {}

@@ -147,6 +147,10 @@ export class KeyTable {
       this.#setExtras(slot, { ...extras, blockedUntil: now + us, blockUs: us });
   }
 
+  unblock(slot: number): void {
+    this.#setExtras(slot, { ...(this.#extras?.[slot] ?? NO_EXTRAS), blockedUntil: 0, blockUs: 0 });
+  }
+
   /** Stores the choice of a charge. */
   choose(slot: number, choice: string): void {
     const extras = this.#extras?.[slot] ?? NO_EXTRAS;

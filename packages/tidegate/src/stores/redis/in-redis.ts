@@ -10,7 +10,7 @@ import type { Thenable } from "../../ports/eventual.ts";
 import { Listeners } from "../../ports/listeners.ts";
 import { partsOf } from "../../ports/parts.ts";
 import type { Scheduler } from "../../ports/scheduler.ts";
-import type { RemoteStore } from "../../ports/shared-store.ts";
+import type { RemoteStore, RosterCounts } from "../../ports/shared-store.ts";
 import { type Command, type Outcome, type Part, SPLIT_AGAIN } from "../../ports/store.ts";
 import type { InternalTelemetry } from "../../ports/telemetry.ts";
 import { type Timer, waitAtMost } from "../../ports/timer.ts";
@@ -326,9 +326,10 @@ export class InRedis implements RemoteStore {
     await this.#calls.sendAlone("ping", this.#probe.write(this.#script.sha, name));
   }
 
-  async announce(limiter: string, ttlMs: number): Promise<number> {
+  async announce(limiter: string, ttlMs: number, roster: string): Promise<RosterCounts> {
     const args = ["EVAL", ANNOUNCE, "1", `${this.#options.prefix}:nodes`, limiter, String(ttlMs)];
-    return Number(await this.#calls.sendAlone("announce", args));
+    const reply = (await this.#calls.sendAlone("announce", [...args, roster])) as unknown[][];
+    return reply.map(([names, nodes]) => [String(names), Number(nodes)]);
   }
 
   attach(telemetry: InternalTelemetry | undefined): void {

@@ -51,7 +51,7 @@ function mostOf(limit: Limit, units: number, fromUs: number, toUs: number): numb
 /** Sends a history to the nodes in turn. Returns all allowed requests together. */
 function allowedBy(limit: Limit, nodes: number, traffic: readonly Burst[], first: number) {
   const clock = createManualClock(START_US);
-  const policy = createPolicy("api", { limits: [limit], onStoreFailure: "local" });
+  const policy = createPolicy("api", { limits: [limit], onStoreFailure: "share" });
   const answers = Array.from({ length: nodes }, () => {
     return new FailureAnswers(new InMemory({ clock }), clock, () => nodes);
   });
@@ -68,7 +68,12 @@ function allowedBy(limit: Limit, nodes: number, traffic: readonly Burst[], first
     clock.setUs(instantOf(burst, limit, clock.now()));
     const cost = costOf(burst, limit);
     // Each node gets the full cost of a burst, and also its whole share in single units.
-    for (let time = 0; time < burst.times * nodes; time += 1) ask(Math.ceil(cost / nodes));
+    // Costs above a share have a bound of their own, in failure-answers.large-costs.test.ts.
+    const ofNode = Math.min(
+      Math.ceil(cost / nodes),
+      Math.max(Math.floor(policy.maxCost / nodes), 1),
+    );
+    for (let time = 0; time < burst.times * nodes; time += 1) ask(ofNode);
     for (let time = 0; time < Math.min(numbersOf(limit).limit, 12) + nodes; time += 1) ask(1);
   }
   return { allowed, endUs: clock.now() };
@@ -98,7 +103,7 @@ for (const name of ALGORITHMS) {
 test("limiters use the last count of nodes that the store returned, exactly", async () => {
   for (let nodes = 1; nodes <= 10; nodes += 1) {
     const policies = {
-      api: { limits: [fixedWindow({ limit: 23, window: "1h" })], onStoreFailure: "local" },
+      api: { limits: [fixedWindow({ limit: 23, window: "1h" })], onStoreFailure: "share" },
     } as const;
     let passed = 0;
     for (let node = 0; node < nodes; node += 1) {
@@ -117,7 +122,7 @@ test("limiters use the last count of nodes that the store returned, exactly", as
 
 test("a node that started during the outage has the expected share", async () => {
   const one = createGuardedLimiter(
-    { api: { limits: [fixedWindow({ limit: 23, window: "1h" })], onStoreFailure: "local" } },
+    { api: { limits: [fixedWindow({ limit: 23, window: "1h" })], onStoreFailure: "share" } },
     { expectedNodes: 4, mode: "down" },
   );
   await settled();
@@ -145,7 +150,7 @@ const OUTAGES = [
 for (const { name, nodes, steps, most } of OUTAGES) {
   test(`trap 52: a key gets the limit and one share for each node that is cut off: ${name}`, async () => {
     const limits = [fixedWindow({ limit: 60, window: "1h" })];
-    const policies = { api: { limits, onStoreFailure: "local" } } as const;
+    const policies = { api: { limits, onStoreFailure: "share" } } as const;
     const shared = new InMemory({ clock: createManualClock() });
     const all = Array.from({ length: nodes }, () => createGuardedLimiter(policies, { nodes }));
     for (const { store } of all) {

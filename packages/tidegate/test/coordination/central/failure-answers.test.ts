@@ -1,4 +1,4 @@
-// Decisions of the failure policies allow, deny and local, for each kind of call.
+// Decisions of the failure policies allow, deny and share, for each kind of call.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -79,11 +79,11 @@ test("deny denies until the next probe, or 1,000 ms if that is unknown; a cost o
   assert.deepEqual(ask(0, 300), [true, 0, 0, "fail-closed", false]);
 });
 
-test("local decides by this node's share: a check takes units, a peek does not", () => {
+test("share decides by this node's share: a check takes units, a peek does not", () => {
   const { answers } = createAnswers(2);
-  const local = policyOf("local");
+  const share = policyOf("share");
   const ask = (cost: number, consume = true) => {
-    return brief(answers.decide({ policy: local, key: "k", cost }, consume, 300));
+    return brief(answers.decide({ policy: share, key: "k", cost }, consume, 300));
   };
   assert.deepEqual(ask(4, false), [true, 5, 0, "fallback", false]);
   assert.deepEqual(ask(4), [true, 1, 0, "fallback", false]);
@@ -91,18 +91,9 @@ test("local decides by this node's share: a check takes units, a peek does not",
   assert.deepEqual(ask(0), [true, 1, 0, "fallback", false]);
 });
 
-test("a cost above the share is denied until the next probe of the store", () => {
-  const { answers } = createAnswers(2);
-  const local = policyOf("local");
-  const ask = (cost: number, retryMs: number) =>
-    brief(answers.decide({ policy: local, key: "k", cost }, true, retryMs));
-  assert.deepEqual(ask(6, 300), [false, 5, 300, "fallback", false]);
-  assert.deepEqual(ask(6, 0), [false, 5, 1_000, "fallback", false]);
-});
-
 test("a cost above the whole limit is never allowed, whatever onStoreFailure says", () => {
   const { answers } = createAnswers(2);
-  for (const onStoreFailure of ["allow", "deny", "local"] as const) {
+  for (const onStoreFailure of ["allow", "deny", "local", "share"] as const) {
     const decision = answers.decide(
       { policy: policyOf(onStoreFailure), key: "k", cost: 11 },
       true,
@@ -126,13 +117,13 @@ test("a shadow policy allows and reports its decision; a soft limit denies nothi
   assert.deepEqual(shadow("allow", 1), [true, 10, 0, "fail-open", false]);
   assert.deepEqual(shadow("allow", 11), [true, 10, 0, "fail-open", true]);
   assert.deepEqual(shadow("deny", 1), [true, 0, 0, "fail-closed", true]);
-  assert.deepEqual(shadow("local", 6), [true, 5, 0, "fallback", true]);
+  assert.deepEqual(shadow("share", 11), [true, 5, 0, "fallback", true]);
   const soft = [fixedWindow({ limit: 10, window: "1h", soft: true })];
   const softly = (onStoreFailure: OnStoreFailure) => {
     const policy = policyOf(onStoreFailure, { limits: soft });
     return brief(answers.decide({ policy, key: "soft", cost: 11 }, true, 300)).slice(0, 1)[0];
   };
-  assert.deepEqual([softly("allow"), softly("local"), softly("deny")], [true, true, false]);
+  assert.deepEqual([softly("allow"), softly("share"), softly("deny")], [true, true, false]);
 });
 
 test("the decision names the limit that can never allow the cost", () => {
@@ -174,7 +165,7 @@ const part = (onStoreFailure: OnStoreFailure, cost: number, key = "k") => {
 
 test("in a combined request, uncounted policies take no units, and the others take them in memory", () => {
   const { answers } = createAnswers(2);
-  const parts = [part("allow", 1), part("local", 4), part("allow", 1, "l")];
+  const parts = [part("allow", 1), part("share", 4), part("allow", 1, "l")];
   const outcome = answers.take({ kind: "take", parts }, 300);
   assert.deepEqual(brief(outcome.decision), [true, 1, 0, "fallback", false]);
   assert.deepEqual(
@@ -187,13 +178,13 @@ test("in a combined request, uncounted policies take no units, and the others ta
 
 test("in a combined request, one denial takes nothing", () => {
   const { answers } = createAnswers(2);
-  const local = part("local", 4);
-  const denied = answers.take({ kind: "take", parts: [local, part("deny", 1)] }, 300);
+  const share = part("share", 4);
+  const denied = answers.take({ kind: "take", parts: [share, part("deny", 1)] }, 300);
   assert.deepEqual(brief(denied.decision), [false, 0, 300, "fail-closed", false]);
   assert.deepEqual([denied.done, denied.receipts], [false, [undefined, undefined]]);
-  const beyond = answers.take({ kind: "take", parts: [local, part("local", 6, "l")] }, 300);
+  const beyond = answers.take({ kind: "take", parts: [share, part("share", 11, "l")] }, 300);
   assert.deepEqual([beyond.decision.allowed, beyond.done], [false, false]);
-  const { remaining } = answers.decide({ policy: local.policy, key: "k", cost: 0 }, false, 0);
+  const { remaining } = answers.decide({ policy: share.policy, key: "k", cost: 0 }, false, 0);
   assert.equal(remaining, 5);
 });
 
@@ -208,20 +199,20 @@ test("if several policies deny, the longest wait is returned, and never before a
 
 test("units taken in memory are refunded, settled, released and extended there, and no others", () => {
   const { answers } = createAnswers(2);
-  const local = part("local", 4);
-  const take = { kind: "take", parts: [local] } as const;
+  const share = part("share", 4);
+  const take = { kind: "take", parts: [share] } as const;
   const taken = answers.take({ ...take, receiptUs: 1e9 }, 300);
-  const give = { kind: "give", part: local, takenAt: taken.at } as const;
+  const give = { kind: "give", part: share, takenAt: taken.at } as const;
   const given = answers.change({ ...give, receipt: structuredClone(taken.receipts[0]!) });
   assert.deepEqual([given?.done, given?.decision.source], [true, "fallback"]);
   assert.equal(answers.change(give), undefined, "a refund is of what the store took");
   const { isFallback: _, ...ofStore } = taken.receipts[0]!;
   assert.equal(answers.change({ ...give, receipt: ofStore }), undefined);
   answers.take({ ...take, record: { id: "r", ttlUs: 1e9 }, receiptUs: 1e9 }, 300);
-  const settled = answers.change({ kind: "settle", parts: [{ ...local, used: 1 }], id: "r" });
+  const settled = answers.change({ kind: "settle", parts: [{ ...share, used: 1 }], id: "r" });
   assert.deepEqual([settled?.done, settled?.decision.remaining], [true, 4]);
-  assert.equal(answers.change({ kind: "settle", parts: [local], id: "unknown" }), undefined);
-  const job = policyOf("local", { limits: [concurrency({ limit: 2, ttl: "1m" })] }, "job");
+  assert.equal(answers.change({ kind: "settle", parts: [share], id: "unknown" }), undefined);
+  const job = policyOf("share", { limits: [concurrency({ limit: 2, ttl: "1m" })] }, "job");
   const held = { policy: job, key: "k", cost: 1 };
   answers.take({ kind: "take", parts: [held], permit: "p" }, 300);
   assert.equal(answers.change({ kind: "extend", parts: [held], id: "p" })?.done, true);
@@ -245,7 +236,7 @@ test("an id is answered once in memory, and rejected with other costs", () => {
   const { answers } = createAnswers(2);
   const take = (cost: number) => {
     const record = { id: "r", ttlUs: 1e9 };
-    return answers.take({ kind: "take", parts: [part("local", cost)], record }, 300);
+    return answers.take({ kind: "take", parts: [part("share", cost)], record }, 300);
   };
   assert.equal(take(4).decision.remaining, 1);
   assert.equal(take(4).decision.remaining, 1);
@@ -254,8 +245,8 @@ test("an id is answered once in memory, and rejected with other costs", () => {
 
 test("the share follows the number of nodes during an outage, and taken units stay taken", () => {
   const { answers, live } = createAnswers(1);
-  const local = policyOf("local");
-  const ask = (cost: number) => answers.decide({ policy: local, key: "k", cost }, true, 300);
+  const share = policyOf("share");
+  const ask = (cost: number) => answers.decide({ policy: share, key: "k", cost }, true, 300);
   assert.equal(ask(4).remaining, 6);
   live.nodes = 2;
   assert.deepEqual([ask(0).limit, ask(0).remaining, ask(2).allowed], [5, 1, false]);
@@ -267,8 +258,8 @@ test("the share follows the number of nodes during an outage, and taken units st
 
 test("reset clears a key in memory", () => {
   const { answers } = createAnswers(2);
-  const local = policyOf("local");
-  answers.decide({ policy: local, key: "k", cost: 5 }, true, 300);
-  answers.reset({ kind: "reset", part: { policy: local, key: "k", cost: 0 } });
-  assert.equal(answers.decide({ policy: local, key: "k", cost: 5 }, true, 300).allowed, true);
+  const share = policyOf("share");
+  answers.decide({ policy: share, key: "k", cost: 5 }, true, 300);
+  answers.reset({ kind: "reset", part: { policy: share, key: "k", cost: 0 } });
+  assert.equal(answers.decide({ policy: share, key: "k", cost: 5 }, true, 300).allowed, true);
 });

@@ -13,7 +13,7 @@ const WITH_JOBS = {
   ...POLICIES,
   "job-allow": { limits: permits, onStoreFailure: "allow" },
   "job-deny": { limits: permits, onStoreFailure: "deny" },
-  "job-local": { limits: permits, onStoreFailure: "local" },
+  "job-share": { limits: permits, onStoreFailure: "share" },
 } as const;
 
 /** Calls for which no failure policy can decide. */
@@ -62,16 +62,16 @@ test("an error that reports an unavailable store is passed on with its message",
   await settled();
   store.set("down");
   const message = "Redis gave no answer: test";
-  await assert.rejects(limiter.refund({ policy: "local", key: "k" }), { ...DOWN, message });
+  await assert.rejects(limiter.refund({ policy: "share", key: "k" }), { ...DOWN, message });
   await assert.rejects(limiter.ping(), { ...DOWN, message });
 });
 
-test("local: a reservation made in memory is settled there, during and after the outage", async () => {
+test("share: a reservation made in memory is settled there, during and after the outage", async () => {
   const { limiter, store, goDown, comeBack } = createGuardedLimiter();
   await settled();
   await goDown();
-  const during = await limiter.reserve({ policy: "local", key: "k", cost: 3 });
-  const after = await limiter.reserve({ policy: "local", key: "k", cost: 2 });
+  const during = await limiter.reserve({ policy: "share", key: "k", cost: 3 });
+  const after = await limiter.reserve({ policy: "share", key: "k", cost: 2 });
   assert.deepEqual([during.source, after.remaining], ["fallback", 0]);
   const settlement = await limiter.settle(during, 1);
   assert.deepEqual(
@@ -82,25 +82,25 @@ test("local: a reservation made in memory is settled there, during and after the
   const calls = store.calls.length;
   assert.equal((await limiter.settle(after, 1)).settled, true);
   assert.equal(store.calls.length, calls);
-  const unknown = await limiter.settle({ policy: "local", key: "k", id: "unknown" }, 1);
+  const unknown = await limiter.settle({ policy: "share", key: "k", id: "unknown" }, 1);
   assert.deepEqual([unknown.settled, unknown.source], [false, "store"]);
 });
 
-test("local: a reservation in the store is settled there, after the outage", async () => {
+test("share: a reservation in the store is settled there, after the outage", async () => {
   const { limiter, timer, goDown, comeBack } = createGuardedLimiter();
   await settled();
-  const reservation = await limiter.reserve({ policy: "local", key: "k", cost: 8 });
+  const reservation = await limiter.reserve({ policy: "share", key: "k", cost: 8 });
   await goDown();
   assert.equal((await limiter.settle(reservation, 2)).pending, true);
   await comeBack();
   await timer.advanceMs(500);
-  assert.equal((await limiter.peek({ policy: "local", key: "k" })).remaining, 8);
+  assert.equal((await limiter.peek({ policy: "share", key: "k" })).remaining, 8);
 });
 
-test("local: a failed reset keeps the counts in memory, and a successful one drops them", async () => {
+test("share: a failed reset keeps the counts in memory, and a successful one drops them", async () => {
   const { limiter, store, expire, goDown, comeBack } = createGuardedLimiter();
   await settled();
-  const request = { policy: "local", key: "k" };
+  const request = { policy: "share", key: "k" };
   const left = async () => (await limiter.peek({ ...request, cost: 0 })).remaining;
   await goDown();
   assert.deepEqual(brief(await limiter.check({ ...request, cost: 5 })), [true, 0, 0, "fallback"]);
@@ -120,11 +120,11 @@ test("local: a failed reset keeps the counts in memory, and a successful one dro
   assert.equal(await left(), 5);
 });
 
-test("local: permits are this node's share in memory, and are extended and released there", async () => {
+test("share: permits are this node's share in memory, and are extended and released there", async () => {
   const { limiter, goDown, comeBack } = createGuardedLimiter(WITH_JOBS);
   await settled();
   await goDown();
-  const request = { policy: "job-local", key: "k" };
+  const request = { policy: "job-share", key: "k" };
   const [first, second, third] = await Promise.all([
     limiter.reserve(request),
     limiter.reserve(request),
@@ -172,12 +172,12 @@ test("several policies together: each uses its own failure policy, and one denia
   await goDown();
   const part = (policy: string, cost = 1) => ({ policy, key: "k", cost });
   const every = async (...parts: ReturnType<typeof part>[]) => brief(await limiter.check(parts));
-  assert.deepEqual(await every(part("allow"), part("local", 2)), [true, 3, 0, "fallback"]);
-  assert.deepEqual(await every(part("local"), part("deny")), [false, 0, 50, "fail-closed"]);
-  assert.deepEqual(await every(part("local"), part("allow", 11)), [false, 10, null, "fail-open"]);
-  assert.deepEqual(await every(part("local", 11), part("deny")), [false, 3, null, "fallback"]);
-  assert.deepEqual(await every(part("local", 4)), [false, 3, 3_600_000, "fallback"]);
-  assert.equal((await limiter.peek({ policy: "local", key: "k" })).remaining, 3);
+  assert.deepEqual(await every(part("allow"), part("share", 2)), [true, 3, 0, "fallback"]);
+  assert.deepEqual(await every(part("share"), part("deny")), [false, 0, 50, "fail-closed"]);
+  assert.deepEqual(await every(part("share"), part("allow", 11)), [false, 10, null, "fail-open"]);
+  assert.deepEqual(await every(part("share", 11), part("deny")), [false, 3, null, "fallback"]);
+  assert.deepEqual(await every(part("share", 4)), [false, 3, 3_600_000, "fallback"]);
+  assert.equal((await limiter.peek({ policy: "share", key: "k" })).remaining, 3);
 });
 
 test("units of a local policy are refunded if another policy denies", async () => {
@@ -194,12 +194,12 @@ test("units of a local policy are refunded if another policy denies", async () =
   assert.equal((await limiter.check([part("own"), part("deny")])).allowed, false);
   assert.equal(await left(), 9);
   await limiter.check({ ...part("own"), cost: 9 });
-  assert.equal((await limiter.check([part("own"), part("local")])).allowed, false);
-  const share = await limiter.peek({ ...part("local"), cost: 0 });
+  assert.equal((await limiter.check([part("own"), part("share")])).allowed, false);
+  const share = await limiter.peek({ ...part("share"), cost: 0 });
   assert.deepEqual([share.remaining, share.source], [5, "fallback"]);
   await comeBack();
-  assert.equal((await limiter.check([part("own"), part("local")])).allowed, false);
-  assert.equal((await limiter.peek({ ...part("local"), cost: 0 })).remaining, 10);
+  assert.equal((await limiter.check([part("own"), part("share")])).allowed, false);
+  assert.equal((await limiter.peek({ ...part("share"), cost: 0 })).remaining, 10);
 });
 
 test("a permit in memory is released if its caller has aborted", async () => {
@@ -207,11 +207,11 @@ test("a permit in memory is released if its caller has aborted", async () => {
   await settled();
   await goDown();
   const gone = new AbortController();
-  const asked = limiter.reserve({ policy: "job-local", key: "k" }, { signal: gone.signal });
+  const asked = limiter.reserve({ policy: "job-share", key: "k" }, { signal: gone.signal });
   gone.abort(new Error("gone"));
   await assert.rejects(asked, /gone/);
   await settled();
-  assert.equal((await limiter.peek({ policy: "job-local", key: "k" })).remaining, 2);
+  assert.equal((await limiter.peek({ policy: "job-share", key: "k" })).remaining, 2);
 });
 
 for (const answer of ANSWERS) {
@@ -261,12 +261,12 @@ test("a late permit under the new id of a client is released, and a duplicate is
 // Redis's reply is read by the parts of the take. With one more, all calls of its batch would fail.
 test("a settlement adds no part to a take that is still in flight", async (t) => {
   const plans = { pro: limits.map((limit) => ({ ...limit, unit: "tokens" })) };
-  const policies = { local: { ...POLICIES.local, plans } };
+  const policies = { share: { ...POLICIES.share, plans } };
   const { limiter, store, expire } = createGuardedLimiter(policies);
   await settled();
   const run = t.mock.method(store, "run");
   store.set("hung");
-  const asked = limiter.reserve({ policy: "local", key: "k" });
+  const asked = limiter.reserve({ policy: "share", key: "k" });
   await expire();
   assert.equal((await limiter.settle(await asked, 1)).settled, true);
   const [take] = run.mock.calls[0]!.arguments;
@@ -304,10 +304,10 @@ test("a late estimate is given back if the caller was denied, and stays if it wa
   assert.deepEqual(await Promise.all(used), [0, 3]);
 });
 
-test("a list of local and other policies is settled in the fallback memory", async () => {
+test("a list of share and other policies is settled in the fallback memory", async () => {
   const { limiter, goDown } = createGuardedLimiter(WITH_JOBS);
   await goDown();
-  const requests = ["allow", "local", "job-local"].map((policy) => ({ policy, key: "m", cost: 2 }));
+  const requests = ["allow", "share", "job-share"].map((policy) => ({ policy, key: "m", cost: 2 }));
   const reservation = await limiter.reserve(requests);
   assert.equal(await limiter.extend(reservation), true);
   const { settled: isSettled, parts } = await limiter.settle(reservation, 1);

@@ -40,11 +40,12 @@ export const POLICIES = {
   allow: { limits, onStoreFailure: "allow" },
   deny: { limits, onStoreFailure: "deny" },
   local: { limits, onStoreFailure: "local" },
+  share: { limits, onStoreFailure: "share" },
   opener: { limits: [fixedWindow({ limit: 1_000_000, window: "1h" })] },
 } as const satisfies Record<string, PolicyOptions>;
 
-/** The failure policies. */
-export const ANSWERS = ["allow", "deny", "local"] as const;
+/** The failure policies under which only the store refunds and resets. */
+export const ANSWERS = ["allow", "deny", "share"] as const;
 
 /** Options of the limiter. */
 export interface GuardedLimiterOptions extends Partial<LimiterOptions> {

@@ -11,7 +11,7 @@ import { ANSWERS, brief, createGuardedLimiter, limits, POLICIES } from "./guarde
 const EXPECTED = {
   allow: [true, 10, 0, "fail-open"],
   deny: [false, 0, 1_000, "fail-closed"],
-  local: [true, 4, 0, "fallback"],
+  share: [true, 4, 0, "fallback"],
 } as const;
 
 test("the store decides while it answers", async () => {
@@ -46,7 +46,7 @@ for (const policy of ANSWERS) {
     const { limiter, store } = createGuardedLimiter();
     await settled();
     store.set("down");
-    const peeked = policy === "local" ? [true, 5, 0, "fallback"] : EXPECTED[policy];
+    const peeked = policy === "share" ? [true, 5, 0, "fallback"] : EXPECTED[policy];
     const status = await limiter.peek(request);
     assert.deepEqual(brief(status), peeked);
     assert.deepEqual(status.limits, []);
@@ -145,7 +145,7 @@ test("in an outage, memory still counts allowed requests of the previous one, wi
   await settled();
   const allow = async () => {
     let allowed = 0;
-    while ((await limiter.check({ policy: "local", key: "k" })).allowed) allowed += 1;
+    while ((await limiter.check({ policy: "share", key: "k" })).allowed) allowed += 1;
     return allowed;
   };
   await goDown();
@@ -231,10 +231,10 @@ test("a policy that changes during an outage uses its new settings", async () =>
   assert.deepEqual(await check(), [true, 10, 0, "fail-open"]);
   limiter.setPolicy("allow", { limits, onStoreFailure: "deny" });
   assert.deepEqual(await check(), [false, 0, 50, "fail-closed"]);
-  limiter.setPolicy("allow", { limits, onStoreFailure: "local" });
+  limiter.setPolicy("allow", { limits, onStoreFailure: "share" });
   assert.deepEqual(await check(), [true, 4, 0, "fallback"]);
   const raised = [fixedWindow({ limit: 20, window: "1h" })];
-  limiter.setPolicy("allow", { limits: raised, onStoreFailure: "local" });
+  limiter.setPolicy("allow", { limits: raised, onStoreFailure: "share" });
   assert.deepEqual(await check(), [true, 8, 0, "fallback"], "what was taken stays taken");
 });
 

@@ -32,7 +32,7 @@ test("each request of a batch is answered by its node or the failure policy, in 
   const decisions = await limiter.checkEach([
     part("allow", "a"),
     part("allow", "b"),
-    part("local", "a"),
+    part("share", "a"),
     part("deny", "a"),
     part("deny", "b"),
   ]);
@@ -53,12 +53,12 @@ test("several keys on several nodes: units of one are refunded if another one de
   assert.deepEqual([denied.allowed, denied.source], [false, "fail-closed"]);
   assert.equal(await left("allow", "b"), 10);
   await limiter.check(part("allow", "c", 10));
-  const full = await limiter.check([part("local", "a", 4), part("allow", "c")]);
+  const full = await limiter.check([part("share", "a", 4), part("allow", "c")]);
   assert.deepEqual([full.allowed, full.policy], [false, "allow"]);
-  assert.equal(await left("local", "a"), 5, "given back in memory");
-  const both = await limiter.check([part("local", "a", 4), part("allow", "b", 4)]);
+  assert.equal(await left("share", "a"), 5, "given back in memory");
+  const both = await limiter.check([part("share", "a", 4), part("allow", "b", 4)]);
   assert.equal(both.allowed, true);
-  assert.deepEqual([await left("local", "a"), await left("allow", "b")], [1, 6]);
+  assert.deepEqual([await left("share", "a"), await left("allow", "b")], [1, 6]);
 });
 
 test("a hanging node delays no caller beyond the timeout, even with keys of other nodes", async () => {
@@ -66,7 +66,7 @@ test("a hanging node delays no caller beyond the timeout, even with keys of othe
   await settled();
   store.set("hung", "a");
   const every = limiter.check([part("allow", "a"), part("deny", "b")]);
-  const all = limiter.checkEach([part("local", "a"), part("allow", "b")]);
+  const all = limiter.checkEach([part("share", "a"), part("allow", "b")]);
   assert.equal((await limiter.check(part("deny", "b"))).source, "store");
   await expire();
   assert.equal((await every).allowed, true);

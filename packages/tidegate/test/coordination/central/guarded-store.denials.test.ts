@@ -66,7 +66,7 @@ test("a block is answered from memory, and all the time while the store is down"
     assert.deepEqual(brief(decision), [false, 0, 2 * HOUR_MS - 600_000, "cache"]);
   }
   const other = { policy: "login", key: "other" };
-  assert.equal((await limiter.check({ ...other, cost: 5 })).allowed, true, "this node's share");
+  assert.equal((await limiter.check({ ...other, cost: 10 })).allowed, true, "the whole limit");
   assert.deepEqual(brief(await limiter.check(other)), [false, 0, 2 * HOUR_MS, "fallback"]);
 });
 

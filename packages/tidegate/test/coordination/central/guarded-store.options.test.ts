@@ -34,7 +34,7 @@ test("if a shared store does not answer, the failure policy of the limiter's pol
   const reserved = await limiter.reserve({ policy: "deny", key: "l" });
   assert.deepEqual([reserved.allowed, reserved.source], [false, "fail-closed"]);
   store.endings.push("lost");
-  await assert.rejects(limiter.refund({ policy: "local", key: "k" }), {
+  await assert.rejects(limiter.refund({ policy: "deny", key: "k" }), {
     code: "STORE_UNAVAILABLE",
   });
   assert.equal((await limiter.check({ policy: "local", key: "k" })).source, "store");
@@ -86,7 +86,7 @@ test("expectedNodes divides the limits until the store has reported the number o
     [10_000, 0],
   ] as const) {
     const { limiter } = createGuardedLimiter(
-      { api: { limits, onStoreFailure: "local" } },
+      { api: { limits, onStoreFailure: "share" } },
       { mode: "down", ...(expectedNodes === undefined ? {} : { expectedNodes }) },
     );
     assert.equal((await limiter.check({ policy: "api", key: "k" })).remaining, remaining);
@@ -96,7 +96,7 @@ test("expectedNodes divides the limits until the store has reported the number o
     [2, 4],
   ] as const) {
     const counted = createGuardedLimiter(
-      { api: { limits, onStoreFailure: "local" } },
+      { api: { limits, onStoreFailure: "share" } },
       { nodes, expectedNodes: 5 },
     );
     // A lower count is accepted only after missing nodes had time to return.
@@ -111,10 +111,10 @@ test("a limiter registers as a node only if a policy is local on failure, even i
   const { limiter, store, timer } = createGuardedLimiter({ api: { limits } });
   await timer.advanceMs(10_000);
   assert.deepEqual([store.announced.length, timer.size], [0, 0]);
-  limiter.setPolicy("api", { limits, onStoreFailure: "local" });
+  limiter.setPolicy("api", { limits, onStoreFailure: "share" });
   await settled();
   assert.equal(store.announced.length, 1);
-  const other = createGuardedLimiter({ api: { limits, onStoreFailure: "local" } });
+  const other = createGuardedLimiter({ api: { limits, onStoreFailure: "share" } });
   await settled();
   const [[one], [two]] = [store.announced[0]!, other.store.announced[0]!];
   assert.notEqual(one, two, "each limiter has a name of its own");

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LiveNodes } from "../../../src/coordination/central/live-nodes.ts";
+import type { NodeCount } from "../../../src/coordination/central/node-count.ts";
 import { createFaultyStore } from "../../support/faulty-store.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { createManualTimer, settled } from "../../support/manual-timer.ts";
@@ -17,20 +18,29 @@ function createTestNodes({ random = 0, expected = 4 } = {}) {
     clock,
     timer,
     scheduler: { afterTick: setImmediate },
-    expectedNodes: expected,
-    createId: () => "me",
+    member: { id: "me", policies: new Map() },
     random: { next: () => random },
   });
   const isDown = () => state.down;
-  const calls = { start: () => nodes.join(expected, isDown), stop: () => nodes.leave(isDown) };
-  return { nodes: Object.assign(nodes, calls), clock, timer, store, state };
+  let count: NodeCount | undefined;
+  const calls = {
+    start() {
+      count = nodes.join("api", expected, isDown);
+    },
+    stop: () => nodes.leave("api", isDown),
+    get count() {
+      return count!.value;
+    },
+    certainAt: (now: number) => (count!.isCertain(now) ? count!.value : undefined),
+  };
+  return { nodes: calls, clock, timer, store, state };
 }
 
 test("returns the expected count, and then the store's", async () => {
   const { nodes, timer, store } = createTestNodes();
-  assert.equal(nodes.count, 4);
   store.nodes = 7;
   nodes.start();
+  assert.equal(nodes.count, 4);
   await settled();
   assert.deepEqual([nodes.count, store.announced], [7, [["me", 5_000]]]);
   store.nodes = 8;
@@ -169,6 +179,7 @@ test("stop() during a call leaves no timer and no unhandled error, however the c
     const { nodes, timer, store } = createTestNodes();
     store.set("hung");
     nodes.start();
+    await settled();
     nodes.stop();
     assert.equal(store.hanging, 2);
     store[end]();

@@ -1,0 +1,96 @@
+// Nodes are counted for each policy, in Redis and in the stores on rows.
+
+import assert from "node:assert/strict";
+import { describe, type TestContext, test } from "node:test";
+import {
+  createLimiter,
+  fixedWindow,
+  type PolicyOptions,
+  type Store,
+  TidegateError,
+  type Warning,
+} from "tidegate";
+import { createSystemClock } from "tidegate/internal";
+import { redisStore } from "tidegate/redis";
+import { sqliteStore } from "tidegate/sqlite";
+import { eventually } from "tidegate-test-support/eventually";
+import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { protocolOf, type SharedTestStore } from "tidegate-test-support/stores";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+
+const limits = [fixedWindow({ limit: 120, window: "36500d" })];
+const share = { limits, onStoreFailure: "share", timeout: "1s" } as const;
+
+const STORES = {
+  async Redis(t: TestContext) {
+    const redis = await startRedis();
+    t.after(redis.stop);
+    return redisStore({ url: redis.url });
+  },
+  SQLite: async () => sqliteStore({ directory: temporaryFolder("nodes") }),
+};
+
+/** With a clock of its own, a limiter is a node. */
+function openNode(t: TestContext, store: Store, policies: Record<string, PolicyOptions>) {
+  const limiter = createLimiter<string>({
+    store,
+    policies,
+    clock: createSystemClock(),
+    telemetry: { onWarning() {} },
+  });
+  t.after(() => limiter.close());
+  return limiter;
+}
+
+describe("the count of nodes", { skip: withoutRedis, concurrency: true }, () => {
+  for (const [name, createStore] of Object.entries(STORES)) {
+    test(`${name}: a share counts only the nodes that have its policy`, async (t) => {
+      const store = await createStore(t);
+      for (let worker = 0; worker < 5; worker += 1)
+        openNode(t, store, { jobs: share, common: share });
+      const web = openNode(t, store, { api: share, common: share });
+      t.mock.method(protocolOf(store), "decide", () =>
+        Promise.reject(new TidegateError("STORE_UNAVAILABLE", "down")),
+      );
+      const shareOf = async (policy: string) => (await web.peek({ policy, key: "k" })).limit;
+      await eventually(async () => assert.equal(await shareOf("common"), 20));
+      assert.equal(await shareOf("api"), 120);
+    });
+
+    test(`${name}: a node announces the policies that it has now`, async (t) => {
+      const store = await createStore(t);
+      const remote = protocolOf(store) as SharedTestStore;
+      const has = (rosters: Record<string, number>) =>
+        eventually(async () =>
+          assert.deepEqual(Object.fromEntries(await remote.announce("0", 0, "")), rosters),
+        );
+      const node = openNode(t, store, { b: share, a: share, c: share, plain: { limits } });
+      const other = openNode(t, store, { a: share, b: share, c: share });
+      await eventually(() => remote.announce("crashed", 1, "z"));
+      await has({ "a:b:c": 2 });
+      node.deletePolicy("a");
+      node.setPolicy("b", { limits, onStoreFailure: "local" });
+      node.setPolicy("c", { limits, coordination: "local" });
+      node.setPolicy("d", { limits, coordination: "hybrid", maxOvershoot: 0.25 });
+      await has({ "a:b:c": 1, d: 1 });
+      node.deletePolicy("d");
+      await other.close();
+      await has({});
+    });
+  }
+
+  test("expectedNodes is reported if no policy uses it", async () => {
+    for (const onStoreFailure of ["local", "share"] as const) {
+      const codes: string[] = [];
+      const telemetry = { onWarning: ({ code }: Warning) => codes.push(code) };
+      const policies = { api: { limits, onStoreFailure } };
+      await createLimiter({
+        store: await STORES.SQLite(),
+        expectedNodes: 3,
+        policies,
+        telemetry,
+      }).close();
+      assert.equal(codes.includes("TIDEGATE_NOTHING_TO_DIVIDE"), onStoreFailure === "local");
+    }
+  });
+});
