@@ -78,8 +78,8 @@ export async function demo(options: DemoOptions, stopped: Promise<void>): Promis
 function introduceFaults({ nodes, seconds }: DemoOptions): string {
   const checks = CHECKS_PER_SECOND * nodes;
   return `
-  ${paint("bold", "2. Redis fails.")} Four policies each get ${checks} checks per second, and allow ${LIMIT_PER_SECOND} \
-(after a burst of ${BURST * nodes}).
+  ${paint("bold", "2. Redis fails.")} Four policies each get ${checks} checks per second, and allow \
+${LIMIT_PER_SECOND} (after a burst of ${BURST * nodes}).
      If Redis (the store) does not answer within ${TIMEOUT_MS} ms, onStoreFailure of the policy does: allow, deny,
      local (each node allows the whole limit) or share (the nodes divide the limit).
      A node whose circuit is open does not wait for Redis. Takes ${sayDuration(seconds * 1_000)}; Ctrl-C stops it.

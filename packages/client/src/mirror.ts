@@ -163,7 +163,7 @@ export class Mirror {
     );
     if (names.length === 0 || (localFallback ?? onServiceFailure) !== undefined) return;
     const message =
-      `These policies have onStoreFailure: local or share, but the client has no local fallback: ${names.join(", ")}. ` +
+      `These policies have onStoreFailure: local or share, but the client has no fallback: ${names.join(", ")}. ` +
       "While the service is unavailable, it allows their requests without counting them. Import localFallback " +
       'from "tidegate-client", and pass it to createClient().';
     this.#telemetry.onWarning?.({ code: "TIDEGATE_NO_LOCAL_FALLBACK", message });

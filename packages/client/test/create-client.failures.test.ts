@@ -6,33 +6,23 @@ import { readFileSync } from "node:fs";
 import { createServer } from "node:https";
 import type { AddressInfo } from "node:net";
 import { test } from "node:test";
-import type { CheckRequest, Limiter, Warning } from "tidegate";
+import type { Warning } from "tidegate";
 import { createClient } from "tidegate-client";
 import { eventually } from "tidegate-test-support/eventually";
 import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import { createManualTimers } from "../../server/test/service-support.ts";
-import { AI, API, connect, JOB, POLICIES, serve, socketPath } from "./support.ts";
-
-const SHARED = { ...API, policy: "shared" };
-
-async function decide(client: Limiter, request: CheckRequest = API): Promise<string> {
-  const { source, allowed } = await client.check(request);
-  return `${source} ${allowed ? "allows" : "denies"}`;
-}
-
-/** A fetch that fails while `isDown`. */
-function createNetwork() {
-  const network = {
-    isDown: false,
-    /** Requests that were not probes. */
-    batches: 0,
-    fetch(url: string, init: RequestInit) {
-      if (String(init.body).includes("method")) network.batches += 1;
-      return network.isDown ? Promise.reject(new Error("down")) : fetch(url, init);
-    },
-  };
-  return network;
-}
+import {
+  AI,
+  API,
+  connect,
+  createNetwork,
+  decide,
+  JOB,
+  POLICIES,
+  SHARED,
+  serve,
+  socketPath,
+} from "./support.ts";
 
 test("onStoreFailure of each policy decides, with this client's share of the limit", async (t) => {
   const { url, service } = await serve(t);
@@ -382,40 +372,4 @@ test("a response of another server is a failure", async (t) => {
     const client = connect(t, { url: "http://other", fetch: async () => new Response(body) });
     assert.equal(await decide(client), "fail-open allows");
   }
-});
-
-test("local has the whole limit, refunds and resets, and its block ends when the service allows the key", async (t) => {
-  const api = { limits: POLICIES.api.limits, onStoreFailure: "local", blockFor: "365d" } as const;
-  const { url } = await serve(t, { policies: { api } });
-  const network = createNetwork();
-  const codes: string[] = [];
-  const telemetry = { onWarning: ({ code }: Warning) => void codes.push(code) };
-  const client = connect(t, { url, fetch: network.fetch, expectedClients: 4, telemetry });
-  await client.ping();
-  assert.deepEqual(codes, ["TIDEGATE_NOTHING_TO_DIVIDE"]);
-  network.isDown = true;
-  assert.equal((await client.check(API)).remaining, 3);
-  assert.partialDeepStrictEqual(await client.refund(API), { remaining: 4, source: "fallback" });
-  await client.check({ ...API, cost: 4 });
-  await client.reset(API);
-  assert.equal(await decide(client, { ...API, cost: 4 }), "fallback allows");
-  await client.check(API);
-  assert.equal((await client.check(API)).limitName, "blocked");
-  network.isDown = false;
-  await eventually(async () => assert.equal(await decide(client), "local allows"));
-  network.isDown = true;
-  for (const _ of ["first", "again"])
-    assert.partialDeepStrictEqual(await client.check(API), { allowed: false, limitName: "api" });
-});
-
-test("share allows a large cost, starts no block, and leaves resets to the service", async (t) => {
-  const initialPolicies = { shared: { ...POLICIES.shared, blockFor: "365d" } };
-  const client = connect(t, { url: `unix:${socketPath()}`, initialPolicies, expectedClients: 2 });
-  assert.equal(await decide(client, { ...SHARED, cost: 3 }), "fallback allows");
-  await assert.rejects(client.reset(SHARED), { code: "STORE_UNAVAILABLE" });
-  for (const _ of ["first", "again"])
-    assert.partialDeepStrictEqual(await client.check(SHARED), {
-      allowed: false,
-      limitName: "shared",
-    });
 });

@@ -1,6 +1,12 @@
 import { join } from "node:path";
 import type { TestContext } from "node:test";
-import { concurrency, type Limiter, type PolicyOptions, tokenBucket } from "tidegate";
+import {
+  type CheckRequest,
+  concurrency,
+  type Limiter,
+  type PolicyOptions,
+  tokenBucket,
+} from "tidegate";
 import { type ClientOptions, createClient, localFallback } from "tidegate-client";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import type { Configuration } from "../../server/src/configuration.ts";
@@ -63,4 +69,25 @@ export function connect(t: TestContext, options: ClientOptions): Limiter {
 export function socketPath(): string {
   const directory = temporaryFolder("client");
   return join(directory, "http.sock");
+}
+
+export const SHARED = { ...API, policy: "shared" };
+
+export async function decide(client: Limiter, request: CheckRequest = API): Promise<string> {
+  const { source, allowed } = await client.check(request);
+  return `${source} ${allowed ? "allows" : "denies"}`;
+}
+
+/** A fetch that fails while `isDown`. */
+export function createNetwork() {
+  const network = {
+    isDown: false,
+    /** Requests that were not probes. */
+    batches: 0,
+    fetch(url: string, init: RequestInit) {
+      if (String(init.body).includes("method")) network.batches += 1;
+      return network.isDown ? Promise.reject(new Error("down")) : fetch(url, init);
+    },
+  };
+  return network;
 }

@@ -100,7 +100,7 @@ describe("store outage", { skip: withoutRedis }, () => {
     assert.equal((await http("POST", "/v1/refund", { policy: "api", key: "a" })).status, 503);
     const own = { policy: "search", key: "b" };
     assert.match((await http("POST", "/v1/refund", own)).text, /"source":"fallback"/);
-    assert.ok((await http("POST", "/v1/reset", own)).status < 300);
+    assert.equal((await http("POST", "/v1/reset", own)).text, "{}");
     const degraded: (number | undefined)[] = [];
     for (const [index, mode] of ["allow", "deny", "local"].entries()) {
       const series = `rate_limiter_degraded_total{policy="${POLICIES[index]}",mode="${mode}"}`;

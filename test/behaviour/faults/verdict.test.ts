@@ -117,9 +117,9 @@ describe("the judge of a fault", () => {
     ["an allowed request from memory", { report: down("cache", 1, 0) }, /1 allowed by cache/],
     ["a fault without effect", { report: { tally: {} } }, /the fault was not there/],
     [
-      "too large shares",
-      { report: { allowed: { "outage-1 down fallback": 22 } } },
-      /22 of 21 units/,
+      "more than the limit from the fallback of one node",
+      { report: { allowed: { "outage-1 down fallback": 21 } } },
+      /21 of 20 units/,
     ],
     [
       "too many units from the store",

@@ -228,7 +228,7 @@ test("store failures have a series from the start, only for possible modes", asy
     {
       api: stored,
       login: { ...stored, onStoreFailure: "deny" },
-      search: { ...stored, onStoreFailure: "local" },
+      search: { ...stored, onStoreFailure: "share" },
       node: LOCAL,
     },
     { circuits },

@@ -25,7 +25,7 @@ function open(options: Partial<PolicyOptions>) {
 }
 
 for (const coordination of ["central", "hybrid"] as const) {
-  test(`${coordination}: an idle node sends nothing, and has the whole limit once, however often the store fails`, async () => {
+  test(`${coordination}: an idle node sends nothing, and has the whole limit once for all outages`, async () => {
     const { limiter, store, timer, goDown, comeBack, countAllowed } = open({ coordination });
     await timer.advanceMs(10_000);
     assert.deepEqual(store.calls, []);
