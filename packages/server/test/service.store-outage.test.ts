@@ -12,6 +12,7 @@ import { accepted, load } from "./config/support.ts";
 import { createHttpClient, startTestService } from "./service-support.ts";
 
 const FILE = `
+access: { anonymous: { permissions: [check, hold, reset] } }
 policies:
   api:
     limits: [{ algorithm: fixed-window, limit: 100, window: 36500d }]
@@ -36,11 +37,11 @@ interface Readyz {
  * @param timeout longer than any stall of this machine, unless the test needs timeouts to pass.
  */
 async function serve(context: TestContext, store: string, timeout = "1s") {
-  const { policies: written } = accepted(await load(FILE));
+  const { policies: written, access } = accepted(await load(FILE));
   const policies = Object.fromEntries(
     Object.entries(written).map(([name, policy]) => [name, { ...policy, timeout }]),
   );
-  const started = await startTestService(context, { policies, store });
+  const started = await startTestService(context, { policies, store, access });
   const admin = createHttpClient(started.service.addresses.admin.port);
   const ask = async (policy: string, key = "a") => {
     const answer = await started.http("POST", "/v1/check", { policy, key });
