@@ -41,7 +41,7 @@ async function serve(context: TestContext, store: string, timeout = "1s") {
   const policies = Object.fromEntries(
     Object.entries(written).map(([name, policy]) => [name, { ...policy, timeout }]),
   );
-  const started = await startTestService(context, { policies, store, access });
+  const started = await startTestService(context, { policies, store, access: access! });
   const admin = createHttpClient(started.service.addresses.admin.port);
   const ask = async (policy: string, key = "a") => {
     const answer = await started.http("POST", "/v1/check", { policy, key });

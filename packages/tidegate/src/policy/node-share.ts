@@ -5,7 +5,6 @@
 
 import type { CompiledLimit } from "../algorithms/dispatch.ts";
 import { bucketOf } from "../algorithms/token-bucket/arithmetic.ts";
-import type { Decision } from "../decisions/decision.ts";
 import { type Policy, withOtherLimits } from "./policy.ts";
 import { partOfLimit } from "./share.ts";
 import { isQuota } from "./thresholds.ts";
@@ -23,14 +22,6 @@ export function shareOfPolicy(policy: Policy, nodes: number, cost = 0): Policy {
     lastShares.set(policy, { nodes, share: createShare(policy, nodes, 0) });
   const { share } = lastShares.get(policy)!;
   return cost > share.maxCost ? createShare(policy, nodes, cost) : share;
-}
-
-/** Returns a decision with the numbers of the share itself, without the room for a large cost. */
-export function withinShare(decision: Decision, share: Policy): Decision {
-  const limit = share.limits[share.limitNames.indexOf(decision.limitName)]?.limit;
-  if (limit === undefined || decision.limit <= limit) return decision;
-  const used = decision.limit - decision.remaining;
-  return { ...decision, limit, remaining: Math.max(limit - used, 0) };
 }
 
 function createShare(policy: Policy, nodes: number, cost: number): Policy {

@@ -4,7 +4,7 @@ import { combineDecisions } from "../../decisions/combine.ts";
 import { type Decision, withCrossed, withoutStoreFields } from "../../decisions/decision.ts";
 import { createFailClosed, createFailOpen } from "../../decisions/store-failure.ts";
 import { isUnavailable, TidegateError } from "../../errors.ts";
-import { shareOfPolicy, withinShare } from "../../policy/node-share.ts";
+import { shareOfPolicy } from "../../policy/node-share.ts";
 import { isNever, type Policy } from "../../policy/policy.ts";
 import { hasFallback } from "../../policy/policy-options.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -176,4 +176,12 @@ function countsHere({ onStoreFailure }: Policy): boolean {
 function neededBy({ policy, cost }: Part, all: readonly Part[]): number {
   if (!policy.fairShare) return cost;
   return all.reduce((sum, part) => sum + (part.policy.name === policy.name ? part.cost : 0), 0);
+}
+
+/** Returns a decision with the numbers of the share itself, without the room for a large cost. */
+function withinShare(decision: Decision, share: Policy): Decision {
+  const limit = share.limits[share.limitNames.indexOf(decision.limitName)]?.limit;
+  if (limit === undefined || decision.limit <= limit) return decision;
+  const used = decision.limit - decision.remaining;
+  return { ...decision, limit, remaining: Math.max(limit - used, 0) };
 }

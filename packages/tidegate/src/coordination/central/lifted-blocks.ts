@@ -5,7 +5,6 @@ import { extrasOf } from "../../algorithms/extras.ts";
 import { memoize } from "../../policy/memoize.ts";
 import { type Policy, withOtherLimits } from "../../policy/policy.ts";
 import type { Part } from "../../ports/store.ts";
-import { stateAt } from "../../stores/memory/key-space.ts";
 import type { InMemory } from "../../stores/memory/memory-store.ts";
 
 /** Stored as the key's choice of limits, which the fallback never reads, and which the next charge replaces. */
@@ -15,7 +14,7 @@ const LIFTED = "(lifted)";
 export function liftBlock(memory: InMemory, policy: Policy, key: string, askedAt: number): void {
   const location = memory.keys.findAnywhere(policy, key);
   if (!location?.table.isBlocked(location.slot)) return;
-  const { blockedUntil, blockUs } = extrasOf(stateAt(location, memory.now()));
+  const { blockedUntil, blockUs } = extrasOf(location.table.wholeOf(location.slot, memory.now()));
   if (blockedUntil - blockUs > askedAt) return;
   location.table.unblock(location.slot);
   location.table.choose(location.slot, LIFTED);
@@ -24,7 +23,9 @@ export function liftBlock(memory: InMemory, policy: Policy, key: string, askedAt
 /** Whether a key under `blockFor` has not been charged since its block was lifted. */
 export function isLifted(memory: InMemory, { policy, key }: Part): boolean {
   const location = policy.blockUs > 0 && memory.keys.findAnywhere(policy, key);
-  return !!location && extrasOf(stateAt(location, memory.now())).choice === LIFTED;
+  return (
+    !!location && extrasOf(location.table.wholeOf(location.slot, memory.now())).choice === LIFTED
+  );
 }
 
 export const withoutBlock = memoize((policy: Policy) => withOtherLimits(policy, policy.limits));
