@@ -4,6 +4,7 @@ import { algorithmsBenchmark, callsBenchmark } from "./algorithms/benchmark.ts";
 import { sizeBenchmark } from "./algorithms/size.ts";
 import { batchingBenchmark } from "./batching/benchmark.ts";
 import type { Benchmark } from "./benchmark.ts";
+import { broadcastBenchmark } from "./broadcast/benchmark.ts";
 import { bundleBenchmark } from "./bundle/benchmark.ts";
 import { centralBenchmark } from "./central/benchmark.ts";
 import { changesBenchmark } from "./changes/benchmark.ts";
@@ -38,6 +39,7 @@ export const WHOLE_RUN: readonly Benchmark[] = [
   centralBenchmark,
   instructionsBenchmark,
   batchingBenchmark,
+  broadcastBenchmark,
   memoryBenchmark,
   middlewareBenchmark,
   manyUsersBenchmark,

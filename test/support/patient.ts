@@ -5,6 +5,7 @@ import type { PolicyOptions } from "tidegate";
 import { STEPS, type Timer } from "../../packages/tidegate/src/ports/timer.ts";
 import { systemTimer } from "../../packages/tidegate/src/runtime/system.ts";
 import { ScriptCalls } from "../../packages/tidegate/src/stores/redis/script-calls.ts";
+import { LockHolders } from "../../packages/tidegate/src/stores/sql/lock-holders.ts";
 import { InRows } from "../../packages/tidegate/src/stores/sql/sql-store.ts";
 
 /** The longest timeout, and the time limit of a Redis call. */
@@ -30,7 +31,13 @@ export function extendTimeouts(): () => void {
   // So is the time for which a call may wait for a locked row.
   const { patienceMs } = InRows.prototype;
   InRows.prototype.patienceMs = (call) => extend(patienceMs(call));
+  // And the time after which the holder of a row counts as stuck.
+  const { findStuck } = LockHolders.prototype;
+  LockHolders.prototype.findStuck = function (holders, from, to) {
+    return findStuck.call(this, holders, from / FACTOR, to / FACTOR);
+  };
   return () => {
+    Object.assign(LockHolders.prototype, { findStuck });
     Object.assign(InRows.prototype, { patienceMs });
     Object.assign(systemTimer, { after });
     Object.assign(ScriptCalls.prototype, { requireTime });

@@ -12,7 +12,7 @@ import {
   TidegateError,
   type Warning,
 } from "tidegate";
-import { EXACT_KEY_WARNING, type InternalTelemetry } from "tidegate/internal";
+import { costOf, EXACT_KEY_WARNING, type InternalTelemetry } from "tidegate/internal";
 import {
   countedKey,
   hasFallback,
@@ -74,6 +74,20 @@ export class Mirror {
     const policy = this.#describeCommon(request.policy, request.key, request);
     const decision = decideUncounted(policy, request, "overload");
     return decision.allowed ? undefined : decision;
+  }
+
+  /** Returns the largest fraction of a limit that a request takes. */
+  fractionOf(request: CheckRequest): number {
+    try {
+      const { limits } = this.describe(request.policy ?? "", request.key, request);
+      return Math.max(
+        0,
+        ...limits.map((limit) => costOf(limit, request.cost) / Math.max(limit.limit, 1)),
+      );
+    } catch {
+      // The fallback rejects an unknown policy or plan.
+      return 0;
+    }
   }
 
   /** Whether the client has no information about this policy, not even that it does not exist. */

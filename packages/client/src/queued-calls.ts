@@ -7,10 +7,11 @@ import {
   isUnavailable,
   type QueuedKind,
   Timeout,
-  type Timing,
 } from "tidegate/internal";
-import type { Batches } from "./batches.ts";
+import { countedKey } from "tidegate/internal/options";
+import type { BatchContext, Batches } from "./batches.ts";
 import { CONNECT_MS } from "./endpoint.ts";
+import type { Mirror } from "./mirror.ts";
 import type { BatchAnswer } from "./protocol.ts";
 import { IS_PROCESS } from "./runtime/platform.ts";
 
@@ -30,20 +31,28 @@ export interface QueuedCall {
 
 export class QueuedCalls {
   readonly #batches: Batches;
+  readonly #mirror: Mirror;
   readonly #queue: CallQueue;
   /** For calls that wait. */
   readonly #timeout: Timeout;
   /** For the others. Their batch has a timeout, which is longer for a new endpoint. */
   readonly #backstop: Timeout;
 
-  constructor(batches: Batches, timeoutMs: number, timing: Timing, telemetry: InternalTelemetry) {
+  constructor(
+    batches: Batches,
+    timeoutMs: number,
+    { timing, mirror }: BatchContext,
+    telemetry: InternalTelemetry,
+  ) {
+    this.#mirror = mirror;
     this.#batches = batches;
     this.#queue = new CallQueue({
+      clock: timing.clock,
       shortestTimeoutMs: () => timeoutMs / TIMEOUT_RATIO,
       shed: () => telemetry.shed?.(),
     });
     const store = { connecting: () => batches.connecting() };
-    this.#timeout = new Timeout(timeoutMs, { ...timing, store });
+    this.#timeout = new Timeout(timeoutMs, { ...timing, store, load: this.#queue });
     this.#backstop = new Timeout(2 * (timeoutMs + CONNECT_MS), {
       ...timing,
       store: { connecting: () => undefined },
@@ -63,20 +72,37 @@ export class QueuedCalls {
     return this.#queue.add(timeout, this.#kind, call, Math.max(call.requests.length, 1));
   }
 
-  close(): Promise<void> {
-    this.#queue.sendWaiting(Number.POSITIVE_INFINITY);
+  async close(): Promise<void> {
+    await this.#queue.drain();
     return this.#batches.close();
   }
 
   readonly #kind: QueuedKind<QueuedCall, BatchAnswer> = {
     send: ({ call, requests, url, late }) =>
       this.#batches.preferring(url).send(call, requests.length, late),
-    namesOf: ({ requests }) => requests.map(({ policy, key }) => `${policy}:${key}`),
+    namesOf: ({ requests }) => requests.map(nameOf),
+    demandOf: ({ requests, isChange }) =>
+      isChange
+        ? []
+        : requests.map((request) => [
+            countedKey(nameOf(request)),
+            this.#mirror.fractionOf(request),
+          ]),
     classOf: ({ isChange }) => (isChange ? "change" : "check"),
+    arrived: ({ requests }, { result }) => {
+      const { allowed, parts = [result] } = Object(result);
+      if (allowed !== false) return;
+      for (const [index, request] of requests.entries())
+        if (parts[index]?.allowed === false) this.#queue.markDenied(countedKey(nameOf(request)));
+    },
     late: ({ late }, answer) => late?.(answer),
     fallback(_call, error) {
       if (isUnavailable(error)) throw error;
       throw new TidegateError("STORE_UNAVAILABLE", `the service gave ${error.message}`);
     },
   };
+}
+
+function nameOf({ policy, key }: CheckRequest): string {
+  return `${policy}:${key}`;
 }

@@ -91,7 +91,7 @@ export class Remote {
     this.mirror = new Mirror(settings, this.telemetry);
     const context = { mirror: this.mirror, timing, busyAnswers: () => this.#calls.busyAnswers };
     this.#batches = new Batches(endpoints, context, settings.timeoutMs);
-    this.#calls = new QueuedCalls(this.#batches, settings.timeoutMs, timing, this.telemetry);
+    this.#calls = new QueuedCalls(this.#batches, settings.timeoutMs, context, this.telemetry);
   }
 
   requireOpen(): void {

@@ -187,7 +187,7 @@ for (const [name, frontend] of Object.entries(FRONTENDS)) {
 }
 
 for (const onStoreFailure of ["allow", "deny", "local"] as const) {
-  test(`trap 32: the client denies the calls of a burst that find no turn (${onStoreFailure})`, {
+  test(`trap 32: the calls of a client's burst wait for their turn (${onStoreFailure})`, {
     skip: onStoreFailure !== "allow" && onlyLong,
   }, async (context) => {
     const { paced, service } = await start(context, {
@@ -229,8 +229,8 @@ for (const onStoreFailure of ["allow", "deny", "local"] as const) {
     isPaced = false;
     for (const reply of replies) reply();
     const all = await decisions;
-    assert.deepEqual(new Set(all.map(({ source }) => source)), new Set(["local", "overload"]));
-    assert.ok(all.filter(({ allowed }) => allowed).length <= FLOOD_LIMIT + 1);
+    assert.deepEqual(new Set(all.map(({ source }) => source)), new Set(["local"]));
+    assert.equal(all.filter(({ allowed }) => allowed).length, FLOOD_LIMIT + 1);
     assert.equal(all.at(-1)!.allowed, true);
   });
 }

@@ -114,6 +114,12 @@ export const OVERLOADED = /* @__PURE__ */ new TidegateError(
   "overloaded: calls are arriving faster than they can be answered; try again in 1 s",
 );
 
+/** A store hands back a call that got no turn, as on a locked row. It has done nothing, so the call may queue again. */
+export const POSTPONED = /* @__PURE__ */ new TidegateError(
+  "STORE_UNAVAILABLE",
+  "the store is busy; try again",
+);
+
 /** Returns the message of an error, or the text of any other value that was thrown. */
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
@@ -125,8 +131,8 @@ export function unavailable(message: string, reason: string, cause?: unknown): T
   return Object.defineProperty(error, "reason", { value: reason });
 }
 
-/** The store answered, but cannot read the value of a key. That is no outage for other keys, so no circuit opens. */
-export class UnreadableError extends TidegateError {
+/** The store answered, but a key is damaged or stays locked. That is no outage for other keys, so no circuit opens. */
+export class KeyUnavailableError extends TidegateError {
   constructor(message: string, cause?: unknown) {
     super("STORE_UNAVAILABLE", message, { cause });
   }

@@ -4,7 +4,9 @@ import assert from "node:assert/strict";
 import { inspect } from "node:util";
 import type { TidegateError } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
+import { withHeapLimit } from "../../../packages/tidegate/test/support/heap-used.ts";
 import { LIMIT, type Node, PASSWORD, type Scene } from "./scene.ts";
+import { failsForStuckKey } from "./stuck-key.ts";
 import { servesWithinLimit } from "./within-limit.ts";
 
 export interface Fault<Effect> {
@@ -215,14 +217,15 @@ export const FAULTS = {
   }),
   flood: fault({
     title: "a flood of checks",
-    rule: "The excess is denied as `overload`; none fails open",
+    rule: "They queue for five seconds at most. The excess is denied as `overload`; none fails open",
     pace: "heavy",
     async run(scene, cause) {
       await cause();
       const node = scene.open();
       await node.ready();
+      // These calls exceed the memory of the queue, however fast the store is.
       const sources = await Promise.all(
-        Array.from({ length: 120_000 }, (_, at) => node.take(`${at}`)),
+        withHeapLimit(2 ** 26, () => Array.from({ length: 40_000 }, (_, at) => node.take(`${at}`))),
       );
       assert.deepEqual(new Set(sources), new Set(["store", "overload"]), inspect(node.warnings));
       await node.warns("TIDEGATE_OVERLOADED");
@@ -253,7 +256,7 @@ export const FAULTS = {
     run: servesWithinLimit,
   }),
   locked: fault<() => unknown>({
-    title: "other writers keep a key locked for five seconds",
+    title: "other writers take turns on a key for five seconds",
     rule: "Its checks are denied as `overload`",
     pace: "waits",
     async run(scene, lock) {
@@ -274,6 +277,12 @@ export const FAULTS = {
       }
       await eventually(async () => assert.equal(await node.take("k"), "store"));
     },
+  }),
+  stuck: fault<() => unknown>({
+    title: "a foreign transaction locks a key, and stays open",
+    rule: "After a second, an outage for that key; `TIDEGATE_STORE_FAILED` names the transaction",
+    pace: "waits",
+    run: failsForStuckKey,
   }),
   emptied: fault({
     title: "all data is lost",

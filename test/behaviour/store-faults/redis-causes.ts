@@ -25,6 +25,7 @@ export const REDIS_CAUSES = {
     return { reason: /no (answer|connection)/, repair: () => process.kill(pid, "SIGCONT") };
   },
   locked: "no locks",
+  stuck: "no locks",
   async evicts({ server }) {
     await server.client.config("SET", "maxmemory-policy", "volatile-lru");
     return /volatile-lru.*Set maxmemory-policy to noeviction/;

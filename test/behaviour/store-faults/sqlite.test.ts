@@ -96,6 +96,7 @@ faultSuite(
         writer.close();
       };
     },
+    stuck: "it locks all keys: see frozen",
     emptied:
       ({ query }) =>
       async () =>

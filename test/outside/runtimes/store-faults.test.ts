@@ -31,6 +31,7 @@ const SERVERLESS_CAUSES = {
   snapshot: "**no warning**",
   volatile: "no such setting",
   locked: "no locks",
+  stuck: "no locks",
 };
 
 async function startObjects(context: TestContext) {

@@ -1,4 +1,4 @@
-// Rows that several sessions want at once in a real PostgreSQL. A wait for a row is overload, and never an outage.
+// Rows that several sessions want at once in a real PostgreSQL. Only a transaction that stays open is an outage.
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
@@ -24,7 +24,7 @@ const lockRow = (key: string) =>
 const allowing = { ...api, timeout: "1s", onStoreFailure: "allow" } as const;
 
 for (const coordination of ["central", "hybrid"] as const) {
-  test(`${coordination}: a locked key is denied and not charged, and the store decides others`, async (context) => {
+  test(`${coordination}: a stuck key fails open and is not charged, and the store decides others`, async (context) => {
     const key = `locked-${coordination}`;
     const first = open(context, {}).limiter;
     await eventually(() => first.ping());
@@ -38,11 +38,19 @@ for (const coordination of ["central", "hybrid"] as const) {
       flood.push(...Array.from({ length: 150 }, () => take(limiter, key)));
       assert.match(await take(limiter, `other-${tick}`), /^(store|lease)$/);
     }
-    assert.deepEqual(new Set(await Promise.all(flood)), new Set(["overload"]));
+    // Beyond its limit, the backlog of the key is denied.
+    const sources = (await Promise.all(flood)).filter((source) => source !== "overload");
+    assert.deepEqual(new Set(sources), new Set(["fail-open"]));
+    assert.ok(sources.length >= Math.min(LIMIT, flood.length));
+    assert.equal(await take(limiter, key), "fail-open");
     await release();
     assert.equal(await used(first, key), 1);
-    const codes = warnings.map(({ code }) => code);
-    assert.deepEqual(codes, ["TIDEGATE_STORE_NOT_PERSISTENT", "TIDEGATE_OVERLOADED"]);
+    await limiter.close();
+    const codes = warnings.map(({ code }) => code).filter((code) => code !== "TIDEGATE_OVERLOADED");
+    assert.deepEqual(
+      [...new Set(codes)],
+      ["TIDEGATE_STORE_NOT_PERSISTENT", "TIDEGATE_STORE_FAILED"],
+    );
   });
 
   test(`${coordination}: 30 distant nodes on one key allow its limit, and no more`, async (context) => {

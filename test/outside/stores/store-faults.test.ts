@@ -92,7 +92,8 @@ faultSuite("PostgreSQL", start, {
     ({ query }) =>
     () =>
       query("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'app'"),
-  async locked({ server }) {
+  locked: "the server queues writers, so each gets a turn",
+  async stuck({ server }) {
     const holder = new pg.Client(server.url).on("error", () => {});
     await holder.connect();
     await holder.query("BEGIN; SELECT FROM tidegate.counts WHERE name = 'k:api:k' FOR UPDATE");

@@ -189,7 +189,12 @@ async function createOrClose(
       store: parts.store && wrapStore(parts.store),
       telemetry: parts.telemetry,
       clock,
-      internal: { timer, onlyWatches, clockOffsetMs: () => sharedClock.offsetMs },
+      internal: {
+        timer,
+        onlyWatches,
+        hasHardTimeout: true,
+        clockOffsetMs: () => sharedClock.offsetMs,
+      },
       gossip: parts.gossip?.gossip,
     });
     if (isEmpty) limiter.deletePolicy("none");

@@ -21,6 +21,11 @@ export function nameOfPart({ policy, key }: Pick<Part, "policy" | "key">): strin
   return `${policy.name}:${key}`;
 }
 
+/** Returns the name of a part, and the fraction of its limit that it would take. */
+export function demandOf(part: Part): [name: string, fraction: number] {
+  return [nameOfPart(part), part.cost / Math.max(part.policy.maxCost, 1)];
+}
+
 /** Equal for the parts of one policy and key, whatever their units are. */
 export function nameOfKey({ policy, key }: Part): string {
   return `${withoutUnit(policy.name)}:${key}`;
@@ -47,6 +52,12 @@ export function hasOnlyPermits({ hasPermits, limits }: Policy): boolean {
 /** Whether the store may have recorded an answer under this command's id. */
 export function mayBeRecorded({ record }: TakeCommand): boolean {
   return record !== undefined && record.fresh !== true;
+}
+
+/** Adds to the time for which the request of a lease has waited before the store granted it. */
+export function withWait(outcome: Outcome, waitedUs: number): Outcome {
+  const lease = outcome.lease!;
+  return { ...outcome, lease: { ...lease, waitedUs: waitedUs + (lease.waitedUs ?? 0) } };
 }
 
 /** Writes the decisions of an outcome into its parts. */

@@ -24,9 +24,9 @@ export interface StoreConnection {
   readonly isServerless: boolean;
   /** Whether a limiter without calls stops its background calls, so that a database which scales to zero can sleep. */
   readonly restsWhenIdle: boolean;
-  /** Rises whenever the store answers, but makes a call wait for a lock or a batch. A timeout meanwhile is overload. */
+  /** Rises whenever the store answers, but makes a call wait for a lock or a batch. */
   readonly busyAnswers: number;
-  /** Whether the store answers, but nodes take turns on its locks. Timeouts stand still meanwhile. */
+  /** Whether the store answers, but nodes take turns on its locks. A wait for a lock is no silence. */
   readonly isContended?: boolean | undefined;
   /**
    * Returns a promise until the first connection is open or has failed, a second at most; also after a routine loss of

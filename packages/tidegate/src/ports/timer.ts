@@ -32,5 +32,5 @@ export function afterSteps(timer: Timer, delayMs: number, work: () => void): () 
   return () => cancel();
 }
 
-/** How long a call may wait for its turn on a locked key. Its timeout does not include that time. */
-export const LOCK_WAIT_MS = 5_000;
+/** How long a call of an application may queue while its store keeps answering. */
+export const MAX_QUEUE_MS = 5_000;

@@ -58,8 +58,13 @@ export const microtaskScheduler: Scheduler = { afterTick: (work) => queueMicrota
 export const systemRandom: Random = { next: () => Math.random() };
 
 /** Returns the maximum size of V8's heap, in bytes; Infinity on a platform that does not report it. */
-export function maxHeapBytes(): number {
+function maxHeapBytes(): number {
   return nodeModule("v8")?.getHeapStatistics().heap_size_limit ?? Number.POSITIVE_INFINITY;
+}
+
+/** Returns the default bound of a structure that grows with the traffic: 128 MiB, or less with a small heap. */
+export function defaultMaxBytes(): number {
+  return Math.min(2 ** 27, Math.floor(maxHeapBytes() / 8));
 }
 
 /** Characters of an id, five random bits each. */

@@ -16,7 +16,7 @@ const OVERLOADED: Warning = {
   code: "TIDEGATE_OVERLOADED",
   message:
     'Calls are arriving faster than they can be decided, so some are denied with the source "overload", starting ' +
-    "with the busiest keys. Make fewer calls at once, or raise the timeout. With a database, the cause may also " +
+    "with the busiest keys. Make fewer calls at once. With a database, the cause may also " +
     'be a locked row: if many processes share a key, use the coordination "hybrid".',
 };
 

@@ -1,12 +1,15 @@
 // Keeps a store from getting more calls than it can answer in time: it would then seem to be down, and its limits would
-// be off. Further calls wait, those of quiet keys first. A call that gets no turn within its timeout is shed.
+// be off. Further calls wait, those of quiet keys first.
+// A call that gets no turn is shed: in an application after MAX_QUEUE_MS, in the service within its timeout.
 
 import { OVERLOADED } from "../../errors.ts";
-import { groupBy } from "../../platform/es2024.ts";
+import { withResolvers } from "../../platform/es2024.ts";
+import type { Clock } from "../../ports/clock.ts";
 import type { Thenable } from "../../ports/eventual.ts";
 import type { StoreConnection } from "../../ports/shared-store.ts";
-import { STEPS } from "../../ports/timer.ts";
-import { type CallKind, type Load, PendingCall, type Timeout } from "./timeout.ts";
+import { defaultMaxBytes } from "../../runtime/system.ts";
+import { type AnyCall, type CallKind, type Load, PendingCall, type Timeout } from "./timeout.ts";
+import { type CallClass, WaitingCalls } from "./waiting-calls.ts";
 
 /** Weight of one key of a command, or of a check that is not plain. A plain check has 1. */
 export const HEAVY = 2;
@@ -15,24 +18,22 @@ const IN_FLIGHT = 500;
 /** A distant store needs more in flight for the same rate, and its callers have longer timeouts. */
 const IN_FLIGHT_PER_MS = 10;
 const MOST_IN_FLIGHT = 2_500;
+/** Weight in flight from which calls queue in the store itself. With less, a late answer means a slow store. */
+const BUSY_IN_FLIGHT = 100;
 /**
- * Weight in flight for a burst of different keys. The store then works while this process still reads the burst: 1,000
- * lists of two keys are answered in time, of which the queue alone would shed 400.
+ * With a hard timeout: weight in flight for a burst of different keys. The store then works while this process still
+ * reads the burst: 1,000 lists of two keys are answered in time, of which the queue alone would shed 400.
  */
 const BURST_IN_FLIGHT = 4_000;
-/** Waiting calls for each unit of weight in flight. No more can have their turn within the timeout. */
+/** With a hard timeout: waiting calls for each unit of weight in flight. No more can have their turn. */
 const WAITING_FACTOR = 20;
-/** Share of the waiting calls that stays if there are too many. Shedding them one by one would need a sort for each. */
-const KEPT_SHARE = 0.8;
-
-/** A call in the last step of its timeout is not sent: it would be charged, and answered too late. */
-const TOO_OLD = (STEPS - 1) / STEPS;
-
-/**
- * The calls of a key compete only within their class. So a flood of checks cannot keep its permits from being released
- * ("change"), or make its finished work free ("charge").
- */
-type CallClass = "check" | "charge" | "change";
+/** Heap size of a waiting command, and of each unit of its weight. A test measures them. */
+const COMMAND_BYTES = 1_600;
+const WEIGHT_BYTES = 700;
+/** Keys whose uncounted units are remembered while a busy store answers. */
+const MAX_UNCOUNTED = 10_000;
+/** Keeps the sum of fractions such as 9 × 1/9 within 1. */
+const ROUNDING = 1e-9;
 
 /** One kind of calls. Its `fallback` receives OVERLOADED for a call that is shed. */
 export interface QueuedKind<Request, Answer> extends CallKind<Request, Answer> {
@@ -41,35 +42,36 @@ export interface QueuedKind<Request, Answer> extends CallKind<Request, Answer> {
   namesOf(request: Request): readonly string[];
   /** Default: "check". */
   classOf?(request: Request): CallClass;
-  /** Whether a call must not wait, because units would be lost if it were shed. */
-  isUrgent?(request: Request): boolean;
+  /** Heap size of a waiting call with its promises, without the keys. Default: that of a command. */
+  readonly bytes?: number;
   /** Returns an answer from memory, if a waiting call has one by its turn. */
   known?(request: Request): Answer | undefined;
 }
 
 export interface CallQueueOptions {
-  readonly store?: Pick<StoreConnection, "busyAnswers">;
+  readonly clock: Clock;
+  readonly store?: Pick<StoreConnection, "busyAnswers" | "isContended">;
+  readonly hasHardTimeout?: boolean | undefined;
+  /** Returns the number of queues that share the memory for waiting calls: one for each server. Default 1. */
+  readonly queues?: (() => number) | undefined;
   /** The shortest timeout of all calls to the store: calls with longer ones must not make these late. */
   shortestTimeoutMs(): number;
   /** Called for each call that is shed. */
   shed(): void;
 }
 
-interface Waiting {
-  readonly call: PendingCall<unknown, unknown>;
-  readonly kind: QueuedKind<unknown, unknown>;
-  readonly weight: number;
-  readonly callClass: CallClass;
-  readonly names: readonly string[];
-}
-
 /** The calls to one server. */
 export class CallQueue implements Load {
+  readonly hasHardTimeout: boolean;
   readonly #options: CallQueueOptions;
   #busyAnswers = 0;
   /** Sum of the weights of the calls that were sent, and are not over. */
   #inFlight = 0;
-  #waiting: Waiting[] = [];
+  readonly #waiting = new WaitingCalls<AnyCall>();
+  #maxBytes: number | undefined;
+  #drained: ReturnType<typeof withResolvers<void>> | undefined;
+  /** By key: the fraction of its limit that calls have got from their fallback, since the store became busy. */
+  readonly #uncounted = new Map<string, number>();
   #willSend = false;
   /** The keys of a burst: the calls from the moment that the queue is full until its next answer. */
   readonly #burst = new Map<CallClass, Set<string>>();
@@ -77,10 +79,15 @@ export class CallQueue implements Load {
 
   constructor(options: CallQueueOptions) {
     this.#options = options;
+    this.hasHardTimeout = options.hasHardTimeout ?? false;
   }
 
   get busyAnswers(): number {
     return this.#busyAnswers + (this.#options.store?.busyAnswers ?? 0);
+  }
+
+  get isContended(): boolean {
+    return this.#options.store?.isContended ?? false;
   }
 
   get #maxInFlight(): number {
@@ -88,9 +95,14 @@ export class CallQueue implements Load {
     return Math.min(Math.max(scaled, IN_FLIGHT), MOST_IN_FLIGHT);
   }
 
+  get #isBusy(): boolean {
+    if (this.hasHardTimeout) return this.#waiting.size > 0 || this.#inFlight >= IN_FLIGHT;
+    return this.#waiting.bytes > 0 || this.#inFlight >= BUSY_IN_FLIGHT;
+  }
+
   /** Whether a call would have to wait. */
   get isFull(): boolean {
-    if (this.#waiting.length > 0) return true;
+    if (this.#waiting.size > 0) return true;
     return this.#inFlight >= IN_FLIGHT && this.#inFlight >= this.#maxInFlight;
   }
 
@@ -104,29 +116,41 @@ export class CallQueue implements Load {
     request: Request,
     weight: number,
   ): Promise<Answer> {
-    const names = this.isFull && !kind.isUrgent?.(request) ? kind.namesOf(request) : undefined;
-    const callClass = kind.classOf?.(request) ?? "check";
-    if (names === undefined || this.#joinBurst(callClass, names)) {
-      const answer = kind.send(request);
-      this.#inFlight += weight;
-      return new PendingCall(timeout, kind, request, this).wait(answer, weight);
-    }
+    const waits = this.isFull && !(this.hasHardTimeout && this.#skipsQueue(kind, request));
+    const answer = waits ? undefined : kind.send(request);
     const call = new PendingCall(timeout, kind, request, this);
-    const count = this.#waiting.push({ call, kind, weight, callClass, names } as Waiting);
-    if (count > WAITING_FACTOR * this.#maxInFlight) {
-      this.#sort();
-      for (const last of this.#waiting.splice(KEPT_SHARE * count))
-        last.call.giveUp(OVERLOADED, true);
+    call.weight = weight;
+    if (waits) this.#enqueue(call, kind.classOf?.(request) ?? "check");
+    else {
+      this.#inFlight += weight;
+      call.wait(answer!);
     }
     return call.answer;
   }
 
-  /** Returns whether a call may be sent as a part of a burst: it must bring a new key. */
-  #joinBurst(callClass: CallClass, names: readonly string[]): boolean {
+  #enqueue(call: AnyCall, callClass: CallClass): void {
+    const waiting = this.#waiting;
+    const { namesOf, bytes = COMMAND_BYTES + WEIGHT_BYTES * call.weight } = kindOf(call);
+    call.position ??= waiting.open(call, callClass, namesOf(call.request), bytes);
+    waiting.enqueue(call.position);
+    // A batch is freed within seconds, so it may take more memory than counts do.
+    this.#maxBytes ??= 2 * defaultMaxBytes();
+    const maxBytes = this.#maxBytes / (this.#options.queues?.() ?? 1);
+    const maxSize = this.hasHardTimeout
+      ? WAITING_FACTOR * this.#maxInFlight
+      : Number.POSITIVE_INFINITY;
+    while (waiting.size > maxSize || (waiting.size > 0 && waiting.bytes > maxBytes))
+      waiting.last!.call.giveUp(OVERLOADED);
+  }
+
+  /** Under a hard timeout, a call must not wait if it is urgent, or brings a new key in a burst. */
+  #skipsQueue<Request>(kind: QueuedKind<Request, unknown>, request: Request): boolean {
+    const callClass = kind.classOf?.(request) ?? "check";
+    if (callClass === "urgent") return true;
     if (this.#isBurstOver || this.#inFlight >= BURST_IN_FLIGHT) return false;
     const known = this.#burst.get(callClass) ?? new Set();
     const { size } = known;
-    for (const name of names) known.add(name);
+    for (const name of kind.namesOf(request)) known.add(name);
     this.#burst.set(callClass, known);
     return known.size > size;
   }
@@ -136,68 +160,91 @@ export class CallQueue implements Load {
     return OVERLOADED;
   }
 
-  ended(weight: number, isAnswered: boolean): void {
-    this.#isBurstOver = this.isFull;
-    // With a long timeout, a burst may be too much for the store before the queue is full.
-    if (isAnswered && (this.#isBurstOver || this.#inFlight >= IN_FLIGHT)) this.#busyAnswers += 1;
-    if (this.#burst.size > 0) this.#burst.clear();
-    this.#inFlight -= weight;
-    if (this.#waiting.length === 0) return;
-    // Each round sorts all waiting calls, so it must send many.
-    if (this.#willSend || this.#inFlight > this.#maxInFlight / 2) return;
+  /**
+   * A hard timeout has ended although the store answers. Otherwise, the store has failed, but perhaps only for a
+   * moment, and because of the load. So the fallback decides the backlog of a key only up to its limit.
+   */
+  isFlood({ kind, request }: AnyCall): boolean {
+    if (this.hasHardTimeout) return true;
+    const sums = (kind.demandOf?.(request) ?? []).map(
+      ([name, fraction]) => [name, fraction + (this.#uncounted.get(name) ?? 0)] as const,
+    );
+    if (sums.some(([, sum]) => sum > 1 + ROUNDING)) return true;
+    for (const [name, sum] of sums) this.#uncounted.set(name, sum);
+    return false;
+  }
+
+  /** For a caller without a cache of denials: keeps the fallback from allowing the backlog of a key that was denied. */
+  markDenied(name: string): void {
+    if (this.#isBusy) this.#uncounted.set(name, 1);
+  }
+
+  postponed(call: AnyCall): void {
+    if (call.isOver) return;
+    this.#inFlight -= call.weight;
+    // In one class, the calls of a key keep their order.
+    this.#enqueue(call, "check");
+    this.#sendSoon();
+  }
+
+  ended({ weight, position }: AnyCall, isAnswered: boolean): void {
+    if (isAnswered) {
+      const isBusy = this.#isBusy;
+      if (isBusy) this.#busyAnswers += 1;
+      if (this.#uncounted.size > (isBusy ? MAX_UNCOUNTED : 0)) this.#uncounted.clear();
+    }
+    if (!position?.isWaiting) {
+      this.#isBurstOver = this.isFull;
+      if (this.#burst.size > 0) this.#burst.clear();
+      this.#inFlight -= weight;
+    }
+    if (position !== undefined) this.#waiting.close(position);
+    if (this.#waiting.bytes === 0) this.#drained?.resolve();
+    this.#sendSoon();
+  }
+
+  #sendSoon(): void {
+    // The store needs less time for few large batches.
+    if (this.#waiting.size === 0 || this.#willSend || this.#inFlight > this.#maxInFlight / 2)
+      return;
     this.#willSend = true;
     // After the other answers of this reply, whose denials may decide waiting calls.
-    Promise.resolve().then(() => this.sendWaiting(this.#maxInFlight));
+    Promise.resolve().then(() => this.#sendWaiting(this.#maxInFlight));
+  }
+
+  /** Precedes closing the store. Returns a promise if calls still need it; with a hard timeout, sends all now. */
+  drain(): Promise<void> | undefined {
+    if (this.hasHardTimeout) this.#sendWaiting(Number.POSITIVE_INFINITY);
+    else if (this.#waiting.bytes > 0) this.#drained ??= withResolvers();
+    return this.#drained?.promise;
   }
 
   /** Sends waiting calls until this weight is in flight. */
-  sendWaiting(maxInFlight: number): void {
-    this.#willSend = false;
-    this.#sort();
-    let sent = 0;
-    for (; sent < this.#waiting.length && this.#inFlight < maxInFlight; sent += 1) {
-      const { call, kind, weight } = this.#waiting[sent]!;
+  #sendWaiting(maxInFlight: number): void {
+    this.#waiting.sort();
+    const now = this.#options.clock.now();
+    while (this.#waiting.size > 0 && this.#inFlight < maxInFlight) {
+      const position = this.#waiting.first!;
+      const { call } = position;
       try {
-        const known = kind.known?.(call.request);
+        const known = kindOf(call).known?.(call.request);
         if (known !== undefined) call.answerAlone(known);
+        else if (call.isLate) call.giveUpUnsent();
         else {
-          const answer = kind.send(call.request);
-          this.#inFlight += weight;
-          call.wait(answer, weight);
+          this.#waiting.dequeue(position);
+          this.#inFlight += call.weight;
+          call.sentAt = now;
+          call.wait(kindOf(call).send(call.request));
         }
       } catch (error) {
         call.reject(error);
       }
     }
-    this.#waiting.splice(0, sent);
+    this.#willSend = false;
     this.#isBurstOver = this.isFull;
-  }
-
-  /**
-   * Orders the waiting calls by the number of calls that wait for their keys, fewest first. Among equals, a younger
-   * step of the timeout goes first: under lasting overload, the oldest call would always be too late (adaptive LIFO:
-   * B. Maurer, "Fail at Scale", 2015). Drops the calls that are too old; their timeout ends them.
-   */
-  #sort(): void {
-    const waiting = this.#waiting.filter(({ call }) => !call.isOver && call.age < TOO_OLD);
-    const ranks = new Map<readonly string[], number>();
-    for (const calls of groupBy(waiting, ({ callClass }) => callClass).values())
-      rankLists(calls, ranks);
-    const groups = groupBy(waiting, ({ call, names }) => ranks.get(names)! + call.age);
-    this.#waiting = [...groups].sort(([a], [b]) => a - b).flatMap(([, calls]) => calls);
   }
 }
 
-/** Sets the rank of each list of names: the number of calls that wait for its keys. */
-function rankLists(calls: readonly Waiting[], ranks: Map<readonly string[], number>): void {
-  const lists = new Map<readonly string[], number>();
-  for (const { names } of calls) lists.set(names, (lists.get(names) ?? 0) + 1);
-  const counts = new Map<string, number>();
-  for (const [names, count] of lists)
-    for (const name of names) counts.set(name, (counts.get(name) ?? 0) + count);
-  for (const names of lists.keys())
-    ranks.set(
-      names,
-      names.reduce((sum, name) => sum + counts.get(name)!, 0),
-    );
+function kindOf({ kind }: AnyCall): QueuedKind<unknown, unknown> {
+  return kind as QueuedKind<unknown, unknown>;
 }

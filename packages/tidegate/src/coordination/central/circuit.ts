@@ -9,7 +9,7 @@ import type { Random } from "../../ports/random.ts";
 import type { StoreConnection } from "../../ports/shared-store.ts";
 import type { CircuitState, InternalTelemetry } from "../../ports/telemetry.ts";
 import { BACKGROUND } from "../../ports/timer.ts";
-import { CallQueue } from "./call-queue.ts";
+import { CallQueue, type CallQueueOptions } from "./call-queue.ts";
 import { FailureReport } from "./failure-report.ts";
 import {
   NoAnswerError,
@@ -49,7 +49,9 @@ const SKIPPED = 59;
 /** Shortest time between two warnings about late answers, for a store that is sometimes in time. */
 const WARN_EVERY_US = 60_000_000;
 
-export interface CircuitOptions extends Timing {
+export interface CircuitOptions
+  extends Timing,
+    Pick<CallQueueOptions, "hasHardTimeout" | "queues"> {
   readonly store: StoreConnection;
   readonly telemetry: InternalTelemetry | undefined;
   readonly random: Random;
@@ -106,13 +108,13 @@ export class Circuit implements ResultCounter {
     const trialMs = options.store.isServerless ? TRIAL_TIMEOUTS * timeoutMs : 0;
     this.#maxDelayMs = Math.max(PROBE_MS_MAX, trialMs);
     this.#failures = new FailureReport(node, options);
-    this.timeout = new Timeout(timeoutMs, options, this);
     this.queue = queue ?? this.#createQueue();
+    this.timeout = new Timeout(timeoutMs, { ...options, load: this.queue }, this);
   }
 
   #createQueue(): CallQueue {
-    const { shortestTimeoutMs = () => this.timeoutMs, store, telemetry } = this.#options;
-    return new CallQueue({ store, shortestTimeoutMs, shed: () => telemetry?.shed?.() });
+    const { shortestTimeoutMs = () => this.timeoutMs, telemetry } = this.#options;
+    return new CallQueue({ ...this.#options, shortestTimeoutMs, shed: () => telemetry?.shed?.() });
   }
 
   /** Separates the next call from all earlier ones: they share neither a timer nor a queue. */

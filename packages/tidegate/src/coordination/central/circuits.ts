@@ -22,7 +22,7 @@ export class Circuits {
   #stopped = false;
 
   constructor(options: CircuitsOptions) {
-    this.#options = options;
+    this.#options = { ...options, queues: () => this.#byNode.size };
   }
 
   /** Any circuit, if none is closed: the whole store is unavailable. Undefined otherwise. */
@@ -49,13 +49,15 @@ export class Circuits {
     return this.of(parts[0]!.policy, parts[0]!.key, timeoutMs);
   }
 
-  /** Stops all probes for good, and sends the calls that wait. */
+  /** Returns a promise for each queue whose calls still need the store. */
+  drain(): Promise<void>[] {
+    return this.#all.flatMap(({ queue }) => queue.drain() ?? []);
+  }
+
+  /** Stops all probes for good. */
   stop(): void {
     this.#stopped = true;
-    for (const circuit of this.#all) {
-      circuit.stop();
-      circuit.queue.sendWaiting(Number.POSITIVE_INFINITY);
-    }
+    for (const circuit of this.#all) circuit.stop();
   }
 
   #find(node: string, timeoutMs: number): Circuit {

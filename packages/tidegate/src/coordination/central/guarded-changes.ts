@@ -3,8 +3,9 @@
 
 import type { Decision } from "../../decisions/decision.ts";
 import { isUnavailable, OVERLOADED } from "../../errors.ts";
-import type { Clock } from "../../ports/clock.ts";
-import { nameOfPart, partsOf } from "../../ports/parts.ts";
+import type { SteadyClock } from "../../ports/clock.ts";
+import { onceThere } from "../../ports/eventual.ts";
+import { nameOfPart, partsOf, withWait } from "../../ports/parts.ts";
 import type { RemoteStore } from "../../ports/shared-store.ts";
 import type { Command, LeaseCommand, Outcome, Part } from "../../ports/store.ts";
 import { type InternalTelemetry, reportCrossed } from "../../ports/telemetry.ts";
@@ -17,7 +18,7 @@ import { PatientReads } from "./patient-reads.ts";
 
 export interface GuardedChangesOptions {
   readonly store: RemoteStore;
-  readonly clock: Clock;
+  readonly clock: SteadyClock;
   readonly telemetry: InternalTelemetry | undefined;
   readonly circuits: Circuits;
   readonly denials: DenialCache;
@@ -47,7 +48,8 @@ export class GuardedChanges {
       if (command.ask.backs.length > 0 && !this.#options.denials.isEmpty)
         this.#options.denials.drop(policy, key, this.#options.clock.now());
       const circuit = this.#options.circuits.of(policy, key);
-      return circuit.queue.add(circuit.timeout, this.#leases, { command, circuit }, 1);
+      const routed = { command, circuit, since: this.#options.clock.steady() };
+      return circuit.queue.add(circuit.timeout, this.#leases, routed, 1);
     } catch (error) {
       return Promise.reject(error);
     }
@@ -59,10 +61,7 @@ export class GuardedChanges {
       return this.#options.store.run(command);
     },
     namesOf: ({ command }) => partsOf(command).map(nameOfPart),
-    classOf: () => "change",
-    // These return units that the store has granted, so callers cannot make more of them than it answers.
-    isUrgent: ({ command }) =>
-      command.kind === "lease" ? command.ask.backs.length > 0 : "receipt" in command,
+    classOf: ({ command }) => (returnsUnits(command) ? "urgent" : "change"),
     fallback: throwUnavailable,
     // The settlement that is sent again has no effect, and so no crossings.
     late: (_, { decisions }) => {
@@ -70,10 +69,18 @@ export class GuardedChanges {
     },
   };
 
-  readonly #leases: QueuedKind<Routed<LeaseCommand>, Outcome> = {
+  readonly #leases: QueuedKind<Routed<LeaseCommand> & { since: number }, Outcome> = {
     ...this.#changes,
     arrived: ({ command: { part } }, { decision }, startedAt) =>
       this.#options.answers.observe(part.policy, part.key, decision, startedAt),
+    // A lease begins after its wait in the queue, or it might expire before it arrives.
+    send: (routed) => {
+      const waitedUs = this.#options.clock.steady() - routed.since;
+      const outcome = this.#changes.send(routed);
+      return waitedUs < 1_000
+        ? outcome
+        : onceThere(outcome, (granted) => withWait(granted, waitedUs));
+    },
     // Returns the units of a grant that came too late.
     late: ({ command: { part, ask } }, { lease, receipts, at }) => {
       const [receipt] = receipts;
@@ -150,4 +157,9 @@ export class GuardedChanges {
         this.#options.denials.drop(policy, key, this.#options.clock.now());
     }
   }
+}
+
+/** The units would be lost if the command were shed. The store has granted them, so these are no flood. */
+function returnsUnits(command: ChangeCommand | LeaseCommand): boolean {
+  return command.kind === "lease" ? command.ask.backs.length > 0 : "receipt" in command;
 }

@@ -1,11 +1,11 @@
 // The coordination "central": a timeout, a circuit breaker and a denial cache around the store that nodes share.
 
 import { type Decision, withCrossed } from "../../decisions/decision.ts";
-import { OVERLOADED, TidegateError, unavailable } from "../../errors.ts";
+import { OVERLOADED, POSTPONED, TidegateError, unavailable } from "../../errors.ts";
 import { memoize } from "../../policy/memoize.ts";
 import { isNever, MAX_TIMEOUT_MS, type Policy } from "../../policy/policy.ts";
 import type { Clock } from "../../ports/clock.ts";
-import { mayBeRecorded, nameOfPart, withoutUnit } from "../../ports/parts.ts";
+import { demandOf, mayBeRecorded, nameOfPart, withoutUnit } from "../../ports/parts.ts";
 import type { RemoteStore } from "../../ports/shared-store.ts";
 import type {
   Command,
@@ -151,6 +151,8 @@ export class GuardedStore implements PolicyStore {
   readonly #checks: QueuedKind<GuardedCheck, Decision> = {
     send: ({ policy, key, cost, consume }) => this.#store.decide(policy, key, cost, consume),
     namesOf: (check) => [nameOfPart(check)],
+    bytes: 1_000,
+    demandOf: (check) => (check.consume ? [demandOf(check)] : []),
     known: (check) => this.#decideKnown(check, check.circuit.state !== "closed"),
     // Without an answer of the store, cached denials hold until their time to retry.
     fallback: (check, error) => {
@@ -228,10 +230,6 @@ export class GuardedStore implements PolicyStore {
     return this.#store.connecting();
   }
 
-  get isContended(): boolean | undefined {
-    return this.#store.isContended;
-  }
-
   split<P extends Part>(parts: readonly P[]): readonly (readonly P[])[] {
     return this.#store.split(parts);
   }
@@ -259,6 +257,7 @@ export class GuardedStore implements PolicyStore {
   }
 
   async detach(telemetry: InternalTelemetry | undefined): Promise<void> {
+    if (this.#users === 1) for (const drained of this.#circuits.drain()) await drained;
     if (this.#users === 1) this.#divided.clear();
     this.#users -= 1;
     if (this.#users === 0) {
@@ -302,7 +301,7 @@ export class GuardedStore implements PolicyStore {
       // If the store itself sheds a take, it has granted nothing that needs a settlement.
       if ((command.record || command.permit) && outcome instanceof Promise)
         outcome.catch((error) => {
-          if (error !== OVERLOADED) return;
+          if (error !== OVERLOADED && error !== POSTPONED) return;
           routed.wasSent = false;
           this.#late.arrived(command, true);
         });
@@ -311,6 +310,7 @@ export class GuardedStore implements PolicyStore {
     namesOf: ({ command: { whole, parts } }) =>
       whole === undefined ? parts.map(nameOfPart) : namesOfList(whole),
     classOf: ({ command }) => (command.chargeDenied ? "charge" : "check"),
+    demandOf: ({ command }) => command.parts.map(demandOf),
     known: (routed) => this.#takeKnown(routed, routed.circuit.state !== "closed"),
     fallback: (routed, error) => {
       const outcome =

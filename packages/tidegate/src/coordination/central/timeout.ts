@@ -1,13 +1,22 @@
 // Timeouts of calls to a store. Many calls can share a timeout: those that begin in one tick of the event loop then
 // share a timer, which is cheaper than a timer for each.
 
-import { isBug, isUnavailable, OVERLOADED, reasonOf, UnreadableError } from "../../errors.ts";
+import {
+  isBug,
+  isUnavailable,
+  KeyUnavailableError,
+  OVERLOADED,
+  POSTPONED,
+  reasonOf,
+} from "../../errors.ts";
 import { withResolvers } from "../../platform/es2024.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Thenable } from "../../ports/eventual.ts";
 import type { Scheduler } from "../../ports/scheduler.ts";
 import type { StoreConnection } from "../../ports/shared-store.ts";
-import { LOCK_WAIT_MS, STEPS, type Timer } from "../../ports/timer.ts";
+import { STEPS, type Timer } from "../../ports/timer.ts";
+import { Backlog, hasProgress, type Progress, type QueuedTick } from "./backlog.ts";
+import type { Position } from "./waiting-calls.ts";
 
 /** A call exceeded its timeout. */
 export class NoAnswerError extends Error {
@@ -41,31 +50,37 @@ export interface ResultCounter {
 }
 
 /** The load on a store, which tells overload from an outage. */
-export interface Load {
-  /** Number of answers that arrived in time at full load. */
-  readonly busyAnswers: number;
-  /** Called at the end of a call that was sent with a weight. */
-  ended(weight: number, isAnswered: boolean): void;
+export interface Load extends Progress {
+  /** Whether a call's wait for a busy store counts towards its timeout. */
+  readonly hasHardTimeout: boolean;
+  ended(call: AnyCall, isAnswered: boolean): void;
+  /** Called if the store hands a call back. */
+  postponed(call: AnyCall): void;
+  /** Whether to shed a call that has failed after answers at full load. If not, the store counts as down. */
+  isFlood(call: AnyCall): boolean;
   /** Counts a call that overload leaves without an answer, and returns its error. */
   shed(): Error;
 }
 
-/** A timeout begins when the store has a connection, and stands still while the store waits for locks. */
+/** A timeout begins when the store has a connection. */
 export interface TimeoutOptions extends Timing {
-  readonly store: Pick<StoreConnection, "connecting" | "isContended">;
+  readonly store: Pick<StoreConnection, "connecting">;
+  /** Without it, no call outlasts the timeout. */
+  readonly load?: Load;
 }
 
 /** Calls that began in the same tick. */
-interface TickCalls {
+interface TickCalls extends QueuedTick {
   readonly startedAt: number;
   readonly generation: number;
-  calls: { giveUp(error: Error): void }[];
+  /** Of the load, when the tick began. */
+  readonly busyAnswers: number;
+  /** A call that is over leaves a gap, so that it is freed while others wait. */
+  readonly calls: ({ giveUp(error: Error): void } | undefined)[];
   /** Number of calls without an answer. */
   pending: number;
   cancelTimer: (() => void) | undefined;
   isCounted: boolean;
-  /** Share of the timeout that has passed, in whole steps. */
-  age: number;
 }
 
 /** A timeout for many calls. */
@@ -74,15 +89,26 @@ export class Timeout {
   pending = 0;
   readonly counter: ResultCounter | undefined;
   readonly #ms: number;
+  readonly #steps: number;
   readonly #timing: TimeoutOptions;
   #tick: TickCalls | undefined;
+  #error: NoAnswerError | undefined;
+  #backlog: Backlog<TickCalls> | undefined;
   /** Whether the first connection may still be under way. */
   #isFirst = true;
 
   constructor(ms: number, timing: TimeoutOptions, counter?: ResultCounter) {
     this.#ms = ms;
+    // No timer is shorter than a millisecond.
+    this.#steps = Math.min(STEPS, Math.ceil(ms));
     this.#timing = timing;
     this.counter = counter;
+  }
+
+  /** Created once, because a stack trace takes longer than a decision. */
+  get error(): NoAnswerError {
+    this.#error ??= new NoAnswerError(this.#ms);
+    return this.#error;
   }
 
   /** Adds a call to the present tick, and returns the tick. */
@@ -95,15 +121,16 @@ export class Timeout {
   }
 
   #begin(): TickCalls {
-    const { clock, scheduler } = this.#timing;
+    const { clock, scheduler, load } = this.#timing;
     const tick: TickCalls = {
       startedAt: clock.now(),
       generation: this.counter === undefined ? 0 : this.counter.generation,
+      busyAnswers: load?.busyAnswers ?? 0,
       calls: [],
       pending: 0,
       cancelTimer: undefined,
       isCounted: false,
-      age: 0,
+      isLate: false,
     };
     this.#tick = tick;
     // The first connection may fail before this tick has ended.
@@ -126,26 +153,42 @@ export class Timeout {
     });
   }
 
-  #startTimer(tick: TickCalls, passed = 1, pausedMs = 0): void {
-    const { timer, scheduler, store } = this.#timing;
-    // No timer is shorter than a millisecond.
-    const steps = Math.min(STEPS, Math.ceil(this.#ms));
-    tick.cancelTimer = timer.after(this.#ms / steps, () => {
-      if (store.isContended && pausedMs < LOCK_WAIT_MS) {
-        this.#startTimer(tick, passed, pausedMs + this.#ms / steps);
-        return;
-      }
-      if (passed < steps) {
-        tick.age = passed / steps;
-        this.#startTimer(tick, passed + 1, pausedMs);
+  #startTimer(tick: TickCalls, passed = 1): void {
+    const { timer, scheduler, load } = this.#timing;
+    const stepMs = this.#ms / this.#steps;
+    tick.cancelTimer = timer.after(stepMs, () => {
+      if (this.#joinBacklog(tick, passed * stepMs)) return;
+      if (passed < this.#steps) {
+        if (load?.hasHardTimeout) tick.isLate = passed === STEPS - 1;
+        this.#startTimer(tick, passed + 1);
         return;
       }
       // If this process was blocked, answers may have arrived already: read them first.
       scheduler.afterTick(() => {
-        const error = new NoAnswerError(this.#ms);
-        for (const late of tick.calls.splice(0)) late.giveUp(error);
+        if (tick.pending > 0 && !this.#joinBacklog(tick, this.#ms)) this.#expire(tick, "silence");
       });
     });
+  }
+
+  /** Returns whether the store is busy, so that the calls of a tick may outlast their timeout. */
+  #joinBacklog(tick: TickCalls, waitedMs: number): boolean {
+    const { load } = this.#timing;
+    if (load === undefined || load.hasHardTimeout || !hasProgress(load, tick.busyAnswers))
+      return false;
+    this.#backlog ??= new Backlog({
+      ...this.#timing,
+      load,
+      timeoutMs: this.#ms,
+      steps: this.#steps,
+      expire: this.#expire.bind(this),
+    });
+    tick.cancelTimer = this.#backlog.add(tick, waitedMs);
+    return true;
+  }
+
+  #expire(tick: TickCalls, reason: "silence" | "overload"): void {
+    const error = reason === "silence" ? this.error : OVERLOADED;
+    for (const call of tick.calls) call?.giveUp(error);
   }
 }
 
@@ -155,12 +198,16 @@ export interface CallKind<Request, Answer> {
   fallback(request: Request, error: Error): Answer;
   /**
    * Called if the answer arrives in time.
-   * @param startedAt when the call began, in microseconds.
+   * @param startedAt when the call was sent, in microseconds.
    */
   arrived?(request: Request, answer: Answer, startedAt: number): void;
   /** Called if the answer arrives after the timeout. */
   late?(request: Request, answer: Answer): void;
+  /** If the fallback may allow the request: returns its keys, each with the fraction of its limit that it takes. */
+  demandOf?(request: Request): readonly (readonly [name: string, fraction: number])[];
 }
+
+export type AnyCall = PendingCall<unknown, unknown>;
 
 /** A call that ends within its timeout. */
 export class PendingCall<Request, Answer> {
@@ -169,15 +216,18 @@ export class PendingCall<Request, Answer> {
   readonly answer: Promise<Answer>;
   /** Whether the call has been answered or rejected. */
   isOver: boolean;
-  /** Its part of the load; 0 until a queue sends it. */
-  #weight = 0;
-  readonly #kind: CallKind<Request, Answer>;
+  readonly kind: CallKind<Request, Answer>;
+  /** Its queue sets these three. The weight is its work for the store, as a number of plain checks. */
+  weight = 0;
+  position: Position<AnyCall> | undefined;
+  sentAt: number;
   readonly #timeout: Timeout;
   readonly #tick: TickCalls;
+  readonly #indexInTick: number;
   readonly #load: Load | undefined;
   /** `busyAnswers` of the load when the call began. */
   readonly #busyAnswers: number | undefined;
-  #resolve!: (answer: Answer) => void;
+  #resolve!: (answer: unknown) => void;
   #reject!: (error: unknown) => void;
 
   constructor(timeout: Timeout, kind: CallKind<Request, Answer>, request: Request, load?: Load) {
@@ -185,24 +235,25 @@ export class PendingCall<Request, Answer> {
     this.#load = load;
     this.#busyAnswers = load?.busyAnswers;
     this.isOver = false;
-    this.#kind = kind;
+    this.kind = kind;
     this.#timeout = timeout;
     // Not withResolvers(), which takes longer.
     this.answer = new Promise((resolve, reject) => {
-      this.#resolve = resolve;
+      this.#resolve = resolve as (answer: unknown) => void;
       this.#reject = reject;
     });
     this.#tick = timeout.add(this);
+    this.#indexInTick = this.#tick.calls.length - 1;
+    this.sentAt = this.#tick.startedAt;
   }
 
-  /** Share of its timeout that has passed, in whole steps. */
-  get age(): number {
-    return this.#tick.age;
+  /** Whether it is too late to send the call. */
+  get isLate(): boolean {
+    return this.#tick.isLate;
   }
 
   /** Passes on the result of the store, and returns `this.answer`. */
-  wait(answer: Answer | Thenable<Answer>, weight = 0): Promise<Answer> {
-    this.#weight = weight;
+  wait(answer: Answer | Thenable<Answer>): Promise<Answer> {
     const isLater = (answer as Partial<Thenable<Answer>>).then !== undefined;
     const later = isLater ? (answer as Thenable<Answer>) : Promise.resolve(answer);
     later.then(
@@ -215,18 +266,19 @@ export class PendingCall<Request, Answer> {
   /** Passes on the store's answer. */
   resolve(answer: Answer): void {
     if (this.isOver) {
-      this.#timeout.counter?.answeredLate(this.#tick.startedAt);
-      this.#kind.late?.(this.request, answer);
+      this.#timeout.counter?.answeredLate(this.sentAt);
+      this.kind.late?.(this.request, answer);
       return;
     }
     this.#end(true);
-    this.#kind.arrived?.(this.request, answer, this.#tick.startedAt);
+    this.kind.arrived?.(this.request, answer, this.sentAt);
     this.#resolve(answer);
   }
 
   /** Ends the call after an error. If the store is unavailable, the fallback answers. */
   reject(error: unknown): void {
-    if (error === OVERLOADED && this.#load !== undefined) this.giveUp(OVERLOADED, true);
+    if (error === POSTPONED && this.#load !== undefined) this.#load.postponed(this);
+    else if (error === OVERLOADED) this.giveUp(OVERLOADED);
     else if (isUnavailable(error)) {
       if (this.isOver) this.#timeout.counter?.report(error, true);
       this.giveUp(error);
@@ -242,16 +294,21 @@ export class PendingCall<Request, Answer> {
     this.#resolve(answer);
   }
 
-  /**
-   * Answers with the fallback, unless the call is over. If the store has answered other calls at full load meanwhile,
-   * it is not down: the call is shed, and does not count as a failure.
-   */
-  giveUp(error: Error, isShed = this.#load?.busyAnswers !== this.#busyAnswers): void {
+  /** Ends a call that is too late to be sent. Its turn may have come only because the calls before it have failed. */
+  giveUpUnsent(): void {
+    this.giveUp(this.#load!.hasHardTimeout ? this.#timeout.error : OVERLOADED);
+  }
+
+  /** Answers with the fallback, unless the call is over. A call that is shed does not count as a failure. */
+  giveUp(error: Error): void {
     if (this.isOver) return;
+    const load = this.#load;
+    const wasBusy = load?.busyAnswers !== this.#busyAnswers;
+    const isShed = load !== undefined && (error === OVERLOADED || (wasBusy && load.isFlood(this)));
     this.#end(false);
     if (!isShed) this.#countFailure(error);
     try {
-      this.#resolve(this.#kind.fallback(this.request, isShed ? this.#load!.shed() : error));
+      this.#resolve(this.kind.fallback(this.request, isShed ? load.shed() : error));
     } catch (failure) {
       this.#reject(failure);
     }
@@ -263,20 +320,18 @@ export class PendingCall<Request, Answer> {
     this.isOver = true;
     this.#timeout.pending -= 1;
     tick.pending -= 1;
-    if (tick.pending === 0) {
-      tick.cancelTimer?.();
-      tick.calls = [];
-    }
-    if (this.#weight > 0) this.#load!.ended(this.#weight, isAnswered);
+    tick.calls[this.#indexInTick] = undefined;
+    if (tick.pending === 0) tick.cancelTimer?.();
+    if (this.weight > 0) this.#load!.ended(this, isAnswered);
     if (!isAnswered || tick.isCounted) return;
     tick.isCounted = true;
-    this.#timeout.counter?.succeeded(tick.generation, tick.startedAt);
+    this.#timeout.counter?.succeeded(tick.generation, this.sentAt);
   }
 
   #countFailure(error: Error): void {
     const { counter } = this.#timeout;
     counter?.report(error, false);
-    if (error instanceof UnreadableError) return;
+    if (error instanceof KeyUnavailableError) return;
     if (!this.#tick.isCounted) counter?.failed(this.#tick.generation, reasonOf(error));
     this.#tick.isCounted = true;
   }

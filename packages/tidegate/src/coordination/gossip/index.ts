@@ -2,7 +2,7 @@
 
 import { type Gossip, wrapGossip } from "../../ports/handles.ts";
 import type { Random } from "../../ports/random.ts";
-import { defaultMaxBytes } from "../../stores/memory/memory-store.ts";
+import { defaultMaxBytes } from "../../runtime/system.ts";
 import { lookUpIn } from "./allowance/key-policies.ts";
 import { countingStore } from "./counts/counting-store.ts";
 import { type GossipOptions, validateGossip } from "./gossip-options.ts";

@@ -4,7 +4,7 @@
 import type { Decision } from "../../decisions/decision.ts";
 import { isNever } from "../../policy/policy.ts";
 import type { Clock } from "../../ports/clock.ts";
-import { nameOfKey } from "../../ports/parts.ts";
+import { demandOf, nameOfKey } from "../../ports/parts.ts";
 import { type Outcome, type Part, SPLIT_AGAIN } from "../../ports/store.ts";
 import { uncountedOutcome } from "../central/failure-answers.ts";
 import type { GuardedStore } from "../central/guarded-store.ts";
@@ -139,6 +139,7 @@ export class LeaseLists {
 
   readonly #lists: CallKind<LeasedList, Outcome> = {
     fallback: (list, error) => this.#decideAlone(list, error),
+    demandOf: ({ parts }) => parts.map(demandOf),
     late: (_list, { decision }) => this.#options.waits.reportLate(decision),
   };
 

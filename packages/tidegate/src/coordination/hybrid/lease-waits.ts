@@ -2,20 +2,21 @@
 
 import type { Decision } from "../../decisions/decision.ts";
 import { OVERLOADED } from "../../errors.ts";
-import { withoutUnit } from "../../ports/parts.ts";
+import { demandOf, withoutUnit } from "../../ports/parts.ts";
 import type { Part } from "../../ports/store.ts";
+import type { CallQueue } from "../central/call-queue.ts";
 import { type CallKind, PendingCall, Timeout } from "../central/timeout.ts";
 import type { Lease, WaitingCheck } from "./lease.ts";
 import type { LeaseKeeper, LeaseKeeperOptions } from "./lease-keeper.ts";
 
-/** Checks that may wait for a lease at once. Further ones are shed. */
+/** Checks that may wait for the leases of one server. Further ones are shed. */
 const MAX_WAITING = 100_000;
 
 export class LeaseWaits {
   readonly #keeper: LeaseKeeper;
   readonly #options: LeaseKeeperOptions;
-  /** Timeouts of the checks that wait for a lease, by milliseconds. */
-  readonly #timeouts = new Map<number, Timeout>();
+  /** Timeouts of the checks that wait for a lease, by server and milliseconds. */
+  readonly #timeouts = new WeakMap<CallQueue, Map<number, Timeout>>();
 
   constructor(keeper: LeaseKeeper, options: LeaseKeeperOptions) {
     this.#keeper = keeper;
@@ -43,19 +44,22 @@ export class LeaseWaits {
     timeoutMs: number,
   ): PendingCall<Request, Answer> {
     const { store, telemetry } = this.#options;
-    let waiting = 0;
-    for (const { pending } of this.#timeouts.values()) waiting += pending;
     const queue = store.queueOf(policy, key);
-    const timeout = this.#timeouts.get(timeoutMs) ?? new Timeout(timeoutMs, this.#options);
-    this.#timeouts.set(timeoutMs, timeout);
+    const timeouts = this.#timeouts.get(queue) ?? new Map<number, Timeout>();
+    let waiting = 0;
+    for (const { pending } of timeouts.values()) waiting += pending;
+    const timeout =
+      timeouts.get(timeoutMs) ?? new Timeout(timeoutMs, { ...this.#options, load: queue });
+    this.#timeouts.set(queue, timeouts.set(timeoutMs, timeout));
     const call = new PendingCall(timeout, kind, request, queue);
-    if (waiting >= MAX_WAITING) call.giveUp(OVERLOADED, true);
+    if (waiting >= MAX_WAITING) call.giveUp(OVERLOADED);
     else telemetry?.count?.("lease_waits", withoutUnit(policy.name));
     return call;
   }
 
   readonly #checks: CallKind<WaitingCheck, Decision> = {
     fallback: (check, error) => this.#options.store.takeAlone([check], error).decision,
+    demandOf: (check) => [demandOf(check)],
     late: (_check, decision) => this.reportLate(decision),
   };
 

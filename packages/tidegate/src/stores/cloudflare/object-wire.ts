@@ -2,7 +2,7 @@
 // arrays, errors and shared objects, so each value that is not plain becomes an array with a tag.
 
 import type { CompiledLimit } from "../../algorithms/dispatch.ts";
-import { messageOf, TidegateError, UnreadableError } from "../../errors.ts";
+import { KeyUnavailableError, messageOf, TidegateError } from "../../errors.ts";
 import type { Part } from "../../ports/store.ts";
 import { readLimits, writeLimits } from "../rows/limit-format.ts";
 
@@ -25,7 +25,7 @@ export function writeWire(root: unknown): string {
     if (typeof value === "number" && !Number.isFinite(value)) return ["number", `${value}`];
     if (typeof value !== "object" || value === null) return value;
     if (value instanceof Float64Array) return ["floats", Array.from(value, write)];
-    if (value instanceof UnreadableError)
+    if (value instanceof KeyUnavailableError)
       return ["error", value.message, { ...UNAVAILABLE, isUnreadable: true }];
     if (value instanceof Error) {
       const { code, problem } = value instanceof TidegateError ? value : UNAVAILABLE;
@@ -64,7 +64,7 @@ export function readWire(text: string): unknown {
     if (tag === "undefined") return undefined;
     if (tag === "number") return Number(content);
     if (tag === "floats") return Float64Array.from(content, (element) => read(element) as number);
-    if (tag === "error" && "isUnreadable" in extra) return new UnreadableError(content);
+    if (tag === "error" && "isUnreadable" in extra) return new KeyUnavailableError(content);
     if (tag === "error") return new TidegateError((extra as TidegateError).code, content, extra);
     if (tag === "same") return seen[content];
     if (tag === "calendar") return calendarOf(content);

@@ -22,6 +22,7 @@ interface RowsRead {
   readonly stored: Map<string, string>;
   readonly now: number;
   readonly skipped: Set<string>;
+  readonly holders: Map<string, string>;
 }
 
 /** After this many transactions that found and locked all their rows, the next one expects that too. */
@@ -212,9 +213,9 @@ export class InPostgres implements RowDatabase {
   ): Promise<void> {
     const { locked, work } = transaction;
     const startedAt = this.#clock.steady();
-    const { stored, now, skipped } = await this.#read(session, transaction, mayWait);
+    const { stored, now, skipped, holders } = await this.#read(session, transaction, mayWait);
     if (this.#clock.steady() - startedAt > NEAR_US) this.#smoothReads = 0;
-    const { changes, sweep } = work(stored, now, skipped);
+    const { changes, sweep } = work(stored, now, skipped, holders);
     if (locked.length === 0) return;
     for (const { name, text } of changes) stored.set(name, text);
     const written = changes.filter(({ text }) => text !== "");
@@ -253,8 +254,13 @@ export class InPostgres implements RowDatabase {
 }
 
 /** The last two statements must have selected the rows and the clock. An empty row counts as missing. */
-function rowsRead(results: readonly TextRows[], skipped: readonly string[] = []): RowsRead {
+function rowsRead(results: readonly TextRows[], notLocked: readonly string[] = []): RowsRead {
   const stored = new Map<string, string>();
-  for (const [name, state] of results.at(-2)!) if (state !== "") stored.set(name!, state!);
-  return { stored, now: Number(results.at(-1)![0]![0]), skipped: new Set(skipped) };
+  const skipped = new Set(notLocked);
+  const holders = new Map<string, string>();
+  for (const [name, state, holder] of results.at(-2)!) {
+    if (state !== "") stored.set(name!, state!);
+    if (skipped.has(name!) && holder !== "0") holders.set(name!, holder!);
+  }
+  return { stored, now: Number(results.at(-1)![0]![0]), skipped, holders };
 }

@@ -69,10 +69,10 @@ export class PostgresTable {
     return [sql, ...this.name.split(".")];
   }
 
-  /** Selects the name and the state of each row. */
+  /** Selects the name and the state of each row, and the transaction that has locked it last, or 0. */
   read(names: readonly string[]): Statement {
     return [
-      `${ON_PRIMARY} SELECT name, state FROM ${this.#quoted} WHERE ${isOneOf(names)}`,
+      `${ON_PRIMARY} SELECT name, state, xmax FROM ${this.#quoted} WHERE ${isOneOf(names)}`,
       names.join("\n"),
     ];
   }

@@ -13,17 +13,19 @@ export interface RowTransaction {
   readonly locked: readonly string[];
   /** Of these, the rows that are worth a short wait, because they were skipped before. */
   readonly awaited: readonly string[];
-  /** How long the oldest call has waited so far; 0 if further batches wait behind this one. */
+  /** How long this node has waited for one of them; 0 if further batches wait behind this one. */
   readonly ageMs: number;
   /**
    * Decides on the rows that exist, at the database's time in microseconds. Returns the rows to write, and how many
    * expired rows to delete at most. Call it again only after a rollback.
    * @param skipped the rows that could not be locked. `stored` has them as of their last commit.
+   * @param holders by skipped row, the id of the transaction that holds it, if the database shows that.
    */
   work(
     stored: ReadonlyMap<string, string>,
     now: number,
     skipped?: ReadonlySet<string>,
+    holders?: ReadonlyMap<string, string>,
   ): { changes: RowChange[]; sweep: number };
   /** Whether the time is over. The calls have failed then, so the transaction must not begin or commit. */
   isOver: boolean;

@@ -1,66 +1,20 @@
 // More calls than the store can answer in time: they wait or are denied, and the limits stay in force.
+// These limiters answer within their timeout, as that of the service does.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import {
-  type CheckRequest,
-  concurrency,
-  createLimiter,
-  type Decision,
-  fixedWindow,
-  type Limiter,
-  type PolicyOptions,
-} from "tidegate";
-import { type InternalTelemetry, wrapStore } from "tidegate/internal";
+import { createLimiter, type Decision, type PolicyOptions } from "tidegate";
+import { wrapStore } from "tidegate/internal";
 import { assertFloodIsLimited, createPacedStore, FLOOD_LIMIT } from "tidegate-test-support/flood";
 import { onlyLong } from "tidegate-test-support/size";
 import { OVERLOADED } from "../../../src/errors.ts";
 import { createWarningTelemetry } from "../../../src/runtime/warnings.ts";
 import { settled } from "../../support/manual-timer.ts";
 import { ANSWERS } from "./guarded-limiter.ts";
+import { CALLS, createPacedLimiter, limits, range, tally } from "./paced-limiter.ts";
 
-const limits = [fixedWindow({ limit: FLOOD_LIMIT, window: "1h" })];
-const range = (length: number) => Array.from({ length }, (_, index) => index);
-
-function createPaced(options: Partial<PolicyOptions> = {}, paced = createPacedStore()) {
-  const events = { shed: 0, opened: 0 };
-  const limiter: Limiter = createLimiter({
-    store: wrapStore(paced.store),
-    clock: paced.clock,
-    internal: { timer: paced.timer },
-    telemetry: {
-      shed: () => void events.shed++,
-      onCircuitChange: () => void events.opened++,
-    } as InternalTelemetry,
-    coordination: options.coordination ?? "central",
-    policies: {
-      api: { limits, overrides: [{ key: "bot", blocked: true }], ...options },
-      all: { limits: [fixedWindow({ limit: 1_000_000, window: "1h" })] },
-      jobs: { limits: [concurrency({ limit: FLOOD_LIMIT, ttl: "1h" })], coordination: "central" },
-    },
-  });
-  const check = (key: string, policy = "api") => limiter.check({ policy, key });
-  return { ...paced, paced, limiter, events, check };
-}
-
-const tally = async (answers: readonly Promise<Decision>[]) => {
-  const names = (await Promise.all(answers)).map(({ source, allowed }) => `${source} ${allowed}`);
-  return Object.fromEntries(
-    [...Map.groupBy(names, String)].map(([name, all]) => [name, all.length]),
-  );
-};
-
-let ids = 0;
-const CALLS: Record<string, (limiter: Limiter, request: CheckRequest) => Promise<Decision>> = {
-  checks: (limiter, request) => limiter.check(request),
-  "checks with ids": (limiter, request) => limiter.check(request, { id: `${ids++}` }),
-  "lists with a common key": (limiter, request) =>
-    limiter.check([{ policy: "all", key: "all" }, request]),
-  "lists with a new key each": (limiter, request) =>
-    limiter.check([{ policy: "all", key: `${ids++}` }, request]),
-  reservations: (limiter, request) => limiter.reserve(request),
-  permits: (limiter, request) => limiter.reserve({ ...request, policy: "jobs" }),
-};
+const createPaced = (options: Partial<PolicyOptions> = {}, paced = createPacedStore()) =>
+  createPacedLimiter(options, { paced, hasHardTimeout: true });
 
 for (const coordination of ["central", "hybrid"] as const) {
   for (const onStoreFailure of ANSWERS) {
@@ -179,7 +133,7 @@ test("with a long timeout too, a burst stays below the calls that Redis may have
   const limiter = createLimiter({
     store: wrapStore(store),
     clock,
-    internal: { timer },
+    internal: { timer, hasHardTimeout: true },
     policies: { api: { limits, timeout: "1s" } },
   });
   for (const index of range(12_000)) limiter.check({ policy: "api", key: `${index}` });
@@ -207,7 +161,8 @@ test("if too many calls wait, those of the busiest key are denied at once", asyn
     );
   }
   await settled();
-  assert.ok(shed.length >= 1_500);
+  // 4,000 are in flight, and 10,000 may wait.
+  assert.equal(shed.length, 15_000 - 4_000 - 10_000);
   assert.deepEqual(new Set(shed), new Set(["flooder overload false 1000"]));
 });
 

@@ -7,7 +7,7 @@ import { type Clock, fixedWindow, slidingLog, tokenBucket } from "tidegate";
 import { InMemory } from "tidegate/internal";
 import { onlyLong } from "tidegate-test-support/size";
 import { createPolicy } from "../../../src/policy/policy.ts";
-import { defaultMaxBytes } from "../../../src/stores/memory/memory-store.ts";
+import { defaultMaxBytes } from "../../../src/runtime/system.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { roomFor } from "../../support/room-for.ts";
 

@@ -17,7 +17,7 @@ async function open(t: TestContext, policy: Partial<PolicyOptions> = {}) {
   const clock = createManualClock();
   const timer = createManualTimer(clock);
   const rows = new Map<string, string>();
-  const database = { locksLeft: 0, isDown: false };
+  const database = { locksLeft: 0, isDown: false, isStuck: false };
   t.mock.method(performance, "now", () => clock.now() / 1_000);
   t.mock.method(Date, "now", () => clock.now() / 1_000);
   const store = new InRows({
@@ -28,8 +28,11 @@ async function open(t: TestContext, policy: Partial<PolicyOptions> = {}) {
       const skipped = new Set(
         locked.filter((name) => name === "k:api:busy" && database.locksLeft-- > 0),
       );
+      const holders = new Map(
+        [...skipped].map((name) => [name, database.isStuck ? "7" : `${database.locksLeft}`]),
+      );
       const stored = new Map([...rows].filter(([name]) => names.includes(name)));
-      for (const { name, text } of work(stored, clock.now(), skipped).changes) {
+      for (const { name, text } of work(stored, clock.now(), skipped, holders).changes) {
         assert.ok(!skipped.has(name));
         rows.set(name, text);
       }
@@ -73,15 +76,34 @@ test("a check that gets no lock in five seconds is denied, and never charged", a
   assert.equal(await used(), 0);
 });
 
-test("only a part of a flood waits beyond its timeout, so other keys pass", async (t) => {
+test("a batch on a locked key is served in the end, and other keys pass meanwhile", async (t) => {
   const { limiter, database, used } = await open(t, { limits: limitOf(10_000) });
-  database.locksLeft = 80;
+  database.locksLeft = 40;
   const flood = Array.from({ length: 3_000 }, () => limiter.check(busy));
-  await Promise.race(flood);
   assert.equal((await limiter.check({ ...busy, key: "other" })).source, "store");
   assert.ok(database.locksLeft > 0);
   const allowed = (await Promise.all(flood)).filter((decision) => decision.allowed);
-  assert.deepEqual([allowed.length, await used()], [500, 500]);
+  assert.deepEqual([allowed.length, await used()], [3_000, 3_000]);
+});
+
+test("a transaction that stays open is an outage for its key, and only the first check waits for it", async (t) => {
+  const { limiter, database, used } = await open(t);
+  Object.assign(database, { locksLeft: 33, isStuck: true });
+  for (let count = 0; count < 10; count += 1)
+    assert.equal((await limiter.check(busy)).source, "fail-open");
+  assert.equal((await limiter.check({ ...busy, key: "other" })).source, "store");
+  database.locksLeft = 0;
+  assert.equal((await limiter.check(busy)).source, "store");
+  assert.equal(await used(), 1);
+});
+
+test("close() waits for a check that has no lock yet", async (t) => {
+  const { limiter, database } = await open(t);
+  database.locksLeft = 20;
+  const decision = limiter.check(busy);
+  await limiter.close();
+  assert.ok(database.locksLeft < 0);
+  assert.equal((await decision).source, "store");
 });
 
 test("timeouts apply again after a failure", async (t) => {

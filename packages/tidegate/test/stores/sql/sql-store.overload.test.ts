@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { createLimiter, fixedWindow } from "tidegate";
 import { wrapStore } from "tidegate/internal";
+import { eventually } from "tidegate-test-support/eventually";
 import { asShared } from "tidegate-test-support/stores";
 import { InRows } from "../../../src/stores/sql/sql-store.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
@@ -20,18 +21,19 @@ async function open(t: TestContext, isLocked = (_elapsedMs: number) => false) {
     new InRows({
       name: "the database",
       timeoutMs: 250,
-      transact({ names, work }): undefined {
+      async transact({ names, work }) {
         elapsedMs += 50;
         const stored = new Map([...rows].filter(([name]) => names.includes(name)));
         const skipped = new Set(isLocked(elapsedMs) ? ["k:api:busy"] : []);
         for (const { name, text } of work(stored, clock.now(), skipped).changes)
           rows.set(name, text);
+        await timer.advanceMs(50);
       },
     }),
   );
   const limiter = createLimiter({
     store: wrapStore(store),
-    policies: { api: { limits: [fixedWindow({ limit: 10, window: "1h" })] } },
+    policies: { api: { limits: [fixedWindow({ limit: 10, window: "1h" })], timeout: 250 } },
     telemetry: { onWarning() {} },
     internal: { timer },
   });
@@ -43,13 +45,13 @@ async function open(t: TestContext, isLocked = (_elapsedMs: number) => false) {
 
 const busy = { policy: "api", key: "busy" } as const;
 
-test("a flood of different keys is shed, and only the allowed ones are charged", async (t) => {
+test("a batch that needs more transactions than fit into its timeout is served", async (t) => {
   const { limiter, charged } = await open(t);
   const decisions = await Promise.all(
     Array.from({ length: 3_000 }, (_, index) => limiter.check({ policy: "api", key: `${index}` })),
   );
-  assert.deepEqual(new Set(decisions.map(({ source }) => source)), new Set(["store", "overload"]));
-  assert.equal(charged(), decisions.filter(({ allowed }) => allowed).length);
+  assert.deepEqual(new Set(decisions.map(({ source }) => source)), new Set(["store"]));
+  assert.equal(charged(), 3_000);
 });
 
 test("a reservation that gets no lock is denied, and leaves nothing to settle", async (t) => {
@@ -64,5 +66,5 @@ test("a reservation that gets no lock is denied, and leaves nothing to settle", 
 test("the charge for finished work outlasts a long lock", async (t) => {
   const { limiter, charged } = await open(t, (elapsedMs) => elapsedMs < 10_000);
   await limiter.check(busy, { chargeDenied: true });
-  assert.equal(charged(), 1);
+  await eventually(() => assert.equal(charged(), 1));
 });

@@ -1,0 +1,59 @@
+// A job checks all recipients of a message at once, beside rate-limiter-flexible.
+
+import { startRedis } from "tidegate-test-support/redis-server";
+import type { Benchmark } from "../benchmark.ts";
+import { FLEXIBLE } from "../central/names.ts";
+import { measureInTurn } from "../process/contender.ts";
+import { count } from "../report/figures.ts";
+
+const FILE = new URL("./contender.ts", import.meta.url);
+const SIZE = 100_000;
+const OURS = "Tidegate";
+const SERVED = "served in the worst round";
+
+export const broadcastBenchmark: Benchmark = {
+  name: "broadcast",
+  async *run({ rounds }) {
+    const redis = await startRedis();
+    const names = [OURS, FLEXIBLE];
+    const results = await measureInTurn({
+      file: FILE,
+      names,
+      args: [`${redis.port}`],
+      rounds,
+      warmUpRounds: 1,
+      request: { size: SIZE },
+    }).finally(() => redis.stop());
+    yield {
+      title: "A broadcast",
+      how: `\`Promise.all\` over ${count(SIZE)} new keys, at three a day, with one Redis and the default settings.`,
+      measurements: names.map((contender, index) => ({
+        contender,
+        unit: "ms",
+        values: results[index]!.map(({ ms }) => ms!),
+        columns: [
+          {
+            title: SERVED,
+            unit: "units",
+            value: Math.min(...results[index]!.map(({ served }) => served!)),
+          },
+        ],
+      })),
+      comparator: FLEXIBLE,
+      bounds: [
+        {
+          title: "checks of a broadcast that are served",
+          contender: OURS,
+          column: SERVED,
+          atLeast: SIZE,
+        },
+        {
+          title: "time of a broadcast ÷ rate-limiter-flexible",
+          contender: OURS,
+          against: FLEXIBLE,
+          atMost: 0.7,
+        },
+      ],
+    };
+  },
+};

@@ -1,0 +1,162 @@
+// The calls of an application queue while the store keeps answering. The timeout bounds the store's silence.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { type Decision, fixedWindow } from "tidegate";
+import { eventually } from "tidegate-test-support/eventually";
+import { assertFloodIsLimited, createPacedStore, FLOOD_LIMIT } from "tidegate-test-support/flood";
+import { onlyLong } from "tidegate-test-support/size";
+import { heapUsed, withHeapLimit } from "../../support/heap-used.ts";
+import { CALLS, createPacedLimiter, range, tally } from "./paced-limiter.ts";
+
+for (const coordination of ["central", "hybrid"] as const) {
+  for (const [name, call] of Object.entries(CALLS)) {
+    const skip = name !== "checks" && onlyLong;
+
+    test(`a batch of ${name} outlasts the timeout, and is served (${coordination})`, {
+      skip,
+    }, async () => {
+      const { limiter, advanceMs, events } = createPacedLimiter({
+        coordination,
+        onStoreFailure: "deny",
+      });
+      const answers = range(1_200).map((at) => call(limiter, { policy: "api", key: `${at}` }));
+      await advanceMs(200, 8);
+      assert.ok((await Promise.all(answers)).every(({ allowed }) => allowed));
+      assert.deepEqual(events, { shed: 0, opened: 0 });
+    });
+
+    test(`trap 32: a flood of ${name} gets its limit (${coordination})`, { skip }, async () => {
+      const { paced, limiter } = createPacedLimiter({ coordination });
+      await assertFloodIsLimited(paced, (keys) =>
+        Promise.all(keys.map(async (key) => (await call(limiter, { policy: "api", key })).allowed)),
+      );
+    });
+  }
+
+  test(`if the store falls silent in a batch, onStoreFailure decides the rest (${coordination})`, async () => {
+    const { check, advanceMs } = createPacedLimiter({ coordination });
+    const answers = range(2_000).map((at) => check(`${at}`));
+    await advanceMs(100, 5);
+    await advanceMs(45, 0);
+    await advanceMs(5, 20);
+    await advanceMs(52, 0);
+    assert.deepEqual(await tally(answers), { "store true": 600, "fail-open true": 1_400 });
+  });
+}
+
+test("a lease begins after its wait in the queue, so one request serves its checks", async () => {
+  const { check, advanceMs, calls } = createPacedLimiter({ coordination: "hybrid" });
+  for (const at of range(500)) check(`first ${at}`);
+  const answers = range(10).map(() => check("ann"));
+  await advanceMs(6, 1);
+  for (const at of range(1_500)) check(`later ${at}`);
+  await advanceMs(2_003 - 6, 1);
+  assert.equal(calls.length, 0);
+  assert.ok((await Promise.all(answers)).every(({ allowed }) => allowed));
+});
+
+test("a moment of silence lets no more than the limit of a key's backlog through", async () => {
+  const { check, advanceMs } = createPacedLimiter();
+  const answers = range(2_000).map(() => check("flooder"));
+  await advanceMs(10);
+  await advanceMs(52, 0);
+  assert.deepEqual(await tally(answers), {
+    "store true": 200,
+    "fail-open true": FLOOD_LIMIT,
+    "overload false": 1_000,
+  });
+});
+
+test("a request goes before a batch and before a flood", async () => {
+  const { check, advanceMs } = createPacedLimiter();
+  for (const at of range(3_000)) check(`${at}`);
+  await advanceMs(1);
+  let decision: Decision | undefined;
+  check("ann").then((answer) => (decision = answer));
+  await advanceMs(1);
+  for (const _ of range(2_000)) check("flooder");
+  await advanceMs(28);
+  assert.equal(decision?.source, "store");
+});
+
+test("calls that get no turn in five seconds are denied, and never sent", async () => {
+  const { check, advanceMs, timer, calls, events } = createPacedLimiter();
+  const answers = range(6_000).map((at) => check(`${at}`));
+  let sent = 0;
+  for (const _ of range(250)) {
+    sent += Math.min(calls.length, 22);
+    await advanceMs(1, 22);
+    await timer.advanceMs(19);
+  }
+  assert.deepEqual(await tally(answers), { "store true": sent, "overload false": 6_000 - sent });
+  assert.ok(sent > 4_950, `${sent}`);
+  assert.deepEqual([calls.length, timer.size, events.opened], [0, 0, 0]);
+});
+
+test("a denial after a long wait answers the rest of a flood from the cache", async () => {
+  const { check, advanceMs } = createPacedLimiter({
+    limits: [fixedWindow({ limit: 1, window: "1h" })],
+  });
+  for (const at of range(1_500)) check(`${at}`);
+  const flood = range(1_000).map(() => check("flooder"));
+  await advanceMs(2_100, 1);
+  assert.ok((await tally(flood))["cache false"]! >= 500);
+});
+
+test("the calls of many ticks share one timer while they queue", async () => {
+  const { check, advanceMs, timer } = createPacedLimiter();
+  for (const at of range(600)) check(`${at}`);
+  for (const at of range(100)) {
+    check(`later ${at}`);
+    await advanceMs(1, 1);
+  }
+  await advanceMs(12, 1);
+  assert.equal(timer.size, 1);
+});
+
+test("close() lets a batch finish", async () => {
+  const { check, limiter, advanceMs, calls } = createPacedLimiter();
+  const answers = range(2_000).map((at) => check(`${at}`));
+  const left = limiter.close().then(() => calls.length);
+  await advanceMs(110);
+  assert.deepEqual([await tally(answers), await left], [{ "store true": 2_000 }, 0]);
+});
+
+test("in a Cluster, denied lists return their units before further checks are sent", async () => {
+  const { limiter, advanceMs, calls } = createPacedLimiter(
+    {},
+    { paced: createPacedStore({ slots: 2 }) },
+  );
+  for (const _ of range(3_000))
+    CALLS["lists with a common key"]!(limiter, { policy: "api", key: "flooder" });
+  while (calls.length > 0) {
+    assert.ok(calls.length <= 250, `${calls.length} commands are in flight`);
+    await advanceMs(1, 100);
+  }
+  const common = limiter.peek({ policy: "all", key: "all" });
+  await advanceMs(1);
+  assert.equal((await common).remaining, 1_000_000 - FLOOD_LIMIT);
+});
+
+for (const name of ["checks", "lists with a new key each", "reservations"]) {
+  test(`trap 38: waiting ${name} take a quarter of the heap at most`, {
+    skip: onlyLong,
+  }, async () => {
+    const { limiter, events, stopPacing } = createPacedLimiter();
+    const call = (key: string) => CALLS[name]!(limiter, { policy: "api", key });
+    for (const at of range(100)) call(`in flight ${at}`);
+    const before = heapUsed();
+    withHeapLimit(40e6, () => {
+      for (const at of range(20_000)) call(`user:${at}`);
+    });
+    assert.ok(events.shed > 0);
+    // The test runner tracks every promise, and frees settled ones a little later.
+    await eventually(
+      () => assert.ok(heapUsed() - before < 10e6, `${heapUsed() - before} bytes`),
+      5_000,
+    );
+    stopPacing();
+    await limiter.close();
+  });
+}
