@@ -1,5 +1,5 @@
-// Sends the calls of one tick of the event loop together, to the first endpoint that is available. Each call ends
-// within the timeout, and none is sent again if the service may have carried it out.
+// Sends the calls of one tick of the event loop together, to the first endpoint that is available. The timeout
+// bounds the silence of the service. No call is sent again if the service may have carried it out.
 
 import { type CheckRequest, TidegateError } from "tidegate";
 import { fieldsOf, PendingCall, Timeout, type Timing } from "tidegate/internal";

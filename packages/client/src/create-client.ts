@@ -21,8 +21,8 @@ import { createReservations } from "./reservations.ts";
 import { createTiming, IS_PROCESS } from "./runtime/platform.ts";
 
 /**
- * Creates a limiter that sends its calls to a Tidegate service. It connects at the first call. If the service does not
- * answer within the timeout, the policy's `onStoreFailure` decides.
+ * Creates a limiter that sends its calls to a Tidegate service. It connects at the first call. If the service is silent
+ * for longer than the timeout, the policy's `onStoreFailure` decides.
  *
  * The service owns the policies: `setPolicy`, `setOverride` and `deletePolicy` throw. To have the compiler check
  * policy names, list them: `createClient<"api" | "login">(…)`.

@@ -34,6 +34,8 @@ interface Question {
 
 export class Load {
   readonly modes: Record<string, ModeReport> = {};
+  /** Failure policies under which the store's last decision on HOT_KEY was a denial. */
+  readonly spent = new Set<OnStoreFailure>();
   phase: Phase = "before";
   /** Longest delay of a turn since the fault began. */
   stallMs = 0;
@@ -132,6 +134,10 @@ export class Load {
     const atMs = monotonicMs();
     if (phase !== "before") {
       this.#times[mode]!.note(atMs - askedAtMs, this.#blockedMs - blockedMs);
+    }
+    if (request.key === HOT_KEY && BY_STORE.has(decision.source)) {
+      if (decision.allowed) this.spent.delete(mode);
+      else this.spent.add(mode);
     }
     note(report, phase, request.key, decision, atMs);
   }

@@ -207,6 +207,8 @@ async function obey(order: Order): Promise<unknown> {
     case "resolve":
       namesResolve = order.works;
       return;
+    case "unspent":
+      return opened!.setup.modes.filter((mode) => !opened!.load.spent.has(mode));
     case "recovered":
       return recovered(opened!);
     case "stop":

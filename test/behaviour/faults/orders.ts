@@ -61,6 +61,8 @@ export type Order =
   | { readonly do: "step"; readonly ms: number }
   /** Resolves host names in the top-level domain "test" to the loopback, or lets their lookup fail. */
   | { readonly do: "resolve"; readonly works: boolean }
+  /** Returns the failure policies under which the store has not denied the last check of HOT_KEY. */
+  | { readonly do: "unspent" }
   /** Returns the number of keys that the store has decided since the fault ended. */
   | { readonly do: "recovered" }
   /** Ends the load. Waits for checks in flight, and until all leases are spent, returned or expired. */

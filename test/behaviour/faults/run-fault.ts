@@ -12,7 +12,7 @@ export interface RunOptions {
   readonly coordination: FaultCoordination;
   readonly modes: readonly OnStoreFailure[];
   readonly timeoutMs: number;
-  /** Duration of the load before the fault: long enough for the nodes to discover each other. */
+  /** Minimum duration of the load before the fault: long enough for the nodes to discover each other. */
   readonly beforeMs: number;
   readonly outageMs: number;
   /** Minimum duration of the load after the fault. */
@@ -56,6 +56,7 @@ export async function runFault(fault: Fault, nodes: Nodes, options: RunOptions):
     if (fault.fromTheStart !== true) {
       await nodes.phase("before");
       await pass(options.beforeMs);
+      await hotKeySpent(nodes);
       await nodes.phase("failing");
       await scene.begin(nodes);
     }
@@ -110,6 +111,14 @@ async function outage(
     probes: after.probes - before.probes,
     checks: after.checks - before.checks,
   };
+}
+
+/** Waits until each node is denied HOT_KEY, so that neither the store nor a lease has a unit of it left. */
+function hotKeySpent(nodes: Nodes): Promise<void> {
+  return eventually(async () => {
+    const modes = (await nodes.tell({ do: "unspent" })).flat();
+    if (modes.length > 0) throw new Error(`the hot key is not used up under ${modes}`);
+  });
 }
 
 /** Waits until each node has a decision of the store for each key. If one never gets it, the table shows that. */

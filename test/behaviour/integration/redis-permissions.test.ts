@@ -113,6 +113,30 @@ test("trap 24: a ping fails without a permission that the policies need", {
   }
 });
 
+test("a user who may check, but not count the nodes, gets one warning", {
+  skip: withoutRedis,
+}, async (context) => {
+  const redis = await startRedis();
+  context.after(() => redis.stop());
+  const rules = [...documentedRules(), "-zcount"];
+  await redis.client.call("ACL", "SETUSER", "tidegate", "on", ">secret", ...rules);
+  const warnings: string[] = [];
+  const limits = [tokenBucket({ capacity: 9, refill: "1/s" })];
+  const limiter = createLimiter({
+    store: redisStore({ url: redis.url.replace("redis://", "redis://tidegate:secret@") }),
+    policies: { api: { limits, onStoreFailure: "share", timeout: "1s" } },
+    telemetry: { onWarning: ({ code, message }) => warnings.push(`${code} ${message}`) },
+  });
+  context.after(() => limiter.close());
+  await eventually(async () => {
+    const [entry] = (await redis.client.call("ACL", "LOG")) as [field: "count", count: number][];
+    assert.ok(entry && entry[1] >= 2, "two announcements were rejected");
+  });
+  assert.equal((await limiter.check({ policy: "api", key: "k" })).source, "store");
+  assert.equal(warnings.length, 1);
+  assert.match(warnings[0]!, /^TIDEGATE_NODES_NOT_COUNTED .*lacks a permission.*"share"/);
+});
+
 test("in a Redis Cluster the user needs the two commands that SECURITY.md adds", {
   skip: onlyLong || withoutRedis,
 }, async (context) => {

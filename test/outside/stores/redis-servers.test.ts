@@ -120,9 +120,12 @@ async function assertShared(context: TestContext, url: string): Promise<void> {
     const { wallMs, redis: origin, ...read } = await redis.read(0, 0);
     assert.deepEqual(read, { ...page, entries: ["change"] });
     assert.ok(wallMs > Date.UTC(2020, 0));
+    const again = await redis.read(7, 0);
+    const { uptimeMs } = again.redis!;
+    assert.ok(uptimeMs >= origin!.uptimeMs);
     assert.deepEqual(
-      { ...(await redis.read(7, 0)), wallMs },
-      { ...page, entries: [], redis: origin, wallMs },
+      { ...again, wallMs },
+      { ...page, entries: [], redis: { ...origin, uptimeMs }, wallMs },
     );
     const step = { before: null, after: "a step of the history", ttlMs: 600_000 };
     const swap = () => redis.steps.swap("1-1", { ...step, part: "a part" });

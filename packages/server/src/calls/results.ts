@@ -46,7 +46,7 @@ export const decisionEntries = {
     "The origin of the decision. " +
       "local: memory of this node. store: the shared store. cache: an earlier denial of the store that still holds. " +
       "lease: units that the store leased to this node. If the store did not answer in time: fail-open (allowed and " +
-      "not counted), fail-closed (denied) or fallback (this node's share of the limits). overload: denied, because " +
+      "not counted), fail-closed (denied) or fallback (counted in this node's memory). overload: denied, because " +
       "more calls arrived than the store can answer in time. Later versions may add values",
   ),
 } satisfies EntriesOf<Omit<Decision, "limits" | "parts" | "crossed">>;

@@ -1,4 +1,4 @@
-// Lets limiters use a store that nodes share: each call ends within its timeout, and nodes can lease units.
+// Lets limiters use a store that nodes share: the timeout bounds its silence, and nodes can lease units.
 
 import { validateFlag } from "../options/options.ts";
 import { invalid } from "../options/problem.ts";

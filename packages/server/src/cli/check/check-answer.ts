@@ -7,7 +7,7 @@ import { sayCost, sayDuration, sayNumber, sayPercent } from "../../base/words.ts
 /** The sources that a sentence names. */
 const SOURCES: Partial<Record<Source, string>> = {
   lease: "from this node's lease",
-  fallback: "using this node's share of the limit, because the store is unavailable",
+  fallback: "using this node's own count, because the store is unavailable",
   "fail-open": "not counted, because the store is unavailable",
   "fail-closed": "because the store is unavailable",
   overload: "because the service is overloaded",

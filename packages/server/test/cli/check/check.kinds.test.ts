@@ -119,7 +119,7 @@ const ANSWERS: readonly (readonly [
     "check",
     decisionWith({ source: "fallback", limit: 34, remaining: 33 }),
     0,
-    "allowed, using this node's share of the limit, because the store is unavailable, " +
+    "allowed, using this node's own count, because the store is unavailable, " +
       "33 of 34 remaining, full again in 100 ms (api)",
   ],
   [
@@ -127,7 +127,7 @@ const ANSWERS: readonly (readonly [
     "check",
     decisionWith({ ...denied, source: "fallback", limit: 34 }),
     1,
-    "denied, using this node's share of the limit, because the store is unavailable, " +
+    "denied, using this node's own count, because the store is unavailable, " +
       "retry in 2 s (api: 0 of 34 remaining)",
   ],
   [

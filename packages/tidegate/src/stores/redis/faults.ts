@@ -19,8 +19,7 @@ function remedyOf(reason: string, cluster: boolean): string | undefined {
   if (!cluster && /^(MOVED|ASK|CROSSSLOT|CLUSTERDOWN)\b/.test(reason)) {
     return "it is a Redis Cluster node; use a redis+cluster:// URL or a Cluster client";
   }
-  // Redis says NOPERM of a command, and the other text, in several versions, of a command in a script.
-  if (/^NOPERM\b|\buser\b.* (can't run|no permissions)/.test(reason)) {
+  if (lacksPermission(reason)) {
     return "the Redis user lacks a permission; `redis-cli ACL LOG` names it, and SECURITY.md lists the required ones";
   }
   if (/\bglobal (variable )?'(struct|cjson)'/.test(reason)) {
@@ -46,6 +45,11 @@ function remedyOf(reason: string, cluster: boolean): string | undefined {
     );
   }
   return undefined;
+}
+
+/** Redis returns NOPERM for a command, and the other texts, depending on its version, for a command in a script. */
+export function lacksPermission(reason: string): boolean {
+  return /\bNOPERM\b|\buser\b.* (can't run|no permissions)/.test(reason);
 }
 
 /** While a slot moves, Redis rejects a call unless all its keys exist on one node. ioredis then goes in a circle. */

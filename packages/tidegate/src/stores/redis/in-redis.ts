@@ -1,7 +1,7 @@
 // The store in Redis. lua/main.lua documents the call of its script.
 
 import type { Decision } from "../../decisions/decision.ts";
-import { isBug, OVERLOADED } from "../../errors.ts";
+import { isBug, OVERLOADED, reasonOf } from "../../errors.ts";
 import { groupBy } from "../../platform/es2024.ts";
 import { IS_WORKER } from "../../platform/node-module.ts";
 import type { Policy } from "../../policy/policy.ts";
@@ -22,7 +22,7 @@ import type { Pending, PendingCheck } from "./command.ts";
 import { Connecting } from "./connecting.ts";
 import { DataWatch, findOtherVersion } from "./data-watch.ts";
 import { findEviction } from "./eviction.ts";
-import { storeUnavailable } from "./faults.ts";
+import { lacksPermission, storeUnavailable } from "./faults.ts";
 import type { KeyNames } from "./key.ts";
 import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";
 import { Probe } from "./probe.ts";
@@ -89,6 +89,7 @@ export class InRedis implements RemoteStore {
   readonly #script: Script;
   readonly #options: InRedisOptions;
   readonly #listeners = new Listeners();
+  #hasWarnedOfNodes = false;
   /** The unsent batch of each group of keys. Without shards, there is one group. */
   #batches = new Map<string | number | undefined, ScriptBatch>();
   #isFlushDue = false;
@@ -328,8 +329,24 @@ export class InRedis implements RemoteStore {
 
   async announce(limiter: string, ttlMs: number, roster: string): Promise<RosterCounts> {
     const args = ["EVAL", ANNOUNCE, "1", `${this.#options.prefix}:nodes`, limiter, String(ttlMs)];
-    const reply = (await this.#calls.sendAlone("announce", [...args, roster])) as unknown[][];
-    return reply.map(([names, nodes]) => [String(names), Number(nodes)]);
+    try {
+      const reply = (await this.#calls.sendAlone("announce", [...args, roster])) as unknown[][];
+      this.#hasWarnedOfNodes = false;
+      return reply.map(([names, nodes]) => [String(names), Number(nodes)]);
+    } catch (error) {
+      this.#warnOfNodes(reasonOf(error));
+      throw error;
+    }
+  }
+
+  /** Checks need other commands, so they would not reveal a permission that only announcements lack. */
+  #warnOfNodes(reason: string): void {
+    if (this.#hasWarnedOfNodes || !lacksPermission(reason)) return;
+    this.#hasWarnedOfNodes = true;
+    const message =
+      `The nodes cannot be counted: ${reason}. Until you grant it, onStoreFailure "share" divides limits by ` +
+      "expectedNodes or the last count, which may be wrong, and maxOvershoot gives no credit.";
+    this.#listeners.warn({ code: "TIDEGATE_NODES_NOT_COUNTED", message });
   }
 
   attach(telemetry: InternalTelemetry | undefined): void {
