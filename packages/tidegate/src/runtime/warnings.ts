@@ -26,8 +26,8 @@ const MESSAGES = {
     const store = node === "" ? "the shared store" : `node ${node} of the shared store`;
     return (
       `Limits are not enforced as configured: ${store} is unavailable (${reason}). Until it is back, each policy ` +
-      "follows its onStoreFailure setting; on Redis, the default allows all requests. Check that the store is running and " +
-      "that its URL, password and permissions are correct."
+      "follows its onStoreFailure setting; on Redis, the default allows all requests. Check that the store " +
+      "is running and that its URL, password and permissions are correct."
     );
   },
 };
