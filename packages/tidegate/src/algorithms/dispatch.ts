@@ -69,7 +69,10 @@ import {
 import { countOf, giveCount, MAX_COUNT, takeCount, waitCount } from "./window-count.ts";
 
 /** A limit with the numbers that its arithmetic needs. */
-export type CompiledLimit =
+export type CompiledLimit = {
+  /** See limitIdOf(). */
+  readonly id: string;
+} & (
   | TokenBucketLimit
   | FixedWindowLimit
   | SlidingWindowLimit
@@ -77,7 +80,8 @@ export type CompiledLimit =
   | LeakyBucketLimit
   | CalendarWindowLimit
   | FairShareLimit
-  | ConcurrencyLimit;
+  | ConcurrencyLimit
+);
 
 /** Whether the units of a limit are permits. */
 export function isPermits({ algorithm }: { readonly algorithm: string }): boolean {

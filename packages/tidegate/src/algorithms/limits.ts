@@ -6,6 +6,7 @@ import { type Algorithm, compileWith } from "./algorithm.ts";
 import { DEFINITIONS, type Limit } from "./algorithms.ts";
 import { burst } from "./burst/definition.ts";
 import type { CompiledLimit } from "./dispatch.ts";
+import { limitIdOf } from "./limit-id.ts";
 
 /** Maximum number of limits in a policy. */
 export const MAX_LIMITS = 8;
@@ -52,7 +53,8 @@ function compileLimit(limit: Limit): CompiledLimit[] {
   const name = validateWord("algorithm", algorithm, NAMES);
   if (name === "burst") return burst(options as never).flatMap(compileLimit);
   const definition: Algorithm = DEFINITIONS[name];
-  const compiled = compileWith(definition, name, options) as CompiledLimit;
+  const numbers = compileWith(definition, name, options);
+  const compiled = { ...numbers, id: limitIdOf(limit, numbers) } as CompiledLimit;
   const { unit } = options;
   return [Object.freeze(unit === undefined ? compiled : { ...compiled, unit })];
 }

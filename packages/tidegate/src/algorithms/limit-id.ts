@@ -1,0 +1,35 @@
+// The id of a limit. Counts, overrides and edits find their limit by it, and never by a position.
+
+import { parseRate } from "../options/rate.ts";
+import type { Limit } from "./algorithms.ts";
+import type { LimitBase } from "./limit-base.ts";
+
+const UNITS_MS = Object.entries({ d: 86_400_000, h: 3_600_000, m: 60_000, s: 1_000, ms: 1 });
+
+/** Returns the name of a limit, or else its unit and period, such as "/1m" or "tokens/month". No name has a slash. */
+export function limitIdOf(written: Limit, { windowUs }: LimitBase): string {
+  return written.name ?? `${written.unit ?? ""}/${periodOf(written, windowUs)}`;
+}
+
+/** The period of a bucket is that of its rate as written, so it stays if the numbers change. */
+function periodOf(limit: Limit, windowUs: number): string {
+  switch (limit.algorithm) {
+    case "token-bucket":
+      return formatPeriod(parseRate("refill", limit.refill).periodUs);
+    case "leaky-bucket":
+      return formatPeriod(parseRate("rate", limit.rate).periodUs);
+    case "calendar-window":
+      return limit.per === "month" || limit.per === "year" ? limit.per : formatPeriod(windowUs);
+    case "concurrency":
+    case "fair-share":
+      return limit.algorithm;
+    default:
+      return formatPeriod(windowUs);
+  }
+}
+
+/** Uses the largest unit that divides the period, so that "60s" and "1m" are equal. */
+function formatPeriod(us: number): string {
+  const [unit, ms] = UNITS_MS.find(([, length]) => us % (1_000 * length) === 0)!;
+  return `${us / (1_000 * ms)}${unit}`;
+}
