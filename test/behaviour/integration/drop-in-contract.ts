@@ -60,13 +60,13 @@ export function hostContract(start: StartNode): void {
   ] as const) {
     test(`"${onStoreFailure}" answers during an outage, and Redis is not charged for it`, async (t) => {
       const { proxy, createStore } = await startScene(t);
-      const url = await start(t, { store: createStore(), onStoreFailure }, 2);
+      const url = await start(t, { store: createStore(), prefix: "a", onStoreFailure }, 2);
       assert.equal(await statuses(url, 1), "200");
       await proxy.turn({ kind: "refuse" });
       assert.equal(await statuses(url, 3), expected);
       await proxy.turn({ kind: "pass" });
       // Only Redis can deny a user whose limit another node has used up.
-      const other = await start(t, { store: createStore() }, 2);
+      const other = await start(t, { store: createStore(), prefix: "a" }, 2);
       await eventually(async () => {
         const user = crypto.randomUUID();
         await statuses(other, 2, user);
@@ -106,8 +106,8 @@ export function expressContract({ rateLimit }: Pick<typeof ExpressRateLimit, "ra
 
   test("a changed window keeps the count", async (t) => {
     const store = (await startScene(t)).createStore();
-    assert.equal(await statuses((await start(t, { store }, 2)).url, 1), "200");
-    const { url } = await start(t, { store }, 2, { windowMs: 2 * HOUR_MS });
+    assert.equal(await statuses((await start(t, { store, prefix: "a" }, 2)).url, 1), "200");
+    const { url } = await start(t, { store, prefix: "a" }, 2, { windowMs: 2 * HOUR_MS });
     assert.equal(await statuses(url, 2), "200 429");
   });
 
@@ -115,7 +115,7 @@ export function expressContract({ rateLimit }: Pick<typeof ExpressRateLimit, "ra
     test(`hits are skipped and reset ${kind === "pass" ? "in Redis" : 'under "local"'}`, async (t) => {
       const { proxy, createStore } = await startScene(t);
       await proxy.turn({ kind });
-      const options = { store: createStore(), onStoreFailure: "local" } as const;
+      const options = { store: createStore(), prefix: "a", onStoreFailure: "local" } as const;
       const { url, limit, skipped } = await start(t, options, 1, { skipSuccessfulRequests: true });
       await skipped("/");
       assert.equal(await statuses(`${url}/wrong`, 2), "401 429");
@@ -133,7 +133,7 @@ export function expressContract({ rateLimit }: Pick<typeof ExpressRateLimit, "ra
     const fail = () => proxy.turn({ kind: "refuse" });
     const { limit, skipped } = await start(
       t,
-      { store: createStore() },
+      { store: createStore(), prefix: "a" },
       1,
       { skipSuccessfulRequests: true },
       fail,
@@ -166,7 +166,11 @@ export function fastifyContract(
 
   test("routes and rateLimit() have their own numbers, bans and skipOnError", async (t) => {
     const { proxy, createStore, reports } = await startScene(t);
-    const { app } = await create(t, { store: createStore() }, { global: false, skipOnError: true });
+    const { app } = await create(
+      t,
+      { store: createStore(), prefix: "a" },
+      { global: false, skipOnError: true },
+    );
     const numbers = { max: async () => 1, ban: 1, timeWindow: 2 * HOUR_MS };
     const route = (more = {}) => ({ config: { rateLimit: { ...numbers, ...more } } });
     app.get("/route", route(), ok);

@@ -113,15 +113,16 @@ describe("drop-in stores on Redis", { skip: withoutRedis }, () => {
 
     test(`${name} counts in memory without Redis, if the option is set`, async (t) => {
       const store = redisStore({ url: `redis://127.0.0.1:${await freePort()}` });
-      const url = await start(t, { store, onStoreFailure: "local" });
+      const url = await start(t, { store, prefix: "a", onStoreFailure: "local" });
       for (let hit = 1; hit <= 21; hit += 1)
         assert.equal((await fetch(url)).status, hit <= 20 ? 200 : 429);
     });
 
     test(`${name} answers 500 without Redis, or allows if the option is set`, async (t) => {
       const store = redisStore({ url: `redis://127.0.0.1:${await freePort()}` });
-      assert.equal((await fetch(await start(t, { store }))).status, 500);
-      assert.equal((await fetch(await start(t, { store, onStoreFailure: "allow" }))).status, 200);
+      assert.equal((await fetch(await start(t, { store, prefix: "a" }))).status, 500);
+      const url = await start(t, { store, prefix: "b", onStoreFailure: "allow" });
+      assert.equal((await fetch(url)).status, 200);
     });
   }
 
@@ -168,7 +169,7 @@ describe("drop-in stores on Redis", { skip: withoutRedis }, () => {
 
   test("express-rate-limit removes successful hits, reads a count and resets it", async (t) => {
     t.after(extendTimeouts());
-    const store = expressRateLimitStore({ store: redisStore({ url: redis.url }) });
+    const store = expressRateLimitStore({ store: redisStore({ url: redis.url }), prefix: "skip" });
     t.after(store.shutdown);
     const limit = rateLimit({
       windowMs: CENTURY_MS,
@@ -188,6 +189,17 @@ describe("drop-in stores on Redis", { skip: withoutRedis }, () => {
     await limit.resetKey("127.0.0.1");
     assert.equal(await limit.getKey("127.0.0.1"), undefined);
   });
+});
+
+test("if the host names no limiter, a store that others can use needs a prefix", () => {
+  for (const create of [expressRateLimitStore, fastifyRateLimitStore]) {
+    const error = { code: "INVALID_OPTION", field: "prefix", message: /would share their counts/ };
+    assert.throws(() => create({ store: redisStore({ url: "redis://127.0.0.1:1" }) }), error);
+    const store = memoryStore();
+    create({ store });
+    assert.throws(() => create({ store, prefix: "" }), error);
+    create({ store, prefix: "login" });
+  }
 });
 
 test("express-rate-limit: middlewares with other prefixes count apart", async (t) => {

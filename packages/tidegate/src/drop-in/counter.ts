@@ -21,7 +21,10 @@ export interface DropInOptions {
   readonly store: Store;
   /** As in createLimiter(): a name of its own, so that a dev server opens only one connection. Default: none. */
   readonly singleton?: string | undefined;
-  /** The name of the counts. Give each store its own, which must be equal on all nodes. Default "". */
+  /**
+   * The name of the counts. Give each store its own, which must be equal on all nodes. With a shared `store`, it is
+   * required for express-rate-limit and @fastify/rate-limit, whose limiters have no names. Default "".
+   */
   readonly prefix?: string;
   /** Timeout of a call to the store, "1ms" to "1s". Default "1s". */
   readonly timeout?: string | number;
@@ -51,6 +54,8 @@ const MAX_RULES = 1_000;
 export const MAX_LOGGED = 10_000;
 
 interface HostTraits {
+  /** Whether the host passes no name of its limiter, so that only the prefix keeps two of them apart. */
+  readonly isUnnamed?: boolean;
   readonly defaultOnFailure?: "error" | "local";
 }
 
@@ -90,7 +95,13 @@ export class Counter {
       timeout,
       onStoreFailure: onStoreFailure === "local" ? "local" : "allow",
     };
+    const needsWholeStore = traits.isUnnamed && prefix === "";
+    if (needsWholeStore && (unwrapStore(store).isShared || claimsOf(store).has(name))) {
+      const remedy = `without one, all limiters of ${name} on this store would share their counts`;
+      throw optionError("prefix", 'a name such as "login"', options.prefix, remedy);
+    }
     this.open();
+    if (needsWholeStore) claimsOf(store).set(name, { counter: this, isReported: false });
   }
 
   /** Opens the counter again after close(), because tests start one application several times. */

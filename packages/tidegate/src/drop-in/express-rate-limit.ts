@@ -32,7 +32,7 @@ export interface ExpressRateLimitStore {
  * app.use(rateLimit({ windowMs: 60_000, limit: 100, store }));
  */
 export function expressRateLimitStore(options: DropInOptions): ExpressRateLimitStore {
-  const counter = new Counter("express-rate-limit", options);
+  const counter = new Counter("express-rate-limit", options, { isUnnamed: true });
   let windowMs = 60_000;
   // Version 8 only logs an error of init(), so each call must fail too.
   const ruleOf = () => ({ windowMs: hostNumber("windowMs", windowMs) });

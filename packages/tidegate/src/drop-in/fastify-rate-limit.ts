@@ -22,7 +22,7 @@ export interface FastifyRateLimitStore {
   /**
    * Closes the connection, unless another limiter uses it.
    * @example
-   * const store = fastifyRateLimitStore({ store: redisStore({ url }) });
+   * const store = fastifyRateLimitStore({ store: redisStore({ url }), prefix: "api" });
    * app.addHook("onClose", () => store.close());
    */
   close(): Promise<void>;
@@ -43,11 +43,11 @@ interface PluginSettings {
  * `groupId`. `continueExceeding` and `exponentialBackoff` are rejected at start.
  * @throws TidegateError INVALID_OPTION
  * @example
- * const store = fastifyRateLimitStore({ store: redisStore({ url }) });
+ * const store = fastifyRateLimitStore({ store: redisStore({ url }), prefix: "api" });
  * await app.register(fastifyRateLimit, { max: 100, timeWindow: 60_000, store });
  */
 export function fastifyRateLimitStore(options: DropInOptions): FastifyRateLimitStore {
-  const counter = new Counter("fastify-rate-limit", options);
+  const counter = new Counter("fastify-rate-limit", options, { isUnnamed: true });
   return class TidegateStore implements Counts {
     static close = () => counter.close();
     readonly #scope: string;
