@@ -1,10 +1,9 @@
 // The timeout of an application's calls that queue at a busy store. It ends them if the store falls silent, or after
 // MAX_QUEUE_MS. They share one timer, because a backlog may have the calls of thousands of ticks.
 
-import type { Clock, SteadyClock } from "../../ports/clock.ts";
+import type { Clock } from "../../ports/clock.ts";
 import type { Scheduler } from "../../ports/scheduler.ts";
 import { MAX_QUEUE_MS, type Timer } from "../../ports/timer.ts";
-import { withSteady } from "../../runtime/steady-clock.ts";
 
 /** The end of the wait is for the answers to the last calls that were sent: one timeout, within these bounds. */
 const MIN_ANSWER_MS = 500;
@@ -41,20 +40,23 @@ export function hasProgress(load: Progress, busyAnswersBefore: number): boolean 
 
 export class Backlog<Tick extends QueuedTick> {
   readonly #options: BacklogOptions<Tick>;
-  readonly #clock: SteadyClock;
   /** When each began to wait, in milliseconds; the oldest first. */
   readonly #ticks = new Map<Tick, number>();
   #cancelTimer: (() => void) | undefined;
 
   constructor(options: BacklogOptions<Tick>) {
     this.#options = options;
-    this.#clock = withSteady(options.clock);
+  }
+
+  get #nowMs(): number {
+    const { clock } = this.#options;
+    return (clock.steady?.() ?? clock.now()) / 1_000;
   }
 
   /** Adds a tick, and returns a function that removes it. */
   add(tick: Tick, waitedMs: number): () => void {
     if (this.#ticks.size === 0) this.#startTimer(0);
-    this.#ticks.set(tick, this.#clock.steady() / 1_000 - waitedMs);
+    this.#ticks.set(tick, this.#nowMs - waitedMs);
     return () => {
       if (this.#ticks.delete(tick) && this.#ticks.size === 0) this.#cancelTimer?.();
     };
@@ -76,7 +78,7 @@ export class Backlog<Tick extends QueuedTick> {
   #expireOldest(): void {
     const { timeoutMs, steps, expire } = this.#options;
     const answerMs = Math.min(Math.max(timeoutMs, MIN_ANSWER_MS), MAX_ANSWER_MS);
-    const nextStepAt = this.#clock.steady() / 1_000 + timeoutMs / steps;
+    const nextStepAt = this.#nowMs + timeoutMs / steps;
     for (const [tick, since] of this.#ticks) {
       const leftMs = since + Math.max(MAX_QUEUE_MS, timeoutMs) - nextStepAt;
       if (leftMs >= answerMs) break;
