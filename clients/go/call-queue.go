@@ -1,6 +1,7 @@
 package tidegate
 
 import (
+	"container/list"
 	"context"
 	"sync"
 	"sync/atomic"
@@ -16,21 +17,23 @@ const (
 
 // callQueue has a turn for each call that may be in flight.
 type callQueue struct {
-	turns  chan struct{}
-	taking chan struct{} // a FIFO lock for taking turns
-	bytes  atomic.Int64  // of the calls that wait
+	mutex    sync.Mutex
+	inFlight int
+	waiting  list.List    // of queuedRequest, the oldest first
+	bytes    atomic.Int64 // of the calls that wait
 }
 
-func newCallQueue() *callQueue {
-	return &callQueue{turns: make(chan struct{}, maxInFlight), taking: make(chan struct{}, 1)}
+type queuedRequest struct {
+	calls    int
+	since    time.Time
+	hasTurns chan struct{}
 }
 
-// takeTurns takes one for each call, or returns nil if the queue is full. Without the lock, several batches could each
-// hold a part, and wait for the rest.
+// takeTurns takes one for each call, or returns nil if the queue is full.
 func (r *remote) takeTurns(calls []outgoing, isBusy bool) (release func()) {
-	queue, count, size := r.quiet, max(len(calls), 1), int64(requestBytes)
+	queue, count, size := &r.quiet, max(len(calls), 1), int64(requestBytes)
 	if isBusy {
-		queue = r.busy
+		queue = &r.busy
 	}
 	for _, call := range calls {
 		size += int64(callBytes + 2*len(call.encoded))
@@ -39,25 +42,39 @@ func (r *remote) takeTurns(calls []outgoing, isBusy bool) (release func()) {
 	if queue.bytes.Add(size) > maxQueuedBytes {
 		return nil
 	}
-	queue.taking <- struct{}{}
-	for range count {
-		r.takeTurn(queue)
+	queue.mutex.Lock()
+	if queue.waiting.Len() == 0 && queue.inFlight+count <= maxInFlight {
+		queue.inFlight += count
+		queue.mutex.Unlock()
+	} else {
+		request := queuedRequest{count, time.Now(), make(chan struct{})}
+		queue.waiting.PushBack(request)
+		queue.mutex.Unlock()
+		<-request.hasTurns
+		r.crowdedAt.Store(new(time.Now()))
 	}
-	<-queue.taking
-	return func() {
-		for range count {
-			<-queue.turns
-		}
-	}
+	return func() { r.passTurns(queue, count) }
 }
 
-// takeTurn needs no timeout: the calls ahead are older, and end within their own time.
-func (r *remote) takeTurn(queue *callQueue) {
-	select {
-	case queue.turns <- struct{}{}:
-	default:
-		queue.turns <- struct{}{}
-		r.crowdedAt.Store(new(time.Now()))
+// passTurns gives free turns to the newest requests, so that a user's request does not wait for a batch. The oldest
+// goes first if it is too late, or behind a failure: it then ends in time without a timer.
+func (r *remote) passTurns(queue *callQueue, count int) {
+	queue.mutex.Lock()
+	defer queue.mutex.Unlock()
+	queue.inFlight -= count
+	for queue.waiting.Len() > 0 {
+		next := queue.waiting.Front()
+		since := next.Value.(queuedRequest).since
+		if _, hasFailed := r.silentSince(since); !hasFailed && time.Since(since) <= max(maxQueueTime, r.Timeout) {
+			next = queue.waiting.Back()
+		}
+		request := next.Value.(queuedRequest)
+		if queue.inFlight+request.calls > maxInFlight {
+			return
+		}
+		queue.inFlight += request.calls
+		queue.waiting.Remove(next)
+		close(request.hasTurns)
 	}
 }
 

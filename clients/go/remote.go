@@ -54,8 +54,8 @@ type remote struct {
 	Options
 	endpoints []*endpoint
 	transport *http.Transport
-	quiet     *callQueue
-	busy      *callQueue
+	quiet     callQueue
+	busy      callQueue
 	busyKeys  busyKeys
 	batches   batches
 	catalog   atomic.Pointer[catalog]
@@ -68,7 +68,7 @@ type remote struct {
 }
 
 func newRemote(options Options) *remote {
-	r := &remote{Options: options, quiet: newCallQueue(), busy: newCallQueue()}
+	r := &remote{Options: options}
 	r.busyKeys.open = map[string]int{}
 	r.batches = batches{remote: r, open: map[batchKind]*batch{}}
 	r.failedAt.Store(&time.Time{})

@@ -88,11 +88,47 @@ func TestABatchOfOneKeyIsServedAndDelaysNoOtherKey(t *testing.T) {
 	})
 }
 
+func TestANewCallGoesBeforeABatchOfDistinctKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client, _ := New(Options{URLs: []string{os.Getenv("TIDEGATE_URL")}, Timeout: 1500 * time.Millisecond})
+		client.remote.transport.RegisterProtocol("http", &distant{})
+		started := time.Now()
+		together(250, func(index int) {
+			if index == 0 {
+				time.Sleep(500 * time.Millisecond)
+				defer func() { expect(t, "2s", time.Since(started)) }()
+			}
+			decision, _ := client.Check(t.Context(), Request{Policy: "api", Key: rand.Text()})
+			expect(t, "local", decision.Source)
+		})
+	})
+}
+
+func TestTheOldestCallGoesFirstIfItIsLateOrBehindAFailure(t *testing.T) {
+	for wait, hasFailed := range map[time.Duration]bool{time.Second: true, 6 * time.Second: false} {
+		synctest.Test(t, func(t *testing.T) {
+			r, all, order := silentClient(t).remote, make([]outgoing, maxInFlight), []int{}
+			release := r.takeTurns(all, false)
+			time.AfterFunc(wait, func() {
+				if hasFailed {
+					r.failedAt.Store(new(time.Now()))
+				}
+				release()
+			})
+			together(2, func(index int) {
+				defer r.takeTurns(all, false)()
+				order = append(order, index)
+			})
+			expect(t, "[0 1]", order)
+		})
+	}
+}
+
 func TestALateCallBehindAFailedCallIsAnOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client := silentClient(t)
 		for range maxInFlight - 1 {
-			client.remote.takeTurn(client.remote.quiet)
+			client.remote.takeTurns(nil, false)
 		}
 		var ahead sync.WaitGroup
 		defer ahead.Wait()

@@ -88,6 +88,30 @@ class Batches(unittest.IsolatedAsyncioTestCase):
             may_answer.set()
             await flood
 
+    async def test_a_new_call_goes_before_a_batch_of_distinct_keys(self):
+        answers, queue = threading.Semaphore(0), self.client._sync._own.remote._quiet_queue
+        self.before_answer = answers.acquire
+
+        async def until_all_threads_wait(sent):
+            async with asyncio.timeout(15):
+                while 1 not in self.sizes and (len(self.sizes), len(queue._waiting)) != (sent, 62):
+                    await asyncio.sleep(0.005)
+
+        checks = [self.check(str(number)) for number in range(70 * 32)]
+        try:
+            await until_all_threads_wait(2)
+            checks.append(self.check("new"))
+            for _ in range(3):
+                await asyncio.sleep(0)
+            # One answer frees a thread, and the next one a turn.
+            for sent in 3, 4:
+                answers.release()
+                await until_all_threads_wait(sent)
+            self.assertEqual(self.sizes, [32, 32, 32, 1])
+        finally:
+            answers.release(100)
+        self.assertTrue(all(await asyncio.gather(*checks)))
+
     async def test_calls_beyond_the_memory_of_the_queue_are_shed_unsent(self):
         may_answer = threading.Event()
         self.before_answer = lambda: may_answer.wait(30)

@@ -13,7 +13,8 @@ from fastapi import Depends, FastAPI, Request
 from flask import Flask, session
 from tidegate_client import AsyncClient, Client, TidegateError, asgi, wsgi
 from tidegate_client import _client, _connections, _keeper
-from tidegate_client._remote import OverloadError, queued
+from tidegate_client._call_queue import OverloadError
+from tidegate_client._remote import queued
 from tidegate_client.fastapi import DeniedError, rate_limit, send_denial
 from tidegate_client.flask import limit_requests
 

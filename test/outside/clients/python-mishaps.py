@@ -15,7 +15,7 @@ from unittest import mock
 
 from tidegate_client import AsyncClient, Client, TidegateError
 from tidegate_client._batches import MAX_CALLS
-from tidegate_client._remote import MAX_IN_FLIGHT
+from tidegate_client._call_queue import MAX_IN_FLIGHT
 
 URL = os.environ["URL"]
 client = Client(URL, timeout=20)

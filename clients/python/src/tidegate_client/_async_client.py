@@ -19,7 +19,7 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 
-FUTURES_BYTES = 3_000
+FUTURES_BYTES = 4_500
 """The memory that a call needs in addition if it goes alone."""
 
 

@@ -6,10 +6,11 @@ from dataclasses import dataclass
 from functools import partial
 
 from ._busy_keys import name_of
+from ._call_queue import MAX_IN_FLIGHT
 from ._callers import bytes_of
 from ._client import Client
 from ._decision import Decision, Json, TidegateError
-from ._remote import MAX_BYTES, MAX_IN_FLIGHT, encode_call, require_result
+from ._remote import MAX_BYTES, encode_call, require_result
 
 # Two batches can be in flight, so the answer to one shows that the timeout of the other is no outage.
 MAX_CALLS = MAX_IN_FLIGHT // 2

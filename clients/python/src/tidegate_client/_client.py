@@ -13,6 +13,7 @@ from ssl import SSLContext
 from typing import Any, Unpack, get_args
 
 from ._busy_keys import BusyKeys
+from ._call_queue import OverloadError
 from ._callers import Callers
 from ._decision import (
     MAX_LIST,
@@ -36,7 +37,7 @@ from ._decision import (
 )
 from ._fallback import Fallback, has_permits
 from ._keeper import Keeper
-from ._remote import OverloadError, Remote
+from ._remote import Remote
 from ._turns import Job, Steps
 from ._wait_queues import Waiter, WaitQueues
 

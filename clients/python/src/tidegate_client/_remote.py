@@ -3,8 +3,7 @@
 import json
 import logging
 import threading
-from collections.abc import Iterator
-from contextlib import contextmanager, nullcontext
+from contextlib import nullcontext
 from dataclasses import dataclass
 from functools import partial
 from http.client import HTTPException
@@ -12,15 +11,13 @@ from ssl import SSLContext
 from time import monotonic
 
 from ._busy_keys import BusyKeys, name_of
+from ._call_queue import MAX_QUEUE_SECONDS, OVERLOADED, CallQueue, OverloadError
 from ._connections import Connections, Deadline, NotSentError
 from ._decision import Json, TidegateError, UnavailableError
 
-MAX_IN_FLIGHT = 64
-MAX_QUEUE_SECONDS = 5
 MAX_BYTES = 500_000
 MAX_FAILURES = 5
 BATCH = '{"ready":true,"timeoutMs":%d,"catalogVersion":%s,"calls":[%s]}'
-OVERLOADED = "the client has more calls than it can make in time"
 UNAVAILABLE = (
     "The Tidegate service at %s is unavailable (%s). Unless another endpoint answers, limits are not enforced as "
     "configured. Check that the service is running, and check the client's url, token and timeout."
@@ -37,10 +34,6 @@ to_json = json.JSONEncoder(allow_nan=False, separators=(",", ":")).encode
 
 queued = threading.local()
 """`since` is set if the next call of this thread has already waited for the thread."""
-
-
-class OverloadError(UnavailableError):
-    """The call has found no turn in time. It is denied, so that no flood switches a limit off."""
 
 
 class RejectedError(NotSentError):
@@ -98,36 +91,6 @@ class Endpoint:
         return self.failures == MAX_FAILURES
 
 
-class CallQueue:
-    """Has a turn for each call that may be in flight."""
-
-    def __init__(self) -> None:
-        self._turns = threading.Semaphore(MAX_IN_FLIGHT)
-        self._taking_turns = threading.RLock()
-
-    @contextmanager
-    def take(self, count: int, end: float) -> Iterator[None]:
-        """Takes one for each call. Without the lock, several batches could each hold a part, and wait for the rest."""
-        taken = 0
-        try:
-            if monotonic() < end:
-                with self._taking_turns:
-                    while taken < count and self._turns.acquire(timeout=max(end - monotonic(), 0)):
-                        taken += 1
-            if taken < count:
-                raise OverloadError(OVERLOADED)
-            yield
-        finally:
-            if taken:
-                self._turns.release(taken)
-
-    def has_free_turn(self) -> bool:
-        """A burst shows here first: if its calls in flight hang, no call that waits gets a turn until they time out."""
-        if is_free := self._turns.acquire(blocking=False):
-            self._turns.release()
-        return is_free
-
-
 class Remote:
     def __init__(self, urls: list[str], token: str | None, ssl: SSLContext | None, timeout: float) -> None:
         self.catalog: Json | None = None
@@ -157,7 +120,7 @@ class Remote:
         queue = self._busy_queue if is_busy else self._quiet_queue
         give_up_at = started + max(MAX_QUEUE_SECONDS, self._timeout)
         # A settlement does not wait, because a flood would then keep permits from returning.
-        with nullcontext() if first else queue.take(len(calls) or 1, give_up_at):
+        with nullcontext() if first else queue.take(len(calls) or 1, give_up_at, self._is_failing):
             waited = 0 if first else monotonic() - started
             if waited > self._timeout / 10 or not queue.has_free_turn():
                 self._crowded_at = monotonic()
@@ -200,6 +163,9 @@ class Remote:
     def close(self) -> None:
         for endpoint in self._endpoints:
             endpoint.connections.close()
+
+    def _is_failing(self) -> bool:
+        return self._failed_at > self._answered_at
 
     def _is_in_burst(self, endpoint: Endpoint, started: float) -> bool:
         """Whether calls have waited, and the endpoint has answered, since a call started."""
