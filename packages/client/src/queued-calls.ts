@@ -23,6 +23,8 @@ export interface QueuedCall {
   readonly requests: readonly CheckRequest[];
   /** Whether it changes units that were taken earlier. It then does not wait behind the checks of its key. */
   readonly isChange: boolean;
+  /** Whether it extends a reservation or releases a permit. It then goes before all other calls. */
+  readonly isUrgent: boolean;
   /** The endpoint to try first. */
   readonly url: string | undefined;
   /** Receives an answer that arrives after the timeout, or an empty one if it is lost. */
@@ -88,7 +90,10 @@ export class QueuedCalls {
             countedKey(nameOf(request)),
             this.#mirror.fractionOf(request),
           ]),
-    classOf: ({ isChange }) => (isChange ? "change" : "check"),
+    classOf: ({ isChange, isUrgent }) => {
+      if (isUrgent) return "urgent";
+      return isChange ? "change" : "check";
+    },
     arrived: ({ requests }, { result }) => {
       const { allowed, parts = [result] } = Object(result);
       if (allowed !== false) return;

@@ -120,6 +120,7 @@ export class Remote {
         call,
         requests,
         isChange: !fallback,
+        isUrgent: call.method === "extend" || Object(held).permitTtlMs > 0,
         url,
         late: receiveLate,
       });

@@ -34,3 +34,22 @@ test("extends and settles at the endpoint that granted the permit", async (t) =>
   assert.equal((await client.settle(held)).settled, true);
   assert.equal((await connect(t, { url: second.url }).peek(job)).remaining, 8);
 });
+
+test("an extension and a release go before the checks that queue", async (t) => {
+  const { url } = await serve(t, { policies });
+  const sent: string[] = [];
+  const client = connect(t, {
+    url,
+    fetch(to, init) {
+      for (const { method } of JSON.parse(String(init.body)).calls) sent.push(method);
+      return fetch(to, init);
+    },
+  });
+  const held = await client.reserve(job);
+  const peek = (at: number) => client.peek({ ...job, key: `${at}` });
+  const earlier = Array.from({ length: 2_500 }, (_, at) => peek(at));
+  const changes = [client.extend(held), client.settle(held)];
+  await new Promise(setImmediate);
+  await Promise.all([...earlier, ...changes, peek(-1)]);
+  assert.equal(sent.at(-1), "peek");
+});

@@ -61,7 +61,11 @@ export class GuardedChanges {
       return this.#options.store.run(command);
     },
     namesOf: ({ command }) => partsOf(command).map(nameOfPart),
-    classOf: ({ command }) => (returnsUnits(command) ? "urgent" : "change"),
+    classOf: ({ command, circuit }) =>
+      // In the service, urgent calls skip the queue, so a caller must not be able to make them at will.
+      returnsUnits(command) || (isForRunningWork(command) && !circuit.queue.hasHardTimeout)
+        ? "urgent"
+        : "change",
     fallback: throwUnavailable,
     // The settlement that is sent again has no effect, and so no crossings.
     late: (_, { decisions }) => {
@@ -162,4 +166,10 @@ export class GuardedChanges {
 /** The units would be lost if the command were shed. The store has granted them, so these are no flood. */
 function returnsUnits(command: ChangeCommand | LeaseCommand): boolean {
   return command.kind === "lease" ? command.ask.backs.length > 0 : "receipt" in command;
+}
+
+/** Behind a flood of newer calls, a permit would expire while its work runs, or stay taken afterwards. */
+function isForRunningWork(command: ChangeCommand | LeaseCommand): boolean {
+  if (command.kind === "settle") return command.parts.some(({ policy }) => policy.hasPermits);
+  return command.kind === "extend";
 }

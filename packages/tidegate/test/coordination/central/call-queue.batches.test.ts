@@ -80,6 +80,21 @@ test("a request goes before a batch and before a flood", async () => {
   assert.equal(decision?.source, "store");
 });
 
+for (const method of ["extend", "settle"] as const) {
+  test(`a later flood of new keys does not keep a permit from its call to ${method}`, async () => {
+    const { check, limiter, advanceMs } = createPacedLimiter();
+    const permit = limiter.reserve({ policy: "jobs", key: "ann" });
+    await advanceMs(1);
+    for (const at of range(600)) check(`${at}`);
+    let isAnswered = false;
+    limiter[method](await permit).then(() => (isAnswered = true));
+    await advanceMs(1);
+    for (const at of range(1_000)) check(`later ${at}`);
+    await advanceMs(28);
+    assert.ok(isAnswered);
+  });
+}
+
 test("calls that get no turn in five seconds are denied, and never sent", async () => {
   const { check, advanceMs, timer, calls, events } = createPacedLimiter();
   const answers = range(6_000).map((at) => check(`${at}`));
