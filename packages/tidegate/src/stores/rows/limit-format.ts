@@ -15,7 +15,8 @@ export const writeLimits = memoize((limits: readonly CompiledLimit[]): string =>
 /** The limits have no `unit`: it is part of the name of their counts. */
 export function readLimits(text: string): CompiledLimit[] {
   return text.split(";").map((limitText) => {
-    const limit = limitOf(limitText.split(" "));
+    const numbers = limitOf(limitText.split(" "));
+    const limit = { ...numbers, id: numbers.name ?? numbers.rule } as CompiledLimit;
     return Object.freeze(
       limit.name?.startsWith("~") ? { ...limit, name: undefined, ownPeriod: limit.name } : limit,
     );
@@ -52,7 +53,7 @@ function wordsOf(limit: CompiledLimit): unknown[] {
   }
 }
 
-function limitOf([kind, rule = "", most, named, softness, ...more]: string[]): CompiledLimit {
+function limitOf([kind, rule = "", most, named, softness, ...more]: string[]) {
   const algorithm = kind as CompiledLimit["algorithm"];
   const limit = Number(most);
   const name = named || undefined;
