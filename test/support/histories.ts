@@ -20,6 +20,7 @@ import type { Algorithm } from "../../packages/tidegate/test/support/any-limit.t
 import { withChoice } from "../../packages/tidegate/test/support/with-choice.ts";
 import type { Aims } from "./aims.ts";
 import { fc } from "./fast-check.ts";
+import { nameTwins } from "./name-twins.ts";
 
 /** One step of a history. */
 export interface Step {
@@ -211,7 +212,7 @@ function policyArbitrary(
       blocks,
     )
     .map(([list, shadow, block]) => {
-      return policyOf(name, { limits: list, shadow, ...block, idTtl: "5s" });
+      return policyOf(name, { limits: nameTwins(list), shadow, ...block, idTtl: "5s" });
     });
 }
 

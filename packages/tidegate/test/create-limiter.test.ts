@@ -227,7 +227,7 @@ test("limits are named after their policy by default", async () => {
   });
   assert.deepEqual(
     limiter.describe("api").limits.map(({ name }) => name),
-    ["api-1", "hourly"],
+    ["api-1s", "hourly"],
   );
   assert.equal((await limiter.check({ policy: "api", key: "a" })).limitName, "hourly");
 });

@@ -33,7 +33,7 @@ export function permitsContract(open: OpenLimiter, suite: number): void {
   test("permits stay held if another concurrency limit is put before theirs", async () => {
     const { limiter, policy, request } = limiterOf([log, permitsNamed()]);
     const permit = await limiter.reserve(request);
-    limiter.setPolicy(policy, { limits: [permitsNamed(), permitsNamed()], timeout: "1s" });
+    limiter.setPolicy(policy, { limits: [permitsNamed("first"), permitsNamed()], timeout: "1s" });
     assert.equal((await limiter.settle(permit)).settled, true);
   });
 
@@ -43,7 +43,7 @@ export function permitsContract(open: OpenLimiter, suite: number): void {
     const permits = await Promise.all(Array.from({ length: 12 }, () => limiter.reserve(request)));
     const held = permits.filter(({ allowed }) => allowed);
     assert.equal(held.length, 5);
-    assert.deepEqual(permits.at(-1)!.limitName, `${policy}-1`);
+    assert.deepEqual(permits.at(-1)!.limitName, `${policy}-concurrency`);
     const twice = await Promise.all(
       held.flatMap((one) => [limiter.settle(one), limiter.settle(one)]),
     );

@@ -16,6 +16,7 @@ import {
   type TrafficOptions,
   validateScenario,
 } from "tidegate-simulator";
+import { nameTwins } from "tidegate-test-support/name-twins";
 import { chance, ratioBetween, type SeededRandom } from "tidegate-test-support/seeded-random";
 import { numbersOf } from "../../../packages/tidegate/test/support/numbers-of.ts";
 import { drawFault } from "./draw-fault.ts";
@@ -30,7 +31,7 @@ export function drawLeases(seed: number, random: SeededRandom): Scenario {
   const isFaulty = !moves && chance(random) < 0.5;
   const nodes = random.pick(moves ? [2, 3, 5] : [1, 2, 3, 5, 8, 12]);
   const keys = random.pick(moves ? [10, 30] : [1, 1, 2, 5]);
-  const limits = moves ? [drawSlow(random)] : drawLimits(random, overshoots);
+  const limits = moves ? [drawSlow(random)] : nameTwins(drawLimits(random, overshoots));
   const fromS = overshoots ? QUIET_S : 0;
   // A moving node needs time to discover the others again.
   const seconds = fromS + random.pick(moves ? [50, 90] : [2, 5, 10]);

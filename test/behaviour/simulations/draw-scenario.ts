@@ -17,6 +17,7 @@ import {
   type TrafficOptions,
   validateScenario,
 } from "tidegate-simulator";
+import { nameTwins } from "tidegate-test-support/name-twins";
 import {
   chance,
   createSeededRandom,
@@ -72,7 +73,7 @@ function drawAny(seed: number, random: SeededRandom): Scenario {
   const nodes = drawNodes(random);
   const count = nodeCount(nodes);
   const isCalm = chance(random) < 0.25;
-  const limits = drawLimits(random);
+  const limits = nameTwins(drawLimits(random));
   const scenario: Scenario = {
     name: `seed ${seed}: ${limits
       .map(numbersOf)

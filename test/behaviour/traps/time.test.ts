@@ -48,10 +48,13 @@ inEveryWorld("time", (world) => {
       limiter.setPolicy("api", { limits: [limitOf(8)] });
       const allowed = await limiter.check(request);
       assert.deepEqual([allowed.allowed, allowed.limit, allowed.remaining], [true, 8, 2]);
-      limiter.setPolicy("api", { limits: [limitOf(8), limitOf(6)] });
+      limiter.setPolicy("api", { limits: [limitOf(8), { ...limitOf(6), name: "new" }] });
       await limiter.check({ ...request, cost: 2 });
       const denied = await limiter.check({ ...request, cost: 5 });
-      assert.deepEqual([denied.limitName, denied.limit, denied.remaining], ["api-1", 8, 0]);
+      assert.deepEqual(
+        [denied.limitName, denied.limit, denied.remaining],
+        [limiter.describe("api").limits[0]!.name, 8, 0],
+      );
     });
 
     test(`trap 7: a reloaded limit applies at once and keeps the consumption: ${name}`, async () => {

@@ -5,6 +5,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Decision, fixedWindow, type Limit, tokenBucket } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
+import { nameTwins } from "tidegate-test-support/name-twins";
 import { ALGORITHMS, checkedLimit, hardLimit, limitArbitraries } from "../support/any-limit.ts";
 import { numbersOf } from "../support/numbers-of.ts";
 import { runSteps } from "../support/step-table.ts";
@@ -23,7 +24,7 @@ const POLICIES: [string, fc.Arbitrary<Limit[]>, number][] = [
   ...ALGORITHMS.map((algorithm): [string, fc.Arbitrary<Limit[]>, number] => {
     return [algorithm, limitArbitraries(false)[algorithm].map((limit) => [limit]), 150];
   }),
-  ["any mixed", fc.array(hardLimit, { minLength: 2, maxLength: 4 }), 400],
+  ["any mixed", fc.array(hardLimit, { minLength: 2, maxLength: 4 }).map(nameTwins), 400],
 ];
 
 for (const [name, limitsArbitrary, numRuns] of POLICIES) {
@@ -182,7 +183,7 @@ function sameAnswers(
 
 test("mixed: after the longest reset of all limits, a key decides like an unused one", () => {
   let allowed = 0;
-  const mixed = fc.array(checkedLimit, { minLength: 2, maxLength: 4 });
+  const mixed = fc.array(checkedLimit, { minLength: 2, maxLength: 4 }).map(nameTwins);
   const used = fc.tuple(trafficArbitrary, trafficArbitrary);
   fc.assert(
     fc.property(mixed, used, (limits, [before, later]) => {

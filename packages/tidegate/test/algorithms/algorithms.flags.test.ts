@@ -5,6 +5,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fixedWindow, type Limit } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
+import { nameTwins } from "tidegate-test-support/name-twins";
 import {
   ALGORITHMS,
   COUNTING,
@@ -44,10 +45,18 @@ for (const algorithm of COUNTING) {
 test("soft limits beside hard ones do not decide, and lose no units to a denied request", () => {
   const seen = { denied: 0, flagged: 0 };
   const softLimit = fc.oneof(...COUNTING.map((algorithm) => limitArbitraries(true)[algorithm]));
-  const both = fc.tuple(fc.array(hardLimit, { minLength: 1, maxLength: 2 }), softLimit, fc.nat(2));
+  const both = fc.tuple(
+    fc.array(hardLimit, { minLength: 1, maxLength: 2 }).map(nameTwins),
+    softLimit,
+    fc.nat(2),
+  );
   fc.assert(
     fc.property(both, trafficArbitrary, ([hard, soft, at], traffic) => {
-      const key = createTestKey([...hard.slice(0, at), soft, ...hard.slice(at)]);
+      const key = createTestKey([
+        ...hard.slice(0, at),
+        { ...soft, name: "soft" },
+        ...hard.slice(at),
+      ]);
       const [hardOnly, softOnly] = [createTestKey(hard), createTestKey([soft])];
       replay(traffic, soft, key.clock, (cost) => {
         for (const alone of [hardOnly, softOnly]) alone.clock.setUs(key.clock.now());
@@ -68,7 +77,7 @@ test("soft limits beside hard ones do not decide, and lose no units to a denied 
 
 test("shadow: always allows, sets shadow if the limits deny, and then takes nothing", () => {
   const seen = { allowed: 0, shadowed: 0 };
-  const limits = fc.array(hardLimit, { minLength: 1, maxLength: 3 });
+  const limits = fc.array(hardLimit, { minLength: 1, maxLength: 3 }).map(nameTwins);
   fc.assert(
     fc.property(limits, trafficArbitrary, (list, traffic) => {
       const key = createTestKey(list, { shadow: true });
@@ -149,7 +158,7 @@ test("nearLimit of several limits: set if any of them is near", () => {
   const seen = { near: 0, far: 0 };
   fc.assert(
     fc.property(
-      fc.array(checkedLimit, { minLength: 2, maxLength: 3 }),
+      fc.array(checkedLimit, { minLength: 2, maxLength: 3 }).map(nameTwins),
       trafficArbitrary,
       (list, traffic) => {
         const key = createTestKey(list);

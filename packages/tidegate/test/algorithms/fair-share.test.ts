@@ -295,9 +295,9 @@ const REJECTED: readonly [limits: Limit[], plan: Limit[], message: string][] = [
   ],
   [[SHARE], [fairShare({ unit: "tokens" })], "plans.pro[0] needs a fair share with the same unit"],
   [
-    [SHARE, SHARE],
+    [SHARE, { ...SHARE, name: "other" }],
     [BUCKET],
-    'api must be limited by one fair share for each unit, got "api-1" and "api-2"',
+    'api must be limited by one fair share for each unit, got "api-fair-share" and "other"',
   ],
 ];
 

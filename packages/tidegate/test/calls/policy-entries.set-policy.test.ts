@@ -80,17 +80,21 @@ test("a change between any two algorithms keeps the units in use", async () => {
   }
 });
 
-test("limits are matched in order: added limits start unused, removed limits keep their count", async () => {
+test("added limits start unused, removed limits keep their count", async () => {
   const { limiter, left } = create();
   await limiter.check({ ...a, cost: 4 });
-  limiter.setPolicy("api", { limits: [...hour(10), slidingLog({ limit: 7, window: "1h" })] });
+  limiter.setPolicy("api", {
+    limits: [...hour(10), slidingLog({ name: "log", limit: 7, window: "1h" })],
+  });
   assert.equal(await left(), 6);
   assert.equal((await limiter.check({ ...a, cost: 2 })).remaining, 4);
   limiter.setPolicy("api", { limits: hour(10) });
   assert.equal(await left(), 4);
-  limiter.setPolicy("api", { limits: [...hour(10), slidingLog({ limit: 3, window: "1h" })] });
+  limiter.setPolicy("api", {
+    limits: [...hour(10), slidingLog({ name: "log", limit: 3, window: "1h" })],
+  });
   const { limitName, remaining } = await limiter.peek({ ...a, cost: 0 });
-  assert.deepEqual([limitName, remaining], ["api-2", 1], "the log has its two units");
+  assert.deepEqual([limitName, remaining], ["log", 1], "the log has its two units");
 });
 
 test("held permits are kept, and do not count in other algorithms", async () => {

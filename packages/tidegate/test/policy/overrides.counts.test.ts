@@ -39,7 +39,7 @@ test("an override that changes at run time keeps the units in use, for all limit
   assert.equal((await check(0)).remaining, 20, "another algorithm");
   change(slidingLog({ limit: 30, window: "1h" }));
   assert.equal((await check(0)).remaining, 10, "one with a log");
-  change(...window(25), tokenBucket({ capacity: 9, refill: "1/h" }));
+  change(...window(25), tokenBucket({ name: "new", capacity: 9, refill: "1/h" }));
   const two = await check(0);
   assert.deepEqual([two.limitName, two.remaining], ["api", 5], "the second limit is new");
   limiter.setPolicy("api", { limits });
@@ -80,7 +80,10 @@ test("ten thousand overrides with their own limits are correct, without a table 
     limits:
       index % 2 === 0
         ? window(index + 1)
-        : [tokenBucket({ capacity: index + 1, refill: `${(index % 7) + 1}/m` }), ...window(1e9)],
+        : [
+            tokenBucket({ name: "more", capacity: index + 1, refill: `${(index % 7) + 1}/m` }),
+            ...window(1e9),
+          ],
   }));
   const { limiter } = createTestLimiter({ api: { limits: window(3), overrides } });
   const before = process.memoryUsage().arrayBuffers;
@@ -102,7 +105,7 @@ test("a list over limits with different windows takes units from the right key, 
   const store = new InMemory({ clock, sweepSlots: 100 });
   const api = {
     limits: window(5),
-    overrides: [{ key: "vip", limits: [...window(5), ...window(50)] }],
+    overrides: [{ key: "vip", limits: [...window(5), { ...window(50)[0]!, name: "more" }] }],
   };
   const { limiter } = createTestLimiter({ api }, { clock, store: wrapStore(store) });
   const request = (key: string, cost = 1) => ({ policy: "api", key, cost });

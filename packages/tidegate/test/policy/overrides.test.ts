@@ -129,7 +129,10 @@ test("a blocked key has no time to retry if the limits after the block cannot al
     { key: "free", blocked: true, until: until(1) },
     { key: "fr*", unlimited: true },
     { key: "soft", blocked: true, until: until(1) },
-    { key: "so*", limits: [fixedWindow({ limit: 1, window: "1h", soft: true }), ...window(20)] },
+    {
+      key: "so*",
+      limits: [fixedWindow({ name: "soft", limit: 1, window: "1h", soft: true }), ...window(20)],
+    },
     { key: "never", blocked: true, until: until(1) },
     { key: "ne*", blocked: true },
   ]);

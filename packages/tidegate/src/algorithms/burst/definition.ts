@@ -13,7 +13,7 @@ export interface BurstOptions<Unit extends string = string> extends NamedOptions
   readonly upTo: string;
   /** Length of a burst, such as "5s". A number means milliseconds. */
   readonly for: string | number;
-  /** Prefix of the two limits' names; by default, their names are derived from the policy's. */
+  /** Prefix of the two limits' names. Without it, the first has no name, and the second is called "peak". */
   readonly name?: string | undefined;
 }
 
@@ -58,10 +58,16 @@ export function burst<Unit extends string = never>(
   const capacity = Math.round(sustained);
   const peak = Math.max(1, Math.round(upToPerUs * second));
   const counted = unit === undefined ? {} : { unit };
-  const named = (suffix: string) =>
-    name === undefined ? counted : { name: `${name}-${suffix}`, ...counted };
+  // Both rates often have the same period, so the second bucket always needs a name.
+  const prefix = name ?? unit;
+  const peakName = prefix === undefined ? "peak" : `${prefix}-peak`;
   return [
-    tokenBucket({ capacity, refill: options.rate, ...named("rate") }),
-    tokenBucket({ capacity: peak, refill: options.upTo, ...named("peak") }),
+    tokenBucket({
+      capacity,
+      refill: options.rate,
+      ...(name && { name: `${name}-rate` }),
+      ...counted,
+    }),
+    tokenBucket({ capacity: peak, refill: options.upTo, name: peakName, ...counted }),
   ];
 }

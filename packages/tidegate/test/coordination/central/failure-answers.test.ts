@@ -12,6 +12,7 @@ import {
 } from "tidegate";
 import { InMemory } from "tidegate/internal";
 import { fc } from "tidegate-test-support/fast-check";
+import { nameTwins } from "tidegate-test-support/name-twins";
 import { FailureAnswers } from "../../../src/coordination/central/failure-answers.ts";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import type { OnStoreFailure } from "../../../src/policy/policy-options.ts";
@@ -143,19 +144,23 @@ test("the decision names the limit that can never allow the cost", () => {
 test("fail-open allows up to the limits and denies nothing, for any limits", () => {
   const { answers } = createAnswers();
   fc.assert(
-    fc.property(fc.array(hardLimit, { minLength: 1, maxLength: 4 }), fc.boolean(), (many, more) => {
-      const least = Math.min(...many.map(numbersOf).map(({ limit }) => limit));
-      for (const onStoreFailure of ["allow", "deny"] as const) {
-        const policy = policyOf(onStoreFailure, { limits: many });
-        const decision = answers.decide(
-          { policy, key: "k", cost: least + (more ? 1 : 0) },
-          true,
-          300,
-        );
-        assert.equal(decision.allowed, onStoreFailure === "allow" && !more);
-        if (more) assert.equal(decision.retryAfterMs, null);
-      }
-    }),
+    fc.property(
+      fc.array(hardLimit, { minLength: 1, maxLength: 4 }).map(nameTwins),
+      fc.boolean(),
+      (many, more) => {
+        const least = Math.min(...many.map(numbersOf).map(({ limit }) => limit));
+        for (const onStoreFailure of ["allow", "deny"] as const) {
+          const policy = policyOf(onStoreFailure, { limits: many });
+          const decision = answers.decide(
+            { policy, key: "k", cost: least + (more ? 1 : 0) },
+            true,
+            300,
+          );
+          assert.equal(decision.allowed, onStoreFailure === "allow" && !more);
+          if (more) assert.equal(decision.retryAfterMs, null);
+        }
+      },
+    ),
   );
 });
 

@@ -23,6 +23,7 @@ import {
   tokenBucket,
 } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
+import { nameTwins } from "tidegate-test-support/name-twins";
 
 const START_US = Date.UTC(2026, 1, 27, 22) * 1_000;
 /** Decisions are in milliseconds, rounded up. */
@@ -64,7 +65,7 @@ function policiesOf(one: fc.Arbitrary<Limit>): fc.Arbitrary<PolicyOptions> {
       one.map((limit) => [limit]),
       fc
         .tuple(one, fc.array(anyLimit, { minLength: 1, maxLength: 2 }))
-        .map(([first, more]) => [first, ...more]),
+        .map(([first, more]) => nameTwins([first, ...more])),
     ),
     // One in four.
     shadow: fc.nat(3).map((number) => number === 0),
