@@ -401,6 +401,9 @@ do
           end
           local granted2 = room > total and want + math.floor(request.spare * (room - total)) or math.floor(room * want / total)
           if most >= 0 and granted2 > most and granted2 > want then granted2 = most > want and most or want end
+          local awaited = request.waiting - request.held
+          if awaited > want then awaited = want end
+          if granted2 < awaited then granted2 = awaited < room and awaited or room end
           if granted2 < least and room >= least then granted2 = least end
           granted = granted2 < request.smallest and request.smallest or granted2
         until true
@@ -2932,6 +2935,9 @@ if nextKey or list and list[nextCommand] then
           if want == 0 or room <= 0 or room < request.smallest then return 0 end
           local granted = room > demand and want + math.floor(request.spare * (room - demand)) or math.floor(room * want / demand)
           if most >= 0 and granted > most and granted > want then granted = most > want and most or want end
+          local awaited = request.waiting - request.held
+          if awaited > want then awaited = want end
+          if granted < awaited then granted = awaited < room and awaited or room end
           if granted < least and room >= least then granted = least end
           return granted < request.smallest and request.smallest or granted
         end
@@ -3612,4 +3618,4 @@ elseif mayPack and filled < 7000 then return pack(string.rep('<d', filled), unpa
 return reply
 
 -- Written by `npm run lua`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script 3e183ba1a574d1d33f634c226a889758afcbe324 and "user_script:12", see line 12.
+-- If an error of Redis names the script b0c396ca9052eea50066cd1a0e1771715c86a7d9 and "user_script:12", see line 12.

@@ -45,6 +45,10 @@ export interface LeaseSize {
   readonly most?: number;
   /** The smallest grant that the node can use. If fewer units are available, it gets none. Default: 0. */
   readonly smallest?: number;
+  /** Units that the node keeps. Default: 0. */
+  readonly held?: number;
+  /** Units that its waiting checks will spend. They go before the expected demand of other nodes. Default: 0. */
+  readonly waiting?: number;
 }
 
 /**
@@ -54,11 +58,19 @@ export interface LeaseSize {
  * @param demand units that all nodes want, this one included.
  */
 export function grantOf(room: number, size: LeaseSize, least: number, demand: number): number {
-  const { want, spare, most = Number.POSITIVE_INFINITY, smallest = 0 } = size;
+  const {
+    want,
+    spare,
+    most = Number.POSITIVE_INFINITY,
+    smallest = 0,
+    waiting = 0,
+    held = 0,
+  } = size;
   const granted =
     room > demand
       ? Math.min(want + Math.floor(spare * (room - demand)), Math.max(want, most))
       : Math.min(want, Math.floor((room * want) / demand));
   if (room < smallest) return 0;
-  return Math.max(granted, smallest, room >= least ? least : 0);
+  const awaited = Math.min(waiting - held, want, room);
+  return Math.max(granted, smallest, awaited, room >= least ? least : 0);
 }

@@ -1,7 +1,17 @@
 // Demand for one key on this node, as a moving average of units per second.
 
 /** Time constant of the average, in seconds. Older demand counts for less. */
-const MEMORY_S = 0.5;
+export const MEMORY_S = 0.5;
+
+/** The share of denials is a moving average over about this many requests. */
+const MEMORY_REQUESTS = 32;
+
+/**
+ * If its grants fall short for this long, a key lives on its refill, and has at least this excess. Otherwise, a node
+ * that never pauses would take the units of the others, and so never have a reason to pause.
+ */
+const SHORT_US = 200_000;
+const EXCESS_IF_SHORT = 1 / 8;
 
 export class Demand {
   /** The most requests in one second. Each pause halves them, so a single one does not make a busy key rare. */
@@ -16,9 +26,18 @@ export class Demand {
   /** Instant of the last request. */
   requestedAt: number;
   readonly pauseUs: number;
+  /** The share of recent requests that the lease has denied. */
+  #deniedShare = 0;
+  /** Since when all grants fell short. */
+  #shortSince = Number.POSITIVE_INFINITY;
+  readonly #maxCost: number;
 
-  /** @param pauseUs the time without requests after which the spare units of a lease go back. */
-  constructor(now: number, pauseUs: number) {
+  /**
+   * @param pauseUs the time without requests after which the spare units of a lease go back.
+   * @param maxCost a larger cost counts as one unit.
+   */
+  constructor(now: number, pauseUs: number, maxCost = Number.POSITIVE_INFINITY) {
+    this.#maxCost = maxCost;
     this.pauseUs = pauseUs;
     this.#readAt = now;
     this.requestedAt = now;
@@ -27,14 +46,28 @@ export class Demand {
   add(units: number, now: number): void {
     const hasPaused = now - this.requestedAt > this.pauseUs;
     if (hasPaused) this.peak = Math.floor(this.peak / 2);
+    if (hasPaused) this.#shortSince = Number.POSITIVE_INFINITY;
     if (hasPaused || now >= this.#secondEndsAt) {
       this.#requests = 0;
       this.#secondEndsAt = now + 1_000_000;
     }
     if (units > 0) this.#requests += 1;
     this.peak = Math.max(this.peak, this.#requests);
-    this.requested += units;
+    this.requested += units > this.#maxCost ? 1 : units;
     this.requestedAt = now;
+  }
+
+  addDecision(isDenied: boolean): void {
+    this.#deniedShare += (Number(isDenied) - this.#deniedShare) / MEMORY_REQUESTS;
+  }
+
+  addGrant(isShort: boolean, now: number): void {
+    this.#shortSince = isShort ? Math.min(this.#shortSince, now) : Number.POSITIVE_INFINITY;
+  }
+
+  /** Estimates the share of the key's requests that exceed its limit. */
+  excessAt(now: number): number {
+    return Math.max(this.#deniedShare, now - this.#shortSince > SHORT_US ? EXCESS_IF_SHORT : 0);
   }
 
   /** Makes the key rare again. */

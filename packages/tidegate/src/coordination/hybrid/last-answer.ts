@@ -12,6 +12,7 @@ import {
 import { type Crossing, unreachedOf } from "../../policy/crossings.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Outcome } from "../../ports/store.ts";
+import { type KeyOutlook, maxPauseUs, shortestWindowUs } from "./lease-pace.ts";
 
 /** Cap on the wait that sets a backoff, since another node may return units earlier. */
 const BACKOFF_US_MAX = 900_000;
@@ -36,6 +37,8 @@ interface Shortfall {
   readonly backoff: number;
   /** The request's `smallest`, if the store granted nothing for lack of that many units. Else 0. */
   readonly denied: number;
+  /** The share of the key's requests that exceed its limit. */
+  readonly excess: number;
 }
 
 export class LastAnswer {
@@ -45,24 +48,27 @@ export class LastAnswer {
   readonly resetUs: number;
   /** Microseconds until the key's block ends. */
   readonly #blockedUs: number;
+  readonly #windowLeftUs: number;
   readonly #heldByOthers: number;
   readonly #denied: number;
   readonly #policy: Policy;
   /** Kept only for the denials of a backoff. */
-  readonly #state: State | undefined;
+  #state: State | undefined;
   /** The key's numbers after the grant. */
   readonly #decision: Decision;
   readonly #nearRemaining: number;
   readonly #nextUnitUs: number = 0;
   /** Length of the backoff, in which the store is not asked and costs beyond the held units are denied. */
   #backoffUs = 0;
+  /** The time by which denials outlast the backoff. */
+  readonly #leadUs: number = 0;
   /** Cached for the last cost. Undefined until needed, since most answers never need it. */
   #costState: CostState | undefined;
 
   constructor(
     policy: Policy,
     { decision, lease, at }: Outcome,
-    { backoff, denied }: Shortfall,
+    { backoff, denied, excess }: Shortfall,
     now: number,
   ) {
     this.#denied = denied;
@@ -70,6 +76,7 @@ export class LastAnswer {
     this.#decision = decision;
     this.receivedAt = now;
     this.#blockedUs = lease!.blockedUs;
+    this.#windowLeftUs = lease!.windowLeftUs;
     this.#heldByOthers = lease!.heldByOthers;
     const state = createState(lease!.numbers, at);
     const bound = policy.limitNames.indexOf(decision.limitName);
@@ -82,11 +89,24 @@ export class LastAnswer {
     this.resetUs = longestReset(policy.limits, state);
     if (backoff === 0) return;
     this.#state = state;
-    const leastUs = policy.syncIntervalMs * 1_000;
-    const { waitUs } = this.#costStateFor(denied || 1, denied || 1, 0);
-    this.#backoffUs = backoff * Math.max(leastUs, Math.min(waitUs, BACKOFF_US_MAX));
+    const syncUs = policy.syncIntervalMs * 1_000;
+    const next = this.#costStateFor(denied || 1, denied || 1, 0);
+    const emptyUs = Math.min(next.waitUs, BACKOFF_US_MAX);
+    const maxUs = next.decision.onlyHeld ? syncUs : maxPauseUs(this.outlook(excess, now));
+    const pauseUs = backoff * Math.min(Math.max(syncUs, emptyUs), maxUs);
+    this.#backoffUs = Math.max(emptyUs, pauseUs);
     // A caller that waits for the end of a block must not find a backoff then.
     if (this.#blockedUs > 0) this.#backoffUs = Math.min(this.#backoffUs, this.#blockedUs);
+    // Nor must a caller that waits for the next window.
+    else if (this.#backoffUs < this.#windowLeftUs)
+      this.#leadUs = Math.min(pauseUs / 2, syncUs / 2, LEAD_US_MAX);
+  }
+
+  outlook(excess: number, now: number): KeyOutlook {
+    const policy = this.#policy;
+    const leftUs = this.#windowLeftUs - (now - this.receivedAt);
+    const windowLeftUs = leftUs > 0 ? leftUs : shortestWindowUs(policy);
+    return { policy, remaining: this.#decision.remaining, windowLeftUs, excess };
   }
 
   /** Whether the backoff is still running. */
@@ -98,6 +118,7 @@ export class LastAnswer {
   /** Ends the backoff, because units may have come back early. */
   endBackoff(): void {
     this.#backoffUs = 0;
+    this.#state = undefined;
   }
 
   /** Creates the decision for an allowed cost, with `held` units left on this node. */
@@ -128,14 +149,13 @@ export class LastAnswer {
    * @param returned units of this node that have expired since the answer, and go back to the store.
    */
   denial(cost: number, held: number, returned: number, now: number): Decision | undefined {
-    if (this.#backoffUs === 0) return undefined;
+    if (this.#state === undefined) return undefined;
     const age = now - this.receivedAt;
     const missing = cost - held;
     const { waitUs, decision, unreached } = this.#costStateFor(cost, missing, returned);
-    const leadUs =
-      this.#blockedUs > 0 ? 0 : Math.min(this.#policy.syncIntervalMs * 500, LEAD_US_MAX);
     // The store was not asked for fewer units, so the backoff does not apply to them.
-    const leftUs = Math.max(missing < this.#denied ? 0 : this.#backoffUs + leadUs, waitUs) - age;
+    const leftUs =
+      Math.max(missing < this.#denied ? 0 : this.#backoffUs + this.#leadUs, waitUs) - age;
     if (age < 0 || leftUs <= 0) return undefined;
     const { shadow } = this.#policy;
     const leftInStore = this.#denied > 0 ? decision.remaining : 0;

@@ -128,7 +128,7 @@ export class LeaseKeeper {
     // A part of a list needs a lease even if its key is rare.
     lease.isYielding ||= this.isRare(lease, this.#options.clock.now());
     this.#queue(lease);
-    this.#requests.hurry(timeoutMs);
+    this.#requests.hurry(lease, timeoutMs);
   }
 
   /** Returns the held units to the store, before any later call reaches it. */

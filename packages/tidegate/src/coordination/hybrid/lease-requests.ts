@@ -4,11 +4,14 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Scheduler } from "../../ports/scheduler.ts";
 import type { Timer } from "../../ports/timer.ts";
 import type { Lease } from "./lease.ts";
+import { shortestSpanUs } from "./lease-pace.ts";
 
 /** Longest wait for a batch, in milliseconds. A busy node sends 200 to 250 batches a second. */
 const GAP_MS = 5;
 /** Share of its timeout that a check may wait for its batch, if that is less than GAP_MS. */
 const GAP_SHARE = 0.25;
+/** The same for the shortest span of its limits. A batch turns even requests into a burst, which must fit into them. */
+const GAP_OF_SPAN = 0.0125;
 
 export interface LeaseRequestsOptions {
   /** Sends a request for each lease, all in one tick of the event loop. */
@@ -41,18 +44,19 @@ export class LeaseRequests {
    */
   add(lease: Lease, timeoutMs = Number.POSITIVE_INFINITY): void {
     this.#waiting.push(lease);
-    this.#flushFor(timeoutMs);
+    this.#flushFor(lease, timeoutMs);
   }
 
   /** Sends the next batch early enough for a check with this timeout. */
-  hurry(timeoutMs: number): void {
-    if (this.#waiting.length > 0) this.#flushFor(timeoutMs);
+  hurry(lease: Lease, timeoutMs: number): void {
+    if (this.#waiting.length > 0) this.#flushFor(lease, timeoutMs);
   }
 
-  #flushFor(timeoutMs: number): void {
+  #flushFor({ policy }: Lease, timeoutMs: number): void {
     const now = this.#options.clock.now();
     const age = now - this.#sentAt;
-    const gapUs = Math.min(GAP_MS, Math.floor(timeoutMs * GAP_SHARE)) * 1_000;
+    const spanMs = shortestSpanUs(policy) / 1_000;
+    const gapUs = Math.floor(Math.min(GAP_MS, timeoutMs * GAP_SHARE, spanMs * GAP_OF_SPAN)) * 1_000;
     const leftUs = age >= 0 ? Math.max(gapUs - age, 0) : 0;
     if (this.#dueAt !== undefined && this.#dueAt <= now + leftUs) return;
     this.#cancel?.();

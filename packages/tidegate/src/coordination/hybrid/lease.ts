@@ -6,9 +6,10 @@ import { type Crossing, stillReached, unitsAt } from "../../policy/crossings.ts"
 import type { Policy } from "../../policy/policy.ts";
 import type { LeaseRequest, Outcome } from "../../ports/store.ts";
 import type { PendingCall } from "../central/timeout.ts";
-import { Demand } from "./demand.ts";
+import { Demand, MEMORY_S } from "./demand.ts";
 import { type HeldGrant, HeldUnits } from "./held-units.ts";
 import { LastAnswer } from "./last-answer.ts";
+import { type KeyOutlook, maxAhead, maxSpare, shortestWindowUs } from "./lease-pace.ts";
 
 /** Lifetime of a lease; twice the policy's `syncInterval` if that is longer. */
 const LEASE_US = 1_000_000;
@@ -16,9 +17,12 @@ const LEASE_US = 1_000_000;
 /** Seconds of demand that one lease request covers. */
 const HORIZON_S = 0.2;
 
-/** A lease is renewed when this share of its units is left, or this many seconds of demand, whichever is more. */
+/** A lease is renewed when this share of its units is left, or this share of the next request, whichever is more. */
 const LOW_SHARE = 0.2;
-const LOW_S = 0.02;
+const LOW_OF_NEXT = 0.1;
+
+/** A cost above this share of the limit is not leased ahead: a few nodes would hold all units for it. */
+const LARGE_SHARE = 0.04;
 
 /** A lease is also renewed after this share of its lifetime, so that no check has to wait for the next one. */
 const RENEW_SHARE = 0.8;
@@ -109,7 +113,8 @@ export class Lease {
     this.policy = policy;
     this.key = key;
     this.resets = before?.resets ?? { count: 0 };
-    this.demand = new Demand(now, leaseUs(policy) - HAND_OVER_US);
+    const maxCost = Math.max(policy.maxCost * LARGE_SHARE, 1);
+    this.demand = new Demand(now, leaseUs(policy) - HAND_OVER_US, maxCost);
   }
 
   /** Whether to renew the lease ahead of need. */
@@ -172,6 +177,7 @@ export class Lease {
   allowed(now: number): Decision {
     this.#unspent = this.held.unitsAt(now);
     this.#denied = 0;
+    this.demand.addDecision(false);
     const decision = this.#answer!.allow(this.#unspent, now);
     return this.#crossed.length === 0 ? decision : withCrossed(decision, this.takeCrossed(now));
   }
@@ -189,7 +195,9 @@ export class Lease {
   /** Creates a denial for a cost that exceeds the held units. Undefined if only the store can decide. */
   deny(cost: number, now: number): Decision | undefined {
     const denial = this.#denial(cost, now);
-    if (denial !== undefined) this.#denied = Math.min(this.#denied || cost, cost);
+    if (denial === undefined) return undefined;
+    this.#denied = Math.min(this.#denied || cost, cost);
+    this.demand.addDecision(true);
     return denial;
   }
 
@@ -228,9 +236,7 @@ export class Lease {
       want,
       smallest: this.#smallest(held),
       spare: yields ? 0 : this.policy.leaseFraction,
-      // At most the demand of a whole lifetime. Of a large limit, more would lie here unused. If it could not be
-      // returned, it would be lost until the limit refills.
-      most: Math.ceil((want * lastsUs) / (HORIZON_S * 1e6)),
+      most: want + this.#spare(now),
       keepUs: 4 * lastsUs,
       held,
       waiting,
@@ -246,12 +252,12 @@ export class Lease {
   }
 
   /**
-   * Returns the units that the smallest cost lacks while the key is being denied; else 0. Nodes that each took a part
+   * Returns the units that the smallest denied or waiting cost lacks; 0 if there is none. Nodes that each took a part
    * of a cost would deny it for ever, although together they have it.
    */
   #smallest(held: number): number {
     let cost = this.#denied;
-    for (const { request } of this.#waiting) cost = Math.min(cost, request.cost);
+    for (const { request } of this.#waiting) cost = Math.min(cost || request.cost, request.cost);
     return Math.max(cost - held, 0);
   }
 
@@ -259,11 +265,36 @@ export class Lease {
     return this.#waiting.reduce((sum, { request }) => sum + request.cost, 0);
   }
 
+  #outlook(now: number): KeyOutlook {
+    const { policy } = this;
+    const excess = this.demand.excessAt(now);
+    if (this.#answer !== undefined) return this.#answer.outlook(excess, now);
+    return { policy, remaining: undefined, windowLeftUs: shortestWindowUs(policy), excess };
+  }
+
+  /** Returns the units to request ahead of need. */
+  #soon(now: number): number {
+    const perSecond = this.demand.rateAt(now);
+    return Math.min(perSecond * HORIZON_S, maxAhead(this.#outlook(now), perSecond));
+  }
+
+  /**
+   * Returns the most units to accept on top: the demand for the rest of a lifetime. More would lie here unused. If it
+   * could not be returned, it would be lost until the limit refills.
+   */
+  #spare(now: number): number {
+    // The waiting checks may be a burst that is over.
+    const steady = this.demand.rateAt(now) - this.#waitingUnits() / MEMORY_S;
+    const perSecond = Math.max(Math.ceil(steady * HORIZON_S), 1) / HORIZON_S;
+    const restS = leaseUs(this.policy) / 1e6 - HORIZON_S;
+    return Math.floor(Math.min(perSecond * restS, maxSpare(this.#outlook(now), perSecond)));
+  }
+
   #want(yields: boolean, now: number): number {
-    const soon = this.demand.rateAt(now) * HORIZON_S;
+    const soon = this.#soon(now);
     const waiting = this.#waitingUnits();
-    // Keys with hardly any demand are not renewed ahead.
-    const isAhead = !yields && !this.isBackingOff(now) && soon >= 1;
+    // Keys with hardly any demand are not renewed ahead, unless their denial may be out of date.
+    const isAhead = !yields && !this.isBackingOff(now) && (soon >= 1 || this.#denied > 0);
     if (waiting === 0 && !isAhead) return 0;
     const ahead = isAhead ? Math.ceil(soon) : 0;
     return Math.min(Math.max(waiting - this.held.unitsAt(now), ahead, 1), this.policy.maxCost);
@@ -279,13 +310,15 @@ export class Lease {
     const isShort = units < ask.want || units < request.missing;
     const backoff = isShort ? 1 + JITTER * chance : 0;
     const denied = units === 0 ? ask.smallest! : 0;
-    const answer = new LastAnswer(this.policy, outcome, { backoff, denied }, now);
+    if (ask.want > 0) this.demand.addGrant(isShort, now);
+    const excess = this.demand.excessAt(now);
+    const answer = new LastAnswer(this.policy, outcome, { backoff, denied, excess }, now);
     // A request that wants no units cannot be denied any, so its answer must not end a backoff.
     if (ask.want > 0) this.#answer = answer;
     if (blockedUs > 0) this.held.setAside();
-    const soon = this.demand.rateAt(now) * HORIZON_S;
+    const soon = this.#soon(now);
     this.#isBusy = soon >= 2;
-    this.held.low = Math.max((soon / HORIZON_S) * LOW_S, units * LOW_SHARE);
+    this.held.low = Math.max(soon * LOW_OF_NEXT, units * LOW_SHARE);
     if (units > 0) this.held.add(grantOf(request, outcome, answer.resetUs));
     if (ask.want > 0) this.#unspent = this.held.unitsAt(now);
     // Returned units may have undone earlier crossings.

@@ -79,7 +79,7 @@ export class LeasingStore implements PolicyStore {
   #spend(lease: Lease, cost: number, now: number, demand: number): Decision | undefined {
     const { held } = lease;
     if (!held.spend(cost, now)) return this.#decideBeyond(lease, cost, now, demand);
-    lease.demand.add(demand, now);
+    if (demand > 0) lease.demand.add(demand, now);
     // Only new demand renews a lease: a grant that a waiting list uses up may be all that the key needs.
     if (held.isLow(now) && lease.isBusy && demand > 0) this.#keeper.renew(lease, now);
     return lease.allowed(now);
@@ -176,7 +176,7 @@ export class LeasingStore implements PolicyStore {
     if (decision === undefined) return undefined;
     // Its leases would have a unit or two. Cached denials cost the store less.
     if (isSlow(lease.policy, decision.limitName) && !decision.onlyHeld) lease.demand.forgetPeak();
-    lease.demand.add(demand, now);
+    if (demand > 0) lease.demand.add(demand, now);
     if (!this.#keeper.isRare(lease, now)) this.#keeper.renew(lease, now);
     return decision;
   }

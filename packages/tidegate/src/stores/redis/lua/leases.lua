@@ -54,6 +54,9 @@ local function grantOf(room, request, demand)
   if want == 0 or room <= 0 or room < request.smallest then return 0 end
   local granted = room > demand and want + floor(request.spare * (room - demand)) or floor(room * want / demand)
   if most >= 0 and granted > most and granted > want then granted = most > want and most or want end
+  local awaited = request.waiting - request.held
+  if awaited > want then awaited = want end
+  if granted < awaited then granted = awaited < room and awaited or room end
   if granted < least and room >= least then granted = least end
   return granted < request.smallest and request.smallest or granted
 end
