@@ -100,7 +100,7 @@ class Run {
     this.#configuration = configuration;
     this.#meter = new Meter(subject, this.#time);
     this.#network = new SimulatedNetwork({ ...network, time: this.#time, seed, regions });
-    this.#checkers = new Checkers(subject, this.#time, () => this.#meter.units());
+    this.#checkers = new Checkers(subject, this.#time, this.#meter);
     this.#backend = scenario.backend && new SimulatedBackend(scenario.backend, this.#time, seed);
     const skew = createSeededRandom(seed, 4);
     this.#nodes = regions.map((_, index) => this.#createNode(index, skew));
@@ -133,7 +133,10 @@ class Run {
           this.#meter.answered(answer.request, answer.decision);
           this.#checkers.answered(answer);
         },
-        lost: (request) => this.#meter.lost(request),
+        lost: (request) => {
+this.#meter.lost(request);
+this.#checkers.lost(request);
+},
       },
     });
   }

@@ -40,7 +40,7 @@ export function drawLeases(seed: number, random: SeededRandom): Scenario {
     syncInterval: random.pick([10, 50, 100, 100, 300, 1_000]),
     leaseFraction: random.pick([0, 0.1, 0.25, 0.25, 1]),
     timeout: random.pick([5, 50, 50, 500]),
-    onStoreFailure: random.pick(["allow", "deny", "local"]),
+    onStoreFailure: random.pick(["allow", "deny", "local", "share"]),
     maxOvershoot: overshoots ? random.pick(moves ? [0.5, 1] : [0.05, 0.2, 0.5, 1]) : 0,
   } satisfies PolicyOptions;
   const perSecond = Math.min(

@@ -24,6 +24,7 @@ import {
   type SeededRandom,
 } from "tidegate-test-support/seeded-random";
 import { numbersOf } from "../../../packages/tidegate/test/support/numbers-of.ts";
+import { drawCallers, drawSmallLimits } from "./draw-callers.ts";
 import { drawChurn } from "./draw-churn.ts";
 import { drawFault, drawNetwork } from "./draw-fault.ts";
 import { withFeatures } from "./draw-features.ts";
@@ -32,11 +33,15 @@ import { drawLeases } from "./draw-leases.ts";
 
 const MAX_RATE = 800;
 
-/** Draws a scenario. Four of ten are for `hybrid` alone, one has `churn`, and two have the features of requests. */
+/**
+ * Draws a scenario. Four of ten are for `hybrid` alone, one has `churn`, two have the features of requests, and one has
+ * callers within their limit.
+ */
 export function drawScenario(seed: number): Scenario {
   const random = createSeededRandom(seed);
   if (seed % 10 === 6) return drawHandover(seed, random);
   if (seed % 10 === 7) return drawChurn(seed, random);
+  if (seed % 10 === 3) return drawWithin(seed, random);
   if (seed % 5 < 2) return drawLeases(seed, random);
   if (chance(random) < 0.1) return drawSteady(seed, random);
   return seed % 5 === 4 ? withFeatures(drawAny(seed, random), random) : drawAny(seed, random);
@@ -64,6 +69,23 @@ function drawSteady(seed: number, random: SeededRandom): Scenario {
     traffic: [{ rate: keys * units * ratioBetween(random, 2, 3), keys: { count: keys } }],
     configurations: { ...configurations, gossip: { ...gossip!, gossip: { interval: "100ms" } } },
     faults: isCut ? [{ fault: "partition", at: "2s", for: "2s", sides }] : [],
+  };
+}
+
+/** Callers near their limit but mostly within it. Half of these scenarios have an outage of the store. */
+function drawWithin(seed: number, random: SeededRandom): Scenario {
+  const nodes = { count: random.pick([2, 3, 5, 5, 12]) };
+  const limits = drawSmallLimits(random);
+  const { limit, rule } = numbersOf(limits[0]!);
+  const fault = random.pick(["store-refuses", "store-hangs"] as const);
+  return {
+    name: `seed ${seed}: callers within ${limit} of ${rule}`,
+    seed,
+    duration: "6s",
+    nodes,
+    traffic: drawCallers(random, limits[0]!),
+    configurations: drawConfigurations(random, limits, nodes),
+    faults: chance(random) < 0.5 ? [{ fault, at: random.between(3_000, 4_000), for: "2s" }] : [],
   };
 }
 
@@ -141,7 +163,7 @@ function drawConfigurations(
   const store = {
     limits,
     ...weights,
-    onStoreFailure: random.pick(["allow", "deny", "local"] as const),
+    onStoreFailure: random.pick(["allow", "deny", "local", "share"] as const),
     timeout: random.pick([5, 50, 500]),
   } as const;
   const all: Record<string, ConfigurationOptions> = {

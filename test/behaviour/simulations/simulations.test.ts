@@ -36,7 +36,7 @@ for (const [seed, name] of [
 
 test("the seeds exercised every check", { skip: onlyRelease }, () => {
   for (const coordination of ["local", "central", "hybrid", "gossip"]) {
-    for (const check of ["bound", "fairness", "answers"]) {
+    for (const check of ["bound", "denials", "fairness", "answers"]) {
       assert.ok(checks.has(`${coordination}, ${check}`), `${coordination} is judged by ${check}`);
     }
   }

@@ -1,8 +1,8 @@
 // The "bound" check: no key may exceed its limits by more than docs/measurements/bounds.md allows.
-// Requests that the failure policy allows during an outage of the store have no bound and are not counted.
+// In an outage of the store, "local" and "share" have a bound on each node. Requests that "allow" lets pass have none.
 
 import type { Policy } from "tidegate/internal";
-import { type CompiledLimit, nameOfPart } from "tidegate/internal";
+import { type CompiledLimit, nameOfPart, partOfLimit } from "tidegate/internal";
 import type { Subject } from "../measure/subject.ts";
 import { sayUnits } from "../reports/counts.ts";
 import type { CheckResult } from "../reports/report.ts";
@@ -14,6 +14,7 @@ import { GossipBound } from "./gossip-bound.ts";
 import { type Allowed, accountOf, judge, roundedUp } from "./judge.ts";
 import { keepsUnits, leaseUs, leastRemaining, withOvershoot } from "./lease-allowance.ts";
 import { excessOf } from "./limit-account.ts";
+import { countSharing, limitInRegion } from "./node-limits.ts";
 
 /** Totals of a run. */
 export interface Totals {
@@ -37,6 +38,8 @@ export class BoundCheck {
   /** The times at which the store comes back empty. */
   readonly #emptiedUs: readonly number[];
   readonly allowed: Allowed[] = [];
+  /** The requests that nodes allowed by their own count, without the store. */
+  readonly #fallbacks: Allowed[] = [];
   /** Time of the first request of each part. */
   readonly #sinceUs = new Map<string, number>();
   /** By part, the runs of nodes that got requests for it. Only with gossip. */
@@ -75,7 +78,7 @@ export class BoundCheck {
       endUs,
       origin,
     };
-    if (coordination === "local") {
+    if (coordination === "local" || decision.source === "fallback") {
       // A node starts anew after a restart, and a clock step can start a new window early.
       allowed.group = `${node.index}:${node.life}:${node.steps}`;
       allowed.atUs = node.clockUs;
@@ -85,11 +88,14 @@ export class BoundCheck {
     }
     const isDegraded = decision.source === "fail-open" || decision.source === "fallback";
     if (isDegraded) this.#degradedUnits += request.units;
-    else for (const part of parts) this.allowed.push({ ...part, ...allowed });
+    if (decision.source === "fail-open") return;
+    for (const part of parts) (isDegraded ? this.#fallbacks : this.allowed).push({ ...part, ...allowed });
   }
 
   verdict(totals: Totals): CheckResult {
     this.allowed.sort((one, other) => one.atUs - other.atUs);
+    const fallback = this.#fallback();
+    if (!fallback.held) return fallback;
     switch (this.#subject.configuration.coordination) {
       case "local":
         return this.#local(totals);
@@ -129,6 +135,23 @@ export class BoundCheck {
       histories: [this.allowed],
       excessOf: (limit, requests) => excessOf(limit, requests, { beyond: 0 }),
       scope: isAlone ? "on the single node, as in the ideal" : "on each node",
+    });
+  }
+
+  /** Without the store, each node keeps the whole limit, or its share. A cost above the share comes on top. */
+  #fallback(): CheckResult {
+    const subject = this.#subject;
+    const isShare = subject.configuration.policy.onStoreFailure === "share";
+    return judge(subject, {
+      histories: [this.#fallbacks],
+      excessOf: (whole, requests) => {
+        const { node } = requests[0]!;
+        const nodes = isShare ? countSharing(subject, node).min : 1;
+        const limit = partOfLimit(limitInRegion(subject, whole, node), 1, nodes);
+        const largest = requests.reduce((max, { cost }) => Math.max(max, cost), 0);
+        return excessOf(limit, requests, { beyond: isShare && largest > limit.limit ? largest : 0 });
+      },
+      scope: `${isShare ? "in the share of" : "on"} a node without the store`,
     });
   }
 

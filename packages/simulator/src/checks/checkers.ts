@@ -1,7 +1,7 @@
 // Runs the checks of a simulation. They compare its results with the guarantees of the coordination. The report has
 // their verdicts.
 
-import type { Units } from "../measure/meter.ts";
+import type { Meter } from "../measure/meter.ts";
 import type { Subject } from "../measure/subject.ts";
 import { sayCount, sayUnits } from "../reports/counts.ts";
 import type { CheckResult } from "../reports/report.ts";
@@ -11,6 +11,8 @@ import type { VirtualTime } from "../world/virtual-time.ts";
 import { BoundCheck, type Remaining, type Totals } from "./bound-check.ts";
 import { ConvergenceCheck } from "./convergence-check.ts";
 import { type Crash, checkCounts, watchCrashes } from "./counts-check.ts";
+import { DenialsCheck } from "./denials-check.ts";
+import type { SimulatedRequest } from "../world/traffic.ts";
 import { FairnessCheck } from "./fairness-check.ts";
 import { HandoverCheck } from "./handover-check.ts";
 import { leaseUs } from "./lease-allowance.ts";
@@ -25,18 +27,19 @@ export class Checkers {
   readonly #subject: Subject;
   readonly #time: VirtualTime;
   readonly #bound: BoundCheck;
+  readonly #denials: DenialsCheck;
   readonly #fairness: FairnessCheck;
   readonly #convergence: ConvergenceCheck;
   readonly #handover: HandoverCheck;
   #crashes: readonly Crash[] = [];
   #denialsWithoutWait = 0;
 
-  /** @param count returns the units requested and allowed so far. */
-  constructor(subject: Subject, time: VirtualTime, count: () => Units) {
+  constructor(subject: Subject, time: VirtualTime, meter: Pick<Meter, "units" | "isWithin">) {
     this.#subject = subject;
     this.#time = time;
-    this.#convergence = new ConvergenceCheck(subject, time, count);
+    this.#convergence = new ConvergenceCheck(subject, time, () => meter.units());
     this.#bound = new BoundCheck(subject);
+    this.#denials = new DenialsCheck(subject, (key) => meter.isWithin(key));
     this.#fairness = new FairnessCheck(subject);
     this.#handover = new HandoverCheck(subject);
   }
@@ -51,8 +54,13 @@ export class Checkers {
     const { allowed, retryAfterMs } = answer.decision;
     if (!allowed && retryAfterMs === 0) this.#denialsWithoutWait += 1;
     this.#bound.answered(answer);
+    this.#denials.answered(answer, this.#time.nowUs);
     this.#fairness.answered(answer);
     this.#handover.answered(answer);
+  }
+
+  lost(request: SimulatedRequest): void {
+    this.#denials.lost(request, this.#time.nowUs);
   }
 
   /** Time without traffic that must pass before `verdicts`, so that nodes can release their leases and keys. */
@@ -71,6 +79,7 @@ export class Checkers {
     const up = nodes.filter((node) => this.#isUp(node));
     const verdicts = [
       this.#bound.verdict(totals),
+      this.#denials.verdict(),
       this.#convergence.verdict(),
       checkCounts(this.#subject, this.#bound.allowed, nodes, this.#crashes),
       this.#fairness.verdict(),

@@ -4,7 +4,7 @@
 import { type CompiledLimit, partOfLimit } from "tidegate/internal";
 import type { Subject } from "../measure/subject.ts";
 import type { SimulatedNode } from "../world/simulated-node.ts";
-import { sum } from "../world/sums.ts";
+import { RunningTotal, sum } from "../world/sums.ts";
 import { type AllowedRequest, type Excess, excessOf, windowOf } from "./limit-account.ts";
 
 /** A node publishes its counts once in a round, and a round lasts up to this many intervals. */
@@ -116,26 +116,4 @@ function withLag(side: Side, requests: readonly Traced[]): AllowedRequest[] {
     own.add(trueUs, cost);
     return { atUs: trueUs + side.skewUs, trueUs, cost, beyond };
   });
-}
-
-/** Sums of units that are added in order of time. */
-class RunningTotal {
-  readonly #timesUs: number[] = [];
-  readonly #totals = [0];
-
-  add(atUs: number, units: number): void {
-    this.#timesUs.push(atUs);
-    this.#totals.push(this.#totals.at(-1)! + units);
-  }
-
-  since(fromUs: number): number {
-    let low = 0;
-    let high = this.#timesUs.length;
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      if (this.#timesUs[middle]! < fromUs) low = middle + 1;
-      else high = middle;
-    }
-    return this.#totals.at(-1)! - this.#totals[low]!;
-  }
 }

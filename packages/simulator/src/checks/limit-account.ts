@@ -65,7 +65,7 @@ export function unitsInUse(
 }
 
 /** Creates a function that takes allowed requests in order of time and returns the units in use after each. */
-function usedOf(
+export function usedOf(
   limit: CompiledLimit,
   startUs: number,
   holdUs: number,

@@ -9,11 +9,11 @@ import { requestOf, type SimulatedRequest } from "../world/traffic.ts";
 import { createLoop, type VirtualTime } from "../world/virtual-time.ts";
 import type { Subject } from "./subject.ts";
 
-/** Creates a function that decides a request. Without a backend, it calls `allowed` before it returns. */
+/** Creates a function that decides a request. Without a backend, it calls `decided` before it returns. */
 export function createIdeal(
   { scenario, configuration }: Subject,
   time: VirtualTime,
-  allowed: (request: SimulatedRequest) => void,
+  decided: (request: SimulatedRequest, allowed: boolean) => void,
 ): (request: SimulatedRequest) => void {
   const { limits, plans = {}, overrides } = configuration.options;
   const clock = { now: () => time.nowUs };
@@ -28,12 +28,12 @@ export function createIdeal(
   const backend = scenario.backend && new SimulatedBackend(scenario.backend, time, scenario.seed);
   return (request) => {
     if (backend === undefined) {
-      if (limiter.checkNow(requestOf(request))!.allowed) allowed(request);
+      decided(request, limiter.checkNow(requestOf(request))!.allowed);
       return;
     }
     void limiter.reserve(requestOf(request), { ttl: backend.ttlMs }).then((reservation) => {
+      decided(request, reservation.allowed);
       if (!reservation.allowed) return;
-      allowed(request);
       backend.serve(reservation, request.traffic, (use) => use(limiter));
     });
   };

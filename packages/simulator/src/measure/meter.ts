@@ -26,6 +26,10 @@ interface KeyUnits {
   waiting: number;
   /** Largest deficit against the ideal at a denial. */
   missed: number;
+  /** Whether the ideal has allowed all its requests. */
+  isWithin: boolean;
+  /** Number of requests that the configuration has denied. */
+  denials: number;
 }
 
 /** The part of the report that the meter fills in. */
@@ -61,7 +65,10 @@ export class Meter {
     const { durationUs, traffic } = subject.scenario;
     this.#subject = subject;
     this.#time = time;
-    this.#ideal = createIdeal(subject, time, (request) => this.#allowedByIdeal(request));
+    this.#ideal = createIdeal(subject, time, (request, allowed) => {
+if (allowed) this.#allowedByIdeal(request);
+else this.#countOf(request.key).isWithin = false;
+});
     this.#shares = new FairShares(subject);
     this.#traffic = traffic.map(({ name }) => ({
       name,
@@ -111,6 +118,7 @@ export class Meter {
       this.#seconds.add("allowedUnits", nowUs, units);
       return;
     }
+    count.denials += 1;
     // Requests without an answer may still be allowed, so they do not add to the deficit.
     count.missed = Math.max(count.missed, count.ideal - count.allowed - count.waiting);
   }
@@ -130,7 +138,13 @@ export class Meter {
     };
   }
 
+  /** Whether the ideal has allowed all requests of a key so far. */
+  isWithin(key: string): boolean {
+    return this.#countOf(key).isWithin;
+  }
+
   measured(): Measured {
+    const within = [...this.#keys.values()].filter(({ isWithin }) => isWithin);
     const { units, allowedUnits, idealUnits } = this.units();
     return {
       limits: sayLimits(this.#subject.configuration.options),
@@ -141,6 +155,11 @@ export class Meter {
       allowedOverIdeal: idealUnits === 0 ? null : allowedUnits / idealUnits,
       worstSecond: worstSecond(this.#seconds.timeline),
       deniedEarlyUnits: sum(Array.from(this.#keys.values(), ({ missed }) => missed)),
+      falseDenials: {
+        requests: sum(within.map(({ denials }) => denials)),
+        keys: within.filter(({ denials }) => denials > 0).length,
+        keysWithinLimit: within.length,
+      },
       lostRequests: this.#lost,
       latencyMs: this.#latency.report(),
       sources: Object.fromEntries(
@@ -154,7 +173,7 @@ export class Meter {
   #countOf(key: string): KeyUnits {
     let count = this.#keys.get(key);
     if (count === undefined) {
-      count = { ideal: 0, allowed: 0, waiting: 0, missed: 0 };
+      count = { ideal: 0, allowed: 0, waiting: 0, missed: 0, isWithin: true, denials: 0 };
       this.#keys.set(key, count);
     }
     return count;

@@ -19,6 +19,7 @@ export interface ReportRow {
 
 const CHECKS = [
   "bound",
+  "denials",
   "convergence",
   "counts",
   "fairness",
@@ -40,6 +41,10 @@ export function createRows({ configurations, nodes, durationMs }: Report): Repor
   add("Allowed ÷ ideal", (run) => run.allowedOverIdeal?.toFixed(3) ?? "–");
   add("Worst second over ideal", (run) => sayWorst(run.worstSecond));
   add("Denied too early", (run) => sayShare(run.deniedEarlyUnits, run.units));
+  add("False denials", (run) => sayNumber(run.falseDenials.requests));
+  add("Keys falsely denied", ({ falseDenials: { keys, keysWithinLimit } }) => {
+    return `${sayNumber(keys)} of ${sayNumber(keysWithinLimit)}`;
+  });
   add("Store calls per request", (run) => sayRatio(run.storeCalls, run.requests));
   add("Key updates per request", (run) => sayRatio(run.keyUpdates, run.requests));
   const perNode = (count: number) => sayRounded(count / nodes / (durationMs / 1_000));

@@ -46,6 +46,15 @@ export interface ConfigurationReport {
    * Example: a key is denied after 7 units, and the ideal has allowed 10 by then; its deficit is 3.
    */
   readonly deniedEarlyUnits: number;
+  /** Denials of keys that the ideal never denies. */
+  readonly falseDenials: {
+    /** The denied requests. */
+    readonly requests: number;
+    /** The keys with such a request. */
+    readonly keys: number;
+    /** All keys that the ideal never denies. */
+    readonly keysWithinLimit: number;
+  };
   /** Requests whose node crashed before it answered, or that found no node up. */
   readonly lostRequests: number;
   /** Requests without an answer 5 seconds after the end of the traffic. */
@@ -71,6 +80,7 @@ export interface ConfigurationReport {
 export interface CheckResult {
   /**
    * - "bound": no key exceeds its limits by more than the coordination allows.
+   * - "denials": no key within its limits is denied earlier than the coordination or `onStoreFailure` allows.
    * - "convergence": soon after a partition, gossip allows as much as the ideal again.
    * - "counts": after `churn`, all nodes count the allowed units.
    * - "fairness": nodes with equal traffic allow equal shares of it.
@@ -80,6 +90,7 @@ export interface CheckResult {
    */
   readonly check:
     | "bound"
+    | "denials"
     | "convergence"
     | "counts"
     | "fairness"

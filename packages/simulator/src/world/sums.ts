@@ -10,3 +10,30 @@ export function sum(numbers: Iterable<number>): number {
 export function addTo<Key>(sums: Map<Key, number>, key: Key, amount: number): void {
   sums.set(key, (sums.get(key) ?? 0) + amount);
 }
+
+/** Sums of units that are added in order of time. */
+export class RunningTotal {
+  readonly #timesUs: number[] = [];
+  readonly #totals = [0];
+
+  add(atUs: number, units: number): void {
+    this.#timesUs.push(atUs);
+    this.#totals.push(this.#totals.at(-1)! + units);
+  }
+
+  /** Includes both ends. */
+  between(fromUs: number, untilUs: number): number {
+    return this.since(fromUs) - this.since(untilUs + 1);
+  }
+
+  since(fromUs: number): number {
+    let low = 0;
+    let high = this.#timesUs.length;
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      if (this.#timesUs[middle]! < fromUs) low = middle + 1;
+      else high = middle;
+    }
+    return this.#totals.at(-1)! - this.#totals[low]!;
+  }
+}

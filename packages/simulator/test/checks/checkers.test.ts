@@ -198,7 +198,7 @@ function judge(
   const configuration = checked.configurations[0]!;
   const time = new VirtualTime(START_US);
   const subject = { scenario: checked, configuration, startUs: START_US };
-  const checkers = new Checkers(subject, time, () => NOTHING);
+  const checkers = new Checkers(subject, time, { units: () => NOTHING, isWithin: () => false });
   const nodes = [0, 1].map((index) => {
     const plain = { index, life: 0, steps: 0, clockUs: START_US, pending: 0, closing: 0 };
     const peers = [{ instance: `${1 - index}`, state: "reachable", lagMs: 0 }];

@@ -89,13 +89,14 @@ for (const [timeoutMs, afterMs] of [
 
 test("a check that starts to wait for a scheduled request makes it earlier", async () => {
   const { requests, add, sent, timer, scheduler } = createRequests();
-  requests.hurry(1);
+  const lease = new Lease(policy, "b", 0);
+  requests.hurry(lease, 1);
   assert.equal(scheduler.size, 0, "nothing is to be asked");
   add("a");
   scheduler.endTick();
   add("b");
-  requests.hurry(10);
-  requests.hurry(20);
+  requests.hurry(lease, 10);
+  requests.hurry(lease, 20);
   await timer.advanceMs(1);
   scheduler.endTick();
   assert.deepEqual(sent, ["a"]);

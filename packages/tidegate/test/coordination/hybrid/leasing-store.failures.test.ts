@@ -19,7 +19,7 @@ for (const [onStoreFailure, source, allowed] of [
     const { check, store, timer } = nodes;
     await check("k", 4);
     const inHand = 96 - (await nodes.left());
-    assert.ok(inHand > 10);
+    assert.equal(inHand, 4);
     store.set("down");
     for (let time = 0; time < inHand; time += 1) {
       assert.deepEqual((await check("k")).source, "lease");

@@ -36,7 +36,7 @@ test("usage shows a lease as held until its node returns it", async () => {
   await nodes.close();
 });
 
-for (const cost of [30_000, 35_000]) {
+for (const cost of [34_997, 35_000]) {
   test(`a cost of ${cost} that lacks leased units is allowed within the stated time`, async () => {
     const nodes = open(40_000);
     await nodes.check("k", 5_000);

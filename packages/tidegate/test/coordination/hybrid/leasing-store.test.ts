@@ -106,15 +106,17 @@ for (const limit of [
   });
 }
 
-test("after an incomplete grant the next request is sent no earlier than syncInterval", async () => {
+test("after an incomplete grant, a key over its limit is requested again no earlier than syncInterval", async () => {
   for (const syncInterval of [50, 100, 700]) {
-    const limits = [tokenBucket({ capacity: 10, refill: "100/s" })];
+    const limits = [tokenBucket({ capacity: 1_000, refill: "100/s" })];
     const nodes = createHybridNodes(limits, { syncInterval });
     const { check, timer, close } = nodes;
-    await check("k", 10);
+    await check("k", 1_000);
+    assert.equal(await nodes.allowed(5), 0);
+    await timer.advanceMs(5);
     const start = nodes.asked;
-    const denied = await check("k", 10);
-    assert.deepEqual([denied.allowed, denied.source], [false, "lease"]);
+    const answers = await Promise.all([check("k"), check("k")]);
+    assert.deepEqual(answers.map(({ allowed }) => allowed), [true, false]);
     const asked = nodes.asked;
     assert.equal(asked, start + 1);
     for (let ms = 0; ms < syncInterval - 1; ms += 1) {
@@ -213,7 +215,7 @@ test("a cost above the leased units takes all of them and requests the rest", as
   const { check, left, close, allowed } = createHybridNodes([HOUR], { leaseFraction: 0.5 });
   await check("k", 10);
   const inHand = 90 - (await left());
-  assert.equal(inHand, 40);
+  assert.equal(inHand, 4);
   const all = await check("k", 90);
   assert.deepEqual([all.allowed, all.remaining], [true, 0]);
   assert.equal(await allowed(3), 0);

@@ -1,0 +1,153 @@
+// How early each coordination and failure setting may deny a key: "False denials" in docs/measurements/bounds.md.
+
+import type { Source } from "tidegate";
+import { type CompiledLimit, type Policy, partOfLimit } from "tidegate/internal";
+import type { Subject } from "../measure/subject.ts";
+import { RunningTotal } from "../world/sums.ts";
+import type { SimulatedRequest } from "../world/traffic.ts";
+import { isCalm, leaseUs } from "./lease-allowance.ts";
+import { countSharing, limitInRegion } from "./node-limits.ts";
+
+/** A cached denial has its wait in whole milliseconds. */
+const CACHE_US = 1_000;
+/** Even a quiet key gets a lease for this many units a second. */
+const MIN_LEASE_RATE = 5;
+/** Up to this `leaseFraction`, the default, leases leave a key half of its limit. */
+const MODEST_FRACTION = 0.25;
+/** Gossip divides a key by the demand of this many intervals, or of `MIN_DEMAND_US`. */
+const DEMAND_INTERVALS = 10;
+const MIN_DEMAND_US = 2_000_000;
+
+/** A part of a request, with its answer. */
+export interface Attempt {
+  readonly request: SimulatedRequest;
+  readonly policy: Policy;
+  readonly cost: number;
+  /** Units that may be charged at an unknown time: by a settlement, or by a call that got no answer. */
+  readonly lateUnits: number;
+  readonly allowed: boolean;
+  readonly source: Source | "lost";
+  /** The virtual time of the decision. */
+  readonly atUs: number;
+  readonly node: number;
+  readonly life: number;
+  /** The offset of the node's clock; undefined once that clock was set. */
+  readonly skewUs: number | undefined;
+}
+
+/** The count on which a denial must rest. */
+export interface DenialAllowance {
+  readonly limits: readonly CompiledLimit[];
+  /** The allowed requests that count. */
+  readonly counted: readonly Attempt[];
+  /** The offset of the clock that the limits use. */
+  readonly skewUs: number;
+  /** The count may be this old. */
+  readonly ageUs: number;
+  /** Returns the units that may be left after the denied cost. */
+  margin(denial: Attempt, limit: CompiledLimit): number;
+}
+
+/**
+ * Returns the allowance for the denials of one node and source.
+ * @param denial one of these denials.
+ * @param all the attempts of its key, in order of time.
+ */
+export function findAllowance(subject: Subject, denial: Attempt, all: readonly Attempt[]): DenialAllowance | "any" {
+  const { scenario, configuration } = subject;
+  const { policy, source, node, life, skewUs } = denial;
+  // These counts depend on more than the key's own requests under one set of limits.
+  if (all.some((other) => other.policy.identity !== policy.identity)) return "any";
+  if (policy.fairShare || policy.hasPermits) return "any";
+  if (source === "fail-closed" && policy.onStoreFailure === "deny") return "any";
+  const attempts = configuration.options.regions
+    ? all.filter((other) => scenario.regions[other.node] === scenario.regions[node])
+    : all;
+  const late = sumUp(attempts, ({ lateUnits }) => lateUnits);
+  const isFallback = source === "fallback";
+  const exact: DenialAllowance = {
+    limits: policy.limits.filter(({ soft }) => !soft).map((limit) => limitInRegion(subject, limit, node)),
+    counted: attempts.filter((other) => {
+      return other.allowed && other.source !== "fail-open" && (other.source === "fallback") === isFallback;
+    }),
+    skewUs: 0,
+    ageUs: source === "cache" ? CACHE_US : 0,
+    // A call may be charged before it times out.
+    margin: ({ atUs }) => late.between(0, atUs + 1_000 * policy.timeoutMs),
+  };
+  if (!isFallback && configuration.coordination === "central") return exact;
+  if (!isFallback && configuration.coordination === "hybrid") return widenForHybrid(subject, exact, denial, attempts);
+  if (skewUs === undefined) return "any";
+  if (configuration.gossip) return widenForGossip(subject, { ...exact, skewUs }, denial, attempts);
+  const counted = exact.counted.filter((other) => other.node === node && other.life === life);
+  const alone = { ...exact, counted, skewUs, margin: scenario.backend ? exact.margin : () => 0 };
+  return isFallback && policy.onStoreFailure === "share" ? narrowToShare(subject, alone, node) : alone;
+}
+
+/** A cost above the share must pass if the share is unused. The debt that it leaves may last beyond a window. */
+function narrowToShare(subject: Subject, alone: DenialAllowance, node: number): DenialAllowance {
+  const nodes = countSharing(subject, node).max;
+  const limits = alone.limits.map((limit) => partOfLimit(limit, 1, nodes));
+  const largest = alone.counted.reduce((max, { cost }) => Math.max(max, cost), 0);
+  const debtsUs = limits.map((limit) => ("periodUs" in limit ? 0 : limit.windowUs * (1 + largest / limit.limit)));
+  return {
+    ...alone,
+    limits,
+    ageUs: Math.max(...debtsUs),
+    margin: (denial, limit) => alone.margin(denial, limit) - Math.max(denial.cost - limit.limit, 0),
+  };
+}
+
+function widenForHybrid(subject: Subject, exact: DenialAllowance, { policy, node, life }: Attempt, attempts: readonly Attempt[]): DenialAllowance {
+  const { nodes, faults, durationUs } = subject.scenario;
+  const spansUs = exact.limits.map(({ windowUs }) => windowUs);
+  const isOrderly = isCalm(subject);
+  // A fault can lose any lease, also one of this node.
+  const holders = isOrderly && faults.length === 0 ? attempts.filter((other) => other.node !== node || other.life !== life) : attempts;
+  const demand = sumUp(holders, ({ cost }) => 2 * cost + MIN_LEASE_RATE);
+  const lifetimeUs = leaseUs(policy);
+  const leased = ({ atUs }: Attempt, { limit }: CompiledLimit) => {
+    const sinceUs = atUs - (isOrderly ? 2 * lifetimeUs : durationUs);
+    const units = (demand.between(sinceUs, atUs + 1_000 * policy.timeoutMs) * lifetimeUs) / 1e6;
+    return isOrderly && policy.leaseFraction <= MODEST_FRACTION ? Math.min(units, limit / 2 + nodes) : units;
+  };
+  const smallest = Math.min(...exact.limits.map(({ limit }) => limit));
+  const hasCredit = policy.maxOvershoot * smallest >= countSharing(subject, node).max;
+  const pauseUs = Math.min(2 * lifetimeUs, Math.min(...spansUs) / 4);
+  return {
+    ...exact,
+    // A denied payment holds until the limit is free again, which takes a sliding window two lengths.
+    ageUs: policy.maxOvershoot > 0 ? 2 * Math.max(...spansUs) : pauseUs + CACHE_US,
+    margin: (denial, limit) =>
+      exact.margin(denial, limit) + policy.maxOvershoot * limit.limit + (hasCredit ? 0 : leased(denial, limit)),
+  };
+}
+
+/** A node spends only its share of the units that are left: 1/N of a quiet key, or its part of the demand. */
+function widenForGossip(subject: Subject, exact: DenialAllowance, { policy, node }: Attempt, attempts: readonly Attempt[]): DenialAllowance | "any" {
+  const { faults, network, durationUs, regions } = subject.scenario;
+  const { intervalMs, regionIntervalMs } = subject.configuration.gossip!;
+  const isOrderly = faults.length === 0 && network.loss === 0;
+  if (!isOrderly && policy.partition === "share") return "any";
+  const roundUs = 1_000 * (new Set(regions).size > 1 ? Math.max(regionIntervalMs, intervalMs) : intervalMs);
+  const recentUs = isOrderly ? Math.max(DEMAND_INTERVALS * roundUs, MIN_DEMAND_US) : durationUs;
+  const here = sumUp(attempts, (other) => (other.node === node && other.allowed ? other.cost : 0));
+  const elsewhere = sumUp(attempts, (other) => (other.node === node ? 0 : other.cost));
+  const nodes = countSharing(subject, node).max;
+  return {
+    ...exact,
+    ageUs: 2 * roundUs,
+    margin(denial, limit) {
+      const { atUs, cost } = denial;
+      const own = here.between(atUs - recentUs, atUs) + cost;
+      const others = elsewhere.between(atUs - recentUs, atUs);
+      return exact.margin(denial, limit) + own * (nodes - 1 + others);
+    },
+  };
+}
+
+function sumUp(attempts: readonly Attempt[], unitsOf: (attempt: Attempt) => number): RunningTotal {
+  const total = new RunningTotal();
+  for (const attempt of attempts) total.add(attempt.atUs, unitsOf(attempt));
+  return total;
+}
