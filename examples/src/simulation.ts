@@ -18,7 +18,8 @@ const { configurations } = await simulate({
     allow: { ...central, onStoreFailure: "allow" },
     deny: { ...central, onStoreFailure: "deny" },
     local: { ...central, onStoreFailure: "local" },
-    hybrid: { limits, coordination: "hybrid", maxOvershoot: 0.25, onStoreFailure: "local" },
+    share: { ...central, onStoreFailure: "share" },
+    hybrid: { limits, coordination: "hybrid", maxOvershoot: 0.25, onStoreFailure: "share" },
   },
   faults: [{ fault: "store-hangs", at: "12s", for: "3s", loses: "1s" }],
 });

@@ -134,9 +134,9 @@ class Run {
           this.#checkers.answered(answer);
         },
         lost: (request) => {
-this.#meter.lost(request);
-this.#checkers.lost(request);
-},
+          this.#meter.lost(request);
+          this.#checkers.lost(request);
+        },
       },
     });
   }

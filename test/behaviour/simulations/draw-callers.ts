@@ -13,7 +13,9 @@ export function drawSmallLimits(random: SeededRandom): Limit[] {
   const limit = Math.ceil(ratioBetween(random, 5, 500));
   const window = random.pick([50, 100, 300, 1_000, 5_000]);
   const bucket = tokenBucket({ capacity: limit, refill: `${(limit * 60_000) / window}/m` });
-  return [random.pick([bucket, bucket, fixedWindow({ limit, window }), slidingWindow({ limit, window })])];
+  return [
+    random.pick([bucket, bucket, fixedWindow({ limit, window }), slidingWindow({ limit, window })]),
+  ];
 }
 
 /** Draws six callers. They start after three seconds, when nodes give credit. */

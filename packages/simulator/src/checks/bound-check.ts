@@ -89,7 +89,8 @@ export class BoundCheck {
     const isDegraded = decision.source === "fail-open" || decision.source === "fallback";
     if (isDegraded) this.#degradedUnits += request.units;
     if (decision.source === "fail-open") return;
-    for (const part of parts) (isDegraded ? this.#fallbacks : this.allowed).push({ ...part, ...allowed });
+    for (const part of parts)
+      (isDegraded ? this.#fallbacks : this.allowed).push({ ...part, ...allowed });
   }
 
   verdict(totals: Totals): CheckResult {
@@ -149,7 +150,9 @@ export class BoundCheck {
         const nodes = isShare ? countSharing(subject, node).min : 1;
         const limit = partOfLimit(limitInRegion(subject, whole, node), 1, nodes);
         const largest = requests.reduce((max, { cost }) => Math.max(max, cost), 0);
-        return excessOf(limit, requests, { beyond: isShare && largest > limit.limit ? largest : 0 });
+        return excessOf(limit, requests, {
+          beyond: isShare && largest > limit.limit ? largest : 0,
+        });
       },
       scope: `${isShare ? "in the share of" : "on"} a node without the store`,
     });

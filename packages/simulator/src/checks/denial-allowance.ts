@@ -53,7 +53,11 @@ export interface DenialAllowance {
  * @param denial one of these denials.
  * @param all the attempts of its key, in order of time.
  */
-export function findAllowance(subject: Subject, denial: Attempt, all: readonly Attempt[]): DenialAllowance | "any" {
+export function findAllowance(
+  subject: Subject,
+  denial: Attempt,
+  all: readonly Attempt[],
+): DenialAllowance | "any" {
   const { scenario, configuration } = subject;
   const { policy, source, node, life, skewUs } = denial;
   // These counts depend on more than the key's own requests under one set of limits.
@@ -66,9 +70,15 @@ export function findAllowance(subject: Subject, denial: Attempt, all: readonly A
   const late = sumUp(attempts, ({ lateUnits }) => lateUnits);
   const isFallback = source === "fallback";
   const exact: DenialAllowance = {
-    limits: policy.limits.filter(({ soft }) => !soft).map((limit) => limitInRegion(subject, limit, node)),
+    limits: policy.limits
+      .filter(({ soft }) => !soft)
+      .map((limit) => limitInRegion(subject, limit, node)),
     counted: attempts.filter((other) => {
-      return other.allowed && other.source !== "fail-open" && (other.source === "fallback") === isFallback;
+      return (
+        other.allowed &&
+        other.source !== "fail-open" &&
+        (other.source === "fallback") === isFallback
+      );
     }),
     skewUs: 0,
     ageUs: source === "cache" ? CACHE_US : 0,
@@ -76,20 +86,32 @@ export function findAllowance(subject: Subject, denial: Attempt, all: readonly A
     margin: ({ atUs }) => late.between(0, atUs + 1_000 * policy.timeoutMs),
   };
   if (!isFallback && configuration.coordination === "central") return exact;
-  if (!isFallback && configuration.coordination === "hybrid") return widenForHybrid(subject, exact, denial, attempts);
+  if (!isFallback && configuration.coordination === "hybrid")
+    return widenForHybrid(subject, exact, denial, attempts);
   if (skewUs === undefined) return "any";
   if (configuration.gossip) return widenForGossip(subject, { ...exact, skewUs }, denial, attempts);
   const counted = exact.counted.filter((other) => other.node === node && other.life === life);
   const alone = { ...exact, counted, skewUs, margin: scenario.backend ? exact.margin : () => 0 };
-  return isFallback && policy.onStoreFailure === "share" ? narrowToShare(subject, alone, node) : alone;
+  return isFallback && policy.onStoreFailure === "share"
+    ? narrowToShare(subject, alone, node, attempts)
+    : alone;
 }
 
 /** A cost above the share must pass if the share is unused. The debt that it leaves may last beyond a window. */
-function narrowToShare(subject: Subject, alone: DenialAllowance, node: number): DenialAllowance {
+function narrowToShare(
+  subject: Subject,
+  alone: DenialAllowance,
+  node: number,
+  attempts: readonly Attempt[],
+): DenialAllowance {
   const nodes = countSharing(subject, node).max;
   const limits = alone.limits.map((limit) => partOfLimit(limit, 1, nodes));
-  const largest = alone.counted.reduce((max, { cost }) => Math.max(max, cost), 0);
-  const debtsUs = limits.map((limit) => ("periodUs" in limit ? 0 : limit.windowUs * (1 + largest / limit.limit)));
+  const largest = attempts.reduce((max, { cost }) => Math.max(max, cost), 0);
+  const debtsUs = limits.map((limit) =>
+    "periodUs" in limit || largest <= limit.limit
+      ? 0
+      : limit.windowUs * (1 + largest / limit.limit),
+  );
   return {
     ...alone,
     limits,
@@ -98,18 +120,28 @@ function narrowToShare(subject: Subject, alone: DenialAllowance, node: number): 
   };
 }
 
-function widenForHybrid(subject: Subject, exact: DenialAllowance, { policy, node, life }: Attempt, attempts: readonly Attempt[]): DenialAllowance {
+function widenForHybrid(
+  subject: Subject,
+  exact: DenialAllowance,
+  { policy, node, life }: Attempt,
+  attempts: readonly Attempt[],
+): DenialAllowance {
   const { nodes, faults, durationUs } = subject.scenario;
   const spansUs = exact.limits.map(({ windowUs }) => windowUs);
   const isOrderly = isCalm(subject);
   // A fault can lose any lease, also one of this node.
-  const holders = isOrderly && faults.length === 0 ? attempts.filter((other) => other.node !== node || other.life !== life) : attempts;
+  const holders =
+    isOrderly && faults.length === 0
+      ? attempts.filter((other) => other.node !== node || other.life !== life)
+      : attempts;
   const demand = sumUp(holders, ({ cost }) => 2 * cost + MIN_LEASE_RATE);
   const lifetimeUs = leaseUs(policy);
   const leased = ({ atUs }: Attempt, { limit }: CompiledLimit) => {
     const sinceUs = atUs - (isOrderly ? 2 * lifetimeUs : durationUs);
     const units = (demand.between(sinceUs, atUs + 1_000 * policy.timeoutMs) * lifetimeUs) / 1e6;
-    return isOrderly && policy.leaseFraction <= MODEST_FRACTION ? Math.min(units, limit / 2 + nodes) : units;
+    return isOrderly && policy.leaseFraction <= MODEST_FRACTION
+      ? Math.min(units, limit / 2 + nodes)
+      : units;
   };
   const smallest = Math.min(...exact.limits.map(({ limit }) => limit));
   const hasCredit = policy.maxOvershoot * smallest >= countSharing(subject, node).max;
@@ -119,17 +151,25 @@ function widenForHybrid(subject: Subject, exact: DenialAllowance, { policy, node
     // A denied payment holds until the limit is free again, which takes a sliding window two lengths.
     ageUs: policy.maxOvershoot > 0 ? 2 * Math.max(...spansUs) : pauseUs + CACHE_US,
     margin: (denial, limit) =>
-      exact.margin(denial, limit) + policy.maxOvershoot * limit.limit + (hasCredit ? 0 : leased(denial, limit)),
+      exact.margin(denial, limit) +
+      policy.maxOvershoot * limit.limit +
+      (hasCredit ? 0 : leased(denial, limit)),
   };
 }
 
 /** A node spends only its share of the units that are left: 1/N of a quiet key, or its part of the demand. */
-function widenForGossip(subject: Subject, exact: DenialAllowance, { policy, node }: Attempt, attempts: readonly Attempt[]): DenialAllowance | "any" {
+function widenForGossip(
+  subject: Subject,
+  exact: DenialAllowance,
+  { policy, node }: Attempt,
+  attempts: readonly Attempt[],
+): DenialAllowance | "any" {
   const { faults, network, durationUs, regions } = subject.scenario;
   const { intervalMs, regionIntervalMs } = subject.configuration.gossip!;
   const isOrderly = faults.length === 0 && network.loss === 0;
   if (!isOrderly && policy.partition === "share") return "any";
-  const roundUs = 1_000 * (new Set(regions).size > 1 ? Math.max(regionIntervalMs, intervalMs) : intervalMs);
+  const roundUs =
+    1_000 * (new Set(regions).size > 1 ? Math.max(regionIntervalMs, intervalMs) : intervalMs);
   const recentUs = isOrderly ? Math.max(DEMAND_INTERVALS * roundUs, MIN_DEMAND_US) : durationUs;
   const here = sumUp(attempts, (other) => (other.node === node && other.allowed ? other.cost : 0));
   const elsewhere = sumUp(attempts, (other) => (other.node === node ? 0 : other.cost));

@@ -43,7 +43,15 @@ export class DenialsCheck {
 
   /** Records a request whose node has crashed. The store may have charged it. */
   lost(request: SimulatedRequest, atUs: number): void {
-    this.#add({ request, allowed: false, source: "lost", node: request.node, life: -1, skewUs: 0, atUs });
+    this.#add({
+      request,
+      allowed: false,
+      source: "lost",
+      node: request.node,
+      life: -1,
+      skewUs: 0,
+      atUs,
+    });
   }
 
   #add(answer: Answer): void {
@@ -103,7 +111,8 @@ export class DenialsCheck {
     const { key, plan, cost: estimate } = requestOf(request);
     const { policies = [] } = this.#subject.configuration.limitsOf(key, plan, atUs) ?? {};
     const hasWaited = atUs > this.#subject.startUs + request.atUs;
-    const isUnanswered = hasWaited && !["store", "cache", "lease", "local", "gossip"].includes(source);
+    const isUnanswered =
+      hasWaited && !["store", "cache", "lease", "local", "gossip"].includes(source);
     return policies.map((policy) => {
       const cost = costOf(policy, estimate);
       const used = unitsOf(policy, request.traffic.used ?? estimate) ?? cost;

@@ -5,7 +5,11 @@ import type { Subject } from "../measure/subject.ts";
 import { sum } from "../world/sums.ts";
 
 /** Returns the limit of a node's region, if `regions` splits it. */
-export function limitInRegion({ scenario, configuration }: Subject, limit: CompiledLimit, node: number): CompiledLimit {
+export function limitInRegion(
+  { scenario, configuration }: Subject,
+  limit: CompiledLimit,
+  node: number,
+): CompiledLimit {
   const weights = configuration.options.regions;
   if (weights === undefined) return limit;
   return partOfLimit(limit, weights[scenario.regions[node]!]!, sum(Object.values(weights)));
@@ -14,7 +18,9 @@ export function limitInRegion({ scenario, configuration }: Subject, limit: Compi
 /** Returns the number of nodes by which a node may divide a limit. A restarted node counts twice for a while. */
 export function countSharing({ scenario, configuration }: Subject, node: number) {
   const { regions, faults } = scenario;
-  const min = regions.filter((region) => !configuration.options.regions || region === regions[node]).length;
+  const min = regions.filter(
+    (region) => !configuration.options.regions || region === regions[node],
+  ).length;
   const ended = faults.filter(({ fault }) => fault === "crash" || fault === "restart");
   return { min, max: min + sum(ended.map(({ nodes }) => nodes.length)) };
 }

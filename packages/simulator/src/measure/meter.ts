@@ -66,9 +66,9 @@ export class Meter {
     this.#subject = subject;
     this.#time = time;
     this.#ideal = createIdeal(subject, time, (request, allowed) => {
-if (allowed) this.#allowedByIdeal(request);
-else this.#countOf(request.key).isWithin = false;
-});
+      if (allowed) this.#allowedByIdeal(request);
+      else this.#countOf(request.key).isWithin = false;
+    });
     this.#shares = new FairShares(subject);
     this.#traffic = traffic.map(({ name }) => ({
       name,

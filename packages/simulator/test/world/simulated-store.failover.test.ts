@@ -194,8 +194,9 @@ function judge(
   assert.ok("checked" in result, JSON.stringify(result));
   const { checked: scenario } = result;
   const subject = { scenario, configuration: scenario.configurations[0]!, startUs: START_US };
-  const checkers = new Checkers(subject, new VirtualTime(START_US), () => {
-    return { units: 0, allowedUnits: 0, idealUnits: 0 };
+  const checkers = new Checkers(subject, new VirtualTime(START_US), {
+    units: () => ({ units: 0, allowedUnits: 0, idealUnits: 0 }),
+    isWithin: () => false,
   });
   for (const [atMs, cost] of allowed) {
     const source = coordination === "central" ? "store" : "lease";

@@ -116,7 +116,10 @@ test("after an incomplete grant, a key over its limit is requested again no earl
     await timer.advanceMs(5);
     const start = nodes.asked;
     const answers = await Promise.all([check("k"), check("k")]);
-    assert.deepEqual(answers.map(({ allowed }) => allowed), [true, false]);
+    assert.deepEqual(
+      answers.map(({ allowed }) => allowed),
+      [true, false],
+    );
     const asked = nodes.asked;
     assert.equal(asked, start + 1);
     for (let ms = 0; ms < syncInterval - 1; ms += 1) {
