@@ -14,6 +14,7 @@ import { databasesBenchmark } from "./databases/benchmark.ts";
 import { databaseLoadBenchmark } from "./databases/load.ts";
 import { exactnessBenchmark } from "./exactness/benchmark.ts";
 import { fairShareBenchmark } from "./fair-share/benchmark.ts";
+import { falseDenialsBenchmark } from "./false-denials/benchmark.ts";
 import { gossipBenchmark } from "./gossip/benchmark.ts";
 import { partitionBenchmark } from "./gossip/simulated.ts";
 import { hybridBenchmark } from "./hybrid/benchmark.ts";
@@ -58,6 +59,7 @@ export const WHOLE_RUN: readonly Benchmark[] = [
 /** These run only by name, and write to pages in docs/measurements. */
 export const LONG_SCENARIOS: readonly Benchmark[] = [
   longTailBenchmark,
+  falseDenialsBenchmark,
   fairShareBenchmark,
   databasesBenchmark,
   databaseLoadBenchmark,

@@ -14,12 +14,12 @@ configurations:
       - { algorithm: token-bucket, capacity: 50, refill: 50/s }
     coordination: central
     timeout: 250ms
-    onStoreFailure: local
+    onStoreFailure: share
   "hybrid":
     limits: *limits
     coordination: hybrid
     timeout: 250ms
-    onStoreFailure: local
+    onStoreFailure: share
   "gossip":
     limits: *limits
     coordination: gossip

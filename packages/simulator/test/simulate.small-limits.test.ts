@@ -21,7 +21,12 @@ const CASES: Case[] = [
   ["a caller slightly over its limit", 5, [bucket(10, 100)], [{ rate: 130 }]],
   ["a flood", 3, [bucket(50, 500)], [{ rate: 3_000 }], 0.1],
   ["large costs", 5, [bucket(100, 2_000)], [{ rate: 80, cost: 20 }]],
-  ["large costs among small ones", 5, [fixed(500)], [{ rate: 200 }, { rate: 2, cost: 100 }]],
+  [
+    "large costs among small ones",
+    5,
+    [fixed(500)],
+    [{ rate: 200 }, { rate: 2, cost: 100, arrivals: "constant", from: 100 }],
+  ],
   [
     "two units",
     5,

@@ -324,7 +324,7 @@ test("each side of a partition has the limit or its share of it", { skip: onlyLo
   for (const { name, verdicts } of [full, share]) {
     assert.deepEqual(
       verdicts.map(({ check }) => check),
-      ["bound", "convergence", "answers"],
+      ["bound", "denials", "convergence", "answers"],
     );
     assert.ok(
       verdicts.every(({ held }) => held),

@@ -47,7 +47,8 @@ async function judge(promised: Settings, planted: Settings, requests: number, is
   const record = denials.answered.bind(denials);
   mock.method(DenialsCheck.prototype, "answered", (answer: DecidedRequest, nowUs: number) => {
     record(answer, nowUs);
-    bound.answered(answer);
+    const { policy } = subject.configuration;
+    bound.answered({ ...answer, parts: answer.parts.map((part) => ({ ...part, policy })) });
   });
   const report = await simulate(createScenario({ ...promised, ...planted }, requests, isSpread));
   mock.restoreAll();

@@ -79,10 +79,13 @@ test("envoy-quota: 1, 5 and 50 Envoys use the limit, also 15 s after the faults"
 });
 
 test("redis-killed: each onStoreFailure has a different cost", { skip: onlyLong }, async () => {
-  const { deny, allow, local, "hybrid, local": hybrid } = await run("redis-killed");
+  const { deny, allow, local, share, "hybrid, share": hybrid } = await run("redis-killed");
   assert.ok(deny!.allowedOverIdeal! < 0.9 && deny!.deniedEarlyUnits > 0.1 * deny!.units);
   assert.ok(allow!.allowedOverIdeal! > 1.1);
-  for (const one of [local!, hybrid!]) {
+  assert.ok(local!.allowedOverIdeal! > 1.1);
+  assert.equal(local!.falseDenials.requests, 0);
+  for (const one of [share!, hybrid!]) {
+    assert.ok(one.falseDenials.requests > 0);
     assert.ok(Math.abs(one.allowedOverIdeal! - 1) < 0.05, `${one.name}: ${one.allowedOverIdeal}`);
     assert.ok(one.sources.fallback! > 0);
   }
