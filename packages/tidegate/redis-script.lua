@@ -399,7 +399,8 @@ do
             granted = 0
             break
           end
-          local granted2 = room > total and want + math.floor(request.spare * (room - total)) or math.floor(room * want / total)
+          local unclaimed = room > total + others and room - total - others or 0
+          local granted2 = room > total and want + math.floor(request.spare * unclaimed) or math.floor(room * want / total)
           if most >= 0 and granted2 > most and granted2 > want then granted2 = most > want and most or want end
           local awaited = request.waiting - request.held
           if awaited > want then awaited = want end
@@ -2930,10 +2931,11 @@ if nextKey or list and list[nextCommand] then
           return total, others, kept
         end
       else
-        F[83] = function(room, request, demand) -- grantOf
+        F[83] = function(room, request, demand, heldByOthers) -- grantOf
           local want, least, most = request.want, request.least, request.most
           if want == 0 or room <= 0 or room < request.smallest then return 0 end
-          local granted = room > demand and want + math.floor(request.spare * (room - demand)) or math.floor(room * want / demand)
+          local unclaimed = room > demand + heldByOthers and room - demand - heldByOthers or 0
+          local granted = room > demand and want + math.floor(request.spare * unclaimed) or math.floor(room * want / demand)
           if most >= 0 and granted > most and granted > want then granted = most > want and most or want end
           local awaited = request.waiting - request.held
           if awaited > want then awaited = want end
@@ -3282,7 +3284,7 @@ if nextKey or list and list[nextCommand] then
             end
             local ledger = F[21](state) -- ledgerOf
             local demand, held, holds = F[82](ledger.holds, 1, #ledger.holds, request) -- otherHolds
-            local granted = F[83](room, request, demand) -- grantOf
+            local granted = F[83](room, request, demand, held) -- grantOf
             local hold, ends = F[84](request, granted) -- holdOf
             ledger.holds, ledger.ends = holds .. hold, math.max(ledger.ends, ends)
             local refunds = granted > 0 and ledger.refunds
@@ -3618,4 +3620,4 @@ elseif mayPack and filled < 7000 then return pack(string.rep('<d', filled), unpa
 return reply
 
 -- Written by `npm run lua`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script b0c396ca9052eea50066cd1a0e1771715c86a7d9 and "user_script:12", see line 12.
+-- If an error of Redis names the script 8a87bb9e7f64013dcfaa15c3233e6dd7c9deead2 and "user_script:12", see line 12.

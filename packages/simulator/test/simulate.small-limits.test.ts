@@ -34,6 +34,15 @@ const CASES: Case[] = [
     [{ rate: 400, cost: { tokens: 4 } }],
   ],
   ["bursts", 5, [bucket(500, 500)], [{ burst: { every: "1300ms", requests: 400 } }]],
+  [
+    "a page over all nodes, and then a large cost",
+    40,
+    [fixed(1_000, "1m")],
+    [
+      { rate: 3_000, until: 100, arrivals: "constant", spread: "round-robin" },
+      { from: 120, burst: { every: "1m", requests: 1 }, cost: 190 },
+    ],
+  ],
   ["a short fixed window", 5, [fixed(50, "100ms")], [{ rate: 400 }]],
   ["a nearly full sliding window", 5, [sliding(100)], [{ rate: 95 }]],
   ["a large bucket that fills quickly", 2, [bucket(50_000, 1e6)], [{ rate: 1_000 }], 0.015],

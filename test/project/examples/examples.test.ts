@@ -63,9 +63,10 @@ test("simulation: prints a line for each configuration, and no broken promise", 
   });
   assert.deepEqual(
     figures.map(([name]) => name),
-    ["allow", "deny", "local", "hybrid"],
+    ["allow", "deny", "local", "share", "hybrid"],
   );
-  const [allow, deny, , hybrid] = figures;
+  const [allow, deny, local, share, hybrid] = figures;
+  assert.ok(local![1] > share![1], "the whole limit on each node allows more than a share");
   assert.ok(allow![1] > deny![1], "fail-open allows more than deny");
   assert.ok(deny![1] > 1, "units lost by the failover are allowed again");
   assert.ok(hybrid![2] < deny![2] / 2, "credit needs few calls");

@@ -11,7 +11,7 @@ import { type Attempt, type DenialAllowance, findAllowance } from "./denial-allo
 import { usedOf } from "./limit-account.ts";
 
 /** Buckets use fractions here, and whole numbers in the limiter. */
-const ROUNDING = 1e-6;
+const ROUNDING = 1e-9;
 
 /** An attempt before it is divided into its parts. */
 type Answer = Omit<Attempt, "policy" | "cost" | "lateUnits">;

@@ -56,8 +56,15 @@ export interface LeaseSize {
  * @param room units available.
  * @param least the units that the oldest waiting check lacks. It gets them if they are available.
  * @param demand units that all nodes want, this one included.
+ * @param heldByOthers units in the leases of other nodes. Nothing comes on top once they hold as many as are left.
  */
-export function grantOf(room: number, size: LeaseSize, least: number, demand: number): number {
+export function grantOf(
+  room: number,
+  size: LeaseSize,
+  least: number,
+  demand: number,
+  heldByOthers = 0,
+): number {
   const {
     want,
     spare,
@@ -66,9 +73,10 @@ export function grantOf(room: number, size: LeaseSize, least: number, demand: nu
     waiting = 0,
     held = 0,
   } = size;
+  const unclaimed = Math.max(room - demand - heldByOthers, 0);
   const granted =
     room > demand
-      ? Math.min(want + Math.floor(spare * (room - demand)), Math.max(want, most))
+      ? Math.min(want + Math.floor(spare * unclaimed), Math.max(want, most))
       : Math.min(want, Math.floor((room * want) / demand));
   if (room < smallest) return 0;
   const awaited = Math.min(waiting - held, want, room);

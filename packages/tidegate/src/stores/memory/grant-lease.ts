@@ -23,7 +23,7 @@ export function grantLease(keys: MemoryKeys, { part, ask }: LeaseCommand, now: n
   const others = otherHolds(ledger.holds, node, now);
   const blockedUs = blockedFor(state);
   const room = blockedUs > 0 ? 0 : Math.max(leftOf(policy.limits, state), 0);
-  const units = want > 0 ? grantOf(room, ask, least, others.demand + want) : 0;
+  const units = want > 0 ? grantOf(room, ask, least, others.demand + want, others.held) : 0;
   const held = unspent + units - (unspent + units < waiting ? 0 : waiting);
   // The hold lasts while units may be given back, or else while the demand counts.
   const keepUs = unspent + units > 0 ? Math.max(ask.keepUs, DEMAND_US) : want > 0 ? DEMAND_US : 0;

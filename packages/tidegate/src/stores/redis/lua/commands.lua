@@ -62,7 +62,7 @@ local function lease(state, text, returned)
   end
   local ledger = ledgerOf(state)
   local demand, held, holds = otherHolds(ledger.holds, 1, #ledger.holds, request)
-  local granted = grantOf(room, request, demand)
+  local granted = grantOf(room, request, demand, held)
   local hold, ends = holdOf(request, granted)
   ledger.holds, ledger.ends = holds .. hold, max(ledger.ends, ends)
   local refunds = granted > 0 and ledger.refunds

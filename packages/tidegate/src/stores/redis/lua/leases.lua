@@ -49,10 +49,11 @@ local function otherHolds(value, first, last, request)
 end
 
 -- Comparisons are faster than calls of min and max.
-local function grantOf(room, request, demand)
+local function grantOf(room, request, demand, heldByOthers)
   local want, least, most = request.want, request.least, request.most
   if want == 0 or room <= 0 or room < request.smallest then return 0 end
-  local granted = room > demand and want + floor(request.spare * (room - demand)) or floor(room * want / demand)
+  local unclaimed = room > demand + heldByOthers and room - demand - heldByOthers or 0
+  local granted = room > demand and want + floor(request.spare * unclaimed) or floor(room * want / demand)
   if most >= 0 and granted > most and granted > want then granted = most > want and most or want end
   local awaited = request.waiting - request.held
   if awaited > want then awaited = want end

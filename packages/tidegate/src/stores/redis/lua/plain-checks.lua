@@ -130,7 +130,7 @@ local function leaseKey(from, position, text)
   if ends > before then before = ends end
   local demand, held, holds = otherHolds(value, first, last, request)
   reply[start + 2] = held
-  local granted = grantOf(room, request, demand)
+  local granted = grantOf(room, request, demand, held)
   if granted > 0 then
     filled = start + 2
     local taken, isAllowed, _, later = decideKey(from, value, granted, { form = LEASE, isTaking = true })
