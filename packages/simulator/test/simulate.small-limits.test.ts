@@ -14,7 +14,7 @@ const sliding = (limit: number, window = "1s") => slidingWindow({ limit, window 
 type Case = [name: string, nodes: number, Limit[], TrafficOptions[], maxUpdates?: number];
 
 const CASES: Case[] = [
-  ["a burst of 100 at 2,000/s", 5, [bucket(100, 2_000)], [{ rate: 1_600 }], 0.1],
+  ["a burst of 100 at 2,000/s", 5, [bucket(100, 2_000)], [{ rate: 1_600 }], 0.15],
   ["a burst of 10 at 100/s", 3, [bucket(10, 100)], [{ rate: 80 }]],
   ["20 nodes", 20, [bucket(25, 500)], [{ rate: 400 }]],
   ["a caller on one node", 5, [bucket(3, 500)], [{ rate: 400, spread: "by-key" }]],

@@ -225,7 +225,8 @@ export class SimulatedNode {
       const endUs = decision.allowed
         ? backend?.serve(decision as Reservation, request.traffic, withLimiter)
         : undefined;
-      answered(decision, connection?.executedUs() ?? store.time.nowUs, endUs);
+      const executedUs = decision.source === "fallback" ? undefined : connection?.executedUs();
+      answered(decision, executedUs ?? store.time.nowUs, endUs);
     });
   }
 

@@ -17,7 +17,7 @@ type Settings = Partial<ConfigurationOptions>;
 
 const bucket = (capacity: number) => ({ limits: [tokenBucket({ capacity, refill: "100/h" })] });
 
-/** One key sends some requests within 80 ms to five nodes, with a limit of 100. With `onStoreFailure`, Redis is down. */
+/** One key sends requests within 80 ms to five nodes, with a limit of 100. With `onStoreFailure`, Redis is down. */
 function createScenario(settings: Settings, requests: number, isSpread: boolean): Scenario {
   const page = Array.from({ length: requests }, (_, index) => ({
     key: "k",

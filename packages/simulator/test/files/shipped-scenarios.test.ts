@@ -21,9 +21,11 @@ function scaled({ traffic, ...scenario }: Scenario): Scenario {
   return {
     ...scenario,
     traffic: traffic.map((stream) => {
-      const { keys = [], rate = 0 } = stream;
+      const { keys = [], rate = 0, burst } = stream;
       const many =
         "count" in keys && keys.count >= SCALE ? { ...keys, count: keys.count / SCALE } : keys;
+      if (rate === 0)
+        return { ...stream, burst: { ...burst!, requests: burst!.requests / SCALE }, keys: many };
       return { ...stream, rate: rate / SCALE, keys: many };
     }),
   };

@@ -23,8 +23,8 @@ const CATCHING_UP_SHARE = 1 / 16;
 /** A key, as one node sees it. */
 export interface KeyOutlook {
   readonly policy: Policy;
-  /** Units that the store had left at its last answer; undefined before the first. */
-  readonly remaining: number | undefined;
+  /** Units that the store had left at its last answer; the whole limit before the first. */
+  readonly remaining: number;
   /** Microseconds until the first window ends; Infinity for buckets. */
   readonly windowLeftUs: number;
   /** The share of the key's requests that exceed its limit. */
@@ -46,14 +46,14 @@ export function shortestWindowUs({ limits }: Policy): number {
 export function maxAhead(outlook: KeyOutlook, perSecond: number): number {
   const { policy, remaining, windowLeftUs, excess } = outlook;
   const spanS = Math.min(shortestSpanUs(policy), windowLeftUs) / 1e6;
-  const units = Math.max(perSecond * spanS * HORIZON_SHARE, (remaining ?? 0) * HARMLESS_SHARE);
+  const units = Math.max(perSecond * spanS * HORIZON_SHARE, remaining * HARMLESS_SHARE);
   const isSliding = policy.limits.some(({ algorithm }) => algorithm === "sliding-window");
-  if (!isSliding || remaining === undefined || excess >= FLOODED_SHARE) return units;
+  if (!isSliding || excess >= FLOODED_SHARE) return units;
   return Math.min(units, remaining * SLIDING_SHARE);
 }
 
 /** Returns the most units that it may get on top. A bucket needs no maximum, because it refills while they are held. */
-export function maxSpare({ remaining = 0, windowLeftUs }: KeyOutlook, perSecond: number): number {
+export function maxSpare({ remaining, windowLeftUs }: KeyOutlook, perSecond: number): number {
   return Math.max((perSecond * windowLeftUs * SPARE_SHARE) / 1e6, remaining * HARMLESS_SHARE);
 }
 

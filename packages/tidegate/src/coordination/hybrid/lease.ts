@@ -269,7 +269,7 @@ export class Lease {
     const { policy } = this;
     const excess = this.demand.excessAt(now);
     if (this.#answer !== undefined) return this.#answer.outlook(excess, now);
-    return { policy, remaining: undefined, windowLeftUs: shortestWindowUs(policy), excess };
+    return { policy, remaining: policy.maxCost, windowLeftUs: shortestWindowUs(policy), excess };
   }
 
   /** Returns the units to request ahead of need. */
