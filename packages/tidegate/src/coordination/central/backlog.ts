@@ -9,8 +9,22 @@ import { MAX_QUEUE_MS, type Timer } from "../../ports/timer.ts";
 const MIN_ANSWER_MS = 500;
 const MAX_ANSWER_MS = 1_000;
 
+export interface QueuedCall {
+  /** When it was sent; undefined while it waits for its turn or for a lease. */
+  readonly inFlightSince?: number | undefined;
+  giveUp(error: Error): void;
+}
+
+/** Steps of a timeout since the store last made progress, and its `busyAnswers` at the last step. */
+interface Silence {
+  silentSteps: number;
+  busyAnswers: number;
+}
+
 /** Calls that began in the same tick. */
-export interface QueuedTick {
+export interface QueuedTick extends Silence {
+  /** A call that is over leaves a gap, so that it is freed while others wait. */
+  readonly calls: (QueuedCall | undefined)[];
   /** Whether a call that is sent now might be charged, and answered too late. */
   isLate: boolean;
 }
@@ -30,17 +44,32 @@ export interface BacklogOptions<Tick> {
 export interface Progress {
   /** Number of answers that arrived in time at full load. */
   readonly busyAnswers: number;
+  /** When the call was sent that the store has answered last. */
+  readonly answeredUpTo: number;
   /** Whether the store waits for its turn on a lock. */
   readonly isContended: boolean;
 }
 
-export function hasProgress(load: Progress, busyAnswersBefore: number): boolean {
-  return load.busyAnswers !== busyAnswersBefore || load.isContended;
+/** Call it after each step of a timeout. Returns the silent steps. */
+export function countSilence(silence: Silence, { busyAnswers, isContended }: Progress): number {
+  const hasProgress = busyAnswers !== silence.busyAnswers || isContended;
+  silence.busyAnswers = busyAnswers;
+  silence.silentSteps = hasProgress ? 0 : silence.silentSteps + 1;
+  return silence.silentSteps;
+}
+
+/** Whether the store has answered a call that was sent more than `marginUs` after all of these: they do not queue. */
+export function isLost({ calls }: QueuedTick, load: Progress, marginUs = 0): boolean {
+  const before = load.answeredUpTo - marginUs;
+  return (
+    !load.isContended &&
+    calls.every((call) => call === undefined || (call.inFlightSince ?? before) < before)
+  );
 }
 
 export class Backlog<Tick extends QueuedTick> {
   readonly #options: BacklogOptions<Tick>;
-  /** When each began to wait, in milliseconds; the oldest first. */
+  /** When each began to wait, in milliseconds. */
   readonly #ticks = new Map<Tick, number>();
   #cancelTimer: (() => void) | undefined;
 
@@ -53,38 +82,37 @@ export class Backlog<Tick extends QueuedTick> {
     return (clock.steady?.() ?? clock.now()) / 1_000;
   }
 
-  /** Adds a tick, and returns a function that removes it. */
-  add(tick: Tick, waitedMs: number): () => void {
-    if (this.#ticks.size === 0) this.#startTimer(0);
-    this.#ticks.set(tick, this.#nowMs - waitedMs);
+  /** Adds a tick at the end of its timeout, and returns a function that removes it. */
+  add(tick: Tick): () => void {
+    if (this.#ticks.size === 0)
+      this.#startTimer({ silentSteps: tick.silentSteps, busyAnswers: tick.busyAnswers });
+    this.#ticks.set(tick, this.#nowMs - this.#options.timeoutMs);
+    // The timeout of a client may be longer than the wait in the queue.
+    tick.isLate = this.#options.timeoutMs > MAX_QUEUE_MS - MAX_ANSWER_MS;
     return () => {
       if (this.#ticks.delete(tick) && this.#ticks.size === 0) this.#cancelTimer?.();
     };
   }
 
-  #startTimer(silentSteps: number): void {
-    const { timer, scheduler, load, timeoutMs, steps, expire } = this.#options;
-    const { busyAnswers } = load;
+  #startTimer(silence: Silence): void {
+    const { timer, scheduler, load, timeoutMs, steps } = this.#options;
     this.#cancelTimer = timer.after(timeoutMs / steps, () => {
-      this.#startTimer(hasProgress(load, busyAnswers) ? 0 : silentSteps + 1);
+      this.#startTimer(silence);
       // If this process was blocked, answers may have arrived already: read them first.
-      scheduler.afterTick(() => {
-        if (silentSteps + 1 < steps || hasProgress(load, busyAnswers)) this.#expireOldest();
-        else for (const tick of this.#ticks.keys()) expire(tick, "silence");
-      });
+      scheduler.afterTick(() => this.#inspect(countSilence(silence, load) >= steps));
     });
   }
 
-  #expireOldest(): void {
-    const { timeoutMs, steps, expire } = this.#options;
+  #inspect(isSilent: boolean): void {
+    const { load, timeoutMs, steps, expire } = this.#options;
     const answerMs = Math.min(Math.max(timeoutMs, MIN_ANSWER_MS), MAX_ANSWER_MS);
     const nextStepAt = this.#nowMs + timeoutMs / steps;
     for (const [tick, since] of this.#ticks) {
-      const leftMs = since + Math.max(MAX_QUEUE_MS, timeoutMs) - nextStepAt;
-      if (leftMs >= answerMs) break;
+      const leftMs = since + MAX_QUEUE_MS - nextStepAt;
+      if (isSilent || isLost(tick, load, 1_000 * timeoutMs)) expire(tick, "silence");
       // After a pause of this process, the calls in flight get one more step.
-      if (leftMs < 0 && tick.isLate) expire(tick, "overload");
-      tick.isLate = true;
+      else if (leftMs < 0 && tick.isLate) expire(tick, "overload");
+      else tick.isLate = leftMs < answerMs;
     }
   }
 }

@@ -63,6 +63,7 @@ export interface CallQueueOptions {
 /** The calls to one server. */
 export class CallQueue implements Load {
   readonly hasHardTimeout: boolean;
+  answeredUpTo = Number.NEGATIVE_INFINITY;
   readonly #options: CallQueueOptions;
   #busyAnswers = 0;
   /** Sum of the weights of the calls that were sent, and are not over. */
@@ -187,8 +188,9 @@ export class CallQueue implements Load {
     this.#sendSoon();
   }
 
-  ended({ weight, position }: AnyCall, isAnswered: boolean): void {
+  ended({ weight, position, sentAt }: AnyCall, isAnswered: boolean): void {
     if (isAnswered) {
+      this.answeredUpTo = sentAt;
       const isBusy = this.#isBusy;
       if (isBusy) this.#busyAnswers += 1;
       if (this.#uncounted.size > (isBusy ? MAX_UNCOUNTED : 0)) this.#uncounted.clear();

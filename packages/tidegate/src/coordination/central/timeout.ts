@@ -15,7 +15,14 @@ import type { Thenable } from "../../ports/eventual.ts";
 import type { Scheduler } from "../../ports/scheduler.ts";
 import type { StoreConnection } from "../../ports/shared-store.ts";
 import { STEPS, type Timer } from "../../ports/timer.ts";
-import { Backlog, hasProgress, type Progress, type QueuedTick } from "./backlog.ts";
+import {
+  Backlog,
+  countSilence,
+  isLost,
+  type Progress,
+  type QueuedCall,
+  type QueuedTick,
+} from "./backlog.ts";
 import type { Position } from "./waiting-calls.ts";
 
 /** A call exceeded its timeout. */
@@ -73,10 +80,6 @@ export interface TimeoutOptions extends Timing {
 interface TickCalls extends QueuedTick {
   readonly startedAt: number;
   readonly generation: number;
-  /** Of the load, when the tick began. */
-  readonly busyAnswers: number;
-  /** A call that is over leaves a gap, so that it is freed while others wait. */
-  readonly calls: ({ giveUp(error: Error): void } | undefined)[];
   /** Number of calls without an answer. */
   pending: number;
   cancelTimer: (() => void) | undefined;
@@ -112,7 +115,7 @@ export class Timeout {
   }
 
   /** Adds a call to the present tick, and returns the tick. */
-  add(call: { giveUp(error: Error): void }): TickCalls {
+  add(call: QueuedCall): TickCalls {
     const tick = this.#tick ?? this.#begin();
     tick.calls.push(call);
     tick.pending += 1;
@@ -126,6 +129,7 @@ export class Timeout {
       startedAt: clock.now(),
       generation: this.counter === undefined ? 0 : this.counter.generation,
       busyAnswers: load?.busyAnswers ?? 0,
+      silentSteps: 0,
       calls: [],
       pending: 0,
       cancelTimer: undefined,
@@ -155,26 +159,25 @@ export class Timeout {
 
   #startTimer(tick: TickCalls, passed = 1): void {
     const { timer, scheduler, load } = this.#timing;
-    const stepMs = this.#ms / this.#steps;
-    tick.cancelTimer = timer.after(stepMs, () => {
-      if (this.#joinBacklog(tick, passed * stepMs)) return;
+    tick.cancelTimer = timer.after(this.#ms / this.#steps, () => {
       if (passed < this.#steps) {
         if (load?.hasHardTimeout) tick.isLate = passed === STEPS - 1;
+        else if (load) countSilence(tick, load);
         this.#startTimer(tick, passed + 1);
         return;
       }
       // If this process was blocked, answers may have arrived already: read them first.
       scheduler.afterTick(() => {
-        if (tick.pending > 0 && !this.#joinBacklog(tick, this.#ms)) this.#expire(tick, "silence");
+        if (tick.pending > 0 && !this.#joinBacklog(tick)) this.#expire(tick, "silence");
       });
     });
   }
 
-  /** Returns whether the store is busy, so that the calls of a tick may outlast their timeout. */
-  #joinBacklog(tick: TickCalls, waitedMs: number): boolean {
+  /** Returns whether the calls of a tick queue at a busy store, so that they may outlast their timeout. */
+  #joinBacklog(tick: TickCalls): boolean {
     const { load } = this.#timing;
-    if (load === undefined || load.hasHardTimeout || !hasProgress(load, tick.busyAnswers))
-      return false;
+    if (load === undefined || load.hasHardTimeout) return false;
+    if (countSilence(tick, load) >= this.#steps || isLost(tick, load)) return false;
     this.#backlog ??= new Backlog({
       ...this.#timing,
       load,
@@ -182,7 +185,7 @@ export class Timeout {
       steps: this.#steps,
       expire: this.#expire.bind(this),
     });
-    tick.cancelTimer = this.#backlog.add(tick, waitedMs);
+    tick.cancelTimer = this.#backlog.add(tick);
     return true;
   }
 
@@ -245,6 +248,10 @@ export class PendingCall<Request, Answer> {
     this.#tick = timeout.add(this);
     this.#indexInTick = this.#tick.calls.length - 1;
     this.sentAt = this.#tick.startedAt;
+  }
+
+  get inFlightSince(): number | undefined {
+    return this.weight > 0 && !this.position?.isWaiting ? this.sentAt : undefined;
   }
 
   /** Whether it is too late to send the call. */

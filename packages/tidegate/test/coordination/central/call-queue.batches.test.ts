@@ -126,8 +126,19 @@ test("the calls of many ticks share one timer while they queue", async () => {
     check(`later ${at}`);
     await advanceMs(1, 1);
   }
-  await advanceMs(12, 1);
+  await advanceMs(52, 1);
   assert.equal(timer.size, 1);
+});
+
+test("a lost call keeps its timeout, although a busy store answers later ones", async () => {
+  const { check, advanceMs, calls } = createPacedLimiter();
+  let decision: Decision | undefined;
+  check("lost").then((answer) => (decision = answer));
+  calls.pop();
+  await advanceMs(1);
+  for (const at of range(2_000)) check(`${at}`);
+  await advanceMs(50);
+  assert.equal(decision?.source, "fail-open");
 });
 
 test("close() lets a batch finish", async () => {
