@@ -22,6 +22,7 @@ export {
   summarizeLimits,
   summarizeOverride,
   summarizePolicy,
+  summarizeReplaced,
   untilOf,
 } from "./changes/definitions.ts";
 export {
@@ -37,8 +38,8 @@ export { LivePolicy } from "./changes/live-policy.ts";
 export {
   applyEdits,
   editsBetween,
-  indexOfLimit,
   type PolicyEdits,
+  removedIds,
   summarizeEdits,
 } from "./changes/policy-edits.ts";
 export {

@@ -72,7 +72,7 @@ export const overrideEntries = {
   }),
   limits: optional(limits, {
     description:
-      "1 to 8 limits. Each replaces one limit of the key, or is added; the others stay in force",
+      "1 to 8 limits. Each replaces the limit with its id, or is added under a new name; the others stay in force",
   }),
   only: optional(flag, { description: "`true`: no other limit than `limits` stays in force" }),
   unlimited: optional(flag, { description: "`true`: always allowed, and not counted" }),

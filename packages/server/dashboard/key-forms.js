@@ -66,19 +66,12 @@ export function overrideForm(draft) {
 }
 
 /** Leaves out the limits that stay, so that they follow a new plan. @param {Draft} draft @param {FormData} fields */
-function changedLimits({ policy, limits, base }, fields) {
+function changedLimits({ limits, base }, fields) {
   const all = readLimits(fields, limits, true);
   if (fields.get("only")) return [...all.values()];
-  return [...all].flatMap(([id, limit]) => {
-    const before = /** @type {typeof limit | undefined} */ (base[id]);
-    if (changedOptions(before, limit, true).length === 0) return [];
-    // Without a name, it replaces the limit with the nearest window. The window of a bucket grows with its capacity.
-    const keepsWindow = (limit.window ?? limit.per ?? "") === (before?.window ?? before?.per);
-    if (!before || base.length === 1 || keepsWindow || /burst|fair-share/.test(limit.algorithm))
-      return limit;
-    const bursts = base.slice(0, id).filter(({ algorithm }) => algorithm === "burst").length;
-    return { ...limit, name: limit.name ?? `${policy}-${id + bursts + 1}` };
-  });
+  return [...all].flatMap(([row, limit]) =>
+    changedOptions(base[row], limit, true).length > 0 ? limit : [],
+  );
 }
 
 /** @param {{ draft: Draft }} props */

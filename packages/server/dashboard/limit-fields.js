@@ -78,7 +78,12 @@ function OneLimit({ limit, id, isOverride, isNew }) {
         placeholder=${required ? `e.g. ${example}` : "optional"} />
     </label>`;
   };
-  const all = fieldsOf(algorithm, isOverride);
+  // Without a name, a new limit of an override would replace one.
+  /** @type {ReturnType<typeof optionsOf>} */
+  const all = fieldsOf(algorithm, isOverride).map(([option, rule]) => [
+    option,
+    option === "name" && isOverride && isNew ? { ...rule, required: true } : rule,
+  ]);
   const main = all.filter(
     ([, { required, kind }]) => required || kind === "integer" || kind === "rate",
   );

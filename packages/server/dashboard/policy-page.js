@@ -96,7 +96,7 @@ function Charts({ past: { history, perStep } }) {
 }
 
 /** @param {{ policy: PolicyEntry }} props */
-function Overrides({ policy: { name, definition, overrideCount } }) {
+function Overrides({ policy: { name, baseLimits, overrideCount } }) {
   const { open, version, revision: latest } = useService();
   /** @type {ReturnType<typeof useSearch<import("../src/node/resources.ts").OverridePage>>} */
   const { data, problem, field, rows } = useSearch(
@@ -106,11 +106,12 @@ function Overrides({ policy: { name, definition, overrideCount } }) {
   );
   const mayChange = useMayChange()(name);
   const revision = data?.revision ?? latest;
-  const draft = { policy: name, revision, limits: definition.limits, base: definition.limits };
+  const standard = baseLimits[""] ?? [];
+  const draft = { policy: name, revision, limits: standard, base: standard };
   /** @param {OverrideEntry} existing */
   const row = (existing) => {
     const { key, origin, summary, plan } = existing;
-    const base = existing.limits ? [] : (definition.plans?.[plan ?? ""] ?? definition.limits);
+    const base = existing.limits ? [] : (baseLimits[plan ?? ""] ?? standard);
     const limits = existing.limits ?? base;
     const remove = () => open(removeOverrideForm({ ...draft, key }, existing));
     return html`<li key=${key} class="entry">

@@ -20,6 +20,7 @@ import { countedKey } from "../../../packages/tidegate/src/policy/counted-key.ts
 import { callsContract } from "./calls-contract.ts";
 import { AGES } from "./contract-policies.ts";
 import { leasesContract } from "./leases-contract.ts";
+import { overridesContract } from "./overrides-contract.ts";
 import { permitsContract } from "./permits-contract.ts";
 import { thresholdsContract } from "./thresholds-contract.ts";
 
@@ -283,7 +284,12 @@ export function storeContract(
       return store;
     }, suite);
 
-    for (const contract of [callsContract, permitsContract, thresholdsContract]) {
+    for (const contract of [
+      callsContract,
+      overridesContract,
+      permitsContract,
+      thresholdsContract,
+    ]) {
       contract((policies) => {
         const limiter = createLimiter({
           store: wrapStore(under.createStore()),

@@ -1,6 +1,7 @@
 // Adds the features of a request to a scenario: units, plans, overrides, fair shares, permits and settlements.
 
 import { concurrency, fairShare, type Limit, tokenBucket } from "tidegate";
+import { readLimitId } from "tidegate/internal/options";
 import { type ConfigurationOptions, type Scenario, validateScenario } from "tidegate-simulator";
 import { chance, type SeededRandom } from "tidegate-test-support/seeded-random";
 
@@ -31,7 +32,7 @@ export function withFeatures(scenario: Scenario, random: SeededRandom): Scenario
     ...(hasBackend && { used: { tokens: random.between(0, 30) } }),
     ...(chance(random) < 0.3 && { plan: "pro" }),
   }));
-  const overrides = some(0.5, { key: "user:2", limits: raised });
+  const keys = some(0.5, "user:2");
   const backend = { latency: random.pick([5, 100]) };
   const next = {
     ...scenario,
@@ -44,7 +45,10 @@ export function withFeatures(scenario: Scenario, random: SeededRandom): Scenario
       ...given,
       limits: [...given.limits, ...added],
       plans: { pro },
-      overrides,
+      overrides: keys.map((key) => ({
+        key,
+        limits: raised.with(0, { ...raised[0]!, name: readLimitId(given.limits[0]!) }),
+      })),
     };
     return "checked" in validateScenario({ ...next, configurations: { one } }) ? [[name, one]] : [];
   });

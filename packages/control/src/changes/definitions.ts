@@ -2,7 +2,12 @@
 // in words.
 
 import type { Limit, OverrideOptions, PolicyOptions } from "tidegate";
-import { describeLimit, validateLimit, writtenLimits } from "tidegate/internal/options";
+import {
+  describeLimit,
+  readLimitId,
+  validateLimit,
+  writtenLimits,
+} from "tidegate/internal/options";
 import { toIso, toMs } from "../base/dates.ts";
 
 export type PolicyDefinition = Omit<PolicyOptions, "overrides">;
@@ -85,15 +90,39 @@ function sayEffect(
   if (plan !== undefined) return `plan ${plan} with ${summary}`;
   // The limits that stay depend on the plan of each request.
   if (policy?.plans !== undefined) return `${summary} (the other limits stay)`;
-  const below = policy?.limits.flatMap(validateLimit) ?? [];
-  // A fair share may leave out the unit of the one that it replaces.
-  const shares = below.filter(({ algorithm }) => algorithm === "fair-share");
-  const replaced =
-    shares.length === 1 && limits.some(({ algorithm }) => algorithm === "fair-share")
-      ? shares[0]
-      : undefined;
-  const kept = writtenLimits(name, below, override).filter(
-    (limit) => below.includes(limit) && limit !== replaced,
-  );
+  const kept = policy
+    ? writtenLimits(name, policy, {}).filter((limit) => !isReplaced(limit, limits))
+    : [];
   return kept.length === 0 ? summary : `${summary} (still in force: ${summarizeLimits(kept)})`;
+}
+
+/** Describes the limits that an override replaces, under each plan that it can meet; "" if there are none. */
+export function summarizeReplaced(
+  { plan, limits = [], only }: OverrideDefinition,
+  name: string,
+  policy: PolicyOptions,
+): string {
+  const plans = plan === undefined ? [undefined, ...Object.keys(policy.plans ?? {})] : [plan];
+  const lists = plans.map((plan) =>
+    summarizeLimits(
+      writtenLimits(name, policy, { plan }).filter(
+        (limit) => (only && limit.algorithm !== "fair-share") || isReplaced(limit, limits),
+      ),
+    ),
+  );
+  if (lists.every((list) => list === lists[0])) return lists[0]!;
+  return lists
+    .map((list, at) => (at === 0 ? list || "nothing" : `(plan ${plans[at]}: ${list || "nothing"})`))
+    .join(" ");
+}
+
+function isReplaced(limit: Limit, by: readonly Limit[]): boolean {
+  // A fair share may leave out the name and the unit of the one that it replaces.
+  return by
+    .flatMap(validateLimit)
+    .some((other) =>
+      other.algorithm === "fair-share"
+        ? limit.algorithm === "fair-share" && (other.unit ?? limit.unit) === limit.unit
+        : readLimitId(other) === readLimitId(limit),
+    );
 }

@@ -2,7 +2,7 @@
 
 import { createHash, hash } from "node:crypto";
 import type { OverrideOptions, PolicyOptions } from "tidegate";
-import { type CompiledPolicy, canonicalKey, LargeMap } from "tidegate/internal/options";
+import { type CompiledPolicy, canonicalKey, LargeMap, readPolicy } from "tidegate/internal/options";
 import type { Steps } from "../base/timers.ts";
 import type { Change } from "./change-log.ts";
 import { defineOverride, definePolicy, type PolicyDefinition } from "./definitions.ts";
@@ -32,11 +32,16 @@ export interface PublishedPolicy {
   readonly setsOverrides: boolean;
 }
 
-export function* indexPolicy(options: PolicyOptions): Steps<FilePolicy> {
+export function* indexPolicy(name: string, options: PolicyOptions): Steps<FilePolicy> {
   const definition = definePolicy(options);
   const overrides = new LargeMap<OverrideOptions>();
   const digest = createHash("sha256").update(JSON.stringify(definition));
-  for (const override of options.overrides ?? []) {
+  const { limits, plans = {} } = definition;
+  let table: CompiledPolicy["overrides"] | undefined;
+  for (const written of options.overrides ?? []) {
+    // Pinned to the limits of the file, so that a change of the policy cannot redirect it.
+    if (written.limits) table ??= readPolicy(name, { limits, plans }, "").overrides;
+    const override = table?.pin(written) ?? written;
     overrides.set(canonicalKey(override.key), override);
     digest.update(JSON.stringify([override.key, defineOverride(override)]));
     yield;

@@ -152,7 +152,7 @@ export class LivePolicies {
 
   /** Replaces a policy of an application's code. Like setPolicy(), it applies before it returns. */
   setCode(name: string, options: PolicyOptions, code: NonNullable<FilePolicy["code"]>): void {
-    this.#rebuildCode(name, { ...atOnce(indexPolicy(options)), code });
+    this.#rebuildCode(name, { ...atOnce(indexPolicy(name, options)), code });
   }
 
   /** Call it when the code has changed the override of a key. */
@@ -297,7 +297,7 @@ export class LivePolicies {
       try {
         validateName("its name", name);
         const published = code && { options: code.options, region: code.regions[0]! };
-        const file = published && { ...(yield* indexPolicy(published.options)), published };
+        const file = published && { ...(yield* indexPolicy(name, published.options)), published };
         const build = new PolicyBuild(this.#context, { name, file, rules: this.#rules });
         this.#publish(yield* build.build(true));
       } catch (error) {
@@ -354,7 +354,7 @@ export class LivePolicies {
     for (const name of names) {
       const old = this.#builds.get(name);
       const kept = old?.file?.published && old.file;
-      const file = Object.hasOwn(policies, name) ? yield* indexPolicy(policies[name]!) : kept;
+      const file = Object.hasOwn(policies, name) ? yield* indexPolicy(name, policies[name]!) : kept;
       const isChanged = kept ? file !== kept : file?.digest !== old?.file?.digest;
       if (isChanged) changed.push(name);
       // A frontend may need the policy that the file drops.

@@ -4,9 +4,9 @@ import type { CoordinationName, OverrideOptions } from "tidegate";
 import type { PolicyEntries } from "tidegate/internal";
 import {
   type CompiledPolicy,
+  compileLimits,
   compilePolicy,
   optionError,
-  readLimits,
 } from "tidegate/internal/options";
 import type { Steps } from "../base/timers.ts";
 import type { Change } from "./change-log.ts";
@@ -30,12 +30,11 @@ export class LivePolicy {
   readonly coordination: CoordinationName;
   readonly compiled: CompiledPolicy;
   /** The limiter's table, to read. Change it with setOverride(). */
-  readonly overrides: Pick<CompiledPolicy["overrides"], "size" | "get" | "entries">;
+  readonly overrides: Pick<CompiledPolicy["overrides"], "size" | "get" | "entries" | "pin">;
   /** Whether an override has, or had, a soft limit. */
   hasSoftOverride = false;
   /** Undefined until the policy is in force. */
   #entries: PolicyEntries | undefined;
-  #lists: ReturnType<typeof readLimits>[] | undefined;
 
   constructor(
     name: string,
@@ -79,20 +78,16 @@ export class LivePolicy {
   }
 
   /** Names the limits and units of an override that neither the policy nor a plan has: 'unit "token"'. */
-  lacks({ limits, only }: Pick<OverrideOptions, "limits" | "only">): string[] {
+  lacks({ limits, only, plan }: Omit<OverrideOptions, "key">): string[] {
     if (limits === undefined) return [];
-    const { limits: standard, plans = {} } = this.definition;
-    this.#lists ??= [standard, ...Object.values(plans)].map((list) =>
-      readLimits(this.name, "limits", list, standard),
-    );
-    const lists = this.#lists;
-    return limits.flatMap(({ name, unit, algorithm }) => {
-      if (unit && !lists.some((list) => list.limits.some((limit) => limit.unit === unit)))
-        return `unit "${unit}"`;
-      const replacesByName = name && !only && algorithm !== "fair-share";
-      return replacesByName && !lists.some(({ names }) => names.includes(name))
-        ? `limit "${name}"`
-        : [];
+    const { limits: standard, plans } = this.compiled;
+    const lists = [standard, ...Array.from(plans.values(), ({ assigned }) => assigned)];
+    const known = lists.flatMap((list) => list.limits);
+    const below = plans.get(plan ?? "")?.assigned.limits ?? known;
+    return compileLimits(limits).flatMap(({ id, unit, algorithm }) => {
+      if (unit && !known.some((limit) => limit.unit === unit)) return `unit "${unit}"`;
+      const isFound = only || algorithm === "fair-share" || below.some((limit) => limit.id === id);
+      return isFound ? [] : `limit "${id}"`;
     });
   }
 
@@ -101,7 +96,7 @@ export class LivePolicy {
     // The limiter copies an override that is not frozen, and those of the file are recognised by their identity.
     for (const override of overrides) Object.freeze(override);
     if (this.#entries === undefined) this.compiled.overrides.set(key, overrides);
-    else this.#entries.setOverride(this.name, key, overrides, false);
+    else this.#entries.setPinned(this.name, key, overrides);
     for (const { limits } of overrides)
       if (limits?.some((limit) => "soft" in limit && limit.soft)) this.hasSoftOverride = true;
   }

@@ -16,6 +16,7 @@ import {
   policyUnder,
 } from "./layers.ts";
 import type { LivePolicy } from "./live-policy.ts";
+import { removedIds } from "./policy-edits.ts";
 import { findMisfit, type PolicyRules } from "./policy-rules.ts";
 
 export interface BuildContext {
@@ -182,12 +183,34 @@ export class PolicyBuild {
       const definition = policyUnder(change.after, this.file?.definition);
       if (definition === undefined) throw new Error(`policy ${this.name} no longer exists`);
       const policy = yield* this.#prepare(definition, this.rules, change);
-      this.#report(WHOLE_POLICY, findHidden(change, this.file));
+      this.#report(
+        WHOLE_POLICY,
+        findHidden(change, this.file) ?? (yield* this.#findUnmatched(policy)),
+      );
       return policy;
     } catch (error) {
       this.#reject(change, error);
       return undefined;
     }
+  }
+
+  /** Describes an override of the file or the code whose limit a change of the policy has removed. */
+  *#findUnmatched(changed: LivePolicy): Steps<string | undefined> {
+    if (this.file === undefined) return undefined;
+    const { definition, code, overrides } = this.file;
+    const removed = removedIds(definition, changed.definition);
+    if (removed.length === 0) return undefined;
+    for (const item of code?.entries() ?? overrides.values()) {
+      const override = "options" in item ? item.options : item;
+      const id = removed.find((id) => changed.lacks(override).includes(`limit "${id}"`));
+      if (id !== undefined)
+        return (
+          `change #${changed.change!.revision} removes the limit "${id}" of policy ${this.name}, so the override ` +
+          `for ${JSON.stringify(override.key)} replaces nothing; edit that override, or undo the change`
+        );
+      yield;
+    }
+    return undefined;
   }
 
   /** Returns the overrides that a key has one after another, so that it is never without its plan in between. */

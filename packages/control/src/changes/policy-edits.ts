@@ -3,7 +3,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import type { Limit } from "tidegate";
-import { describeLimit, validateLimit } from "tidegate/internal/options";
+import { describeLimit, readLimitId, validateLimit } from "tidegate/internal/options";
 import type { PolicyDefinition } from "./definitions.ts";
 
 /** Without `from`, it adds a limit. Without `to`, it removes one. */
@@ -42,21 +42,18 @@ function split({ limits, plans = {}, ...options }: PolicyDefinition) {
   return { lists, options: options as Record<string, unknown> };
 }
 
-/** Recognises a limit whose numbers have changed. Its position would not do, since a deployment may insert another. */
-function identityOf(limit: Limit): string {
-  const { name, unit, algorithm, window, per, refill, rate }: Record<string, unknown> = {
-    ...limit,
-  };
-  const period = window ?? per ?? String(refill ?? rate).split("/")[1];
-  return JSON.stringify([unit, name ?? [algorithm, period]]);
+/** Returns -1 if the list has no version of the limit. Numbers for one unit mean nothing in another. */
+function indexOfLimit(list: readonly Limit[], limit: Limit): number {
+  const id = readLimitId(limit);
+  return list.findIndex((other) => readLimitId(other) === id && other.unit === limit.unit);
 }
 
-/** Returns -1 if the list has no version of the limit, or if it is ambiguous. */
-export function indexOfLimit(list: readonly Limit[], limit: Limit): number {
-  const alike = list.filter((other) => identityOf(other) === identityOf(limit));
-  return list.findIndex((other) =>
-    alike.length === 1 ? other === alike[0] : areEqual(other, limit),
+/** Returns the ids of the limits that a policy and its plans no longer have. */
+export function removedIds(before: PolicyDefinition, after: PolicyDefinition): string[] {
+  const [old, next] = [before, after].map((policy) =>
+    [...split(policy).lists.values()].flat().map(readLimitId),
   );
+  return old!.filter((id) => !next!.includes(id));
 }
 
 export function editsBetween(before: PolicyDefinition, after: PolicyDefinition): PolicyEdits {
@@ -70,7 +67,10 @@ export function editsBetween(before: PolicyDefinition, after: PolicyDefinition):
       const index = indexOfLimit(added, from);
       return { from, to: index < 0 ? undefined : added.splice(index, 1)[0] };
     });
-    for (const { from, to = added.shift() } of pairs) edits.push({ plan, from, to });
+    const removed = pairs.filter(({ to }) => to === undefined);
+    // One limit has got another period or name.
+    if (removed.length === 1 && added.length === 1) removed[0]!.to = added.pop();
+    for (const { from, to } of pairs) edits.push({ plan, from, to });
     for (const to of added) edits.push({ plan, to, addsPlan: !old.lists.has(plan) || undefined });
   }
   for (const option of Object.keys({ ...old.options, ...next.options })) {
@@ -108,9 +108,8 @@ export function applyEdits(written: PolicyDefinition, { edits }: PolicyEdits) {
     const [list = [], candidates = []] = [lists.get(plan), unedited.get(plan)];
     // The file has taken the edit over.
     if (candidates.some((limit) => areEqual(limit, to))) continue;
-    // The file may have got a limit with the name of an added one.
-    const old = from ?? candidates.find(({ name }) => name && name === to!.name);
-    const found = old ? list.indexOf(candidates[indexOfLimit(candidates, old)]!) : -1;
+    // The file may have got a limit with the id of an added one.
+    const found = list.indexOf(candidates[indexOfLimit(candidates, from ?? to!)]!);
     const index = from || found >= 0 ? found : list.length;
     if (index >= 0 && (addsPlan || unedited.has(plan))) {
       hides ||= !areEqual(list[index], from);

@@ -109,6 +109,8 @@ const policyEdits = resource(
   "The difference of a policy from the file or the code",
 ) as v.GenericSchema<unknown, PolicyEdits>;
 
+const limitData = limit as unknown as v.GenericSchema<unknown, Limit>;
+
 const definition = v.union([policyDefinition, policyEdits, overrideDefinition]);
 
 export const change = resource("Change", {
@@ -179,6 +181,10 @@ const policyEntry = resource("Policy", {
   definition: policyDefinition,
   summary: text('The limits in words: "100 at once, refilled at 10/s"'),
   difference: v.optional(text("How a change makes it differ from the file or the code")),
+  baseLimits: about(
+    v.record(text(), listOf(limitData)),
+    'The limits by plan, "" for none, as a start for an override. Each has its id as its name',
+  ),
   planSummaries: optionalOf(v.record(text(), text()), "The same for each plan"),
   origin: v.optional(origin),
   code,
@@ -253,8 +259,6 @@ const outlook = resource(
   "The decision that a request would get now",
 );
 
-const limitData = limit as unknown as v.GenericSchema<unknown, Limit>;
-
 const denial = resource(
   "Denial",
   {
@@ -300,7 +304,10 @@ export const explanation = resource("Explanation", {
   ),
   allowedAt: v.optional(v.nullable(time("When the request is allowed; null if no wait helps"))),
   onlyHeld: v.optional(flag("The missing units are only held, so allowedAt is a hint")),
-  definitions: listOf(limitData, "The limits of this key, as a start for an override"),
+  definitions: listOf(
+    limitData,
+    "The limits of this key, as a start for an override. Each has its id as its name",
+  ),
   baseLimits: listOf(limitData, "The same without the limits of its override"),
   isUnused: v.optional(flag("True if the key has no counts")),
   override: v.optional(overrideEntry),

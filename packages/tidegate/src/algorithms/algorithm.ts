@@ -108,17 +108,29 @@ export function compileWith<Options extends OptionRules, Compiled extends LimitB
 
 /** Options of all limits. */
 export interface NamedOptions<Unit extends string = string> {
-  /** Name in decisions and headers; derived from the policy's name by default. */
+  /**
+   * Name in decisions and headers; derived from the policy's name by default. To replace a limit that has no name, pass
+   * its id, such as "/1m".
+   */
   readonly name?: string | undefined;
   /** The unit that it counts, such as "tokens", if a request has a cost for each unit. By default it counts 1 then. */
   readonly unit?: Unit | undefined;
 }
 
-/** The rule of `name` and `unit`. */
+/** The rule of `unit`, and of the `name` of a burst. */
 export const NAME: OptionRule<string | undefined> = {
   kind: "text",
   required: false,
   read: (field, value) => (value === undefined ? undefined : validateName(field, value)),
+};
+
+const UNNAMED_ID = /^[\w.-]{0,64}\/([1-9]\d{0,15}(ms|[smhd])|month|year|concurrency|fair-share)$/;
+
+/** The rule of `name`. With an id such as "/1m", the limit has that id, and no name. */
+export const NAME_OR_ID: OptionRule<string | undefined> = {
+  ...NAME,
+  read: (field, value) =>
+    typeof value === "string" && UNNAMED_ID.test(value) ? undefined : NAME.read(field, value),
 };
 
 /** Options of limits that can be soft. */

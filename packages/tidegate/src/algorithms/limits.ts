@@ -44,6 +44,11 @@ export function compileLimits(
   throw invalid({ path: pathOf(field), expected, got });
 }
 
+/** Returns the id of a limit as it is written. Split a burst with validateLimit() first. */
+export function readLimitId(limit: Limit): string {
+  return compileLimit(limit)[0]!.id;
+}
+
 function compileLimit(limit: Limit): CompiledLimit[] {
   if (typeof limit !== "object" || limit === null || Array.isArray(limit)) {
     const expected = 'a limit such as { algorithm: "token-bucket", capacity: 100, refill: "10/s" }';

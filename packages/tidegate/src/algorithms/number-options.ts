@@ -8,7 +8,7 @@ import {
   positiveInteger,
 } from "../options/options.ts";
 import { parseRate, type Rate } from "../options/rate.ts";
-import { NAME, type OptionRule, SOFT, type SoftOptions } from "./algorithm.ts";
+import { NAME, NAME_OR_ID, type OptionRule, SOFT, type SoftOptions } from "./algorithm.ts";
 
 /** The most units of an algorithm that stores an entry for each, of 16 bytes or more. */
 export const MAX_ENTRIES = 1_000_000;
@@ -62,7 +62,7 @@ export interface WindowOptions<Unit extends string = string> extends SoftOptions
 export const WINDOW_OPTIONS = {
   limit: unitsOption(),
   window: DURATION,
-  name: NAME,
+  name: NAME_OR_ID,
   unit: NAME,
   soft: SOFT,
 };

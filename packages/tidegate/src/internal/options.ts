@@ -3,7 +3,7 @@
 
 export type { AlgorithmTraits } from "../algorithms/algorithm.ts";
 export { hasTrait } from "../algorithms/algorithms.ts";
-export { compileLimits, MAX_LIMITS, validateLimit } from "../algorithms/limits.ts";
+export { compileLimits, MAX_LIMITS, readLimitId, validateLimit } from "../algorithms/limits.ts";
 export {
   ALGORITHMS,
   type AlgorithmDescription,

@@ -1,7 +1,6 @@
 // The limits that apply to a request: those of its policy, a plan or an override. Stores count one number for each key,
 // so the limits of each unit become a Policy of their own, and so do limits that are counted apart.
 
-import type { CompiledLimit } from "../algorithms/dispatch.ts";
 import { suffixOf } from "../algorithms/limit-base.ts";
 import { invalid, show } from "../options/problem.ts";
 import { isNever, type NamedLimits, type Policy, policyOf } from "./policy.ts";
@@ -66,56 +65,6 @@ export function costOf(policy: { readonly unit?: string | undefined }, cost: Cos
 /** Whether `cost` fits all limits that can deny it, so that they allow it once enough units are available. */
 export function couldAllow({ policies }: LimitSet, cost: Cost): boolean {
   return policies.every((policy) => policy.shadow || !isNever(policy, costOf(policy, cost)));
-}
-
-/** Returns the limits of `set`, with each of `others` in place of its counterpart, or added. */
-export function replaceLimits(set: LimitSet, others: readonly CompiledLimit[]): NamedLimits {
-  const limits = [...set.limits];
-  const names = [...set.names];
-  for (const [index, position] of positionsOf(set, others).entries()) {
-    const limit = others[index]!;
-    // With the same name, or none again, it continues the count.
-    const { name, ownPeriod } = limits[position] ?? {};
-    if (position >= 0)
-      limits[position] = Object.freeze({ ...limit, name, ...(ownPeriod && { ownPeriod }) });
-    else names[limits.push(limit) - 1] = limit.name ?? `${set.base.name}-${limits.length}`;
-  }
-  return { limits, names };
-}
-
-/** Returns, for each of `others`, the index of the limit that it replaces; -1 if it is added. */
-export function positionsOf(
-  { limits, names }: NamedLimits,
-  others: readonly CompiledLimit[],
-): number[] {
-  // A fair share is replaced only by that of its unit, whatever their names are.
-  const positions = others.map(({ name, algorithm }) => {
-    const position = names.indexOf(name!);
-    return [algorithm, limits[position]?.algorithm].includes("fair-share") ? -1 : position;
-  });
-  // A list has one limit at most that is counted apart under a suffix.
-  for (const [index, limit] of others.entries())
-    if (limit.name === undefined || (limit.apart !== undefined && positions[index] === -1))
-      positions[index] = nearest(limits, limit, positions);
-  return positions;
-}
-
-/** Returns the index of the limit with the same suffix and the nearest window, or -1. Permits match only permits. */
-function nearest(
-  limits: readonly CompiledLimit[],
-  limit: CompiledLimit,
-  taken: readonly number[],
-): number {
-  const distances = limits.map((old, index) => {
-    const isAlike =
-      suffixOf(old) === suffixOf(limit) &&
-      (old.algorithm === "concurrency") === (limit.algorithm === "concurrency");
-    return isAlike && !taken.includes(index)
-      ? Math.abs(Math.log(old.windowUs / limit.windowUs))
-      : Number.POSITIVE_INFINITY;
-  });
-  const least = Math.min(...distances);
-  return Number.isFinite(least) ? distances.indexOf(least) : -1;
 }
 
 /** Sorts the numbers of limits, which come by unit, into the order in which the limits were written. */

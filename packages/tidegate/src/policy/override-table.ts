@@ -35,6 +35,8 @@ interface SharedEffect extends OverrideLimits {
 /** Compiles the plan and limits of an override for its policy. Throws TidegateError INVALID_OPTION. */
 type Compile = (field: FieldName, override: OverrideOptions) => OverrideLimits;
 
+const MAX_RECENT = 32;
+
 export class OverrideTable {
   /** Number of keys and patterns. */
   size = 0;
@@ -46,6 +48,8 @@ export class OverrideTable {
   readonly #entries = new LargeMap<TableEntry>();
   readonly #patterns = new KeyPatterns<TableEntry>();
   readonly #effects = new Map<string, SharedEffect>();
+  /** Also effects that no entry has, such as those before pin(). Thousands of keys may bring the same one. */
+  readonly #recent = new Map<string, SharedEffect>();
   readonly #path: FieldName;
   readonly #compile: Compile;
   /** The position of dropSomeEnded(). */
@@ -64,11 +68,22 @@ export class OverrideTable {
     if (!Array.isArray(overrides)) throw optionError(this.#path, "a list of overrides", overrides);
     for (const [index, override] of overrides.entries()) {
       const field = pathOf(this.#path, index);
-      const entry = { ...this.#read(field, override, undefined), isOption: true };
+      const entry = { ...this.#readNew(field, override), isOption: true };
       if (this.get(override.key) !== undefined)
         throw optionError(pathOf(field, "key"), "unique among the keys and patterns", override.key);
       this.#replace(override.key, entry);
     }
+  }
+
+  /**
+   * Returns a new override in the form to save and to set(), which no later version of the policy can redirect.
+   * @throws TidegateError INVALID_OPTION
+   */
+  pin(
+    override: OverrideOptions,
+    field: FieldName = pathOf(this.#path, override.key),
+  ): OverrideOptions {
+    return override.limits === undefined ? override : this.#readNew(field, override).options;
   }
 
   /**
@@ -85,15 +100,26 @@ export class OverrideTable {
   }
 
   /**
-   * Takes over the overrides that set() has put into the table of an earlier version of the policy.
+   * Takes over the overrides that set() has put into the table of an earlier version of the policy. Returns the id of
+   * a limit that one of them replaced, if the policy no longer has it.
    * @throws TidegateError INVALID_OPTION if one that has not ended does not fit.
    */
-  inherit(earlier: OverrideTable, nowUs: number): void {
+  inherit(earlier: OverrideTable, nowUs: number): string | undefined {
+    let lost: string | undefined;
     for (const entry of earlier.entries()) {
       const lasting = entry.isOption ? [] : listOf(entry).filter(({ untilUs }) => untilUs > nowUs);
-      const overrides = lasting.map(({ options }) => options);
-      if (overrides.length > 0) this.set(entry.options.key, overrides);
+      if (lasting.length === 0) continue;
+      const { key } = entry.options;
+      const inherited = this.#readAll(
+        key,
+        lasting.map(({ options }) => options),
+      );
+      this.#replace(key, inherited);
+      for (const [index, { effect }] of listOf(inherited).entries())
+        for (const id of lasting[index]!.effect?.replaced ?? [])
+          if (!effect!.replaced!.includes(id)) lost ??= id;
     }
+    return lost;
   }
 
   /** Visits the next two keys, and removes ended overrides. Call it with each set(), so that these cannot pile up. */
@@ -170,12 +196,23 @@ export class OverrideTable {
     return entry;
   }
 
+  #readNew(field: FieldName, override: OverrideOptions): TableEntry {
+    const entry = this.#read(field, override, undefined);
+    const limits = entry.effect?.pin?.(field);
+    return limits ? this.#read(field, { ...override, limits }, undefined) : entry;
+  }
+
   #read(field: FieldName, options: OverrideOptions, next: TableEntry | undefined): TableEntry {
     const untilUs = readOverride(field, options);
     let effect: SharedEffect | undefined;
     if (!options.blocked && !options.unlimited) {
       const text = effectText(options);
-      effect = this.#effects.get(text) ?? { ...this.#compile(field, options), text, users: 0 };
+      effect = this.#effects.get(text) ?? this.#recent.get(text);
+      if (effect === undefined) {
+        effect = { ...this.#compile(field, options), text, users: 0 };
+        if (this.#recent.size >= MAX_RECENT) this.#recent.clear();
+        this.#recent.set(text, effect);
+      }
     }
     return { options: frozen(options), untilUs, effect, next, isOption: false };
   }

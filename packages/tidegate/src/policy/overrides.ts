@@ -1,16 +1,18 @@
 // Reads one override: its key, its end, and the limits that it puts in force.
 
 import type { Limit } from "../algorithms/algorithms.ts";
-import { compileLimits, MAX_LIMITS, validateLimit } from "../algorithms/limits.ts";
+import { compileLimits, MAX_LIMITS, readLimitId, validateLimit } from "../algorithms/limits.ts";
 import { optionError, validateFlag, validateName, validateOptions } from "../options/options.ts";
 import { type FieldName, pathOf } from "../options/problem.ts";
 import { completeShares } from "./fair-shares.ts";
 import { validatePattern } from "./key-patterns.ts";
-import { createLimitSet, type LimitSet, positionsOf, replaceLimits } from "./limit-set.ts";
+import { createLimitSet, type LimitSet } from "./limit-set.ts";
 import { memoize } from "./memoize.ts";
-import { findPlan, jsonOf, type Plans } from "./plans.ts";
+import { findPlan, jsonOf, limitSetsOf, type Plans } from "./plans.ts";
 import { readLimits } from "./policy.ts";
-import type { OverrideOptions } from "./policy-options.ts";
+import type { OverrideOptions, PolicyOptions } from "./policy-options.ts";
+import { findReplaced, findReplacedRule, pinLimits } from "./replaced-limits.ts";
+import type { LimitChoice } from "./request.ts";
 
 /** The plan and limits of an override, compiled for its policy. */
 export interface OverrideLimits {
@@ -18,6 +20,10 @@ export interface OverrideLimits {
   readonly limits: LimitSet;
   /** Returns the limits in force. `chosen` are those of the request, or else of the policy. */
   readonly over: (chosen: LimitSet) => LimitSet;
+  /** The ids of the limits that it replaces, in the policy or in a plan. */
+  readonly replaced?: readonly string[];
+  /** See pinLimits(). Absent if it replaces no single limits. */
+  readonly pin?: (field: FieldName) => readonly Limit[] | undefined;
 }
 
 /** Returns a string that is equal for overrides with the same plan and limits. */
@@ -26,28 +32,29 @@ export function effectText({ plan = "", limits, only }: OverrideOptions): string
 }
 
 /**
- * Returns the limits in force under an override, as they are written.
- * @param below the limits of the override's plan, or else of the request or the policy.
- * @param standard the policy's own limits. With them, fair shares get the options of their buckets.
+ * Returns the limits in force under an override, as they are written. Each has its id as its `name`.
+ * @param choice the plan of the override, or else the plan or the limits of the request.
  */
 export function writtenLimits(
-  policy: string,
-  below: readonly Limit[],
-  { limits = [], only }: OverrideOptions,
-  standard?: readonly Limit[],
+  name: string,
+  { limits: standard, plans }: PolicyOptions,
+  choice: LimitChoice,
+  { limits = [], only }: Omit<OverrideOptions, "key"> = {},
 ): Limit[] {
   const read = (list: readonly Limit[], isWhole: boolean) =>
-    (standard ? completeShares("limits", list, standard, isWhole) : list).flatMap(validateLimit);
-  const ownLimits = read(limits, only === true);
-  const all = only ? [] : read(below, true);
-  if (all.length === 0 || ownLimits.length === 0) return [...all, ...ownLimits];
-  for (const [index, position] of positionsOf(
-    readLimits(policy, "limits", below, standard),
-    compileLimits(ownLimits),
-  ).entries()) {
-    const name = all[position]?.name;
-    all[position < 0 ? all.length : position] =
-      name === undefined ? ownLimits[index]! : { ...ownLimits[index]!, name };
+    completeShares("limits", list, standard, isWhole)
+      .flatMap(validateLimit)
+      .map((limit) => ({ ...limit, name: readLimitId(limit) }));
+  if (only) return read(limits, true);
+  const all = read(choice.limits ?? plans?.[choice.plan ?? ""] ?? standard, true);
+  const below = compileLimits(all);
+  for (const written of read(limits, false)) {
+    const limit = compileLimits([written])[0]!;
+    const index = choice.limits
+      ? findReplacedRule(below, written, { name, limits: compileLimits(standard) })
+      : findReplaced(below, limit);
+    if (index >= 0) all[index] = { ...written, name: below[index]!.id };
+    else if (limit.name !== undefined) all.push(written);
   }
   return all;
 }
@@ -98,31 +105,48 @@ export function compileOverride(
     plan === undefined ? standard : findPlan(plans, pathOf(field, "plan"), plan).assigned;
   if (written === undefined) return always(below);
   const path = pathOf(field, "limits");
-  const ownLimits = readLimits(
-    standard.base.name,
-    path,
-    written,
-    standard.base.settings.limits,
-    !!only,
-  );
-  if (only) return always(createLimitSet(standard, ownLimits));
+  const { name, settings } = standard.base;
+  const own = readLimits(name, path, written, settings.limits, !!only);
+  if (only) return always(createLimitSet(standard, own));
+  // A copy, because the caller may change its list later.
+  const given = written.map((limit) => ({ ...limit }));
+  const complete = completeShares(path, given, settings.limits, false).flatMap(validateLimit);
   const over = (set: LimitSet) => {
-    const merged = replaceLimits(set, ownLimits.limits);
-    if (merged.limits.length <= MAX_LIMITS) return createLimitSet(set, merged);
+    const [limits, names] = [[...set.limits], [...set.names]];
+    for (const [at, limit] of own.limits.entries()) {
+      const index = set.choice.startsWith("[")
+        ? findReplacedRule(set.limits, complete[at]!, { name, limits: standard.limits })
+        : findReplaced(set.limits, limit);
+      const old = limits[index];
+      if (old !== undefined)
+        limits[index] = Object.freeze({ ...limit, id: old.id, name: old.name });
+      else if (limit.name !== undefined) {
+        limits.push(limit);
+        // A limit without a name may already be shown under this one.
+        names.push(names.includes(limit.name) ? `${limit.name}-override` : limit.name);
+      }
+    }
+    if (limits.every((limit, index) => limit === set.limits[index])) return set;
+    if (limits.length <= MAX_LIMITS) return createLimitSet(set, { limits, names });
     const expected = `at most ${MAX_LIMITS} limits together with those that stay in force`;
-    throw optionError(
-      path,
-      expected,
-      merged.limits.length,
-      "set only: true, or replace some by name",
-    );
+    throw optionError(path, expected, limits.length, "set only: true, or replace some by name");
   };
-  if (plan !== undefined) return always(over(below));
-  for (const { chosen } of plans.values())
-    if (chosen.limits.length + ownLimits.limits.length > MAX_LIMITS) over(chosen);
+  const lists = plan === undefined ? limitSetsOf(standard, plans) : [below];
+  for (const list of lists) if (list.limits.length + own.limits.length > MAX_LIMITS) over(list);
   const limits = over(below);
   const overChoice = memoize(over);
-  return { limits, over: (chosen) => (chosen.choice === "" ? limits : overChoice(chosen)) };
+  let pinned: { limits: Limit[] | undefined } | undefined;
+  return {
+    limits,
+    over: (chosen) => (plan !== undefined || chosen.choice === "" ? limits : overChoice(chosen)),
+    replaced: own.limits
+      .filter((limit) => lists.some((list) => findReplaced(list.limits, limit) >= 0))
+      .map(({ id }) => id),
+    pin(field) {
+      pinned ??= { limits: pinLimits(pathOf(field, "limits"), given, lists) };
+      return pinned.limits;
+    },
+  };
 }
 
 const INSTANT =

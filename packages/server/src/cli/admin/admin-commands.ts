@@ -77,7 +77,7 @@ function addPolicy(program: Command, add: Add): void {
     .description("Add or change a policy, keeping its counts and overrides.")
     .option(
       "--limit <limit>",
-      `replace the limit with the same name (or algorithm and window), ${LIMIT}`,
+      `change these options of the limit with the same name (or unit and period), ${LIMIT}`,
       collect,
     )
     .option("--only", "apply only --limit, and drop the policy's other limits")
@@ -105,7 +105,7 @@ function addOverride(program: Command, add: Add): void {
     .description("Set custom limits or a plan for a key or key pattern, keeping its counts.")
     .option(
       "--limit <limit>",
-      `replace the limit with the same name (or the most similar one), ${LIMIT}`,
+      `replace the limit with the same name (or unit and period), ${LIMIT}`,
       collect,
     )
     .option("--plan <plan>", "put the key on this plan, even if its requests ask for another")

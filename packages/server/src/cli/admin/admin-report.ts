@@ -128,11 +128,11 @@ function sayRest(count: number): string[] {
   return count > 0 ? [`${sayNumber(count)} more; pass --search or --first`] : [];
 }
 
-export function writeChange(change: ChangeEntry): string {
+export function writeChange(change: ChangeEntry, details = ""): string {
   const undo = change.canUndo
     ? `To undo it: tidegate undo ${change.revision} --reason "..."\n`
     : "";
-  return `Change #${change.revision}: ${sayChange(change)}\n${undo}`;
+  return `Change #${change.revision}: ${sayChange(change)}\n${details}${undo}`;
 }
 
 function sayChange({ kind, policy, key, summary, undoesRevision }: ChangeEntry): string {

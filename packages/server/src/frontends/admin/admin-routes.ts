@@ -339,9 +339,8 @@ function setOverride(call: EditCall, fields: FieldsOf<typeof overrideRequest>) {
   const policy = requirePermission(call, call.name);
   return recordOrAdvise(call, () => {
     // Only now: another node may have added the policy a moment ago.
-    const value = defineOverride(
-      readOverride(findPolicy(call, policy).definition, fields, nowOf(call)),
-    );
+    const { definition, overrides } = findPolicy(call, policy);
+    const value = defineOverride(overrides.pin(readOverride(definition, fields, nowOf(call))));
     return { kind: isPlanOnly(value) ? "plan" : "override", policy, key: fields.key, value };
   });
 }

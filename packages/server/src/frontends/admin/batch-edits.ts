@@ -50,7 +50,9 @@ export function* editsOf(
     const key = wanted?.key ?? (item as string);
     if (keys.has(canonicalKey(key))) throw invalid({ path, wrong: `repeats the key ${show(key)}` });
     keys.add(canonicalKey(key));
-    const value = wanted && untilOf(wanted) > nowMs ? defineOverride(wanted) : null;
+    const table = policies.byName.get(by.policy)?.overrides;
+    const value =
+      wanted && untilOf(wanted) > nowMs ? defineOverride(table?.pin(wanted, path) ?? wanted) : null;
     const written = policies.inFile(by.policy, key) as OverrideDefinition | null;
     const editOf = (kind: "plan" | "override", given: typeof value) => ({
       kind,

@@ -1,9 +1,11 @@
 // Writes the policies in force as a configuration file, and the plans of many keys as an `overridesFile`.
 
 import type { OverrideOptions } from "tidegate";
+import { readLimitId } from "tidegate/internal/options";
 import {
   defineOverride,
   endOf,
+  type LivePolicy,
   layered,
   type OverrideDefinition,
   optionsOf,
@@ -70,14 +72,33 @@ export function* exportYaml(
     for (const override of lasting(control, name, nowMs)) {
       yield;
       if (hasFile && fitsCsv(override)) continue;
-      pieces.add(
-        `${heading}      - ${writeFlow({ key: override.key, ...defineOverride(override) })}\n`,
-      );
+      const flow = (fields: object) =>
+        writeFlow({ key: override.key, ...defineOverride({ ...override, ...fields }) });
+      const limits = matchingLimits(policy, override);
+      if (limits !== override.limits) {
+        pieces.add(`    # Left out: the limits that replace nothing in ${flow({})}\n`);
+        if ((limits ?? override.plan) === undefined) continue;
+      }
+      pieces.add(`${heading}      - ${flow({ limits })}\n`);
       heading = "";
     }
     yield;
   }
   return pieces.join();
+}
+
+/** Leaves out unnamed limits that no longer match. A file would reject them, or apply them to its single limit. */
+function matchingLimits(policy: LivePolicy, override: OverrideOptions): OverrideOptions["limits"] {
+  const { limits, only } = override;
+  if (limits === undefined || only) return limits;
+  const kept = limits.filter(
+    (limit) =>
+      policy.lacks({ ...override, limits: [limit] }).length === 0 ||
+      limit.name?.includes("/") === false ||
+      limit.name === readLimitId({ ...limit, name: undefined }),
+  );
+  if (kept.length === limits.length) return limits;
+  return kept.length > 0 ? kept : undefined;
 }
 
 export function* exportCsv(control: Control, name: string, nowMs: number): Steps<Buffer> {

@@ -6,10 +6,11 @@ import type {
   Change,
   ChangeTarget,
   LivePolicies,
+  LivePolicy,
   OverrideDefinition,
   PolicyDefinition,
 } from "tidegate-control";
-import { NO_POLICIES, policyUnder } from "tidegate-control";
+import { NO_POLICIES, policyUnder, removedIds } from "tidegate-control";
 import { sayUnusedOptions } from "../store/store-settings.ts";
 
 /** Names the limits and units of an override that its policy lacks. They may be misspelt. */
@@ -20,6 +21,14 @@ export function findAdded(
 ): string[] {
   const live = policies.byName.get(policy);
   return kind === "override" && value && live ? live.lacks(value as OverrideDefinition) : [];
+}
+
+/** Returns the id of a limit that an override replaces, and that a new definition lacks. */
+function findOverridden(live: LivePolicy | undefined, next: PolicyDefinition): string | undefined {
+  for (const id of live ? removedIds(live.definition, next) : [])
+    for (const { effect } of live!.overrides.entries())
+      if (effect?.replaced?.includes(id)) return id;
+  return undefined;
 }
 
 export function findCaveat(
@@ -39,9 +48,13 @@ export function findCaveat(
     const [unit] = policies.byName.get(policy)?.lacks({ limits: options.limits, only: true }) ?? [];
     if (unit)
       return `the ${unit} is new to this policy, so check that requests name it in their cost`;
+    const id = findOverridden(policies.byName.get(policy), options);
+    if (id) return `overrides of the limit "${id}" replace nothing now, so set them again`;
     return sayUnusedOptions(options, policies.coordinationOf(options));
   }
   const [added] = findAdded(policies, { kind, policy }, value);
+  if (added?.includes("/"))
+    return `the policy has no ${added}, so this applies only to requests that bring such a limit`;
   if (added) return `the policy has no ${added}, so this adds a limit`;
   if (
     kind === "reset" &&

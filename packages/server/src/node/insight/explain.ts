@@ -46,11 +46,9 @@ export async function explain(
   const applied = pattern === undefined ? undefined : overrides.get(pattern);
   const override = applied && showOverride(policies, request.policy, applied);
   const isFixed = Boolean(applied?.unlimited || applied?.blocked);
-  const below = (plan === undefined ? choice.limits : options.plans?.[plan]) ?? options.limits;
-  const baseLimits = writtenLimits(request.policy, below, { key: request.key }, options.limits);
-  const limits = applied
-    ? writtenLimits(request.policy, below, applied, options.limits)
-    : baseLimits;
+  const below = plan === undefined ? { limits: choice.limits } : { plan };
+  const baseLimits = writtenLimits(request.policy, options, below);
+  const limits = writtenLimits(request.policy, options, below, applied);
   const present = node.limiter
     .describe(
       request.policy,

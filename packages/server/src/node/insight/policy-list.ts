@@ -1,6 +1,7 @@
 // The policies in force, as the admin API shows them.
 
 import type { OverrideOptions } from "tidegate";
+import { writtenLimits } from "tidegate/internal/options";
 import {
   type Change,
   defineOverride,
@@ -20,6 +21,12 @@ export function showPolicy(policies: LivePolicies, name: string): PolicyEntry {
     definition,
     summary: summarizeLimits(limits),
     difference: change?.after && "edits" in change.after ? summarizeEdits(change.after) : undefined,
+    baseLimits: Object.fromEntries(
+      ["", ...Object.keys(plans ?? {})].map((plan) => [
+        plan,
+        writtenLimits(name, definition, { plan }),
+      ]),
+    ),
     planSummaries:
       plans &&
       Object.fromEntries(

@@ -135,3 +135,60 @@ test("a small sliding window, which is a log, keeps its count through edits, an 
   assert.deepEqual(await left(), [95, 25]);
   assert.doesNotMatch(await problems(), /policy api/);
 });
+
+const per = (window: string, limit: number) => slidingWindow({ limit, window });
+
+test("a deployment cannot redirect a saved override, nor can an export", async (t) => {
+  const { override, batch, deploy, limits, problems, run } = await setUp(t);
+  await deploy({ limits: [per("1m", 5)] });
+  await override({ key: "ada", limits: [per("1d", 900)] });
+  const set = [{ key: "bob", limits: [per("1d", 900)] }];
+  await batch({ set });
+  const both = async () => [...(await limits()), ...(await limits({ key: "bob" }))];
+  await deploy({ limits: [per("1d", 100), per("1m", 5)] });
+  assert.deepEqual([await both(), await problems()], [[100, 900, 100, 900], ""]);
+  const unmatched = { key: "eve", limits: [per("1h", 1)] };
+  await assert.rejects(override(unmatched), /400 limits must match .*"\/1d" or "\/1m"/);
+  await assert.rejects(batch({ set: [unmatched] }), /400 set\[0\].limits must match/);
+  await deploy({ limits: [per("1d", 100)] });
+  assert.deepEqual(await both(), [100, 100]);
+  assert.match(await problems(), /#1 overrides the limit "\/1m".*\n.*#2 overrides/);
+  assert.doesNotMatch((await run("policy export")).stdout, /overrides:/);
+});
+
+test("a change of the policy cannot redirect an override of the file", async (t) => {
+  const { deploy, limits, problems, run } = await setUp(t);
+  await deploy({ limits: [per("1m", 5)], overrides: [{ key: "ada", limits: [per("1d", 900)] }] });
+  assert.deepEqual(await limits(), [900]);
+  const { stdout } = await run("policy set api --reason r --limit sliding-window,window=1d");
+  assert.match(stdout, /but overrides of the limit "\/1m" replace nothing/);
+  assert.deepEqual(await limits(), [5]);
+  assert.match(await problems(), /the override for "ada" replaces nothing/);
+});
+
+test("override set replaces the limit with its period, and shows it before and after", async (t) => {
+  const { deploy, limits, run } = await setUp(t);
+  await deploy({ limits: [tokenBucket({ capacity: 100, refill: "100/m" }), per("1h", 2_000)] });
+  const { stdout } = await run(
+    "override set api ada --reason r --limit token-bucket,capacity=1000,refill=100/m",
+  );
+  assert.match(stdout, /api: 1,000 .*still in force: 2,000.*\nIt replaces: 100 /);
+  assert.deepEqual(await limits(), [1_000, 2_000]);
+});
+
+test("policy set keeps the options that are not given, and removes an empty one", async (t) => {
+  const { deploy, policies, run } = await setUp(t);
+  const monthly = calendarWindow({ limit: 1, per: "month", startsOn: 15, timeZone: "Asia/Tokyo" });
+  const daily = { algorithm: "fixed-window", limit: 1, window: "1d" };
+  await deploy({ limits: [monthly, { ...daily, start: "first-request" }] });
+  const saved = async () => (await policies())[0]!.definition.limits;
+  await run(
+    "policy set api --reason r --limit fixed-window,limit=2,window=1d --limit calendar-window,limit=3,per=month",
+  );
+  assert.deepEqual(await saved(), [
+    { ...monthly, limit: 3 },
+    { ...daily, limit: 2, start: "first-request" },
+  ]);
+  await run("policy set api --reason r --revision 1 --limit fixed-window,name=/1d,start=");
+  assert.deepEqual((await saved())[1], { ...daily, limit: 2 });
+});

@@ -6,6 +6,7 @@ import {
   compileWith,
   defineAlgorithm,
   NAME,
+  NAME_OR_ID,
   SOFT,
   type SoftOptions,
 } from "../algorithm.ts";
@@ -79,7 +80,7 @@ export const CALENDAR_WINDOW = defineAlgorithm({
       },
     },
     keepPrevious: { kind: "flag", required: false, read: validateFlag },
-    name: NAME,
+    name: NAME_OR_ID,
     unit: NAME,
     soft: SOFT,
   },

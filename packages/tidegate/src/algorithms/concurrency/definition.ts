@@ -5,6 +5,7 @@ import {
   compileWith,
   defineAlgorithm,
   NAME,
+  NAME_OR_ID,
   type NamedOptions,
 } from "../algorithm.ts";
 import { DURATION, MAX_ENTRIES, unitsOption } from "../number-options.ts";
@@ -26,7 +27,7 @@ export const CONCURRENCY = defineAlgorithm({
       reason: "each permit needs memory",
     }),
     ttl: DURATION,
-    name: NAME,
+    name: NAME_OR_ID,
     unit: NAME,
   },
   compile({ limit, ttl: windowUs, name }): ConcurrencyLimit {

@@ -7,6 +7,7 @@ import {
   compileWith,
   defineAlgorithm,
   NAME,
+  NAME_OR_ID,
   type NamedOptions,
 } from "../algorithm.ts";
 import { optional, RATE, unitsOption } from "../number-options.ts";
@@ -33,7 +34,7 @@ export const FAIR_SHARE = defineAlgorithm({
     refill: optional(RATE),
     weight: optional(unitsOption({ most: 1_000, reason: "smaller shares would not be exact" })),
     guaranteed: optional(RATE),
-    name: NAME,
+    name: NAME_OR_ID,
     unit: NAME,
   },
   // Without capacity and refill, the result only describes the limit. policy/fair-shares.ts adds them before it counts.

@@ -6,6 +6,7 @@ import {
   compileWith,
   defineAlgorithm,
   NAME,
+  NAME_OR_ID,
   type NamedOptions,
 } from "../algorithm.ts";
 import { RATE } from "../number-options.ts";
@@ -34,7 +35,7 @@ export const LEAKY_BUCKET = defineAlgorithm({
       ...QUEUE,
       read: (field, value) => validateNumber(field, value, { ...QUEUE, whole: true }),
     },
-    name: NAME,
+    name: NAME_OR_ID,
     unit: NAME,
   },
   compile({ rate, queue, name }, written): LeakyBucketLimit {

@@ -7,6 +7,7 @@ import {
   compileWith,
   defineAlgorithm,
   NAME,
+  NAME_OR_ID,
   SOFT,
   type SoftOptions,
 } from "../algorithm.ts";
@@ -26,7 +27,7 @@ export const TOKEN_BUCKET = defineAlgorithm({
   options: {
     capacity: unitsOption(),
     refill: RATE,
-    name: NAME,
+    name: NAME_OR_ID,
     unit: NAME,
     soft: SOFT,
   },

@@ -51,14 +51,14 @@ export function findQuotaWarnings(settings: Quotas): string[] {
 }
 
 /** Whether Envoy can enforce the limits of a policy, and those of its overrides, as they are. */
-export function isTokenBucket(
-  name: string,
-  { limits, plans, overrides = [] }: PolicyOptions,
-): boolean {
+export function isTokenBucket(name: string, policy: PolicyOptions): boolean {
+  const { limits, overrides = [] } = policy;
   const different = new Map(overrides.map((override) => [effectText(override), override]));
-  const others = Array.from(different.values(), (choice) =>
-    writtenLimits(name, (choice.plan && plans?.[choice.plan]) || limits, choice),
-  );
+  const others = [...different.values()].flatMap((override) => [
+    writtenLimits(name, policy, { plan: override.plan }, override),
+    // An override of a new file is not pinned to its limit yet.
+    override.limits ?? limits,
+  ]);
   return [limits, ...others].every((list) => {
     const [{ algorithm, soft, unit }] = list as [TokenBucket];
     return list.length === 1 && algorithm === "token-bucket" && !soft && unit === undefined;

@@ -1,0 +1,73 @@
+// Which limits an override replaces. Each of its limits gets an id when the override is made, and keeps that id.
+
+import type { Limit } from "../algorithms/algorithms.ts";
+import { type CompiledLimit, isPermits } from "../algorithms/dispatch.ts";
+import { compileLimits, readLimitId, validateLimit } from "../algorithms/limits.ts";
+import { joinWords } from "../options/options.ts";
+import { type FieldName, invalid, pathOf, show } from "../options/problem.ts";
+import type { NamedLimits } from "./policy.ts";
+
+/**
+ * Returns the limits of a new override. If one replaces a limit with another id, it gets that id as its `name`.
+ * Returns undefined if none needs that.
+ * @param lists the limits of the override's plan, or else those of the policy and of all plans.
+ * @throws TidegateError INVALID_OPTION if a limit without a name matches none.
+ */
+export function pinLimits(
+  field: FieldName,
+  written: readonly Limit[],
+  lists: readonly NamedLimits[],
+): Limit[] | undefined {
+  const known = lists.flatMap(({ limits }) => limits);
+  const names = lists.flatMap((list) => list.names);
+  const ids = [...new Set(known.map(({ id }) => id))];
+  const given = written.flatMap(validateLimit);
+  const limits = compileLimits(given);
+  const unnamed = limits.filter(({ id, name }) => name === undefined || ids.includes(id));
+  const single = ids.length === 1 && unnamed.length === 1 ? known[0] : undefined;
+  const pinned = given.map((limit, index) => {
+    const { id, name, unit, algorithm } = limits[index]!;
+    if (ids.includes(id) || algorithm === "fair-share") return limit;
+    // It may be the derived name that decisions show.
+    if (name !== undefined)
+      return names.includes(name) ? { ...limit, name: known[names.indexOf(name)]!.id } : limit;
+    // With its own id as its name, it is meant for the limits that requests bring.
+    if (limit.name === unnamedId(limit)) return limit;
+    const isAlike =
+      single && !single.apart && single.unit === unit && isPermits(single) === isPermits(limit);
+    if (isAlike && limit.name === undefined) return { ...limit, name: single.id };
+    throw invalid({
+      path: pathOf(field),
+      wrong: `must match the id of a limit, ${joinWords(ids.map(show))}`,
+      got: show(id),
+      remedy: "set name to the id of the limit to replace, or to a new name to add a limit",
+    });
+  });
+  return pinned.some((limit, index) => limit !== given[index]) ? pinned : undefined;
+}
+
+const unnamedId = (limit: Limit) => readLimitId({ ...limit, name: undefined });
+
+/** Returns the index of the limit that `limit` replaces, or -1. A unit has one fair share, whatever its name is. */
+export function findReplaced(limits: readonly CompiledLimit[], limit: CompiledLimit): number {
+  return limits.findIndex(
+    ({ id, apart, unit }) =>
+      apart === limit.apart && (apart ? unit === limit.unit : id === limit.id),
+  );
+}
+
+/**
+ * Like findReplaced(), among the limits that a request brings. These are rules of their own, so an override that changes
+ * the period of a policy's limit must not change theirs. A rule with the name of the policy, as CL.THROTTLE sends it,
+ * stands for the policy's single limit.
+ */
+export function findReplacedRule(
+  rules: readonly CompiledLimit[],
+  written: Limit,
+  policy: { readonly name: string; readonly limits: readonly CompiledLimit[] },
+): number {
+  const limit = compileLimits([written])[0]!;
+  const index = findReplaced(rules, { ...limit, id: limit.name ?? unnamedId(written) });
+  const isSingle = policy.limits.length === 1 && policy.limits[0]!.id === limit.id;
+  return index < 0 && isSingle ? findReplaced(rules, { ...limit, id: policy.name }) : index;
+}

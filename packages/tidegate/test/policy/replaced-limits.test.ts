@@ -1,0 +1,95 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import {
+  burst,
+  concurrency,
+  createLimiter,
+  fixedWindow,
+  type Limit,
+  type LimitChoice,
+  type PolicyOptions,
+} from "tidegate";
+
+const per = (window: string, limit: number, name?: string) => fixedWindow({ limit, window, name });
+
+function create(api: PolicyOptions) {
+  const warnings: string[] = [];
+  const limiter = createLimiter({
+    policies: { api },
+    telemetry: { onWarning: ({ message }) => warnings.push(message) },
+  });
+  return {
+    limiter,
+    warnings,
+    override: (...limits: Limit[]) => limiter.setOverride("api", "k", { limits }),
+    sizes: (choice?: LimitChoice) =>
+      limiter.describe("api", "k", choice).limits.map(({ limit }) => limit),
+  };
+}
+
+test("two limits with one id are rejected in a policy, a plan, an override and a request", () => {
+  const twins = [per("1m", 1), per("60s", 2)];
+  const limits = [per("1m", 1)];
+  for (const act of [
+    () => create({ limits: twins }),
+    () => create({ limits, plans: { pro: twins } }),
+    () => create({ limits }).override(...twins),
+    () => create({ limits }).sizes({ limits: twins }),
+  ])
+    assert.throws(act, /"\/1m" twice; give these limits names/);
+});
+
+test("a burst needs no name, also in an override", () => {
+  const { override, sizes } = create({ limits: burst({ rate: "10/s", upTo: "15/s", for: "5s" }) });
+  override({ algorithm: "burst", rate: "100/s", upTo: "150/s", for: "5s" });
+  assert.deepEqual(sizes(), [350, 150]);
+});
+
+test("a limit that matches none is rejected with the ids, and a name chooses one", () => {
+  const limits = [per("1m", 5), per("1d", 100, "day")];
+  const { override, sizes } = create({ limits });
+  for (const limit of [per("1h", 9), per("1d", 9), per("1h", 9, "/1s")]) {
+    assert.throws(() => override(limit), /"\/1m" or "day", got/);
+    assert.throws(
+      () => create({ limits, overrides: [{ key: "k", limits: [limit] }] }),
+      /"\/1m" or "day", got/,
+    );
+  }
+  const expected = { "/1m": [9, 100], "api-1m": [9, 100], day: [5, 9], more: [5, 100, 9] };
+  for (const [name, after] of Object.entries(expected)) {
+    override(per("1h", 9, name));
+    assert.deepEqual(sizes(), after, name);
+  }
+  override(per("1h", 9, "/1h"));
+  assert.deepEqual([sizes(), sizes({ limits: [per("1h", 1)] })], [[5, 100], [9]]);
+});
+
+test("a single limit is not replaced by permits, by another unit, or by one of two", () => {
+  const { override } = create({ limits: [per("1m", 5)] });
+  for (const limits of [
+    [concurrency({ limit: 1, ttl: "1m" })],
+    [{ ...per("1m", 9), unit: "tokens" }],
+    [per("1s", 1), per("1h", 9)],
+  ])
+    assert.throws(() => override(...limits), /must match the id of a limit, "\/1m"/);
+});
+
+test("an override of a plan's limit leaves the other plans alone, and warns once", () => {
+  const { override, sizes, warnings } = create({
+    limits: [per("1m", 5)],
+    plans: { pro: [per("1d", 100), per("1m", 50)] },
+  });
+  override(per("1d", 900));
+  assert.deepEqual([sizes({ plan: "pro" }), warnings.length], [[900, 50], 0]);
+  assert.deepEqual([sizes(), sizes(), warnings.length], [[5], [5], 1]);
+});
+
+test("an override whose limit is gone is reported, and replaces nothing until that returns", () => {
+  const { limiter, override, sizes, warnings } = create({ limits: [per("1m", 5)] });
+  override(per("1m", 50));
+  limiter.setPolicy("api", { limits: [per("1d", 100)] });
+  assert.match(warnings.join(), /no longer has the limit "\/1m"/);
+  assert.deepEqual(sizes(), [100]);
+  limiter.setPolicy("api", { limits: [per("1d", 100), per("1m", 5)] });
+  assert.deepEqual(sizes(), [100, 50]);
+});

@@ -1,0 +1,60 @@
+// The contract of every store for overrides: each replaces the limit with its id, and no other.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { type CheckRequest, type Limiter, slidingLog, tokenBucket } from "tidegate";
+import { type OpenLimiter, policiesOf } from "./contract-policies.ts";
+
+const per = (window: string, limit: number) => slidingLog({ limit, window });
+
+/** Returns the units that 30 requests get. */
+async function unitsAllowed(
+  limiter: Limiter,
+  request: CheckRequest,
+  cost: number,
+): Promise<number> {
+  const checks = Array.from({ length: 30 }, () => limiter.check({ ...request, cost }));
+  return cost * (await Promise.all(checks)).filter(({ allowed }) => allowed).length;
+}
+
+/** @param suite separates the policies of stores that share a server. */
+export function overridesContract(open: OpenLimiter, suite: number): void {
+  const limiterOf = policiesOf(open, `overrides${suite}`);
+
+  test("a raised burst does not replace a daily limit that a deployment lists first", async () => {
+    // The second has the period of the later limit.
+    for (const refill of ["20/s", "1000000/d"]) {
+      const burst = tokenBucket({ capacity: 20, refill: "20/s" });
+      const { limiter, policy, request } = limiterOf([burst]);
+      limiter.setOverride(policy, "k", { limits: [tokenBucket({ capacity: 400, refill })] });
+      limiter.setPolicy(policy, { limits: [per("1d", 100), burst], timeout: "1s" });
+      assert.equal(await unitsAllowed(limiter, request, 10), 100, refill);
+    }
+  });
+
+  test("an override for the minute leaves the daily limit of another request alone", async () => {
+    for (const window of ["1m", "1h", "1d"]) {
+      const { limiter, policy, request } = limiterOf([per(window, 100)]);
+      limiter.setOverride(policy, "k", { limits: [per("1m", 15)] });
+      assert.equal(
+        await unitsAllowed(limiter, { ...request, limits: [per("1d", 10)] }, 1),
+        10,
+        window,
+      );
+      assert.equal(
+        await unitsAllowed(limiter, { ...request, limits: [per("1m", 5)] }, 1),
+        15,
+        window,
+      );
+    }
+  });
+
+  test("a larger bucket replaces the bucket, although it takes as long to fill as another limit", async () => {
+    const bucket = (capacity: number) => tokenBucket({ capacity, refill: "100/m" });
+    const { limiter, policy, request } = limiterOf([bucket(100), per("1h", 2_000)]);
+    limiter.setOverride(policy, "k", { limits: [bucket(1_000)] });
+    assert.equal(await unitsAllowed(limiter, request, 100), 1_000);
+    const { limit, used } = (await limiter.usage(request)).limits[1]!;
+    assert.deepEqual([limit, used], [2_000, 1_000]);
+  });
+}

@@ -1,0 +1,43 @@
+// An override from the dashboard stays with its limit. The screenshots go to node_modules/.cache/screenshots.
+
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import { test } from "node:test";
+import { type Limit, slidingLog, tokenBucket } from "tidegate";
+import { eventually } from "tidegate-test-support/eventually";
+import { createConfiguration } from "../../../packages/server/src/configuration.ts";
+import { startNode } from "../../../packages/server/test/frontends/admin/support.ts";
+import { ROOT } from "../../tidy/repository-files.ts";
+import { openDashboard, press, save, see, visit } from "./dashboard-browser.ts";
+
+test("a raised burst does not replace the daily limit that a deployment lists first", async (t) => {
+  const burst = tokenBucket({ capacity: 20, refill: "1000/s" });
+  const daily = slidingLog({ limit: 100, window: "1d" });
+  const withLimits = (...limits: Limit[]) => ({ policies: { api: { limits } } });
+  const { service, check, explain } = await startNode(t, withLimits(burst, daily));
+  const page = await openDashboard(t, { adminPort: service.addresses.admin.port });
+  const shoot = (name: string) =>
+    page.screenshot({ path: join(ROOT, `node_modules/.cache/screenshots/override-${name}.png`) });
+  await visit(page, "key?policy=api&key=ada");
+  await press(page, "Override limits");
+  await page.getByLabel("Capacity").fill("40");
+  await shoot("form");
+  await save(page);
+
+  await service.reload({ configuration: await createConfiguration(withLimits(daily, burst)) });
+  const { limits } = await explain({ policy: "api", key: "ada" });
+  assert.deepEqual(
+    limits.map(({ limit }) => limit),
+    [100, 40],
+  );
+  let units = 0;
+  await eventually(async () => {
+    const { allowed, limitName } = await check("ada", 25);
+    if (allowed) units += 25;
+    assert.deepEqual([allowed, limitName], [false, "api-1d"]);
+  });
+  assert.equal(units, 100);
+  await page.reload();
+  await see(page, /still in force: 100 in any 1d/);
+  await shoot("deployed");
+});
