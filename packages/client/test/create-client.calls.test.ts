@@ -18,6 +18,7 @@ import {
 import { unwrapStore } from "tidegate/internal";
 import { createClient } from "tidegate-client";
 import { eventually } from "tidegate-test-support/eventually";
+import { nameTwins } from "tidegate-test-support/name-twins";
 import { PERMISSIONS } from "../../server/src/access/caller.ts";
 import { hashToken } from "../../server/src/access/token.ts";
 import type { Configuration } from "../../server/src/configuration.ts";
@@ -174,7 +175,10 @@ test("the client describes every algorithm as the service does", async (t) => {
     leakyBucket({ rate: "1/s", queue: 2 }),
     ...burst({ rate: "1/s", upTo: "5/s", for: "10s" }),
   ];
-  const options = { policies: { all: { limits, shadow: true } }, defaultPolicy: "all" as const };
+  const options = {
+    policies: { all: { limits: nameTwins(limits), shadow: true } },
+    defaultPolicy: "all" as const,
+  };
   const client = connect(t, { url: (await serve(t, options)).url });
   await client.connecting!();
   assert.equal(client.connecting!(), undefined);

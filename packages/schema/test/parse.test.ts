@@ -115,6 +115,6 @@ test("a policy stays as it is written, except that a burst becomes two token buc
   const burst = { algorithm: "burst", rate: "100/s", upTo: "150/s", for: "5s" };
   assert.deepEqual(parse(policy, { limits: [burst] }).value?.limits, [
     { algorithm: "token-bucket", capacity: 350, refill: "100/s" },
-    { algorithm: "token-bucket", capacity: 150, refill: "150/s" },
+    { algorithm: "token-bucket", capacity: 150, refill: "150/s", name: "peak" },
   ]);
 });

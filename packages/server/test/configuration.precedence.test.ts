@@ -242,7 +242,7 @@ test("a fixed window as long as a week, month or year causes a warning", async (
   const limits = windows.map((window) => {
     return `{ algorithm: fixed-window, limit: 1, window: ${window} }`;
   });
-  const other = "{ algorithm: sliding-window, limit: 1, window: 1w }";
+  const other = "{ algorithm: sliding-window, name: other, limit: 1, window: 1w }";
   const { warnings } = await load(`policies: { api: { limits: [${limits}, ${other}] } }\n`);
   const path = (index: number) => `policies.api.limits[${index}].window: a fixed window of`;
   const write = "write algorithm: calendar-window and per:";
@@ -283,7 +283,7 @@ policies:
     limits:
       - { algorithm: token-bucket, capacity: 1_000_000, refill: 1_000/s }
       - { algorithm: fixed-window, limit: 2_000, window: 1h }
-      - { algorithm: leaky-bucket, rate: 1/s, queue: 3_000 }
+      - { algorithm: leaky-bucket, rate: 60/m, queue: 3_000 }
     overrides:
       # - { key: a, blocked: true }
 `;

@@ -90,10 +90,12 @@ interface Written {
 }
 
 /** Three at most, as each may be a burst, which is two, and permits may come to them. */
-const limits = fc.array<Written>(anyLimit, { minLength: 1, maxLength: 3 });
+const limits = fc
+  .array<Written>(anyLimit, { minLength: 1, maxLength: 3 })
+  .map((list): Written[] => list.map((limit, index) => ({ ...limit, name: `limit${index}` })));
 const overridesOf = (some: fc.Arbitrary<Written[]>) => {
   const effect = fc.oneof(
-    fc.record({ limits: some }),
+    fc.record({ limits: some, only: fc.constant(true) }),
     fc.constant({ unlimited: true }),
     fc.constant({ blocked: true }),
   );

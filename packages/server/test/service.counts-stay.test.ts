@@ -94,7 +94,7 @@ for (const only of [[], ["--only"]]) {
   test(`override set ${only} and its undo keep the daily count`, async (context) => {
     const { send, run } = await start(context);
     await send("TIDEGATE.CHECK api ann 200");
-    const limit = ["--limit", "token-bucket capacity=500 refill=50/s", ...only];
+    const limit = ["--limit", "token-bucket name=burst capacity=500 refill=50/s", ...only];
     const { id, summary } = JSON.parse(
       await run("override", "set", "api", "ann", ...limit, "--reason", "r", "--json"),
     );

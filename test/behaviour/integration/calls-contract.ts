@@ -12,6 +12,7 @@ import {
   tokenBucket,
 } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
+import { nameTwins } from "tidegate-test-support/name-twins";
 import { patiently } from "tidegate-test-support/patient";
 import { AGES, AWKWARD, limitsOf, type OpenLimiter, policiesOf } from "./contract-policies.ts";
 
@@ -95,7 +96,7 @@ export function callsContract(open: OpenLimiter, suite: number): void {
       { key: "log", limits: [slidingLog({ limit: 2, window: AGES })] },
       {
         key: "vip:*",
-        limits: [fixedWindow({ limit: 9, window: AGES }), ...limitsOf(7).slice(0, 1)],
+        limits: [fixedWindow({ limit: 9, window: AGES }), { ...limitsOf(7)[0]!, name: "bucket" }],
       },
       { key: "free", unlimited: true },
     ];
@@ -131,10 +132,10 @@ export function callsContract(open: OpenLimiter, suite: number): void {
   });
 
   test("several keys as one request: all or nothing, also in different slots", async () => {
-    const { limiter, policy, left } = limiterOf(limitsOf(10).slice(0, 3));
+    const { limiter, policy, left } = limiterOf(nameTwins(limitsOf(10).slice(0, 3)));
     const log = limiterOf([slidingLog({ limit: 10, window: AGES })]);
     const both = open({
-      [policy]: { limits: limitsOf(10).slice(0, 3) },
+      [policy]: { limits: nameTwins(limitsOf(10).slice(0, 3)) },
       [log.policy]: { limits: [slidingLog({ limit: 10, window: AGES })] },
     });
     const parts = [..."abcdefgh"].map((key) => ({ policy, key, cost: 3 }));

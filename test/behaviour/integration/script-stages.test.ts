@@ -6,6 +6,7 @@ import { test } from "node:test";
 import { calendarWindow, fairShare, fixedWindow, slidingWindow, tokenBucket } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
 import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
+import { nameTwins } from "tidegate-test-support/name-twins";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { sized } from "tidegate-test-support/size";
 import type { StoreProtocol } from "tidegate-test-support/stores";
@@ -84,7 +85,7 @@ test("both stages of the script agree", { skip: withoutRedis }, async (context) 
   };
   const sides = [open("both", both), open("second", second)];
   let keys = 0;
-  const limits = fc.shuffledSubarray(LIMITS, { minLength: 1, maxLength: 2 });
+  const limits = fc.shuffledSubarray(LIMITS, { minLength: 1, maxLength: 2 }).map(nameTwins);
   const plain = limits.map((own) => createPolicy("api", { limits: own }));
   const policies = fc.oneof({ arbitrary: plain, weight: 4 }, fc.constantFrom(...SHARES));
   const property = fc.asyncProperty(policies, steps, async (policy, history) => {

@@ -277,10 +277,16 @@ test("the form of a policy keeps every option of every algorithm", async (t) => 
         timeZone: "Asia/Tokyo",
       },
       { algorithm: "concurrency", limit: 2, ttl: "30s" },
-      ...windows.map((algorithm) => ({ algorithm, limit: 4, window: "1h", soft: true })),
+      ...windows.map((algorithm) => ({
+        algorithm,
+        name: algorithm,
+        limit: 4,
+        window: "1h",
+        soft: true,
+      })),
     ],
     [
-      { algorithm: "leaky-bucket", rate: "5/s", queue: 0 },
+      { algorithm: "leaky-bucket", rate: "5/m", queue: 0 },
       { algorithm: "burst", rate: "10/s", upTo: "20/s", for: "5s" },
     ],
   ]) {

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { calendarWindow, type Limit, tokenBucket } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
+import { nameTwins } from "tidegate-test-support/name-twins";
 import { applyEdits, editsBetween } from "../../src/changes/policy-edits.ts";
 
 const burst = (capacity: number, more = {}) => tokenBucket({ capacity, refill: "1/s", ...more });
@@ -20,7 +21,7 @@ const DEPLOYMENTS: Record<string, [code: Limit[], inForce?: Limit[], hides?: boo
   "takes the edit over": [[burst(50)], [burst(50)]],
   "removes the edited limit": [[month(100), burst(10, { refill: "1/d" })]],
   "gives it a unit": [[burst(10, { unit: "tokens" })]],
-  "has two limits like it": [[burst(20), burst(30)]],
+  "writes its period differently": [[burst(10, { refill: "1/1000ms" })], [burst(50)], true],
 };
 for (const [name, [limits, inForce, hides = false]] of Object.entries(DEPLOYMENTS))
   test(`an edit meets a deployment that ${name}`, () => {
@@ -33,7 +34,7 @@ for (const [name, [limits, inForce, hides = false]] of Object.entries(DEPLOYMENT
 
 test("the edits between two policies turn one into the other", () => {
   const all = [burst(1), burst(2), burst(3), burst(1, { name: "a" }), month(1), month(2)];
-  const limits = fc.shuffledSubarray<Limit>(all, { minLength: 1 });
+  const limits = fc.shuffledSubarray<Limit>(all, { minLength: 1 }).map(nameTwins);
   const policy = fc.record(
     { limits, shadow: fc.boolean(), plans: fc.record({ pro: limits }) },
     { requiredKeys: ["limits"] },

@@ -149,7 +149,7 @@ test("the admin commands set and show plans, and the limits that an override lea
     ["policy export", /plans:\n +free:.*key: a, plan: pro.*key: c.*only: true/s],
     [
       "policy set api --only --limit fixed-window,limit=1,window=1h --reason r",
-      /1 per 1h instead of 2 per .*; removes /,
+      /removes 2 per .*; removes .*; adds 1 per 1h/,
     ],
     ["policy list", /1 per 1h.*\n +plan free: 3 per/],
   ] as const)

@@ -119,7 +119,12 @@ export function compileOverride(
         : findReplaced(set.limits, limit);
       const old = limits[index];
       if (old !== undefined)
-        limits[index] = Object.freeze({ ...limit, id: old.id, name: old.name });
+        limits[index] = Object.freeze({
+          ...limit,
+          id: old.id,
+          name: old.name,
+          ...(old.ownPeriod && { ownPeriod: old.ownPeriod }),
+        });
       else if (limit.name !== undefined) {
         limits.push(limit);
         // A limit without a name may already be shown under this one.

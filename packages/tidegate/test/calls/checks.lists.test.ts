@@ -17,7 +17,7 @@ const hour = (limit: number) => [fixedWindow({ limit, window: "1h" })];
 const policies = {
   user: { limits: [tokenBucket({ capacity: 5, refill: "5/h" })] },
   organisation: { limits: [slidingLog({ limit: 8, window: "1h" })] },
-  endpoint: { limits: [slidingWindow({ limit: 100, window: "1h" }), ...hour(50)] },
+  endpoint: { limits: [slidingWindow({ name: "sliding", limit: 100, window: "1h" }), ...hour(50)] },
   trial: { limits: hour(2), shadow: true },
   plan: { limits: [fixedWindow({ limit: 3, window: "1h", soft: true })] },
   queue: { limits: [leakyBucket({ rate: "1/s", queue: 3 })] },

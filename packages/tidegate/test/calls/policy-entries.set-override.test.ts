@@ -52,7 +52,7 @@ test("no override makes the limiter compile a policy again", () => {
   const before = limiter.describe("api");
   limiter.setOverride("api", "b", { limits: bucket(3) });
   limiter.setOverride("api", "c", { plan: "pro" });
-  limiter.setOverride("api", "d", { limits: bucket(3, "tokens") });
+  limiter.setOverride("api", "d", { limits: bucket(3, "tokens"), only: true });
   assert.equal(limiter.describe("api"), before);
 });
 

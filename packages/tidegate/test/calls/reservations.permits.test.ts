@@ -281,7 +281,10 @@ function createTinyStore() {
 
 test("keys that share a count get their permits back", async () => {
   const { clock, store } = createTinyStore();
-  const limits = [concurrency({ limit: 1, ttl: "10s" }), concurrency({ limit: 9, ttl: "10s" })];
+  const limits = [
+    concurrency({ limit: 1, ttl: "10s" }),
+    concurrency({ name: "more", limit: 9, ttl: "10s" }),
+  ];
   const { limiter } = createTestLimiter({ job: { limits } }, { clock, store: wrapStore(store) });
   const room = await limiter.reserve({ policy: "job", key: "first" });
   const shared = await limiter.reserve({ policy: "job", key: "second" });

@@ -49,12 +49,14 @@ test("usage falls back to the policy's limits if the plan is gone", async () => 
 });
 
 test("an override replaces the limits that it names, and its undo hands out nothing", async () => {
-  const nameless = tokenBucket({ capacity: 500, refill: "50/s" });
   const table: [Omit<OverrideOptions, "key">, string][] = [
-    [{ limits: [nameless] }, "daily 799/1000, burst 299/500"],
+    [{ limits: [burst(500)] }, "daily 799/1000, burst 299/500"],
     [{ limits: [daily(2_000)] }, "daily 1799/2000, burst 99/300"],
     [{ limits: [burst(500)], only: true }, "burst 299/500"],
-    [{ limits: [concurrency({ limit: 2, ttl: "1m" })] }, "daily 799/1000, burst 99/300, api-3 2/2"],
+    [
+      { limits: [concurrency({ name: "jobs", limit: 2, ttl: "1m" })] },
+      "daily 799/1000, burst 99/300, jobs 2/2",
+    ],
     [{ plan: "pro" }, "burst 199/400, daily 4799/5000"],
     [{ plan: "pro", limits: [daily(9_000)] }, "burst 199/400, daily 8799/9000"],
   ];
@@ -67,9 +69,9 @@ test("an override replaces the limits that it names, and its undo hands out noth
     limiter.setPolicy("api", API);
     assert.match(await left(), /^daily (799|800)\/1000/);
   }
-  assert.deepEqual(writtenLimits("api", API.limits, { key: "ann", limits: [nameless] }), [
+  assert.deepEqual(writtenLimits("api", API, {}, { limits: [burst(500)] }), [
     daily(1_000),
-    { ...nameless, name: "burst" },
+    burst(500),
   ]);
 });
 

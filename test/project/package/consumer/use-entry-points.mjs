@@ -16,7 +16,7 @@ import { simulate } from "tidegate-simulator";
 
 const policies = {
   api: {
-    limits: [fixedWindow({ limit: 1, window: "1h" }), tokenBucket({ capacity: 5, refill: "1/h" })],
+    limits: [fixedWindow({ limit: 1, window: "1h" }), tokenBucket({ capacity: 5, refill: "1/d" })],
   },
 };
 

@@ -29,7 +29,10 @@ test("an override keeps the count, is recorded, and is undone step by step", asy
   const blocked = await node.override({ key: "a", blocked: true, revision: 1 });
   assert.equal((await node.check("a")).limitName, "blocked");
   assert.deepEqual([raised.author, raised.caller, raised.reason], ["ada", "local", "a test"]);
-  assert.deepEqual([blocked.before, blocked.after], [{ limits: bucket(150) }, { blocked: true }]);
+  assert.deepEqual(
+    [blocked.before, blocked.after],
+    [{ limits: [{ ...bucket(150)[0], name: "/365d" }] }, { blocked: true }],
+  );
   await assert.rejects(node.undo(raised), /409 .* in #2: .* Undo that change first/);
   await node.undo(blocked);
   assert.equal((await node.check("a")).remaining, 48);

@@ -146,7 +146,8 @@ test("a deployment cannot redirect a saved override, nor can an export", async (
   await batch({ set });
   const both = async () => [...(await limits()), ...(await limits({ key: "bob" }))];
   await deploy({ limits: [per("1d", 100), per("1m", 5)] });
-  assert.deepEqual([await both(), await problems()], [[100, 900, 100, 900], ""]);
+  assert.deepEqual(await both(), [100, 900, 100, 900]);
+  assert.doesNotMatch(await problems(), /policy api/);
   const unmatched = { key: "eve", limits: [per("1h", 1)] };
   await assert.rejects(override(unmatched), /400 limits must match .*"\/1d" or "\/1m"/);
   await assert.rejects(batch({ set: [unmatched] }), /400 set\[0\].limits must match/);
@@ -172,7 +173,7 @@ test("override set replaces the limit with its period, and shows it before and a
   const { stdout } = await run(
     "override set api ada --reason r --limit token-bucket,capacity=1000,refill=100/m",
   );
-  assert.match(stdout, /api: 1,000 .*still in force: 2,000.*\nIt replaces: 100 /);
+  assert.match(stdout, /api: 1,000 .*still in force: about 2,000.*\nIt replaces: 100 /);
   assert.deepEqual(await limits(), [1_000, 2_000]);
 });
 

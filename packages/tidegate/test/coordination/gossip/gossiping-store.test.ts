@@ -238,7 +238,7 @@ test("a peek takes nothing, and returns the same decision as a check", async () 
 });
 
 test("a peek that this node's allowance denies shows no more units in any limit", async () => {
-  const limits = [...day(100), tokenBucket({ capacity: 200, refill: "1/d" })];
+  const limits = [...day(100), tokenBucket({ name: "bucket", capacity: 200, refill: "1/d" })];
   const cluster = await createCluster({ api: { limits } });
   for (let round = 0; round < 5; round += 1) {
     for (const node of [0, 1, 2]) await cluster.ask(node, "api", "k", 2);
@@ -291,7 +291,7 @@ test("limits that change at run time keep their counts, and are still exchanged"
   assert.deepEqual(await remaining(cluster, "api"), [14, 14, 14]);
   await cluster.ask(1, "api", "k", 2);
   assert.deepEqual(await remaining(cluster, "api"), [12, 12, 12]);
-  change([...day(20), tokenBucket({ capacity: 50, refill: "1/d" })]);
+  change([...day(20), tokenBucket({ name: "bucket", capacity: 50, refill: "1/d" })]);
   await cluster.ask(2, "api", "k", 3);
   assert.deepEqual(await remaining(cluster, "api"), [9, 9, 9]);
   change(day(20));
@@ -307,7 +307,7 @@ test("a key that was reset once is not reset again when its limits change", asyn
   await cluster.pass(600);
   for (const { limiter } of cluster.nodes) {
     limiter.setPolicy("api", {
-      limits: [...day(10), tokenBucket({ capacity: 50, refill: "1/d" })],
+      limits: [...day(10), tokenBucket({ name: "bucket", capacity: 50, refill: "1/d" })],
     });
   }
   await cluster.ask(0, "api", "k", 1);

@@ -320,7 +320,7 @@ test("limits that do not support leases are rejected", () => {
     [fixedWindow({ limit: 5, window: "1h", soft: true }), "a soft limit"],
   ];
   for (const [limit, what] of cases) {
-    for (const limits of [[limit], [HOUR, limit]]) {
+    for (const limits of [[limit], [HOUR, { ...limit, name: "other" }]]) {
       assert.throws(() => create(limits), {
         code: "INVALID_OPTION",
         field: "policies.api.limits",

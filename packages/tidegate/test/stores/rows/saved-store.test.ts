@@ -96,12 +96,12 @@ for (const [name, histories] of [
 test("the text of limits gives the same limits again, also those of a region", () => {
   const limits: Limit[] = [
     tokenBucket({ capacity: 10, refill: "3/s", name: "burst", soft: true }),
-    leakyBucket({ rate: "7/m", queue: 4 }),
+    leakyBucket({ rate: "7/h", queue: 4 }),
     fixedWindow({ limit: 5, window: "1m", start: "first-request" }),
     calendarWindow({ limit: 9, per: "month", startsOn: 15, timeZone: "UTC+05:30" }),
     calendarWindow({ limit: 9, per: "day", startsAt: "14:30:05", keepPrevious: true }),
     calendarWindow({ limit: 9, per: "year", startsOn: "04-01", timeZone: "America/Sao_Paulo" }),
-    calendarWindow({ limit: 9, per: "day" }),
+    calendarWindow({ limit: 9, per: "day", name: "day" }),
     concurrency({ limit: 1, ttl: "10s" }),
   ];
   const policy = createPolicy("api", { limits });
