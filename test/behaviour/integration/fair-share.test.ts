@@ -74,7 +74,7 @@ inEveryWorld("a fair share", (world) => {
       plans: { gold: [fairShare({ name: "gold", weight: 4 })] },
       overrides: [
         { key: "ann", limits: [fairShare({})] },
-        { key: "bob", limits: [fixedWindow({ limit: 500, window: "1d" })] },
+        { key: "bob", limits: [fixedWindow({ name: "day", limit: 500, window: "1d" })] },
       ],
     });
     const left = async (key: string) =>

@@ -95,7 +95,7 @@ test("a peek at a missing key evicts no other key", async () => {
 });
 
 test("trap 9: a log that denies requests is not dropped", async () => {
-  for (const limits of [log(3), [...log(3), ...hour(100)]]) {
+  for (const limits of [log(3), [...log(3), { ...hour(100)[0]!, name: "hour" }]]) {
     const { limiter, store } = create({ api: { limits } }, 50 * LOG);
     const check = (key: string, cost = 1) => limiter.check({ policy: "api", key, cost });
     await check("full", 3);
@@ -196,7 +196,7 @@ test("keys are swept after their limits get another window", async () => {
   for (let index = 0; index < 1_000; index += 1) {
     await limiter.check({ policy: "api", key: `old${index}` });
   }
-  limiter.setPolicy("api", { limits: [...log(5), ...hour(50)] });
+  limiter.setPolicy("api", { limits: [...log(5), { ...hour(50)[0]!, name: "hour" }] });
   clock.advanceMs(3_600_000);
   for (let index = 0; index < 2_000; index += 1) {
     await limiter.check({ policy: "api", key: `new${index}` });
