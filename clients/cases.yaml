@@ -8,6 +8,11 @@ policies:
   closed: { <<: *two, onStoreFailure: deny }
   shared: { <<: *two, onStoreFailure: local }
   divided: { <<: *two, onStoreFailure: share, blockFor: 7d }
+  unnamed:
+    onStoreFailure: local
+    limits: [{ algorithm: token-bucket, capacity: 2, refill: 1/d }]
+    plans:
+      pro: [{ algorithm: token-bucket, capacity: 9, refill: 1/h }, { algorithm: token-bucket, capacity: 4, refill: 1/d }]
   once:
     onStoreFailure: local
     limits: [{ name: once, algorithm: fixed-window, limit: 1, window: 1d, start: first-request }]
@@ -567,6 +572,15 @@ cases:
     - { reset: { policy: shared }, expect: {} }
     - service: cut
     - { check: { policy: shared, cost: 2 }, expect: { allowed: true, source: fallback } }
+
+  local counts a limit by its id, in any plan or request:
+    - open: { url: [counted] }
+    - { ping: {}, expect: {} }
+    - service: cut
+    - { check: { policy: unnamed, cost: 2 }, expect: { remaining: 0 } }
+    - { check: { policy: unnamed, plan: pro }, expect: { remaining: 1 } }
+    - check: { policy: unnamed, limits: [{ algorithm: token-bucket, capacity: 7, refill: 1/24h }] }
+      expect: { source: fallback, remaining: 3 }
 
   a middleware sends the headers, and a denial with its problem:
     - open: {}

@@ -63,7 +63,7 @@ func newBuckets() buckets {
 }
 
 func (b *buckets) nameOf(request Request, l limit) uint64 {
-	return maphash.Comparable(b.seed, [...]string{request.Policy, request.Key, l.Name})
+	return maphash.Comparable(b.seed, [...]string{request.Policy, request.Key, cmp.Or(l.ID, l.Name)})
 }
 
 func (b *buckets) find(request Request, l limit, position int) *bucket {

@@ -37,6 +37,7 @@ type policy struct {
 
 type limit struct {
 	Name, Algorithm, Unit, Start string
+	ID                           string
 	Limit                        int64
 	WindowMs                     float64
 	Soft                         bool

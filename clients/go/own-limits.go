@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"math"
 	"regexp"
 	"strconv"
 	"strings"
@@ -42,11 +43,28 @@ func ownLimits(request Request, ofPolicy []limit) (limits []limit) {
 		if w.Limit <= 0 || w.WindowMs <= 0 || w.Algorithm == "burst" {
 			return ofPolicy
 		}
-		if w.Name = cmp.Or(w.Name, fmt.Sprintf("%s-%.0f%s", w.Algorithm, w.WindowMs, w.Unit)); !w.Soft {
+		periodMs := cmp.Or(readDuration(period), w.WindowMs)
+		if w.Name = cmp.Or(w.Name, w.Unit+"/"+formatPeriod(w.limit, w.Per, periodMs)); !w.Soft {
 			limits = append(limits, w.limit)
 		}
 	}
 	return limits
+}
+
+// formatPeriod returns the period as the service writes it in the id of a limit.
+func formatPeriod(l limit, per any, ms float64) string {
+	if l.hasPermits() {
+		return l.Algorithm
+	}
+	if per == "month" || per == "year" {
+		return fmt.Sprint(per)
+	}
+	for _, unit := range []string{"d", "h", "m", "s"} {
+		if math.Mod(ms, unitMs[unit]) == 0 {
+			return fmt.Sprintf("%.0f%s", ms/unitMs[unit], unit)
+		}
+	}
+	return fmt.Sprintf("%.0fms", ms)
 }
 
 func readDuration(value any) float64 {

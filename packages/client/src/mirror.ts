@@ -121,7 +121,7 @@ export class Mirror {
       for (const [name, { shadow = false }] of Object.entries(catalog.policies)) {
         const plans = new Map<string, PolicyDescription>();
         for (const [plan, limits] of Object.entries(catalog.limits[name]!))
-          plans.set(plan, { name, limits, shadow });
+          plans.set(plan, { name, limits: limits.map(({ id: _, ...limit }) => limit), shadow });
         this.#descriptions.set(name, plans);
       }
       this.#openLimiter(catalog);

@@ -36,7 +36,12 @@ export interface PolicyCatalog {
   readonly version: string;
   readonly policies: Readonly<Record<string, PolicyOptions>>;
   /** By policy, and by plan: "" for none. */
-  readonly limits: Readonly<Record<string, Readonly<Record<string, readonly LimitDescription[]>>>>;
+  readonly limits: Readonly<
+    Record<
+      string,
+      Readonly<Record<string, readonly (LimitDescription & { readonly id?: string })[]>>
+    >
+  >;
   readonly defaultPolicy?: string;
   readonly region?: string;
 }

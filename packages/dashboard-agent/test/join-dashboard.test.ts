@@ -100,6 +100,25 @@ describe("changes of an operator", together, () => {
     assert.doesNotMatch(warnings.join(), /policy other/);
   });
 
+  test("new code redirects neither an operator's override nor its own", async (t) => {
+    const { join, set, warns } = await setUp(t);
+    const limiter = await join();
+    const hourly = (capacity: number) => tokenBucket({ capacity, refill: "1/h" });
+    limiter.setOverride("api", "bob", { limits: [hourly(30)] });
+    await set("ada", { limits: [hourly(40)] });
+    await reaches(limiter, "ada", 40);
+    const sizes = () =>
+      ["ada", "bob"].flatMap((key) =>
+        limiter.describe("api", key).limits.map(({ limit }) => limit),
+      );
+    limiter.setPolicy("api", { limits: [hourly(2), ...upTo(5)] });
+    assert.deepEqual(sizes(), [2, 40, 2, 30]);
+    limiter.setPolicy("api", { limits: [hourly(2)] });
+    assert.deepEqual(sizes(), [2, 2]);
+    await warns(/change #1 overrides the limit "\/1d"/);
+    await warns(/Policy api no longer has the limit "\/1d"/);
+  });
+
   test("without a dashboard, a new process denies at its first check, also after Redis has lost the log", async (t) => {
     const { join, set, admin, redis } = await setUp(t);
     await set("eve", { blocked: true });

@@ -49,7 +49,7 @@ const withOverride = (override: object) => ({
 const FEATURES: Record<string, Feature> = {
   "any policy": {},
   "`token-bucket`": withLimit({ algorithm: "token-bucket", capacity: 1_000, refill: "1/s" }),
-  "`sliding-window`": withLimit({ algorithm: "sliding-window", limit: 1_000, window: "1s" }),
+  "`sliding-window`": withLimit({ algorithm: "sliding-window", limit: 1_000, window: "2s" }),
   "`calendar-window`": withLimit({ algorithm: "calendar-window", limit: 1_000, per: "day" }),
   "`sliding-log`": withLimit(LOG),
   "`leaky-bucket`": withLimit(QUEUE),

@@ -34,7 +34,9 @@ test("a key of a fair share gets a weight, and its override has no bucket of its
   await save(page);
   await see(page, "100 at once for all keys, refilled at 10/d, with weight 4");
   const { overrides } = await admin<OverridePage>(node, "policies/api/overrides");
-  assert.deepEqual(overrides[0]!.limits, [{ algorithm: "fair-share", weight: 4 }]);
+  assert.deepEqual(overrides[0]!.limits, [
+    { algorithm: "fair-share", name: "/fair-share", weight: 4 },
+  ]);
   await visit(page, "policy?name=api");
   await see(page, "a fair share, with weight 2 and 1/d guaranteed");
 });

@@ -44,7 +44,7 @@ class Buckets:
         self._sweep_at = 0.0
 
     def find(self, policy: str, key: str, limit: Json, position: int) -> Bucket:
-        name = hash((policy, key, limit["name"]))
+        name = hash((policy, key, limit.get("id", limit["name"])))
         if limit["algorithm"] == "fair-share":
             return self._shared.setdefault((policy, -1, 0), Bucket(is_shared=True))
         if name in self._own or len(self._own) < MAX_OWN_BUCKETS:
@@ -52,7 +52,7 @@ class Buckets:
         return self._shared.setdefault((policy, position, name % SHARED_SLOTS), Bucket(is_shared=True))
 
     def remove(self, policy: str, key: str, limit: Json) -> None:
-        self._own.pop(hash((policy, key, limit["name"])), None)
+        self._own.pop(hash((policy, key, limit.get("id", limit["name"]))), None)
 
     def make_room(self) -> None:
         """Drops the buckets that are full again, once a second at most."""

@@ -22,13 +22,23 @@ def read_limit(limit: Json) -> Json:
     size = int(limit["queue"] + 1 if "queue" in limit else limit.get("capacity") or limit["limit"])
     if rate := limit.get("refill") or limit.get("rate"):
         units, period = re.split("/|per", plain(rate))
-        window_ms = read_duration(period) * size / int(units)
+        period_ms = read_duration(period)
+        window_ms = period_ms * size / int(units)
     else:
-        window_ms = read_duration(limit.get("window") or limit.get("ttl") or limit["per"])
+        window_ms = period_ms = read_duration(limit.get("window") or limit.get("ttl") or limit["per"])
     if not (size > 0 and window_ms > 0):
         raise ValueError(limit)
-    name = f"{limit['algorithm']}-{window_ms:.0f}{limit.get('unit', '')}"
-    return {"name": name} | limit | {"limit": size, "windowMs": window_ms}
+    name = limit.get("name") or f"{limit.get('unit', '')}/{format_period(limit, period_ms)}"
+    return limit | {"name": name, "limit": size, "windowMs": window_ms}
+
+
+def format_period(limit: Json, ms: float) -> str:
+    """Returns the period as the service writes it in the id of a limit."""
+    for word in limit["algorithm"], limit.get("per"):
+        if word in ("concurrency", "month", "year"):
+            return str(word)
+    unit = next((unit for unit in "dhms" if ms % UNIT_MS[unit] == 0), "ms")
+    return f"{ms / UNIT_MS[unit]:.0f}{unit}"
 
 
 def read_duration(value: str | float) -> float:

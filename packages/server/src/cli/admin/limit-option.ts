@@ -54,7 +54,7 @@ function findLimit(present: readonly Limit[], limit: Limit): number {
   try {
     id = String(limit.name ?? readLimitId(limit));
   } catch (error) {
-    throw unmatched(present, `has no name, so its ${messageOf(error)}`);
+    throw unmatched(present, `needs a name, or all required options (${messageOf(error)})`);
   }
   const index = present.findIndex((old) => readLimitId(old) === id && hasUnit(old));
   if (index >= 0) return index;

@@ -2,6 +2,7 @@
 
 import { hash } from "node:crypto";
 import type { Limiter, PolicyOptions } from "tidegate";
+import { writtenLimits } from "tidegate/internal/options";
 import type { PolicySet } from "tidegate-control";
 import * as v from "valibot";
 import { type Caller, PERMISSIONS } from "../../access/caller.ts";
@@ -15,7 +16,10 @@ export const catalog = resource(
       v.record(text(), v.unknown()),
       "By name, in the form of the configuration file",
     ),
-    limits: optionalOf(v.unknown(), 'By policy and plan, "" for none: as in describe()'),
+    limits: optionalOf(
+      v.unknown(),
+      'By policy and plan, "" for none: as in describe(), and with their `id`',
+    ),
     defaultPolicy: v.optional(text()),
     region: v.optional(text()),
   },
@@ -40,13 +44,11 @@ export function withLimits(known: Catalog, limiter: Limiter): Catalog {
   const limits = Object.entries(known.policies).map(([name, policy]) => {
     const options = policy as PolicyOptions;
     const describe = (plan?: string) => {
-      const written = (plan === undefined ? options.limits : options.plans?.[plan]) ?? [];
-      const windows = written.flat().filter((limit) => limit.algorithm === "fixed-window");
-      return limiter
-        .describe(name, undefined, { plan })
-        .limits.map((limit) =>
-          limit.algorithm === "fixed-window" ? { ...limit, start: windows.shift()?.start } : limit,
-        );
+      const written = writtenLimits(name, options, { plan });
+      return limiter.describe(name, undefined, { plan }).limits.map((limit, index) => {
+        const { name: id, start }: { name?: string | undefined; start?: unknown } = written[index]!;
+        return { ...limit, id, start };
+      });
     };
     const plans = Object.keys(options.plans ?? {}).flatMap((plan) => {
       try {
