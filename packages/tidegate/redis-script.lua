@@ -1605,10 +1605,10 @@ if nextKey or list and list[nextCommand] then
   local states, peeked = { nil }, {}
   local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
   setmetatable(F, { __index = function(_, n)
-    if n <= 83 then
-      if n <= 56 then
-        if n <= 42 then
-          if n <= 34 then
+    if n <= 87 then
+      if n <= 58 then
+        if n <= 43 then
+          if n <= 36 then
             if n <= 19 then
               if n <= 12 then
                 F[1] = function() -- runCommands
@@ -1622,14 +1622,14 @@ if nextKey or list and list[nextCommand] then
                   for position = nextKey or 1, nextKey and #policyOf or 0 do
                     local own = given[position + policyOf[position].shift]
                     if type(own) == 'string' then
-                      F[108](F[4](position), own) -- lease, stateOf
-                    elseif own then F[106](position, own) end -- checkAny
+                      F[116](F[4](position), own) -- lease, stateOf
+                    elseif own then F[114](position, own) end -- checkAny
                   end
                   local at = nextCommand
                   while list and list[at] do
                     local letter, first, last = list[at], at + 3, at + 3 * list[at + 1]
                     at = last + 3 + list[at + 2]
-                    local run = commons and letter == 't' and at == first + 3 and F[79] or (letter == 't' or letter == 'T') and F[13] or letter == 's' and F[24] or letter == 'c' and F[80] or letter == 'e' and F[132] or letter == 'g' and F[107] or letter == 'l' and F[110] or letter == 'z' and F[109] or letter == 'b' and F[111] or letter == 'u' and F[113] or F[112] -- takeShare, take, settle, takeOrCharge, extend, give, leaseListed, reset, blockKey, readUsage, peekKey
+                    local run = commons and letter == 't' and at == first + 3 and F[79] or (letter == 't' or letter == 'T') and F[13] or letter == 's' and F[24] or letter == 'c' and F[80] or letter == 'e' and F[140] or letter == 'g' and F[115] or letter == 'l' and F[118] or letter == 'z' and F[117] or letter == 'b' and F[119] or letter == 'u' and F[121] or F[120] -- takeShare, take, settle, takeOrCharge, extend, give, leaseListed, reset, blockKey, readUsage, peekKey
                     local levels
                     for i = first, isWatched and last or 0, 3 do
                       levels = F[71](levels, list[i]) -- addLevels
@@ -1739,10 +1739,10 @@ if nextKey or list and list[nextCommand] then
                   local policy, s, old, ledger = state.policy, state.s, state.value, state.ledger
                   if policy.common then s[1], s[2], s[3], s[4], s[5] = 0, 0, 0, 0, 0 end
                   local head, ends, tail, unused = policy.header, now, not ledger and state.ended or '', F[7](policy, s) -- unusedFrom
-                  if state.extras ~= policy.extras then head, ends = F[118](state) end -- headOf
+                  if state.extras ~= policy.extras then head, ends = F[126](state) end -- headOf
                   if ledger and now < ledger.ends then
                     local holds, refunds = ledger.holds, ledger.refunds or ''
-                    if refunds ~= '' and type(refunds) ~= 'string' then refunds = F[129](refunds, policy) end -- refundsText
+                    if refunds ~= '' and type(refunds) ~= 'string' then refunds = F[137](refunds, policy) end -- refundsText
                     tail = pack('<ddd', ledger.ends, ledger.resetAt, #holds / 40) .. holds .. refunds
                     if ends < ledger.ends then ends = ledger.ends end
                   end
@@ -1770,7 +1770,7 @@ if nextKey or list and list[nextCommand] then
                   call('PEXPIREAT', key, lastExpiryText)
                 end
                 F[10] = function(state, cost, isWaiter) -- peek
-                  local longest, waits, policy = state.extras.isShared and 0 or F[119](state), nil, state.policy -- blockedFor
+                  local longest, waits, policy = state.extras.isShared and 0 or F[127](state), nil, state.policy -- blockedFor
                   local limits, s, kinds, ats = state.limits, state.s, policy.kinds, policy.ats
                   for i = 1, #limits do
                     local limit, kind, at = limits[i], kinds[i], ats[i]
@@ -1799,11 +1799,11 @@ if nextKey or list and list[nextCommand] then
                   filled = n2 + width
                   if not hasDetails then return end
                   local held = wait > 0 and state.ledger and F[37](state) or 0 -- heldOf
-                  reply[filled + 1], reply[filled + 2] = F[70](wait), blockedUs or F[119](state) -- waitNumber, blockedFor
+                  reply[filled + 1], reply[filled + 2] = F[70](wait), blockedUs or F[127](state) -- waitNumber, blockedFor
                   filled = filled + 2
                   for i, limit in ipairs(policy.limits) do
                     local mark = units and s[policy.marks[i]] or 0
-                    if refunds and limit.isBucket then mark = F[123](refunds[i], mark) end -- positionTaken
+                    if refunds and limit.isBucket then mark = F[131](refunds[i], mark) end -- positionTaken
                     reply[filled + 1] = F[70](waits and waits[i] or 0) -- waitNumber
                     reply[filled + 2] = units and units[i] or 0
                     reply[filled + 3] = units and units.isCovered and -mark or mark
@@ -1884,7 +1884,7 @@ if nextKey or list and list[nextCommand] then
                     if taken then taken[i], taken.isCovered = units, isCovered or nil end
                   end
                   if policy.common and cost > 0 then F[63](policy.common, s) end -- publish
-                  if state.extras ~= policy.extras and cost > 0 and (permit or policy.hasCounts) then F[121](state) end -- choose
+                  if state.extras ~= policy.extras and cost > 0 and (permit or policy.hasCounts) then F[129](state) end -- choose
                 end
               else
                 F[16] = function(key, rules, cost, first) -- partText
@@ -1911,146 +1911,148 @@ if nextKey or list and list[nextCommand] then
                   return latest
                 end
               end
-            elseif n <= 23 then
-              F[20] = function(state, position) -- loadLedger
-                local value, from = state.value, position + 24
-                if from > #value + 1 or (#value - position) % 8 ~= 7 then return 0 end
-                local ends, resetAt, nodes = unpackNumbers('<ddd', value, position)
-                local to = from + 40 * nodes
-                if not (ends >= 0 and ends < 2 ^ 53 and resetAt >= 0 and resetAt < 2 ^ 53) then return 0 end
-                if not (nodes >= 0 and nodes % 1 == 0 and to <= #value + 1) then return 0 end
-                if ends <= now then
-                  state.ended = string.sub(value, position)
+            elseif n <= 31 then
+              if n <= 23 then
+                F[20] = function(state, position) -- loadLedger
+                  local value, from = state.value, position + 24
+                  if from > #value + 1 or (#value - position) % 8 ~= 7 then return 0 end
+                  local ends, resetAt, nodes = unpackNumbers('<ddd', value, position)
+                  local to = from + 40 * nodes
+                  if not (ends >= 0 and ends < 2 ^ 53 and resetAt >= 0 and resetAt < 2 ^ 53) then return 0 end
+                  if not (nodes >= 0 and nodes % 1 == 0 and to <= #value + 1) then return 0 end
+                  if ends <= now then
+                    state.ended = string.sub(value, position)
+                    return ends
+                  end
+                  local holds = from < to and string.sub(value, from, to - 1) or ''
+                  state.ledger = { ends = ends, resetAt = resetAt, holds = holds, refunds = to <= #value and string.sub(value, to) }
                   return ends
                 end
-                local holds = from < to and string.sub(value, from, to - 1) or ''
-                state.ledger = { ends = ends, resetAt = resetAt, holds = holds, refunds = to <= #value and string.sub(value, to) }
-                return ends
-              end
-              F[21] = function(state) -- ledgerOf
-                local ledger = state.ledger or { ends = 0, resetAt = 0, holds = '', refunds = false }
-                if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[128](state, ledger.refunds) end -- readRefunds
-                state.ledger = ledger
-                return ledger
-              end
-              F[22] = function(state, since, ends, ttlUs, units) -- changeHold
-                local ledger = state.ledger or F[21](state) -- ledgerOf
-                local holds, isAdded = F[23](ledger.holds, 1, #ledger.holds, since, ends, ttlUs, units) -- withHold
-                ledger.holds = holds
-                if isAdded and ends > ledger.ends then ledger.ends = ends end
-              end
-              F[23] = function(value, first, last, since, ends, ttlUs, units) -- withHold
-                local kept, total, spanEnd = '', units, ends + -ends % ttlUs
-                for position = first, last, 40 do
-                  local at, _2, held, own, node = unpackNumbers('<ddddc8', value, position)
-                  if own == spanEnd and at == since and node == '        ' then
-                    total = total + held
-                  elseif own > now then kept = kept .. string.sub(value, position, position + 40 - 1) end
+                F[21] = function(state) -- ledgerOf
+                  local ledger = state.ledger or { ends = 0, resetAt = 0, holds = '', refunds = false }
+                  if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[136](state, ledger.refunds) end -- readRefunds
+                  state.ledger = ledger
+                  return ledger
                 end
-                if total <= 0 or #kept >= 5120 then return kept, false end
-                return kept .. pack('<ddddc8', since, 0, total, spanEnd, '        '), true
-              end
-            elseif n <= 31 then
-              F[24] = function(first, last, permit) -- settle
-                local done = 0
-                for i = first, last, 3 do
-                  local status = list[i + 2] and F[25](list[i + 2], first, last, F[26]) -- eachReserved, settlePart
-                  if status then done = 1 end
-                  if status == 'A' then F[29](list[i + 2], 'S') end -- changeRecord
+                F[22] = function(state, since, ends, ttlUs, units) -- changeHold
+                  local ledger = state.ledger or F[21](state) -- ledgerOf
+                  local holds, isAdded = F[23](ledger.holds, 1, #ledger.holds, since, ends, ttlUs, units) -- withHold
+                  ledger.holds = holds
+                  if isAdded and ends > ledger.ends then ledger.ends = ends end
                 end
-                for i = first, last, 3 do
-                  if F[27](list[i], permit) then done = 1 end -- release
-                end
-                F[35](done, first, last) -- answerStanding
-              end
-              F[25] = function(number, first, last, work, isExtended) -- eachReserved
-                local status, ends, ttlUs, at, position, to = F[31](number) -- readRecord
-                if not status or status == 'U' then return nil end
-                local i, indexes, isAny = first, nil, false
-                while position < to do
-                  local after, key, rules, cost, flags, from = F[28](number, position) -- readPart
-                  if not indexes and (i > last or KEYS[list[i]] ~= key) then
-                    indexes = {}
-                    for n2 = first, last, 3 do
-                      indexes[KEYS[list[n2]]] = n2
-                    end
+                F[23] = function(value, first, last, since, ends, ttlUs, units) -- withHold
+                  local kept, total, spanEnd = '', units, ends + -ends % ttlUs
+                  for position = first, last, 40 do
+                    local at, _2, held, own, node = unpackNumbers('<ddddc8', value, position)
+                    if own == spanEnd and at == since and node == '        ' then
+                      total = total + held
+                    elseif own > now then kept = kept .. string.sub(value, position, position + 40 - 1) end
                   end
-                  if flags % 2 == 1 then
-                    local own = not indexes and i or indexes[key]
-                    if own and status == 'A' then
-                      local state = flags >= 8 and F[4](list[own]) -- stateOf
-                      if state and at > (state.ledger and state.ledger.resetAt or 0) then
-                        local since = unpackNumbers('<d', values[number], after - 8)
-                        F[22](state, since, ends, ttlUs, -cost) -- changeHold
-                        if isExtended then F[22](state, since, now + ttlUs, ttlUs, cost) end -- changeHold
+                  if total <= 0 or #kept >= 5120 then return kept, false end
+                  return kept .. pack('<ddddc8', since, 0, total, spanEnd, '        '), true
+                end
+              else
+                F[24] = function(first, last, permit) -- settle
+                  local done = 0
+                  for i = first, last, 3 do
+                    local status = list[i + 2] and F[25](list[i + 2], first, last, F[26]) -- eachReserved, settlePart
+                    if status then done = 1 end
+                    if status == 'A' then F[29](list[i + 2], 'S') end -- changeRecord
+                  end
+                  for i = first, last, 3 do
+                    if F[27](list[i], permit) then done = 1 end -- release
+                  end
+                  F[35](done, first, last) -- answerStanding
+                end
+                F[25] = function(number, first, last, work, isExtended) -- eachReserved
+                  local status, ends, ttlUs, at, position, to = F[31](number) -- readRecord
+                  if not status or status == 'U' then return nil end
+                  local i, indexes, isAny = first, nil, false
+                  while position < to do
+                    local after, key, rules, cost, flags, from = F[28](number, position) -- readPart
+                    if not indexes and (i > last or KEYS[list[i]] ~= key) then
+                      indexes = {}
+                      for n2 = first, last, 3 do
+                        indexes[KEYS[list[n2]]] = n2
                       end
-                      work(own, number, at, ttlUs, rules, cost, flags, from)
                     end
-                    isAny = true
+                    if flags % 2 == 1 then
+                      local own = not indexes and i or indexes[key]
+                      if own and status == 'A' then
+                        local state = flags >= 8 and F[4](list[own]) -- stateOf
+                        if state and at > (state.ledger and state.ledger.resetAt or 0) then
+                          local since = unpackNumbers('<d', values[number], after - 8)
+                          F[22](state, since, ends, ttlUs, -cost) -- changeHold
+                          if isExtended then F[22](state, since, now + ttlUs, ttlUs, cost) end -- changeHold
+                        end
+                        work(own, number, at, ttlUs, rules, cost, flags, from)
+                      end
+                      isAny = true
+                    end
+                    position, i = after, i + 3
                   end
-                  position, i = after, i + 3
+                  return isAny and status, ttlUs
                 end
-                return isAny and status, ttlUs
-              end
-              F[26] = function(i, number, at, _2, rules, cost, flags, from) -- settlePart
-                local actual = list[i + 1]
-                if not actual or actual == cost then return end
-                local state = F[4](list[i]) -- stateOf
-                if actual > cost then return F[67](state, actual - cost) end -- charge
-                local layout = rules == state.policy.rules and state.policy or F[103](rules) -- layoutOf
-                if not layout then return end
-                local marks, lacking = F[30](layout, cost, number, flags, from) -- receiptOf
-                if layout ~= state.policy then marks, lacking = F[104](layout, state.policy, cost, marks, lacking) end -- carryReceipt
-                F[68](state, cost - actual, at, marks, lacking) -- giveBack
-              end
-              F[27] = function(position, permit) -- release
-                local state = F[36](position) -- peekState
-                if not state.policy.hasPermits and state.extras.isShared then return false end
-                if state.policy.hasPermits and F[131](state) then -- isCurrent
-                  if not F[69](state, 'release', permit) then return false end -- onPermit
-                  for i = 1, #state.limits do
-                    if state.limits[i].entries then state.limits[i].skip = false end
+                F[26] = function(i, number, at, _2, rules, cost, flags, from) -- settlePart
+                  local actual = list[i + 1]
+                  if not actual or actual == cost then return end
+                  local state = F[4](list[i]) -- stateOf
+                  if actual > cost then return F[67](state, actual - cost) end -- charge
+                  local layout = rules == state.policy.rules and state.policy or F[111](rules) -- layoutOf
+                  if not layout then return end
+                  local marks, lacking = F[30](layout, cost, number, flags, from) -- receiptOf
+                  if layout ~= state.policy then marks, lacking = F[112](layout, state.policy, cost, marks, lacking) end -- carryReceipt
+                  F[68](state, cost - actual, at, marks, lacking) -- giveBack
+                end
+                F[27] = function(position, permit) -- release
+                  local state = F[36](position) -- peekState
+                  if not state.policy.hasPermits and state.extras.isShared then return false end
+                  if state.policy.hasPermits and F[139](state) then -- isCurrent
+                    if not F[69](state, 'release', permit) then return false end -- onPermit
+                    for i = 1, #state.limits do
+                      if state.limits[i].entries then state.limits[i].skip = false end
+                    end
+                    states[position] = state
+                    return true
                   end
-                  states[position] = state
-                  return true
+                  return F[138](state, 'find', permit) and F[138](F[4](position), 'release', permit) -- onAnyPermit, onAnyPermit, stateOf
                 end
-                return F[130](state, 'find', permit) and F[130](F[4](position), 'release', permit) -- onAnyPermit, onAnyPermit, stateOf
-              end
-              F[28] = function(number, position) -- readPart
-                local key, rules, cost, count, flags, after = unpackNumbers('<Hc0sdHd', values[number], position)
-                return after + 8 * count - 8, key, rules, cost, flags, after - 8
-              end
-              F[29] = function(number, status, ends) -- changeRecord
-                local key = KEYS[number]
-                values[number] = status .. (ends and pack('<d', ends) .. string.sub(values[number], 10) or string.sub(values[number], 2))
-                if not ends then return call('SETRANGE', key, '0', status) end
-                call('SET', key, values[number], 'PX', string.format('%d', (ends - now) / 1000 + 1 + 1000))
-              end
-              F[30] = function(policy, cost, number, flags, from) -- receiptOf
-                local value, marks, lacking = values[number], { 0 }, flags % 4 >= 2 and {}
-                for i = 1, #policy.limits do
-                  if lacking then
-                    local units, mark = unpackNumbers('<dd', value, from + 8 * (policy.width + 3 * i + 1))
-                    lacking[i], marks[i] = cost - units, mark
-                  else
-                    marks[i] = unpackNumbers('<d', value, from + 8 * policy.marks[i])
+                F[28] = function(number, position) -- readPart
+                  local key, rules, cost, count, flags, after = unpackNumbers('<Hc0sdHd', values[number], position)
+                  return after + 8 * count - 8, key, rules, cost, flags, after - 8
+                end
+                F[29] = function(number, status, ends) -- changeRecord
+                  local key = KEYS[number]
+                  values[number] = status .. (ends and pack('<d', ends) .. string.sub(values[number], 10) or string.sub(values[number], 2))
+                  if not ends then return call('SETRANGE', key, '0', status) end
+                  call('SET', key, values[number], 'PX', string.format('%d', (ends - now) / 1000 + 1 + 1000))
+                end
+                F[30] = function(policy, cost, number, flags, from) -- receiptOf
+                  local value, marks, lacking = values[number], { 0 }, flags % 4 >= 2 and {}
+                  for i = 1, #policy.limits do
+                    if lacking then
+                      local units, mark = unpackNumbers('<dd', value, from + 8 * (policy.width + 3 * i + 1))
+                      lacking[i], marks[i] = cost - units, mark
+                    else
+                      marks[i] = unpackNumbers('<d', value, from + 8 * policy.marks[i])
+                    end
                   end
+                  return marks, lacking
                 end
-                return marks, lacking
-              end
-              F[31] = function(number) -- readRecord
-                local value = values[number]
-                if not value then return nil end
-                local isRead, status, ends, ttlUs, at, length, asked, hash, from = pcall(unpackNumbers, '<c1ddddss', value)
-                if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then return nil end
-                if not (ends > now and ends < 2 ^ 53 and ttlUs > 0 and at >= 0 and at < 2 ^ 53) then return nil end
-                if from + length ~= #value + 1 then
-                  if (from + length - #value - 1) % 8 ~= 0 then return nil end
-                  length, hash = 0, ''
+                F[31] = function(number) -- readRecord
+                  local value = values[number]
+                  if not value then return nil end
+                  local isRead, status, ends, ttlUs, at, length, asked, hash, from = pcall(unpackNumbers, '<c1ddddss', value)
+                  if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then return nil end
+                  if not (ends > now and ends < 2 ^ 53 and ttlUs > 0 and at >= 0 and at < 2 ^ 53) then return nil end
+                  if from + length ~= #value + 1 then
+                    if (from + length - #value - 1) % 8 ~= 0 then return nil end
+                    length, hash = 0, ''
+                  end
+                  return status, ends, ttlUs, at, from, from + length, asked, hash
                 end
-                return status, ends, ttlUs, at, from, from + length, asked, hash
               end
-            else
+            elseif n <= 34 then
               F[32] = function() -- tokenBucket
                 return { width = 2, arity = 3, create = function(capacity, period, units)
                   local part, whole = 0, period
@@ -2125,9 +2127,7 @@ if nextKey or list and list[nextCommand] then
                 until usedUs > untilFullUs or usedUs == untilFullUs and usedPart >= rest
                 return used
               end
-            end
-          elseif n <= 38 then
-            if n <= 36 then
+            else
               F[35] = function(status, first, last, hasCosts) -- answerStanding
                 if status then F[11](status) end -- push
                 for i = first, last, 3 do
@@ -2140,7 +2140,9 @@ if nextKey or list and list[nextCommand] then
                 if not state.policy.hasEntries then peeked[position] = state end
                 return state
               end
-            elseif n <= 37 then
+            end
+          elseif n <= 39 then
+            if n <= 37 then
               F[37] = function(state, each) -- heldOf
                 local holds, total = state.ledger and state.ledger.holds or '', 0
                 for position = 1, #holds, 40 do
@@ -2152,7 +2154,7 @@ if nextKey or list and list[nextCommand] then
                 end
                 return total
               end
-            else
+            elseif n <= 38 then
               F[38] = function() -- calendarWindow
                 return { width = 6, arity = 5, period = 1, create = function(capacity, start, finish, following, keepsPrevious)
                   if following and now >= finish then start, finish = finish, following end
@@ -2198,31 +2200,31 @@ if nextKey or list and list[nextCommand] then
                   return s[at + 3] > 0 and s[at + 2] > latest and s[at + 2] or latest
                 end }
               end
-            end
-          elseif n <= 40 then
-            if n <= 39 then
+            else
               F[39] = function(instant) -- score
                 if instant ~= scored then scored, scoreText = instant, string.format('%.0f', instant) end
                 return scoreText
               end
-            else
+            end
+          elseif n <= 41 then
+            if n <= 40 then
               F[40] = function(member) -- unitsOf
                 return tonumber(string.match(member, '^(%d+):'))
               end
-            end
-          elseif n <= 41 then
-            F[41] = function(limit, s, at) -- settleEnds
-              local key, skip = limit.entries, limit.skip or 0
-              local first = s[at] ~= 0 and call('ZRANGE', key, skip, skip, 'WITHSCORES')[2]
-              if not first then
-                s[at], s[at + 1], s[at + 2], s[at + 3] = 0, 0, 0, 0
-                return
+            else
+              F[41] = function(limit, s, at) -- settleEnds
+                local key, skip = limit.entries, limit.skip or 0
+                local first = s[at] ~= 0 and call('ZRANGE', key, skip, skip, 'WITHSCORES')[2]
+                if not first then
+                  s[at], s[at + 1], s[at + 2], s[at + 3] = 0, 0, 0, 0
+                  return
+                end
+                local last = call('ZREVRANGE', key, 0, 0, 'WITHSCORES')[2]
+                local latest = limit.skip and now + s[at + 3] or 2 ^ 1024
+                s[at + 1], s[at + 2] = math.min(tonumber(first), latest), math.min(tonumber(last), latest)
               end
-              local last = call('ZREVRANGE', key, 0, 0, 'WITHSCORES')[2]
-              local latest = limit.skip and now + s[at + 3] or 2 ^ 1024
-              s[at + 1], s[at + 2] = math.min(tonumber(first), latest), math.min(tonumber(last), latest)
             end
-          else
+          elseif n <= 42 then
             F[42] = function(limit, s, at, id) -- findPermit
               if s[at] == 0 then return nil end
               local single = call('ZSCORE', limit.entries, '1:' .. id)
@@ -2234,21 +2236,21 @@ if nextKey or list and list[nextCommand] then
                 if own == id and units ~= '0' then return tonumber(units), ends end
               end
             end
-          end
-        elseif n <= 49 then
-          if n <= 45 then
-            if n <= 43 then
-              F[43] = function(limit, s, at, units, id) -- putPermit
-                local ends = now + limit.window
-                if units == 1 then
-                  call('ZADD', limit.entries, F[39](ends), '1:' .. id) -- score
-                else
-                  call('ZADD', limit.entries, F[39](ends), string.format('%d:', units) .. id, F[39](ends), '0:' .. id) -- score, score
-                end
-                if limit.window > s[at + 3] then s[at + 3] = limit.window end
-                return ends
+          else
+            F[43] = function(limit, s, at, units, id) -- putPermit
+              local ends = now + limit.window
+              if units == 1 then
+                call('ZADD', limit.entries, F[39](ends), '1:' .. id) -- score
+              else
+                call('ZADD', limit.entries, F[39](ends), string.format('%d:', units) .. id, F[39](ends), '0:' .. id) -- score, score
               end
-            elseif n <= 44 then
+              if limit.window > s[at + 3] then s[at + 3] = limit.window end
+              return ends
+            end
+          end
+        elseif n <= 50 then
+          if n <= 46 then
+            if n <= 44 then
               F[44] = function() -- concurrency
                 return { width = 4, arity = 3, create = function(capacity, ttl, suffix)
                   return { kind = 'cc', capacity = capacity, window = ttl, suffix = suffix }
@@ -2317,7 +2319,7 @@ if nextKey or list and list[nextCommand] then
                   return units, ends
                 end }
               end
-            else
+            elseif n <= 45 then
               F[45] = function() -- fairShare
                 local leftAfter = function(rate, amount, us)
                   local left = amount - math.floor(us * rate.units * 65536 / rate.period)
@@ -2416,9 +2418,7 @@ if nextKey or list and list[nextCommand] then
                   return s[10]
                 end }
               end
-            end
-          elseif n <= 47 then
-            if n <= 46 then
+            else
               F[46] = function() -- fixedWindow
                 return { width = 2, arity = 3, period = 1, create = function(capacity, window, grid)
                   if not grid then grid = window end
@@ -2435,7 +2435,9 @@ if nextKey or list and list[nextCommand] then
                   return s[at + 1] > 0 and s[at] + limit.window or 0
                 end }
               end
-            else
+            end
+          elseif n <= 48 then
+            if n <= 47 then
               F[47] = function(limit, work) -- eachOldest
                 local key, from = limit.entries, limit.skip or 0
                 while true do
@@ -2444,25 +2446,28 @@ if nextKey or list and list[nextCommand] then
                     local instant, units = unpackNumbers('<dd', list2[i])
                     if work(instant, units) then return end
                   end
-                  if #list2 < 32 then return end
+                  if #list2 < 32 then break end
                   from = from + 32
                 end
-              end
-            end
-          elseif n <= 48 then
-            F[48] = function(key, instant) -- indexAt
-              local low, high = -call('LLEN', key), -1
-              while low < high do
-                local middle = math.ceil((low + high) / 2)
-                if unpackNumbers('<dd', call('LINDEX', key, middle)) <= instant then
-                  low = middle
-                else
-                  high = middle - 1
+                for i = 1, limit.unwritten and #limit.unwritten or 0 do
+                  if work(unpack(limit.unwritten[i])) then return end
                 end
               end
-              return high
+            else
+              F[48] = function(key, instant) -- indexAt
+                local low, high = -call('LLEN', key), -1
+                while low < high do
+                  local middle = math.ceil((low + high) / 2)
+                  if unpackNumbers('<dd', call('LINDEX', key, middle)) <= instant then
+                    low = middle
+                  else
+                    high = middle - 1
+                  end
+                end
+                return high
+              end
             end
-          else
+          elseif n <= 49 then
             F[49] = function(limit, s, at) -- clearLog
               s[at], s[at + 1], s[at + 2] = 0, 0, 0
               if limit.skip then
@@ -2471,16 +2476,16 @@ if nextKey or list and list[nextCommand] then
                 F[65](limit.entries) -- drop
               end
             end
-          end
-        elseif n <= 52 then
-          if n <= 50 then
+          else
             F[50] = function(limit, s, at, units, from, isJoined) -- pushEntry
               local instant, key = math.max(from, s[at + 1]), limit.entries
               local newest = s[at] > 0 and (isJoined or s[at + 1] == instant) and call('LINDEX', key, -1)
               if s[at] == 0 then s[at + 2] = instant end
               s[at], s[at + 1] = s[at] + units, instant
-              if limit.skip then return end
-              if newest then
+              if limit.skip then
+                limit.unwritten = limit.unwritten or {}
+                table.insert(limit.unwritten, { instant, units })
+              elseif newest then
                 local _2, there = unpackNumbers('<dd', newest)
                 call('LSET', key, -1, pack('<dd', instant, there + units))
               else
@@ -2488,95 +2493,97 @@ if nextKey or list and list[nextCommand] then
                 limit.renewed = true
               end
             end
-          elseif n <= 51 then
-            F[51] = function() -- slidingLog
-              return { width = 3, arity = 3, create = function(capacity, window, suffix)
-                return { kind = 'sl', capacity = capacity, window = window, suffix = suffix }
-              end, mark = 1, advance = function(limit, s, at)
-                if s[at] == 0 then return end
-                local used, window = s[at], limit.window
-                if s[at + 1] - now > window then
-                  F[49](limit, s, at) -- clearLog
-                  return F[50](limit, s, at, used, now) -- pushEntry
-                end
-                if now - s[at + 2] < window then return end
-                if now - s[at + 1] >= window then return F[49](limit, s, at) end -- clearLog
-                local dropped, oldest = 0, 0
-                F[47](limit, function(instant, units) -- eachOldest
-                  if now - instant < window then
-                    oldest = instant
-                    return true
-                  end
-                  dropped, used = dropped + 1, used - units
-                end)
-                if oldest == 0 then return F[49](limit, s, at) end -- clearLog
-                if limit.skip then
-                  limit.skip = limit.skip + dropped
-                else
-                  call('LTRIM', limit.entries, dropped, -1)
-                end
-                s[at], s[at + 2] = used, oldest
-              end, wait = function(limit, s, at, cost)
-                if cost > limit.capacity then return 2 ^ 1024 end
-                local missing = s[at] + cost - limit.capacity
-                if cost == 0 or missing <= 0 then return 0 end
-                local free = s[at + 2]
-                if missing > 1 then
-                  F[47](limit, function(instant, units) -- eachOldest
-                    free, missing = instant, missing - units
-                    return missing <= 0
-                  end)
-                  if missing > 0 then free = s[at + 1] end
-                end
-                return free + limit.window - now
-              end, take = function(limit, s, at, units)
-                F[50](limit, s, at, units, now) -- pushEntry
-              end, charge = function(limit, s, at, units)
-                local charged = math.min(units, 4000000000000000 - s[at])
-                if charged <= 0 then return end
-                local isFull = s[at] > limit.capacity and call('LLEN', limit.entries) > limit.capacity
-                local step = isFull and limit.soft and limit.window / 100 or 1
-                F[50](limit, s, at, charged, math.ceil(now / step) * step, isFull and not limit.soft) -- pushEntry
-              end, give = function(limit, s, at, units, takenAt)
-                local key, left, index = limit.entries, units, takenAt < s[at + 1] and F[48](limit.entries, takenAt) or -1 -- indexAt
-                while left > 0 and s[at] > 0 do
-                  local text = call('LINDEX', key, index)
-                  if not text then break end
-                  local instant, there = unpackNumbers('<dd', text)
-                  if takenAt == 2 ^ 1024 or instant == takenAt then
-                    local given2 = math.min(left, there)
-                    left, s[at] = left - given2, s[at] - given2
-                    if given2 < there then
-                      call('LSET', key, index, pack('<dd', instant, there - given2))
-                    elseif index == -1 then
-                      call('RPOP', key)
-                    else
-                      call('LSET', key, index, 'given')
-                      call('LREM', key, -1, 'given')
-                    end
-                    if takenAt ~= 2 ^ 1024 then break end
-                  elseif instant < takenAt then
-                    break
-                  else
-                    index = index - 1
-                  end
-                end
-                local oldest, newest = call('LINDEX', key, 0), call('LINDEX', key, -1)
-                s[at + 1] = newest and unpackNumbers('<dd', newest) or 0
-                s[at + 2] = oldest and unpackNumbers('<dd', oldest) or 0
-              end, consumed = function(_2, s, at)
-                return s[at]
-              end, unusedFrom = function(limit, s, at)
-                return s[at] > 0 and s[at + 1] + limit.window or 0
-              end }
-            end
-          else
-            F[52] = function(limit, s, at) -- consumedOfWindow
-              return s[at + 1] + math.min(math.ceil(s[at + 2] * (s[at] + limit.window - now) / limit.window), s[at + 2])
-            end
           end
         elseif n <= 54 then
-          if n <= 53 then
+          if n <= 52 then
+            if n <= 51 then
+              F[51] = function() -- slidingLog
+                return { width = 3, arity = 3, create = function(capacity, window, suffix)
+                  return { kind = 'sl', capacity = capacity, window = window, suffix = suffix }
+                end, mark = 1, advance = function(limit, s, at)
+                  if s[at] == 0 then return end
+                  local used, window = s[at], limit.window
+                  if s[at + 1] - now > window then
+                    F[49](limit, s, at) -- clearLog
+                    return F[50](limit, s, at, used, now) -- pushEntry
+                  end
+                  if now - s[at + 2] < window then return end
+                  if now - s[at + 1] >= window then return F[49](limit, s, at) end -- clearLog
+                  local dropped, oldest = 0, 0
+                  F[47](limit, function(instant, units) -- eachOldest
+                    if now - instant < window then
+                      oldest = instant
+                      return true
+                    end
+                    dropped, used = dropped + 1, used - units
+                  end)
+                  if oldest == 0 then return F[49](limit, s, at) end -- clearLog
+                  if limit.skip then
+                    limit.skip = limit.skip + dropped
+                  else
+                    call('LTRIM', limit.entries, dropped, -1)
+                  end
+                  s[at], s[at + 2] = used, oldest
+                end, wait = function(limit, s, at, cost)
+                  if cost > limit.capacity then return 2 ^ 1024 end
+                  local missing = s[at] + cost - limit.capacity
+                  if cost == 0 or missing <= 0 then return 0 end
+                  local free = s[at + 2]
+                  if missing > 1 then
+                    F[47](limit, function(instant, units) -- eachOldest
+                      free, missing = instant, missing - units
+                      return missing <= 0
+                    end)
+                    if missing > 0 then free = s[at + 1] end
+                  end
+                  return free + limit.window - now
+                end, take = function(limit, s, at, units)
+                  F[50](limit, s, at, units, now) -- pushEntry
+                end, charge = function(limit, s, at, units)
+                  local charged = math.min(units, 4000000000000000 - s[at])
+                  if charged <= 0 then return end
+                  local isFull = s[at] > limit.capacity and call('LLEN', limit.entries) > limit.capacity
+                  local step = isFull and limit.soft and limit.window / 100 or 1
+                  F[50](limit, s, at, charged, math.ceil(now / step) * step, isFull and not limit.soft) -- pushEntry
+                end, give = function(limit, s, at, units, takenAt)
+                  local key, left, index = limit.entries, units, takenAt < s[at + 1] and F[48](limit.entries, takenAt) or -1 -- indexAt
+                  while left > 0 and s[at] > 0 do
+                    local text = call('LINDEX', key, index)
+                    if not text then break end
+                    local instant, there = unpackNumbers('<dd', text)
+                    if takenAt == 2 ^ 1024 or instant == takenAt then
+                      local given2 = math.min(left, there)
+                      left, s[at] = left - given2, s[at] - given2
+                      if given2 < there then
+                        call('LSET', key, index, pack('<dd', instant, there - given2))
+                      elseif index == -1 then
+                        call('RPOP', key)
+                      else
+                        call('LSET', key, index, 'given')
+                        call('LREM', key, -1, 'given')
+                      end
+                      if takenAt ~= 2 ^ 1024 then break end
+                    elseif instant < takenAt then
+                      break
+                    else
+                      index = index - 1
+                    end
+                  end
+                  local oldest, newest = call('LINDEX', key, 0), call('LINDEX', key, -1)
+                  s[at + 1] = newest and unpackNumbers('<dd', newest) or 0
+                  s[at + 2] = oldest and unpackNumbers('<dd', oldest) or 0
+                end, consumed = function(_2, s, at)
+                  return s[at]
+                end, unusedFrom = function(limit, s, at)
+                  return s[at] > 0 and s[at + 1] + limit.window or 0
+                end }
+              end
+            else
+              F[52] = function(limit, s, at) -- consumedOfWindow
+                return s[at + 1] + math.min(math.ceil(s[at + 2] * (s[at] + limit.window - now) / limit.window), s[at + 2])
+              end
+            end
+          elseif n <= 53 then
             F[53] = function() -- slidingWindow
               return { width = 3, arity = 2, create = function(capacity, window)
                 return { kind = 'sw', capacity = capacity, window = window }
@@ -2634,59 +2641,61 @@ if nextKey or list and list[nextCommand] then
               return math.max(limit.capacity, math.min(math.floor(2 ^ 52 / limit.units), math.floor(3153600000000000 / (limit.period / limit.units))))
             end
           end
-        elseif n <= 55 then
-          F[55] = function(limit, s, at, units, used) -- overdraw
-            F[33](limit, s, at, units) -- takeBucket
-            s[at + 1] = s[at + 1] + math.max(used - limit.capacity, 0) * limit.units
+        elseif n <= 56 then
+          if n <= 55 then
+            F[55] = function(limit, s, at, units, used) -- overdraw
+              F[33](limit, s, at, units) -- takeBucket
+              s[at + 1] = s[at + 1] + math.max(used - limit.capacity, 0) * limit.units
+            end
+          else
+            F[56] = function(limit, s, at, cost) -- waitForSlot
+              local delay = s[at] - now + (s[at + 1] % limit.units > 0 and 1 or 0)
+              return math.max(delay - (cost * limit.whole < 100000 and 5000 or 0), 0)
+            end
+          end
+        elseif n <= 57 then
+          F[57] = function(_2, s, at, units) -- chargeCount
+            s[at + 1] = math.max(s[at + 1], math.min(s[at + 1] + units, 4000000000000000))
           end
         else
-          F[56] = function(limit, s, at, cost) -- waitForSlot
-            local delay = s[at] - now + (s[at + 1] % limit.units > 0 and 1 or 0)
-            return math.max(delay - (cost * limit.whole < 100000 and 5000 or 0), 0)
+          F[58] = function(_2, s, at, units, takenAt) -- giveCount
+            if takenAt >= s[at] then s[at + 1] = math.max(s[at + 1] - units, 0) end
           end
         end
-      elseif n <= 69 then
-        if n <= 62 then
-          if n <= 59 then
-            if n <= 57 then
-              F[57] = function(_2, s, at, units) -- chargeCount
-                s[at + 1] = math.max(s[at + 1], math.min(s[at + 1] + units, 4000000000000000))
-              end
-            elseif n <= 58 then
-              F[58] = function(_2, s, at, units, takenAt) -- giveCount
-                if takenAt >= s[at] then s[at + 1] = math.max(s[at + 1] - units, 0) end
-              end
-            else
+      elseif n <= 72 then
+        if n <= 65 then
+          if n <= 61 then
+            if n <= 59 then
               F[59] = function(_2, s, at, units) -- takeCount
                 s[at + 1] = s[at + 1] + units
               end
-            end
-          elseif n <= 60 then
-            F[60] = function(_2, s, at) -- countOf
-              return s[at + 1]
-            end
-          elseif n <= 61 then
-            F[61] = function(common) -- commonEnd
-              return common[3] + common.fillUs * 2 + 86400000000
-            end
-          else
-            F[62] = function(policy, position) -- readCommon
-              local limit, tag, value = policy.limits[1], string.match(KEYS[position], '^[^}]*'), values[position]
-              commons = commons or {}
-              if not commons[tag] then
-                local common = value and #value == 40 and F[6](5, value, 1, '<ddddd') -- readNumbers
-                common, value = common or { 0, 0, 0, 0, 0 }, common and value or '\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000'
-                common.key, common.value, common.ahead = KEYS[position], value, 0
-                common.fillUs = limit.capacity * limit.period / limit.units
-                common.before, commons[tag] = common[3] > 0 and F[61](common) or 0, common -- commonEnd
+            elseif n <= 60 then
+              F[60] = function(_2, s, at) -- countOf
+                return s[at + 1]
               end
-              limit.common, policy.common = commons[tag], commons[tag]
+            else
+              F[61] = function(common) -- commonEnd
+                return common[3] + common.fillUs * 2 + 86400000000
+              end
             end
-          end
-        elseif n <= 65 then
-          if n <= 63 then
-            F[63] = function(common, s) -- publish
-              common[1], common[2], common[3], common[4], common[5] = s[1], s[2], s[3], s[4], s[5]
+          elseif n <= 63 then
+            if n <= 62 then
+              F[62] = function(policy, position) -- readCommon
+                local limit, tag, value = policy.limits[1], string.match(KEYS[position], '^[^}]*'), values[position]
+                commons = commons or {}
+                if not commons[tag] then
+                  local common = value and #value == 40 and F[6](5, value, 1, '<ddddd') -- readNumbers
+                  common, value = common or { 0, 0, 0, 0, 0 }, common and value or '\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000'
+                  common.key, common.value, common.ahead = KEYS[position], value, 0
+                  common.fillUs = limit.capacity * limit.period / limit.units
+                  common.before, commons[tag] = common[3] > 0 and F[61](common) or 0, common -- commonEnd
+                end
+                limit.common, policy.common = commons[tag], commons[tag]
+              end
+            else
+              F[63] = function(common, s) -- publish
+                common[1], common[2], common[3], common[4], common[5] = s[1], s[2], s[3], s[4], s[5]
+              end
             end
           elseif n <= 64 then
             F[64] = function() -- writeCommons
@@ -2700,15 +2709,15 @@ if nextKey or list and list[nextCommand] then
               if call('EXISTS', key) == 1 then call('DEL', key) end
             end
           end
-        elseif n <= 67 then
+        elseif n <= 68 then
           if n <= 66 then
             F[66] = function(limit, kind, s, at, units) -- ownUnits
               if not (limit.soft and limit.isBucket) then return units end
               return math.min(units, math.max(limit.capacity - kind.consumed(limit, s, at), 0))
             end
-          else
+          elseif n <= 67 then
             F[67] = function(state, units, storesChoice) -- charge
-              if storesChoice and state.policy.hasCounts then F[121](state) end -- choose
+              if storesChoice and state.policy.hasCounts then F[129](state) end -- choose
               local s, kinds, ats = state.s, state.policy.kinds, state.policy.ats
               for i, limit in ipairs(state.limits) do
                 kinds[i].advance(limit, s, ats[i])
@@ -2716,74 +2725,74 @@ if nextKey or list and list[nextCommand] then
               end
               if state.policy.common then F[63](state.policy.common, s) end -- publish
             end
-          end
-        elseif n <= 68 then
-          F[68] = function(state, units, takenAt, marks, lacking, isUndone) -- giveBack
-            local ledger = state.ledger and F[21](state) -- ledgerOf
-            if ledger and takenAt <= ledger.resetAt then return false end
-            local limits, s, kinds, ats = state.limits, state.s, state.policy.kinds, state.policy.ats
-            for i = 1, #limits do
-              local limit, kind, at = limits[i], kinds[i], ats[i]
-              local own, mark = lacking and units - lacking[i] or units, marks and marks[i]
-              kind.advance(limit, s, at)
-              if own > 0 and ledger and limit.isBucket then
-                local refunds, full = ledger.refunds and ledger.refunds[i], s[at] > now and s[at] or now
-                local last = refunds and F[122](refunds, full) or full -- positionOf
-                local size = kind.give(limit, s, at, own, mark and (refunds and F[124](refunds, mark) or mark) or takenAt) -- instantOf
-                local isLast = mark == last and limit.whole > 0 and not (refunds and refunds.list[1])
-                if size > 0 and not isLast then
-                  ledger.refunds = ledger.refunds or F[128](state, '') -- readRefunds
-                  F[126](ledger.refunds[i], mark or last - size, size) -- addRefund
-                end
-              elseif own > 0 then kind.give(limit, s, at, own, mark or takenAt, isUndone) end
-            end
-            if state.policy.common then F[63](state.policy.common, s) end -- publish
-            return true
-          end
-        else
-          F[69] = function(state, action, permit) -- onPermit
-            local units, ends, limits, kinds, ats = nil, 2 ^ 1024, state.limits, state.policy.kinds, state.policy.ats
-            for i = 1, #limits do
-              kinds[i].advance(limits[i], state.s, ats[i])
-              if kinds[i][action] then
-                local own, its = kinds[i][action](limits[i], state.s, ats[i], permit)
-                if own and its < ends then units, ends = own, its end
+          else
+            F[68] = function(state, units, takenAt, marks, lacking, isUndone) -- giveBack
+              local ledger = state.ledger and F[21](state) -- ledgerOf
+              if ledger and takenAt <= ledger.resetAt then return false end
+              local limits, s, kinds, ats = state.limits, state.s, state.policy.kinds, state.policy.ats
+              for i = 1, #limits do
+                local limit, kind, at = limits[i], kinds[i], ats[i]
+                local own, mark = lacking and units - lacking[i] or units, marks and marks[i]
+                kind.advance(limit, s, at)
+                if own > 0 and ledger and limit.isBucket then
+                  local refunds, full = ledger.refunds and ledger.refunds[i], s[at] > now and s[at] or now
+                  local last = refunds and F[130](refunds, full) or full -- positionOf
+                  local size = kind.give(limit, s, at, own, mark and (refunds and F[132](refunds, mark) or mark) or takenAt) -- instantOf
+                  local isLast = mark == last and limit.whole > 0 and not (refunds and refunds.list[1])
+                  if size > 0 and not isLast then
+                    ledger.refunds = ledger.refunds or F[136](state, '') -- readRefunds
+                    F[134](ledger.refunds[i], mark or last - size, size) -- addRefund
+                  end
+                elseif own > 0 then kind.give(limit, s, at, own, mark or takenAt, isUndone) end
               end
+              if state.policy.common then F[63](state.policy.common, s) end -- publish
+              return true
             end
-            return units, ends
           end
-        end
-      elseif n <= 76 then
-        if n <= 72 then
-          if n <= 70 then
+        elseif n <= 70 then
+          if n <= 69 then
+            F[69] = function(state, action, permit) -- onPermit
+              local units, ends, limits, kinds, ats = nil, 2 ^ 1024, state.limits, state.policy.kinds, state.policy.ats
+              for i = 1, #limits do
+                kinds[i].advance(limits[i], state.s, ats[i])
+                if kinds[i][action] then
+                  local own, its = kinds[i][action](limits[i], state.s, ats[i], permit)
+                  if own and its < ends then units, ends = own, its end
+                end
+              end
+              return units, ends
+            end
+          else
             F[70] = function(wait) -- waitNumber
               return wait == 2 ^ 1024 and -1 or wait
             end
-          elseif n <= 71 then
-            F[71] = function(levels, position) -- addLevels
-              if not policyOf[position].isWatched then return levels end
-              local state = F[36](position) -- peekState
-              F[10](state, 0) -- peek
-              levels = levels or {}
-              for i, limit in ipairs(state.limits) do
-                local at, kind = state.policy.ats[i], state.policy.kinds[i]
-                local since, used = kind.period and state.s[at] or 0, kind.consumed(limit, state.s, at)
-                F[37](state, function(instant, held, node) -- heldOf
-                  if node == '        ' and instant >= since then used = used - held end
-                end)
-                levels[#levels + 1] = math.max(used, 0)
-              end
-              return levels
+          end
+        elseif n <= 71 then
+          F[71] = function(levels, position) -- addLevels
+            if not policyOf[position].isWatched then return levels end
+            local state = F[36](position) -- peekState
+            F[10](state, 0) -- peek
+            levels = levels or {}
+            for i, limit in ipairs(state.limits) do
+              local at, kind = state.policy.ats[i], state.policy.kinds[i]
+              local since, used = kind.period and state.s[at] or 0, kind.consumed(limit, state.s, at)
+              F[37](state, function(instant, held, node) -- heldOf
+                if node == '        ' and instant >= since then used = used - held end
+              end)
+              levels[#levels + 1] = math.max(used, 0)
             end
-          else
-            F[72] = function(levels) -- pushLevels
-              F[11]('!') -- push
-              for _2, level in ipairs(levels) do
-                F[11](level) -- push
-              end
+            return levels
+          end
+        else
+          F[72] = function(levels) -- pushLevels
+            F[11]('!') -- push
+            for _2, level in ipairs(levels) do
+              F[11](level) -- push
             end
           end
-        elseif n <= 74 then
+        end
+      elseif n <= 79 then
+        if n <= 75 then
           if n <= 73 then
             F[73] = function(number) -- readOldest
               local value = number and values[number]
@@ -2791,47 +2800,47 @@ if nextKey or list and list[nextCommand] then
               local since, headStart, ends = unpackNumbers('<ddd', value)
               if ends > now and ends <= now + 10000000 + 250000 then return string.sub(value, 25), since, headStart, ends end
             end
-          else
+          elseif n <= 74 then
             F[74] = function(waiter, part) -- yieldFor
               local id, since, headStart, ends = F[73](waiter[2 * part + 2]) -- readOldest
               if not id or id == waiter[1] or since + headStart >= now - waiter[2] then return 0 end
               return math.min(math.max(ends - 250000 - now, 5000), 100000)
             end
+          else
+            F[75] = function(waiter, part) -- isBehind
+              local id, since = F[73](waiter[2 * part + 2]) -- readOldest
+              return id and id ~= waiter[1] and since <= now - waiter[2]
+            end
           end
-        elseif n <= 75 then
-          F[75] = function(waiter, part) -- isBehind
-            local id, since = F[73](waiter[2 * part + 2]) -- readOldest
-            return id and id ~= waiter[1] and since <= now - waiter[2]
-          end
-        else
-          F[76] = function(waiter, isAllowed) -- recordWaiter
-            for at = 4, #waiter, 2 do
-              local number, keepUs, own = waiter[at], waiter[at + 1], now - waiter[2]
-              local id, since = F[73](number) -- readOldest
-              if isAllowed and id == waiter[1] then
-                values[number] = false
-                call('DEL', KEYS[number])
-              elseif not isAllowed and keepUs > 0 and (not id or id == waiter[1] or own < since) then
-                values[number] = pack('<ddd', own, waiter[3], now + keepUs + 250000) .. waiter[1]
-                call('SET', KEYS[number], values[number], 'PX', string.format('%d', (keepUs + 250000) / 1000 + 1000))
+        elseif n <= 77 then
+          if n <= 76 then
+            F[76] = function(waiter, isAllowed) -- recordWaiter
+              for at = 4, #waiter, 2 do
+                local number, keepUs, own = waiter[at], waiter[at + 1], now - waiter[2]
+                local id, since = F[73](number) -- readOldest
+                if isAllowed and id == waiter[1] then
+                  values[number] = false
+                  call('DEL', KEYS[number])
+                elseif not isAllowed and keepUs > 0 and (not id or id == waiter[1] or own < since) then
+                  values[number] = pack('<ddd', own, waiter[3], now + keepUs + 250000) .. waiter[1]
+                  call('SET', KEYS[number], values[number], 'PX', string.format('%d', (keepUs + 250000) / 1000 + 1000))
+                end
               end
             end
-          end
-        end
-      elseif n <= 79 then
-        if n <= 77 then
-          F[77] = function(state) -- readUnusual
-            local policy, value, position = state.policy, state.value, F[115](state) -- readExtras
-            if not position then return nil end
-            local offset = position + #policy.rules + 1
-            local after = offset + 8 * policy.width
-            if #value < after - 1 or string.sub(value, position, offset - 1) ~= policy.rules .. '|' then
-              state.s, after = F[102](state, position) -- carryOver
-            else
-              state.s = F[6](policy.width, value, offset) -- readNumbers
+          else
+            F[77] = function(state) -- readUnusual
+              local policy, value, position = state.policy, state.value, F[123](state) -- readExtras
+              if not position then return nil end
+              local offset = position + #policy.rules + 1
+              local after = offset + 8 * policy.width
+              if #value < after - 1 or string.sub(value, position, offset - 1) ~= policy.rules .. '|' then
+                state.s, after = F[110](state, position) -- carryOver
+              else
+                state.s = F[6](policy.width, value, offset) -- readNumbers
+              end
+              if state.s and after <= #value then F[20](state, after) end -- loadLedger
+              return state.s
             end
-            if state.s and after <= #value then F[20](state, after) end -- loadLedger
-            return state.s
           end
         elseif n <= 78 then
           F[78] = function(first, last, delays) -- joinUnits
@@ -2843,19 +2852,19 @@ if nextKey or list and list[nextCommand] then
               local name = nameAt(i)
               delays[i] = delays[i] or { wait = 0 }
               waits[name] = math.max(waits[name] or 0, delays[i].wait)
-              blocks[name] = math.max(blocks[name] or 0, F[119](F[4](list[i]))) -- blockedFor, stateOf
+              blocks[name] = math.max(blocks[name] or 0, F[127](F[4](list[i]))) -- blockedFor, stateOf
             end
             for i = first, last, 3 do
               local state, name = F[4](list[i]), nameAt(i) -- stateOf
               local mayBlock = state.policy.blockUs > 0 and blocks[name] == 0 and waits[name] < 2 ^ 1024 and delays[i].waits
-              if mayBlock and F[90](state, list[i + 1], delays[i].waits) then isCertain[name] = true end -- recordDenial
+              if mayBlock and F[99](state, list[i + 1], delays[i].waits) then isCertain[name] = true end -- recordDenial
             end
             for i = first, last, 3 do
               local state, delay, isShadow = F[4](list[i]), delays[i], list[i + 2] -- stateOf
               local wait, blockedUs, blockUs = waits[nameAt(i)], blocks[nameAt(i)], state.policy.blockUs
               if wait > 0 and (isShadow or blockUs > 0) then
                 if blockUs > 0 and isCertain[nameAt(i)] then
-                  F[120](state, blockUs) -- block
+                  F[128](state, blockUs) -- block
                   blockedUs = blockUs
                 end
                 delay.wait, delay.blockedUs = math.max(isShadow and wait or delay.wait, blockedUs), blockedUs
@@ -2884,137 +2893,304 @@ if nextKey or list and list[nextCommand] then
             if values[position] ~= value then F[9](KEYS[position], values[position], s[10] > now and s[10] or now, before) end -- write
           end
         end
-      elseif n <= 81 then
-        if n <= 80 then
-          F[80] = function(first, last) -- takeOrCharge
-            local start = filled
-            local longest, delays = F[13](first, last) -- take
-            for i = first, delays and last or 0, 3 do
-              local isLeft = longest > 0 or delays[i] and delays[i].wait > 0
-              if isLeft and list[i + 1] > 0 then F[67](F[4](list[i]), list[i + 1], true) end -- charge, stateOf
+      elseif n <= 83 then
+        if n <= 81 then
+          if n <= 80 then
+            F[80] = function(first, last) -- takeOrCharge
+              local start = filled
+              local longest, delays = F[13](first, last) -- take
+              for i = first, delays and last or 0, 3 do
+                local isLeft = longest > 0 or delays[i] and delays[i].wait > 0
+                if isLeft and list[i + 1] > 0 then F[67](F[4](list[i]), list[i + 1], true) end -- charge, stateOf
+              end
+              if longest == 0 then return end
+              for n2 = start + 1, filled do
+                reply[n2] = nil
+              end
+              filled = start
+              F[35](0, first, last, true) -- answerStanding
             end
-            if longest == 0 then return end
-            for n2 = start + 1, filled do
-              reply[n2] = nil
+          else
+            F[81] = function(text) -- readLeaseRequest
+              requests = requests or {}
+              local request = requests[text]
+              if not request then
+                local node, want, least, most, spare, keepUs, held, waiting, smallest = string.match(text, '^l(........)(%d+),(%d+),(-?%d+),([^,]+),(%d+),(%d+),(%d+),(%d+)$')
+                if not node then return nil end
+                request = { node = node, want = tonumber(want), least = tonumber(least), most = tonumber(most), spare = tonumber(spare), keepUs = tonumber(keepUs), held = tonumber(held), waiting = tonumber(waiting), smallest = tonumber(smallest) }
+                requests[text] = request
+              end
+              return request
             end
-            filled = start
-            F[35](0, first, last, true) -- answerStanding
+          end
+        elseif n <= 82 then
+          F[82] = function(value, first, last, request) -- otherHolds
+            local total, others, count, kept, from = request.want, 0, 0, '', first
+            for at = first, last, 40 do
+              local instant, units, own, ends, name = unpackNumbers('<ddddc8', value, at)
+              local isKept = name ~= request.node and ends > now and units >= 0 and units < 2 ^ 53 and own >= 0 and own < 2 ^ 53
+              if isKept and count < 127 then
+                others, count = others + own, count + 1
+                if instant <= now and now - instant < 1000000 then total = total + units end
+              else
+                if from < at then kept = kept .. string.sub(value, from, at - 1) end
+                from = at + 40
+              end
+            end
+            if from < last then kept = kept .. string.sub(value, from, last) end
+            return total, others, kept
           end
         else
-          F[81] = function(text) -- readLeaseRequest
-            requests = requests or {}
-            local request = requests[text]
-            if not request then
-              local node, want, least, most, spare, keepUs, held, waiting, smallest = string.match(text, '^l(........)(%d+),(%d+),(-?%d+),([^,]+),(%d+),(%d+),(%d+),(%d+)$')
-              if not node then return nil end
-              request = { node = node, want = tonumber(want), least = tonumber(least), most = tonumber(most), spare = tonumber(spare), keepUs = tonumber(keepUs), held = tonumber(held), waiting = tonumber(waiting), smallest = tonumber(smallest) }
-              requests[text] = request
-            end
-            return request
+          F[83] = function(room, request, demand, heldByOthers) -- grantOf
+            local want, least, most = request.want, request.least, request.most
+            if want == 0 or room <= 0 or room < request.smallest then return 0 end
+            local unclaimed = room > demand + heldByOthers and room - demand - heldByOthers or 0
+            local granted = room > demand and want + math.floor(request.spare * unclaimed) or math.floor(room * want / demand)
+            if most >= 0 and granted > most and granted > want then granted = most > want and most or want end
+            local awaited = request.waiting - request.held
+            if awaited > want then awaited = want end
+            if granted < awaited then granted = awaited < room and awaited or room end
+            if granted < least and room >= least then granted = least end
+            return granted < request.smallest and request.smallest or granted
           end
         end
-      elseif n <= 82 then
-        F[82] = function(value, first, last, request) -- otherHolds
-          local total, others, count, kept, from = request.want, 0, 0, '', first
-          for at = first, last, 40 do
-            local instant, units, own, ends, name = unpackNumbers('<ddddc8', value, at)
-            local isKept = name ~= request.node and ends > now and units >= 0 and units < 2 ^ 53 and own >= 0 and own < 2 ^ 53
-            if isKept and count < 127 then
-              others, count = others + own, count + 1
-              if instant <= now and now - instant < 1000000 then total = total + units end
-            else
-              if from < at then kept = kept .. string.sub(value, from, at - 1) end
-              from = at + 40
+      elseif n <= 85 then
+        if n <= 84 then
+          F[84] = function(request, granted) -- holdOf
+            local units = request.held + granted
+            if units == 0 and request.want == 0 then return '', 0 end
+            local last = now + (units > 0 and request.keepUs > 1000000 and request.keepUs or 1000000)
+            if units >= request.waiting then units = units - request.waiting end
+            return pack('<ddddc8', now, request.want, units, last, request.node), last
+          end
+        else
+          F[85] = function(status, instant, units, ends) -- pushLongStatus
+            F[11](status) -- push
+            F[11](instant) -- push
+            F[11](units or 0) -- push
+            F[11](units and ends - now or 0) -- push
+          end
+        end
+      elseif n <= 86 then
+        F[86] = function(number, first, last, permit, asked, hash) -- repeatAnswer
+          local status, recordEnds, _2, at, from, to, ownAsked, ownHash = F[31](number) -- readRecord
+          if not status then return false end
+          if ownAsked ~= asked then
+            F[11](2) -- push
+            return true
+          end
+          local isOver, position, units, ends = status == 'U', from, nil, 2 ^ 1024
+          for i = first, last, 3 do
+            if position >= to then break end
+            local after, _3, _4, _5, flags = F[28](number, position) -- readPart
+            position = after
+            if permit ~= '' and flags % 8 >= 4 and policyOf[list[i]].hasPermits then
+              local own, its = F[69](F[4](list[i]), 'find', permit) -- onPermit, stateOf
+              if not own then
+                isOver = true
+              elseif its < ends then units, ends = own, its end
             end
           end
-          if from < last then kept = kept .. string.sub(value, from, last) end
-          return total, others, kept
+          local isAllowed = not isOver and status ~= 'D'
+          if isOver or ownHash ~= hash then
+            F[85](isAllowed and 4 or 3, isAllowed and at or recordEnds, isAllowed and units, ends) -- pushLongStatus
+            F[35](nil, first, last, string.sub(asked, 1, 1) ~= '-') -- answerStanding
+            return true
+          end
+          F[85](isAllowed and 7 or 6, at, units, ends) -- pushLongStatus
+          while from < to do
+            local after, _3, _4, _5, _6, numbers = F[28](number, from) -- readPart
+            for offset = numbers, after - 8, 8 do
+              F[11]((unpackNumbers('<d', values[number], offset))) -- push
+            end
+            from = after
+          end
+          return true
         end
       else
-        F[83] = function(room, request, demand, heldByOthers) -- grantOf
-          local want, least, most = request.want, request.least, request.most
-          if want == 0 or room <= 0 or room < request.smallest then return 0 end
-          local unclaimed = room > demand + heldByOthers and room - demand - heldByOthers or 0
-          local granted = room > demand and want + math.floor(request.spare * unclaimed) or math.floor(room * want / demand)
-          if most >= 0 and granted > most and granted > want then granted = most > want and most or want end
-          local awaited = request.waiting - request.held
-          if awaited > want then awaited = want end
-          if granted < awaited then granted = awaited < room and awaited or room end
-          if granted < least and room >= least then granted = least end
-          return granted < request.smallest and request.smallest or granted
+        F[87] = function(first, last, permit) -- answerHeld
+          local units, ends = nil, 2 ^ 1024
+          for i = first, last, 3 do
+            local own, its = nil, nil
+            if policyOf[list[i]].hasPermits then own, its = F[69](F[4](list[i]), 'find', permit) end -- onPermit, stateOf
+            if own and its < ends then units, ends = own, its end
+          end
+          if not units then return false end
+          F[85](5, now, units, ends) -- pushLongStatus
+          F[35](nil, first, last) -- answerStanding
+          return true
         end
       end
-    elseif n <= 110 then
-      if n <= 96 then
-        if n <= 89 then
-          if n <= 86 then
-            if n <= 84 then
-              F[84] = function(request, granted) -- holdOf
-                local units = request.held + granted
-                if units == 0 and request.want == 0 then return '', 0 end
-                local last = now + (units > 0 and request.keepUs > 1000000 and request.keepUs or 1000000)
-                if units >= request.waiting then units = units - request.waiting end
-                return pack('<ddddc8', now, request.want, units, last, request.node), last
+    elseif n <= 116 then
+      if n <= 101 then
+        if n <= 94 then
+          if n <= 90 then
+            if n <= 88 then
+              F[88] = function(limit) -- unitUsOf
+                return limit.period / limit.units
               end
-            elseif n <= 85 then
-              F[85] = function(status, instant, units, ends) -- pushLongStatus
-                F[11](status) -- push
-                F[11](instant) -- push
-                F[11](units or 0) -- push
-                F[11](units and ends - now or 0) -- push
+            elseif n <= 89 then
+              F[89] = function(limit, s, at, units) -- lifeUsOf
+                if limit.kind == 'tb' then return math.ceil(units * F[88](limit)) end -- unitUsOf
+                if limit.kind == 'cw' then return s[at + 2] - s[at] end
+                return limit.kind == 'sw' and 2 * limit.window or limit.window
               end
             else
-              F[86] = function(number, first, last, permit, asked, hash) -- repeatAnswer
-                local status, recordEnds, _2, at, from, to, ownAsked, ownHash = F[31](number) -- readRecord
-                if not status then return false end
-                if ownAsked ~= asked then
-                  F[11](2) -- push
-                  return true
+              F[90] = function(limit, s, used, capacity, maxSpread) -- readSpans
+                local spans, batches, start, window = {}, {}, s[1], limit.window
+                local open = function(from, to)
+                  spans[#spans + 1] = { from = math.min(from, now), to = to or 2 ^ 53 }
                 end
-                local isOver, position, units, ends = status == 'U', from, nil, 2 ^ 1024
-                for i = first, last, 3 do
-                  if position >= to then break end
-                  local after, _3, _4, _5, flags = F[28](number, position) -- readPart
-                  position = after
-                  if permit ~= '' and flags % 8 >= 4 and policyOf[list[i]].hasPermits then
-                    local own, its = F[69](F[4](list[i]), 'find', permit) -- onPermit, stateOf
-                    if not own then
-                      isOver = true
-                    elseif its < ends then units, ends = own, its end
+                local add = function(units, time2, life)
+                  if units <= 0 or time2 + life <= now then return end
+                  batches[#batches + 1] = { units = units, time = math.min(time2, now), ends = time2 + life }
+                  table.insert(spans[#spans], batches[#batches])
+                end
+                local spread = function(units, from, length, life)
+                  local size = math.max(math.ceil(units / 32), 1)
+                  for done = 0, units - 1, size do
+                    add(math.min(size, units - done), from + math.floor(done * length / units), life)
                   end
                 end
-                local isAllowed = not isOver and status ~= 'D'
-                if isOver or ownHash ~= hash then
-                  F[85](isAllowed and 4 or 3, isAllowed and at or recordEnds, isAllowed and units, ends) -- pushLongStatus
-                  F[35](nil, first, last, string.sub(asked, 1, 1) ~= '-') -- answerStanding
-                  return true
-                end
-                F[85](isAllowed and 7 or 6, at, units, ends) -- pushLongStatus
-                while from < to do
-                  local after, _3, _4, _5, _6, numbers = F[28](number, from) -- readPart
-                  for offset = numbers, after - 8, 8 do
-                    F[11]((unpackNumbers('<d', values[number], offset))) -- push
+                if limit.kind == 'tb' then
+                  local fill = math.ceil(capacity * F[88](limit)) -- unitUsOf
+                  open(now - fill)
+                  spread(used, math.max(start - math.ceil((used - 1) * F[88](limit)), now + 1) - fill, used * F[88](limit), fill) -- unitUsOf, unitUsOf
+                elseif limit.kind == 'sl' then
+                  for _2, entry in ipairs(redis.pcall('LRANGE', limit.entries, 0, -1)) do
+                    local time2, units = unpackNumbers('<dd', entry)
+                    open(time2, time2)
+                    add(units, time2, window)
                   end
-                  from = after
+                  if #spans == 0 then
+                    open(s[3])
+                    spread(used, s[3], s[2] - s[3], window)
+                  end
+                elseif limit.kind == 'sw' then
+                  for from = start - window, start, window do
+                    local units = from == start and s[2] or s[3]
+                    open(from, from + window - 1)
+                    add(units - maxSpread, from, window)
+                    spread(math.min(units, maxSpread), from, math.min(math.max(now - from, 0), window), window)
+                  end
+                else
+                  local length, earlier, earlierEnd = window or s[3] - start, s[5] or 0, s[6] or 0
+                  local first = earlier > 0 and math.min(earlierEnd - length, start) or start
+                  open(first)
+                  add(earlier, first, earlierEnd - first)
+                  add(s[2] - earlier, start, length)
                 end
-                return true
+                return spans, batches
               end
             end
-          elseif n <= 87 then
-            F[87] = function(first, last, permit) -- answerHeld
-              local units, ends = nil, 2 ^ 1024
-              for i = first, last, 3 do
-                local own, its = nil, nil
-                if policyOf[list[i]].hasPermits then own, its = F[69](F[4](list[i]), 'find', permit) end -- onPermit, stateOf
-                if own and its < ends then units, ends = own, its end
+          elseif n <= 92 then
+            if n <= 91 then
+              F[91] = function(batches, from) -- unitsSince
+                local sum = 0
+                for _2, batch in ipairs(batches) do
+                  if batch.time >= from then sum = sum + batch.units end
+                end
+                return sum
               end
-              if not units then return false end
-              F[85](5, now, units, ends) -- pushLongStatus
-              F[35](nil, first, last) -- answerStanding
-              return true
+            else
+              F[92] = function(limit, s, at, span) -- raiseLog
+                if s[at + 1] > span.to then return end
+                local known = s[at + 1] >= span.from and s[at] or 0
+                if known > 0 then
+                  F[47](limit, function(time2, units) -- eachOldest
+                    if time2 >= span.from then return true end
+                    known = known - units
+                  end)
+                end
+                for _2, batch in ipairs(span) do
+                  if batch.time > now - limit.window then
+                    if batch.units > known then F[50](limit, s, at, batch.units - known, batch.time) end -- pushEntry
+                    known = math.max(known - batch.units, 0)
+                  end
+                end
+              end
             end
-          elseif n <= 88 then
-            F[88] = function(state, name, window, least, amount) -- addToTally
+          elseif n <= 93 then
+            F[93] = function(limit, s, at, level) -- raiseBucket
+              local units = math.min(level, F[54](limit)) -- unitsMax
+              if units * F[88](limit) <= math.max(s[at] - now, 0) then return end -- unitUsOf
+              s[at] = 0
+              F[55](limit, s, at, math.ceil(units), math.ceil(units)) -- overdraw
+              s[at] = s[at] - math.floor((math.ceil(units) - units) * F[88](limit) + 0.5) -- unitUsOf
+            end
+          else
+            F[94] = function(limit, s, at, spans, batches, maxAdded) -- raiseBySpans
+              if limit.kind == 'sl' then
+                for _2, span in ipairs(spans) do
+                  F[92](limit, s, at, span) -- raiseLog
+                end
+              elseif limit.kind == 'tb' then
+                local level, since = 0, 0
+                for n2 = #batches, 1, -1 do
+                  since = since + batches[n2].units
+                  level = math.max(level, since - (now - batches[n2].time) / F[88](limit)) -- unitUsOf
+                end
+                F[93](limit, s, at, level) -- raiseBucket
+              else
+                for n2 = limit.grid == 1 and s[at + 1] == 0 and #batches or 0, 1, -1 do
+                  if batches[n2].units > 0 and batches[n2].time > now - limit.window then s[at] = batches[n2].time end
+                end
+                local start = math.min(s[at], now)
+                local present = F[91](batches, start) -- unitsSince
+                local added = math.max(math.min(present - s[at + 1], maxAdded), 0)
+                s[at + 1] = s[at + 1] + added
+                if limit.kind ~= 'sw' then return end
+                local inUse = s[at + 2] == 0 and F[91](batches, now - limit.window + 1) - present or 0 -- unitsSince
+                local scaled = math.floor(inUse * limit.window / (start + limit.window - now))
+                local previous = math.max(F[91](batches, start - limit.window) - present, scaled) -- unitsSince
+                s[at + 2] = s[at + 2] + math.max(math.min(previous - s[at + 2], maxAdded - added), 0)
+              end
+            end
+          end
+        elseif n <= 97 then
+          if n <= 95 then
+            F[95] = function(count, units, since, limit, s, at) -- addGainedUnits
+              if units <= 0 or since == 0 or since > now or limit.kind == 'cc' then return end
+              F[3](limit.kind).advance(limit, s, at) -- kindOf
+              if F[3](limit.kind).consumed(limit, s, at) == 0 then return end -- kindOf
+              if limit.kind == 'tb' then
+                F[93](limit, s, at, (s[at] - now) / F[88](limit) + units) -- raiseBucket, unitUsOf
+              elseif limit.kind ~= 'sl' then
+                s[at + 1] = s[at + 1] + (since >= s[at] and units or 0)
+              elseif count.limit.kind == 'tb' or count.limit.kind ~= 'sl' and count.s[1] <= since then F[50](limit, s, at, units, since) end -- pushEntry
+            end
+          elseif n <= 96 then
+            F[96] = function(count, used, limit, s, at, hasThird) -- carryUnits
+              if used == 0 or limit.kind == 'cc' then return end
+              F[3](limit.kind).advance(limit, s, at) -- kindOf
+              local old, numbers = count.limit, { unpack(count.s) }
+              local isBucket = old.kind == 'tb'
+              if old.kind ~= 'sl' and old.kind ~= 'cw' then F[3](old.kind).advance(old, numbers, 1) end -- kindOf
+              local capacity = isBucket and math.floor(numbers[2] / old.units) or old.storedCapacity
+              local spans, batches = F[90](old, numbers, used, capacity, limit.capacity) -- readSpans
+              for _2 = 1, limit.grid == 1 and old.kind == 'sw' and numbers[2] > 0 and #spans[1] or 0 do
+                table.remove(batches, 1)
+              end
+              if not (limit.grid == 1 and isBucket) then F[94](limit, s, at, spans, batches, 4000000000000000) end -- raiseBySpans
+              if old.kind == 'sl' then return end
+              local isAligned = limit.kind ~= 'tb' and limit.kind ~= 'sl' and limit.grid ~= 1
+              local coversBucket = isBucket and isAligned and F[89](limit, s, at, 0) >= math.floor(capacity * F[88](old)) -- lifeUsOf, unitUsOf
+              local spare = (hasThird or coversBucket) and 0 or math.max(capacity - limit.capacity, 0)
+              if isBucket and limit.kind == 'tb' then
+                local level = math.min(used, (numbers[1] - now) / F[88](old)) -- unitUsOf
+                return F[93](limit, s, at, F[88](limit) < F[88](old) and level - spare or level) -- raiseBucket, unitUsOf, unitUsOf
+              end
+              local left = math.max(used - spare, 0)
+              local life = isBucket and isAligned and 0 or F[89](limit, s, at, left) -- lifeUsOf
+              for _2, batch in ipairs(batches) do
+                local ends = isBucket and limit.grid == 1 and numbers[1] or batch.ends
+                batch.units, batch.time = math.min(batch.units, left), math.min(math.max(batch.time, ends - life), now)
+                left = left - batch.units
+              end
+              F[94](limit, s, at, spans, batches, used - spare - F[3](limit.kind).consumed(limit, s, at)) -- raiseBySpans, kindOf
+            end
+          else
+            F[97] = function(state, name, window, least, amount) -- addToTally
               local ledger, start, id, kept, total = F[21](state), now - now % window, string.sub(name .. '        ', 1, 8), '', least -- ledgerOf
               for position = 1, #ledger.holds, 40 do
                 local at, want, _2, ends, node = unpackNumbers('<ddddc8', ledger.holds, position)
@@ -3025,8 +3201,10 @@ if nextKey or list and list[nextCommand] then
               ledger.holds, ledger.ends = kept, math.max(ledger.ends, start + window)
               return total + amount
             end
-          else
-            F[89] = function(state, i, cost) -- recordAtLimit
+          end
+        elseif n <= 99 then
+          if n <= 98 then
+            F[98] = function(state, i, cost) -- recordAtLimit
               local limit, kind, s, at = state.limits[i], state.policy.kinds[i], state.s, state.policy.ats[i]
               if limit.kind == 'cc' or limit.kind == 'tb' and not limit.isBucket then return true end
               local held = 0
@@ -3034,120 +3212,113 @@ if nextKey or list and list[nextCommand] then
                 if not kind.period or instant >= s[at] then held = held + units end
               end)
               if limit.kind == 'fs' then return kind.exceeds(limit, s, held) end
-              if held > 0 and kind.consumed(limit, s, at) - held + cost <= limit.capacity then return F[88](state, 'held' .. i - 1, 1000000, 0, 1) > limit.capacity end -- addToTally
+              if held > 0 and kind.consumed(limit, s, at) - held + cost <= limit.capacity then return F[97](state, 'held' .. i - 1, 1000000, 0, 1) > limit.capacity end -- addToTally
               if limit.kind ~= 'sw' then return true end
               local spent = math.max(s[at + 1] - held, 0)
               if spent + cost > limit.capacity then return true end
-              return F[88](state, 'sent' .. i - 1, limit.window, spent, cost) > limit.capacity -- addToTally
+              return F[97](state, 'sent' .. i - 1, limit.window, spent, cost) > limit.capacity -- addToTally
             end
-          end
-        elseif n <= 92 then
-          if n <= 90 then
-            F[90] = function(state, cost, waits) -- recordDenial
+          else
+            F[99] = function(state, cost, waits) -- recordDenial
               local isCertain = false
               for i, limit in ipairs(state.limits) do
-                if waits[i] and not limit.soft and F[89](state, i, cost) then isCertain = true end -- recordAtLimit
+                if waits[i] and not limit.soft and F[98](state, i, cost) then isCertain = true end -- recordAtLimit
               end
               return isCertain
             end
-          elseif n <= 91 then
-            F[91] = function(count) -- endOf
-              local limit = count.limit
-              return limit.kind and math.max(F[3](limit.kind).unusedFrom(limit, count.s, 1), now) or now -- kindOf
-            end
-          else
-            F[92] = function(count) -- usedOf
-              local limit, s = count.limit, { unpack(count.s) }
-              if limit.kind == 'sl' then return now - s[2] < limit.window and s[1] or 0 end
-              if limit.kind == 'cc' or not limit.kind then return 0 end
-              if limit.kind == 'cw' then return (now < s[3] and s[2] - s[5] or 0) + (now < s[6] and s[5] or 0) end
-              F[3](limit.kind).advance(limit, s, 1) -- kindOf
-              return F[3](limit.kind).consumed(limit, s, 1) -- kindOf
-            end
           end
-        elseif n <= 94 then
-          if n <= 93 then
-            F[93] = function(merged) -- mergedUnits
+        elseif n <= 100 then
+          F[100] = function(count) -- endOf
+            local limit = count.limit
+            return limit.kind and math.max(F[3](limit.kind).unusedFrom(limit, count.s, 1), now) or now -- kindOf
+          end
+        else
+          F[101] = function(count) -- usedOf
+            local limit, s = count.limit, { unpack(count.s) }
+            if limit.kind == 'sl' then return now - s[2] < limit.window and s[1] or 0 end
+            if limit.kind == 'cc' or not limit.kind then return 0 end
+            if limit.kind == 'cw' then return (now < s[3] and s[2] - s[5] or 0) + (now < s[6] and s[5] or 0) end
+            F[3](limit.kind).advance(limit, s, 1) -- kindOf
+            return F[3](limit.kind).consumed(limit, s, 1) -- kindOf
+          end
+        end
+      elseif n <= 108 then
+        if n <= 104 then
+          if n <= 102 then
+            F[102] = function(merged) -- mergedUnits
               local units, from, ends = unpack(merged)
               if now >= ends then return 0 end
               return now <= from and units or math.ceil(units * ((ends - now) / (ends - from)))
             end
-          else
-            F[94] = function(limit, s, at, used) -- raise
+          elseif n <= 103 then
+            F[103] = function(limit, s, at, used) -- raise
               if used == 0 or limit.kind == 'cc' then return end
               local kind = F[3](limit.kind) -- kindOf
               kind.advance(limit, s, at)
               local missing = used - kind.consumed(limit, s, at)
               if missing <= 0 then return end
-              if limit.kind ~= 'tb' then return kind.take(limit, s, at, missing) end
-              used, s[at] = math.min(used, F[54](limit)), 0 -- unitsMax
-              F[55](limit, s, at, used, used) -- overdraw
-            end
-          end
-        elseif n <= 95 then
-          F[95] = function(way, limit, old, isSamePosition) -- continues
-            if way == 1 then return limit.name and limit.name == old.name end
-            if way == 4 then return isSamePosition and limit.ownPeriod == old.ownPeriod and not (limit.name and old.name) end
-            return (way == 3 or isSamePosition) and not limit.name and not old.name and limit.rule == old.rule
-          end
-        else
-          F[96] = function(present, limits) -- continuedCounts
-            local from, isUsed = {}, {}
-            for way = 1, 4 do
-              for i = 1, #limits do
-                for n2 = 1, from[i] and 0 or #present do
-                  if not isUsed[n2] and F[95](way, limits[i], present[n2].limit, i == n2) then -- continues
-                    from[i], isUsed[n2] = present[n2], true
-                    break
-                  end
-                end
+              if limit.kind == 'tb' then
+                F[93](limit, s, at, used) -- raiseBucket
+              else
+                kind.take(limit, s, at, missing)
               end
             end
-            return from
+          else
+            F[104] = function(present, limits) -- continuedCounts
+              local old, new, from = #present == 1 and present[1].limit, #limits == 1 and limits[1], {}
+              local isSingle = old and new and not old.isOwnRule and not new.isOwnRule
+              if isSingle and string.find(old.id .. new.id, '/') then return { present[1] } end
+              for i, limit in ipairs(limits) do
+                for _2, count in ipairs(present) do
+                  from[i] = from[i] or count.limit.id == limit.id and count or nil
+                end
+              end
+              return from
+            end
           end
-        end
-      elseif n <= 103 then
-        if n <= 99 then
-          if n <= 97 then
-            F[97] = function(limit) -- withoutStart
+        elseif n <= 106 then
+          if n <= 105 then
+            F[105] = function(limit) -- withoutStart
               return (string.gsub(limit.rule, '^6c[wp],(%l+),[^,]*', '%1'))
             end
-          elseif n <= 98 then
-            F[98] = function(old, limit) -- isMoved
-              return old.rule ~= limit.rule and F[97](old) == F[97](limit) -- withoutStart, withoutStart
-            end
           else
-            F[99] = function(limit, other, own) -- isCopied
-              if not other or F[97](other.limit) ~= F[97](limit) then return false end -- withoutStart, withoutStart
-              if F[98](other.limit, limit) and F[91](other) <= now then return false end -- isMoved, endOf
-              return not own or limit.kind == 'cc' and other.s[1] > own.s[1]
+            F[106] = function(old, limit) -- isMoved
+              return old.rule ~= limit.rule and F[105](old) == F[105](limit) -- withoutStart, withoutStart
             end
           end
-        elseif n <= 101 then
-          if n <= 100 then
-            F[100] = function(limit, from) -- copyEntries
-              if from == limit.entries then return end
-              if limit.skip then
-                limit.entries, limit.skip = from or limit.entries, from and 0 or 2 ^ 31
-                return
+        elseif n <= 107 then
+          F[107] = function(limit, other, own) -- isCopied
+            if not other or F[105](other.limit) ~= F[105](limit) then return false end -- withoutStart, withoutStart
+            if F[106](other.limit, limit) and F[100](other) <= now then return false end -- isMoved, endOf
+            return not own or limit.kind == 'cc' and other.s[1] > own.s[1]
+          end
+        else
+          F[108] = function(limit, from) -- copyEntries
+            if from == limit.entries then return end
+            if limit.skip then
+              limit.entries, limit.skip = from or limit.entries, from and 0 or 2 ^ 31
+              return
+            end
+            local list2 = not from and {} or limit.kind == 'sl' and call('LRANGE', from, 0, -1) or call('ZRANGE', from, 0, -1, 'WITHSCORES')
+            F[65](limit.entries) -- drop
+            limit.renewed = true
+            if limit.kind == 'sl' then
+              for n2 = 1, #list2, 1000 do
+                call('RPUSH', limit.entries, unpack(list2, n2, math.min(n2 + 999, #list2)))
               end
-              local list2 = not from and {} or limit.kind == 'sl' and call('LRANGE', from, 0, -1) or call('ZRANGE', from, 0, -1, 'WITHSCORES')
-              F[65](limit.entries) -- drop
-              limit.renewed = true
-              if limit.kind == 'sl' then
-                for n2 = 1, #list2, 1000 do
-                  call('RPUSH', limit.entries, unpack(list2, n2, math.min(n2 + 999, #list2)))
-                end
-              else
-                for n2 = 1, #list2, 2 do
-                  call('ZADD', limit.entries, list2[n2 + 1], list2[n2])
-                end
+            else
+              for n2 = 1, #list2, 2 do
+                call('ZADD', limit.entries, list2[n2 + 1], list2[n2])
               end
             end
-          else
-            F[101] = function(extras, absent, merged) -- setAbsent
+          end
+        end
+      elseif n <= 112 then
+        if n <= 110 then
+          if n <= 109 then
+            F[109] = function(extras, absent, merged) -- setAbsent
               local rankOf = function(count)
-                return count.limit.kind == 'cc' and 2 ^ 53 or F[91](count) -- endOf
+                return count.limit.kind == 'cc' and 2 ^ 53 or F[100](count) -- endOf
               end
               while #absent > 16 do
                 local first = 1
@@ -3155,98 +3326,106 @@ if nextKey or list and list[nextCommand] then
                   if rankOf(absent[i]) < rankOf(absent[first]) then first = i end
                 end
                 local count = table.remove(absent, first)
-                local from = count.limit.kind == 'tb' and now or F[91](count) -- endOf
-                merged = { math.max(F[93](merged), F[92](count)), math.max(merged[2], from), math.max(merged[3], F[91](count)) } -- mergedUnits, usedOf, endOf
+                local from = count.limit.kind == 'tb' and now or F[100](count) -- endOf
+                merged = { math.max(F[102](merged), F[101](count)), math.max(merged[2], from), math.max(merged[3], F[100](count)) } -- mergedUnits, usedOf, endOf
               end
               extras.absent, extras.merged, extras.absentUntil = absent, merged, merged[3]
               for _2, count in ipairs(absent) do
-                extras.absentUntil = math.max(extras.absentUntil, F[91](count)) -- endOf
+                extras.absentUntil = math.max(extras.absentUntil, F[100](count)) -- endOf
               end
+            end
+          else
+            F[110] = function(state, position) -- carryOver
+              local counts, after = F[124](state.value, position, state.key) -- readCounts
+              if not counts or #counts == 0 then return nil end
+              F[145](state.policy) -- nameLimits
+              local limits, s, isInForce, arrivals = state.limits, {}, {}, ''
+              local continued = F[104](counts, limits) -- continuedCounts
+              local absent, merged = F[125](state) -- absentOf
+              for _2, count in ipairs(absent) do
+                if F[100](count) > now then counts[#counts + 1] = count end -- endOf
+              end
+              for i, limit in ipairs(limits) do
+                local at, before, own, latest, moved, related = #s + 1, continued[i], nil, nil, nil, 0
+                for _2, count in ipairs(counts) do
+                  if count.limit.id == limit.id then
+                    own, latest, related = own or count.id == limit.countId and count, latest or count, related + 1
+                    moved = moved or F[106](count.limit, limit) and F[100](count) > now and count -- isMoved, endOf
+                  end
+                end
+                local copied = F[107](limit, before, own) and before or F[107](limit, latest, own) and latest or own or moved -- isCopied, isCopied
+                for n2 = 1, state.policy.kinds[i].width do
+                  s[at + n2 - 1] = copied and copied.s[n2] or 0
+                end
+                if copied and F[106](copied.limit, limit) then -- isMoved
+                  F[3]('cw').advance(limit, s, at) -- kindOf
+                  F[3]('cw').move(limit, s, at) -- kindOf
+                  if copied.limit.id == limit.id then copied.isReplaced = true end
+                end
+                if limit.entries then F[108](limit, copied and copied.limit.entries) end -- copyEntries
+                local stored = before and string.sub(state.extras.arrivals, 16 * before.index - 15) or ''
+                local arrival = #stored >= 16 and F[6](2, stored, 1) or { 0, 0 } -- readNumbers
+                if not before or before ~= own then
+                  if before and copied == own then F[95](before, F[101](before) - arrival[2], arrival[1], limit, s, at) end -- addGainedUnits, usedOf
+                  local hasThird = (before and before.limit.id ~= limit.id and #counts or related) > (own and 2 or 1)
+                  if latest and latest ~= copied then F[96](latest, F[101](latest), limit, s, at, hasThird) end -- carryUnits, usedOf
+                  if before and before ~= copied and before ~= latest then F[96](before, F[101](before), limit, s, at, hasThird) end -- carryUnits, usedOf
+                  if not own then F[103](limit, s, at, F[102](merged)) end -- raise, mergedUnits
+                  arrival = { now, F[101]({ limit = limit, s = { unpack(s, at) } }) } -- usedOf
+                end
+                arrivals = arrivals .. pack('<dd', unpack(arrival))
+                isInForce[limit.countId] = true
+              end
+              absent = {}
+              for _2, count in ipairs(counts) do
+                if not isInForce[count.id] and not count.isReplaced and F[100](count) > now then absent[#absent + 1] = count end -- endOf
+              end
+              state.extras.arrivals = #absent > 0 and arrivals or ''
+              F[109](state.extras, absent, merged) -- setAbsent
+              return s, after
             end
           end
-        elseif n <= 102 then
-          F[102] = function(state, position) -- carryOver
-            local counts, after = F[116](state.value, position, state.key) -- readCounts
-            if not counts or #counts == 0 then return nil end
-            F[137](state.policy) -- nameLimits
-            local limits, s, isInForce, present = state.limits, {}, {}, #counts
-            local continued = F[96](counts, limits) -- continuedCounts
-            local absent, merged = F[117](state) -- absentOf
-            for _2, count in ipairs(absent) do
-              if F[91](count) > now then counts[#counts + 1] = count end -- endOf
-            end
-            for i, limit in ipairs(limits) do
-              local id, at, placed, own, named, isPresent = F[136](limits, i), #s + 1, continued[i], nil, nil, false -- countId
-              local moved
-              for n2, count in ipairs(counts) do
-                if count.id == id then own, isPresent = count, n2 <= present end
-                if not named and limit.name and count.limit.name == limit.name then named = count end
-                moved = moved or count.limit.name == limit.name and F[98](count.limit, limit) and F[91](count) > now and count -- isMoved, endOf
-              end
-              local copied = F[99](limit, placed, own) and placed or F[99](limit, named, own) and named or own or moved -- isCopied, isCopied
-              local used = own and 0 or F[93](merged) -- mergedUnits
-              for n2 = 1, state.policy.kinds[i].width do
-                s[at + n2 - 1] = copied and copied.s[n2] or 0
-              end
-              if copied and F[98](copied.limit, limit) then -- isMoved
-                F[3]('cw').advance(limit, s, at) -- kindOf
-                F[3]('cw').move(limit, s, at) -- kindOf
-                if copied.limit.name == limit.name then copied.isReplaced = true end
-              end
-              if limit.entries then F[100](limit, copied and copied.limit.entries) end -- copyEntries
-              if placed and placed ~= copied then used = math.max(used, F[92](placed)) end -- usedOf
-              if named and named ~= copied then used = math.max(used, F[92](named)) end -- usedOf
-              if not isPresent then F[94](limit, s, at, used) end -- raise
-              isInForce[id] = true
-            end
-            absent = {}
-            for _2, count in ipairs(counts) do
-              if not isInForce[count.id] and not count.isReplaced and F[91](count) > now then absent[#absent + 1] = count end -- endOf
-            end
-            F[101](state.extras, absent, merged) -- setAbsent
-            return s, after
-          end
-        else
-          F[103] = function(rules) -- layoutOf
-            local counts = F[116](rules .. '|' .. string.rep('\000', 512), 1, '') -- readCounts
+        elseif n <= 111 then
+          F[111] = function(rules) -- layoutOf
+            local counts = F[124](rules .. '|' .. string.rep('\000', 512), 1, '') -- readCounts
             local layout = { counts = counts, limits = {}, marks = {}, width = 0 }
             for i, count in ipairs(counts or {}) do
               local limit = count.limit
-              count.index, layout.limits[i] = i, limit
+              layout.limits[i] = limit
               layout.marks[i] = layout.width + 1 + (limit.kind and F[3](limit.kind).mark or 0) -- kindOf
               layout.width = layout.width + limit.width
             end
             return counts and layout
           end
-        end
-      elseif n <= 106 then
-        if n <= 104 then
-          F[104] = function(layout, policy, cost, marks, lacking) -- carryReceipt
-            F[137](policy) -- nameLimits
+        else
+          F[112] = function(layout, policy, cost, marks, lacking) -- carryReceipt
+            F[145](policy) -- nameLimits
             local limits = policy.limits
-            local continued, newMarks, newLacking = F[96](layout.counts, limits), {}, {} -- continuedCounts
+            local continued, newMarks, newLacking = F[104](layout.counts, limits), {}, {} -- continuedCounts
             for i, limit in ipairs(limits) do
               local from = continued[i]
-              from = from and F[97](from.limit) == F[97](limit) and from -- withoutStart, withoutStart
+              from = from and F[105](from.limit) == F[105](limit) and from -- withoutStart, withoutStart
               newMarks[i] = from and marks[from.index] or 0
-              if newMarks[i] > 0 and F[98](from.limit, limit) then newMarks[i] = -newMarks[i] end -- isMoved
+              if newMarks[i] > 0 and F[106](from.limit, limit) then newMarks[i] = -newMarks[i] end -- isMoved
               newLacking[i] = not from and cost or lacking and lacking[from.index] or 0
             end
             return newMarks, newLacking
           end
-        elseif n <= 105 then
-          F[105] = function(state, held, withChoice) -- pushReplyPrefix
+        end
+      elseif n <= 114 then
+        if n <= 113 then
+          F[113] = function(state, held, withChoice) -- pushReplyPrefix
             local chosen = withChoice and state.policy.choice == '' and state.extras.choice or ''
-            if chosen == '' and held == 0 and F[119](state) == 0 then return end -- blockedFor
-            F[11](string.format('!%.0f %.0f ', F[119](state), held) .. chosen) -- push, blockedFor
+            if chosen == '' and held == 0 and F[127](state) == 0 then return end -- blockedFor
+            F[11](string.format('!%.0f %.0f ', F[127](state), held) .. chosen) -- push, blockedFor
           end
         else
-          F[106] = function(position, costs) -- checkAny
+          F[114] = function(position, costs) -- checkAny
             for _2, cost in ipairs(type(costs) == 'table' and costs or { costs == true and 1 or costs }) do
               local state = (cost > 0 and F[4] or F[36])(position) -- stateOf, peekState
               local s, ats, levels = state.s, state.policy.ats, state.policy.isWatched and F[71](nil, position) -- addLevels
               local isTaken = F[10](state, cost) == 0 and cost >= 0 -- peek
-              F[105](state, not isTaken and state.ledger and F[37](state) or 0) -- pushReplyPrefix, heldOf
+              F[113](state, not isTaken and state.ledger and F[37](state) or 0) -- pushReplyPrefix, heldOf
               if isTaken then F[15](state, cost) end -- takeFrom
               for i, limit in ipairs(state.limits) do
                 F[11](2 * (s[ats[i]] - now) + (isTaken and i == 1 and 1 or 0)) -- push
@@ -3258,81 +3437,81 @@ if nextKey or list and list[nextCommand] then
             end
           end
         end
-      elseif n <= 108 then
-        if n <= 107 then
-          F[107] = function(i, _2, takenAt, marks, lacking, undone, deniedUs, hold, number, ttlUs, asked, hash) -- give
-            local status, ends = F[31](undone) -- readRecord
-            if status then F[29](undone, 'U', math.min(ends, now + deniedUs)) end -- changeRecord
-            if number and F[86](number, i, i, '', asked, hash) then return end -- repeatAnswer
-            local state, from = F[4](list[i]), filled + 2 -- stateOf
-            local done = F[68](state, list[i + 1], takenAt < 0 and 2 ^ 1024 or takenAt, marks, lacking, undone) -- giveBack
-            if done and hold then F[22](state, hold[1], takenAt + hold[2], hold[2], -list[i + 1]) end -- changeHold
-            F[35](done and 1 or 0, i, i) -- answerStanding
-            local parts = number and F[16](state.key, state.policy.rules, 0, from) -- partText
-            if number then F[17](number, done and 'A' or 'D', ttlUs, asked, hash, parts) end -- writeRecord
-          end
-        else
-          F[108] = function(state, text, returned) -- lease
-            local request, limits = F[81](text), state.limits -- readLeaseRequest
-            for _2, back in ipairs(returned or {}) do
-              if now - back[2] <= request.keepUs or not state.policy.hasBucket then F[68](state, unpack(back)) end -- giveBack
-            end
-            local room, kinds, ats = F[119](state) > 0 and 0 or 2 ^ 1024, state.policy.kinds, state.policy.ats -- blockedFor
-            for i = 1, #limits do
-              kinds[i].advance(limits[i], state.s, ats[i])
-              room = math.min(room, limits[i].capacity - kinds[i].consumed(limits[i], state.s, ats[i]))
-            end
-            local ledger = F[21](state) -- ledgerOf
-            local demand, held, holds = F[82](ledger.holds, 1, #ledger.holds, request) -- otherHolds
-            local granted = F[83](room, request, demand, held) -- grantOf
-            local hold, ends = F[84](request, granted) -- holdOf
-            ledger.holds, ledger.ends = holds .. hold, math.max(ledger.ends, ends)
-            local refunds = granted > 0 and ledger.refunds
-            if granted > 0 then F[15](state, granted) end -- takeFrom
-            F[105](state, 0) -- pushReplyPrefix
-            F[11](2 * granted + (refunds and 1 or 0)) -- push
-            F[11](held) -- push
-            for i = 1, #limits do
-              F[11](state.s[ats[i]] - now) -- push
-              for at = ats[i] + 1, ats[i] + kinds[i].width - 1 do
-                F[11](state.s[at]) -- push
-              end
-            end
-            for i = 1, refunds and #limits or 0 do
-              local first = state.s[ats[i]]
-              F[11](limits[i].isBucket and F[123](refunds[i], first) - first or 0) -- push, positionTaken
-            end
-          end
-        end
-      elseif n <= 109 then
-        F[109] = function(i) -- reset
-          local ledger = F[21](F[4](list[i])) -- ledgerOf, stateOf
-          ledger.resetAt, ledger.holds, ledger.ends = now, '', math.max(ledger.ends, now + 86400000000)
-          values[list[i]], states[list[i]] = false, nil
-          F[4](list[i]).ledger = ledger -- stateOf
-          call('DEL', KEYS[list[i]])
-          F[35](1, i, i) -- answerStanding
+      elseif n <= 115 then
+        F[115] = function(i, _2, takenAt, marks, lacking, undone, deniedUs, hold, number, ttlUs, asked, hash) -- give
+          local status, ends = F[31](undone) -- readRecord
+          if status then F[29](undone, 'U', math.min(ends, now + deniedUs)) end -- changeRecord
+          if number and F[86](number, i, i, '', asked, hash) then return end -- repeatAnswer
+          local state, from = F[4](list[i]), filled + 2 -- stateOf
+          local done = F[68](state, list[i + 1], takenAt < 0 and 2 ^ 1024 or takenAt, marks, lacking, undone) -- giveBack
+          if done and hold then F[22](state, hold[1], takenAt + hold[2], hold[2], -list[i + 1]) end -- changeHold
+          F[35](done and 1 or 0, i, i) -- answerStanding
+          local parts = number and F[16](state.key, state.policy.rules, 0, from) -- partText
+          if number then F[17](number, done and 'A' or 'D', ttlUs, asked, hash, parts) end -- writeRecord
         end
       else
-        F[110] = function(i, _2, ...) -- leaseListed
-          F[108](F[4](list[i]), ...) -- lease, stateOf
+        F[116] = function(state, text, returned) -- lease
+          local request, limits = F[81](text), state.limits -- readLeaseRequest
+          for _2, back in ipairs(returned or {}) do
+            if now - back[2] <= request.keepUs or not state.policy.hasBucket then F[68](state, unpack(back)) end -- giveBack
+          end
+          local room, kinds, ats = F[127](state) > 0 and 0 or 2 ^ 1024, state.policy.kinds, state.policy.ats -- blockedFor
+          for i = 1, #limits do
+            kinds[i].advance(limits[i], state.s, ats[i])
+            room = math.min(room, limits[i].capacity - kinds[i].consumed(limits[i], state.s, ats[i]))
+          end
+          local ledger = F[21](state) -- ledgerOf
+          local demand, held, holds = F[82](ledger.holds, 1, #ledger.holds, request) -- otherHolds
+          local granted = F[83](room, request, demand, held) -- grantOf
+          local hold, ends = F[84](request, granted) -- holdOf
+          ledger.holds, ledger.ends = holds .. hold, math.max(ledger.ends, ends)
+          local refunds = granted > 0 and ledger.refunds
+          if granted > 0 then F[15](state, granted) end -- takeFrom
+          F[113](state, 0) -- pushReplyPrefix
+          F[11](2 * granted + (refunds and 1 or 0)) -- push
+          F[11](held) -- push
+          for i = 1, #limits do
+            F[11](state.s[ats[i]] - now) -- push
+            for at = ats[i] + 1, ats[i] + kinds[i].width - 1 do
+              F[11](state.s[at]) -- push
+            end
+          end
+          for i = 1, refunds and #limits or 0 do
+            local first = state.s[ats[i]]
+            F[11](limits[i].isBucket and F[131](refunds[i], first) - first or 0) -- push, positionTaken
+          end
         end
       end
-    elseif n <= 123 then
-      if n <= 116 then
-        if n <= 113 then
-          if n <= 111 then
-            F[111] = function(i, _2, us) -- blockKey
-              F[120](F[4](list[i]), us) -- block, stateOf
+    elseif n <= 130 then
+      if n <= 123 then
+        if n <= 119 then
+          if n <= 117 then
+            F[117] = function(i) -- reset
+              local ledger = F[21](F[4](list[i])) -- ledgerOf, stateOf
+              ledger.resetAt, ledger.holds, ledger.ends = now, '', math.max(ledger.ends, now + 86400000000)
+              values[list[i]], states[list[i]] = false, nil
+              F[4](list[i]).ledger = ledger -- stateOf
+              call('DEL', KEYS[list[i]])
               F[35](1, i, i) -- answerStanding
             end
-          elseif n <= 112 then
-            F[112] = function(i) -- peekKey
+          elseif n <= 118 then
+            F[118] = function(i, _2, ...) -- leaseListed
+              F[116](F[4](list[i]), ...) -- lease, stateOf
+            end
+          else
+            F[119] = function(i, _2, us) -- blockKey
+              F[128](F[4](list[i]), us) -- block, stateOf
+              F[35](1, i, i) -- answerStanding
+            end
+          end
+        elseif n <= 121 then
+          if n <= 120 then
+            F[120] = function(i) -- peekKey
               F[35](0, i, i, true) -- answerStanding
             end
           else
-            F[113] = function(i) -- readUsage
-              F[105](F[36](list[i]), 0, true) -- pushReplyPrefix, peekState
+            F[121] = function(i) -- readUsage
+              F[113](F[36](list[i]), 0, true) -- pushReplyPrefix, peekState
               F[35](1, i, i) -- answerStanding
               F[11](0) -- push
               local count = filled
@@ -3347,55 +3526,55 @@ if nextKey or list and list[nextCommand] then
               end
             end
           end
-        elseif n <= 114 then
-          F[114] = function(state) -- ownExtras
+        elseif n <= 122 then
+          F[122] = function(state) -- ownExtras
             if state.extras.isShared then state.extras = { choice = state.extras.choice, blockedUntil = 0, blockUs = 0, absentUntil = 0, text = '' } end
             return state.extras
           end
-        elseif n <= 115 then
-          F[115] = function(state) -- readExtras
+        else
+          F[123] = function(state) -- readExtras
             local value, position = state.value, 1
             if string.sub(value, 1, 1) == '!' then
               local head = #value > 33 and F[6](4, value, 2) -- readNumbers
               if not head or head[4] % 1 ~= 0 or head[4] > #value then return nil end
-              local extras = F[114](state) -- ownExtras
+              local extras = F[122](state) -- ownExtras
               position = 34 + head[4]
               if head[1] > now then extras.blockedUntil, extras.blockUs = math.min(head[1], now + head[2]), head[2] end
               if head[3] > now then extras.absentUntil, extras.text = head[3], string.sub(value, 34, position - 1) end
             end
             local choice, after = string.match(value, '^([^@|]+)@()', position)
-            if choice then F[114](state).choice = choice end -- ownExtras
+            if choice then F[122](state).choice = choice end -- ownExtras
             return after or position
           end
-        else
-          F[116] = function(text, position, key) -- readCounts
+        end
+      elseif n <= 126 then
+        if n <= 124 then
+          F[124] = function(text, position, key) -- readCounts
             local ids, at = string.match(text, '^([%w,;/_+.=#~-]*)|()', position)
             if not ids then return nil end
-            local counts, limits = {}, {}
+            local counts = {}
             for id in string.gmatch(ids, '[^;]+') do
-              local rule = string.match(id, '^(.*)#%d$')
-              local limit, i = F[135](rule or id), #counts + 1 -- limitOf
+              local limit, i = F[144](id), #counts + 1 -- limitOf
               local s = limit and i <= 64 and #text >= at - 1 + 8 * limit.width and F[6](limit.width, text, at) -- readNumbers
               if not s then return nil end
-              limits[i], at = limit, at + 8 * limit.width
-              counts[i] = { id = rule and id or F[136](limits, i), limit = limit, s = s } -- countId
+              at = at + 8 * limit.width
+              counts[i] = { id = limit.countId, index = i, limit = limit, s = s }
               if limit.kind == 'sl' or limit.kind == 'cc' then limit.entries = key .. ':' .. counts[i].id end
             end
             return counts, at
           end
-        end
-      elseif n <= 119 then
-        if n <= 117 then
-          F[117] = function(state) -- absentOf
-            local extras = F[114](state) -- ownExtras
+        elseif n <= 125 then
+          F[125] = function(state) -- absentOf
+            local extras = F[122](state) -- ownExtras
             if not extras.absent then
               extras.merged = #extras.text > 24 and F[6](3, extras.text, 1) or { 0, 0, 0 } -- readNumbers
-              extras.absent = F[116](extras.text, 25, state.key) or {} -- readCounts
+              local absent, after = F[124](extras.text, 25, state.key) -- readCounts
+              extras.absent, extras.arrivals = absent or {}, after and string.sub(extras.text, after) or ''
             end
             return extras.absent, extras.merged
           end
-        elseif n <= 118 then
-          F[118] = function(state) -- headOf
+        else
+          F[126] = function(state) -- headOf
             local extras, policy = state.extras, state.policy
             local ends = extras.blockedUntil > extras.absentUntil and extras.blockedUntil or extras.absentUntil
             if ends == 0 and extras.choice == policy.choice then return policy.header, 0 end
@@ -3403,53 +3582,53 @@ if nextKey or list and list[nextCommand] then
             if extras.absent and extras.absentUntil > 0 then
               local ids, numbers = {}, ''
               for i, count in ipairs(extras.absent) do
-                ids[i], numbers = count.id, numbers .. pack('<' .. string.rep('d', #count.s), unpack(count.s))
+                ids[i], numbers = count.limit.text, numbers .. pack('<' .. string.rep('d', #count.s), unpack(count.s))
               end
-              text = pack('<ddd', unpack(extras.merged)) .. table.concat(ids, ';') .. '|' .. numbers
+              text = pack('<ddd', unpack(extras.merged)) .. table.concat(ids, ';') .. '|' .. numbers .. extras.arrivals
             end
             if ends > 0 then head = '!' .. pack('<dddd', extras.blockedUntil, extras.blockUs, extras.absentUntil, #text) .. text .. head end
             return head, ends
           end
-        else
-          F[119] = function(state) -- blockedFor
+        end
+      elseif n <= 128 then
+        if n <= 127 then
+          F[127] = function(state) -- blockedFor
             local left = state.extras.blockedUntil - now
             return left > 0 and left or 0
           end
-        end
-      elseif n <= 121 then
-        if n <= 120 then
-          F[120] = function(state, us) -- block
-            local extras = F[114](state) -- ownExtras
+        else
+          F[128] = function(state, us) -- block
+            local extras = F[122](state) -- ownExtras
             if now + us > extras.blockedUntil then extras.blockedUntil, extras.blockUs = now + us, us end
           end
-        else
-          F[121] = function(state) -- choose
-            if state.extras.isShared then
-              state.extras = state.policy.extras
-            else
-              state.extras.choice = state.policy.choice
-            end
+        end
+      elseif n <= 129 then
+        F[129] = function(state) -- choose
+          if state.extras.isShared then
+            state.extras = state.policy.extras
+          else
+            state.extras.choice = state.policy.choice
           end
         end
-      elseif n <= 122 then
-        F[122] = function(refunds, instant) -- positionOf
+      else
+        F[130] = function(refunds, instant) -- positionOf
           local total = refunds.passed
           for i = 2, #refunds.list, 2 do
             total = total + refunds.list[i]
           end
           return instant + total
         end
-      else
-        F[123] = function(refunds, instant) -- positionTaken
-          local position, last = F[122](refunds, instant), refunds.list[#refunds.list - 1] -- positionOf
-          if last and last > position then refunds.passed, refunds.list = F[122](refunds, 0), {} end -- positionOf
-          return position
-        end
       end
-    elseif n <= 130 then
-      if n <= 126 then
-        if n <= 124 then
-          F[124] = function(refunds, position) -- instantOf
+    elseif n <= 137 then
+      if n <= 133 then
+        if n <= 131 then
+          F[131] = function(refunds, instant) -- positionTaken
+            local position, last = F[130](refunds, instant), refunds.list[#refunds.list - 1] -- positionOf
+            if last and last > position then refunds.passed, refunds.list = F[130](refunds, 0), {} end -- positionOf
+            return position
+          end
+        elseif n <= 132 then
+          F[132] = function(refunds, position) -- instantOf
             local instant, list2 = position - refunds.passed, refunds.list
             for i = 1, #list2, 2 do
               if list2[i] > position then break end
@@ -3457,13 +3636,15 @@ if nextKey or list and list[nextCommand] then
             end
             return instant
           end
-        elseif n <= 125 then
-          F[125] = function(list2, index) -- removeRefund
+        else
+          F[133] = function(list2, index) -- removeRefund
             table.remove(list2, index)
             return table.remove(list2, index)
           end
-        else
-          F[126] = function(refunds, position, size) -- addRefund
+        end
+      elseif n <= 135 then
+        if n <= 134 then
+          F[134] = function(refunds, position, size) -- addRefund
             local list2, index = refunds.list, 1
             while list2[index] and list2[index] <= position do
               index = index + 2
@@ -3471,79 +3652,79 @@ if nextKey or list and list[nextCommand] then
             table.insert(list2, index, position)
             table.insert(list2, index + 1, size)
             while list2[1] and list2[1] - refunds.passed - list2[2] <= now do
-              refunds.passed = refunds.passed + F[125](list2, 1) -- removeRefund
+              refunds.passed = refunds.passed + F[133](list2, 1) -- removeRefund
             end
             if #list2 <= 128 then return end
             local nearest = 3
             for i = 5, #list2, 2 do
               if list2[i] - list2[i - 2] < list2[nearest] - list2[nearest - 2] then nearest = i end
             end
-            list2[nearest - 1] = list2[nearest - 1] + F[125](list2, nearest) -- removeRefund
+            list2[nearest - 1] = list2[nearest - 1] + F[133](list2, nearest) -- removeRefund
           end
-        end
-      elseif n <= 128 then
-        if n <= 127 then
-          F[127] = function(policy) -- idOf
+        else
+          F[135] = function(policy) -- idOf
             policy.id = policy.id or string.sub(redis.sha1hex(policy.rules), 1, 8)
             return policy.id
           end
-        else
-          F[128] = function(state, value) -- readRefunds
-            local width = (#value - 8) / 8
-            local numbers, all, n2, most = width > 0 and F[6](width, value, 9) or {}, {}, 1, 0 -- readNumbers
-            while numbers[n2 + 1] and numbers[n2 + 1] % 1 == 0 and n2 + 1 + 2 * numbers[n2 + 1] <= width do
-              local last = n2 + 1 + 2 * numbers[n2 + 1]
-              local refunds = { passed = numbers[n2], list = { unpack(numbers, n2 + 2, last) } }
-              all[#all + 1], n2, most = refunds, last + 1, math.max(most, F[122](refunds, 0)) -- positionOf
-            end
-            if #all == #state.limits and string.sub(value, 1, 8) == F[127](state.policy) then return all end -- idOf
-            all = {}
-            for i = 1, #state.limits do
-              all[i] = { passed = most, list = {} }
-            end
-            return all
-          end
         end
-      elseif n <= 129 then
-        F[129] = function(all, policy) -- refundsText
+      elseif n <= 136 then
+        F[136] = function(state, value) -- readRefunds
+          local width = (#value - 8) / 8
+          local numbers, all, n2, most = width > 0 and F[6](width, value, 9) or {}, {}, 1, 0 -- readNumbers
+          while numbers[n2 + 1] and numbers[n2 + 1] % 1 == 0 and n2 + 1 + 2 * numbers[n2 + 1] <= width do
+            local last = n2 + 1 + 2 * numbers[n2 + 1]
+            local refunds = { passed = numbers[n2], list = { unpack(numbers, n2 + 2, last) } }
+            all[#all + 1], n2, most = refunds, last + 1, math.max(most, F[130](refunds, 0)) -- positionOf
+          end
+          if #all == #state.limits and string.sub(value, 1, 8) == F[135](state.policy) then return all end -- idOf
+          all = {}
+          for i = 1, #state.limits do
+            all[i] = { passed = most, list = {} }
+          end
+          return all
+        end
+      else
+        F[137] = function(all, policy) -- refundsText
           local text, isAny = '', false
           for i = 1, #all do
             local passed, list2 = all[i].passed, all[i].list
             isAny = isAny or passed > 0 or #list2 > 0
             text = text .. pack('<dd' .. string.rep('d', #list2), passed, #list2 / 2, unpack(list2))
           end
-          return isAny and F[127](policy) .. text or '' -- idOf
-        end
-      else
-        F[130] = function(state, action, permit) -- onAnyPermit
-          local isHeld = state.policy.hasPermits and F[69](state, action, permit) ~= nil -- onPermit
-          for _2, count in ipairs(state.extras.absentUntil > now and F[117](state) or {}) do -- absentOf
-            local isDone, units = pcall(function()
-              if count.limit.kind ~= 'cc' then return nil end
-              if action ~= 'find' then F[3]('cc').advance(count.limit, count.s, 1) end -- kindOf
-              return F[3]('cc')[action](count.limit, count.s, 1, permit) -- kindOf
-            end)
-            if isDone and units then isHeld = true end
-          end
-          return isHeld
+          return isAny and F[135](policy) .. text or '' -- idOf
         end
       end
-    elseif n <= 133 then
-      if n <= 131 then
-        F[131] = function(state) -- isCurrent
-          if state.extras ~= state.policy.extras then return false end
-          local limits, s, ats = state.policy.limits, state.s, state.policy.ats
-          for i = 1, #limits do
-            local limit, at = limits[i], ats[i]
-            if limit.suffix and (limit.kind ~= 'cc' or now >= s[at + 1] or s[at + 2] > now + s[at + 3]) then return false end
+    elseif n <= 141 then
+      if n <= 139 then
+        if n <= 138 then
+          F[138] = function(state, action, permit) -- onAnyPermit
+            local isHeld = state.policy.hasPermits and F[69](state, action, permit) ~= nil -- onPermit
+            for _2, count in ipairs(state.extras.absentUntil > now and F[125](state) or {}) do -- absentOf
+              local isDone, units = pcall(function()
+                if count.limit.kind ~= 'cc' then return nil end
+                if action ~= 'find' then F[3]('cc').advance(count.limit, count.s, 1) end -- kindOf
+                return F[3]('cc')[action](count.limit, count.s, 1, permit) -- kindOf
+              end)
+              if isDone and units then isHeld = true end
+            end
+            return isHeld
           end
-          return true
+        else
+          F[139] = function(state) -- isCurrent
+            if state.extras ~= state.policy.extras then return false end
+            local limits, s, ats = state.policy.limits, state.s, state.policy.ats
+            for i = 1, #limits do
+              local limit, at = limits[i], ats[i]
+              if limit.suffix and (limit.kind ~= 'cc' or now >= s[at + 1] or s[at + 2] > now + s[at + 3]) then return false end
+            end
+            return true
+          end
         end
-      elseif n <= 132 then
-        F[132] = function(first, last, permit, hasOnlyPermits) -- extend
+      elseif n <= 140 then
+        F[140] = function(first, last, permit, hasOnlyPermits) -- extend
           local held, isFound, isLost, isWhole = {}, false, false, hasOnlyPermits
           for i = first, last, 3 do
-            held[i] = F[130](F[36](list[i]), 'find', permit) and F[69](F[4](list[i]), 'extend', permit) or nil -- onAnyPermit, peekState, onPermit, stateOf
+            held[i] = F[138](F[36](list[i]), 'find', permit) and F[69](F[4](list[i]), 'extend', permit) or nil -- onAnyPermit, peekState, onPermit, stateOf
             if not held[i] and list[i + 1] > 0 then isWhole = false end
           end
           local extendPart = function(i, _2, _3, ttlUs, _4, _5, flags)
@@ -3561,54 +3742,58 @@ if nextKey or list and list[nextCommand] then
           F[35](done and 1 or 0, first, last) -- answerStanding
         end
       else
-        F[133] = function(number) -- isRuleNumber
+        F[141] = function(number) -- isRuleNumber
           return number > 0 and number < 2 ^ 53
         end
       end
-    elseif n <= 135 then
-      if n <= 134 then
-        F[134] = function(limit, text) -- named
-          local equals = find(text, '=', 1, true)
-          limit.name, limit.rule = equals and string.sub(text, 1, equals - 1), equals and string.sub(text, equals + 1) or text
-          if string.sub(text, 1, 1) == '~' then limit.ownPeriod, limit.name = limit.name, nil end
-          return limit
+    elseif n <= 143 then
+      if n <= 142 then
+        F[142] = function(limit) -- impliedId
+          if limit.kind == 'cw' then
+            local per = string.match(limit.rule, ',(%l+)')
+            return per == 'day' and '/1d' or per == 'week' and '/7d' or '/' .. per
+          end
+          if limit.kind == 'tb' then return '/1s' end
+          if limit.kind == 'cc' then return '/concurrency' end
+          for unit, us in string.gmatch(limit.window and 'd=864e8 h=36e8 m=6e7 s=1e6 ms=1e3' or '', '(%l+)=(%w+)') do
+            if limit.window % us == 0 then return '/' .. limit.window / us .. unit end
+          end
+          return '/' .. limit.rule
         end
       else
-        F[135] = function(text) -- limitOf
-          local rule = string.match(text, '^[^=]*=(.*)$') or text
-          local kind, first, second = string.match(rule, '^(%l%l),(%d+),(%d+)$')
-          if not kind then kind, first = string.match(rule, '^(%l%l),(%d+)$') end
-          first, second = tonumber(first), tonumber(second)
-          local limit
-          if kind == 'tb' or kind == 'lb' then
-            limit = second and F[133](first) and F[133](second) and F[3]('tb').create(0, first, second) -- isRuleNumber, isRuleNumber, kindOf
-          elseif kind == 'fw' and second == 1 or (kind == 'fw' or kind == 'sw' or kind == 'sl') and not second then
-            limit = F[133](first) and F[3](kind).create(0, first, second) -- isRuleNumber, kindOf
-          elseif find(rule, '^6c[wp],%l+,[%w/_+-]+$') then
-            limit = F[3]('cw').create(0, 0, 0, 0, find(rule, '^6cp')) -- kindOf
-          elseif rule == 'cc' then
-            limit = F[3]('cc').create(0) -- kindOf
-          elseif rule == '10fs' then
-            limit = { kind = 'fs' }
-          elseif find(rule, '^%d%d?%l') then limit, reply.hasSkipped = { width = tonumber(string.match(rule, '^%d+')) }, true end
-          if limit and limit.kind then limit.width = F[3](limit.kind).width end -- kindOf
-          return limit and F[134](limit, text) -- named
+        F[143] = function(limit, text) -- named
+          limit.text, limit.isOwnRule, limit.countId = text, string.sub(text, 1, 1) == '~', string.match(text, '^~?([^#]*)')
+          limit.rule, limit.storedCapacity = string.match(limit.countId, '[^=]*$'), tonumber(string.match(text, '#(%d+)$') or 0)
+          limit.id = string.match(limit.countId, '^(.*)=') or F[142](limit) -- impliedId
+          return limit
         end
       end
-    elseif n <= 136 then
-      F[136] = function(limits, i) -- countId
-        local limit, same = limits[i], 1
-        if limit.name then return limit.name .. '=' .. limit.rule end
-        for n2 = 1, i - 1 do
-          if not limits[n2].name and limits[n2].rule == limit.rule then same = same + 1 end
-        end
-        return same > 1 and limit.rule .. '#' .. same or limit.rule
+    elseif n <= 144 then
+      F[144] = function(text) -- limitOf
+        local rule = string.match(string.match(text, '^(.*)#%d+$') or text, '[^=~]*$')
+        local kind, first, second = string.match(rule, '^(%l%l),(%d+),(%d+)$')
+        if not kind then kind, first = string.match(rule, '^(%l%l),(%d+)$') end
+        first, second = tonumber(first), tonumber(second)
+        local limit
+        if kind == 'tb' or kind == 'lb' then
+          limit = second and F[141](first) and F[141](second) and F[3]('tb').create(0, first, second) -- isRuleNumber, isRuleNumber, kindOf
+        elseif kind == 'fw' and second == 1 or (kind == 'fw' or kind == 'sw' or kind == 'sl') and not second then
+          limit = F[141](first) and F[3](kind).create(0, first, second) -- isRuleNumber, kindOf
+        elseif find(rule, '^6c[wp],%l+,[%w/_+-]+$') then
+          limit = F[3]('cw').create(0, 0, 0, 0, find(rule, '^6cp')) -- kindOf
+        elseif rule == 'cc' then
+          limit = F[3]('cc').create(0) -- kindOf
+        elseif rule == '10fs' then
+          limit = { kind = 'fs' }
+        elseif find(rule, '^%d%d?%l') then limit, reply.hasSkipped = { width = tonumber(string.match(rule, '^%d+')) }, true end
+        if limit and limit.kind then limit.width = F[3](limit.kind).width end -- kindOf
+        return limit and F[143](limit, text) -- named
       end
     else
-      F[137] = function(policy) -- nameLimits
+      F[145] = function(policy) -- nameLimits
         local nextText = not policy.limits[1].rule and string.gmatch(policy.rules, '[^;]+')
         for i = 1, nextText and #policy.limits or 0 do
-          F[134](policy.limits[i], nextText()) -- named
+          F[143](policy.limits[i], nextText()) -- named
         end
       end
     end
@@ -3620,4 +3805,4 @@ elseif mayPack and filled < 7000 then return pack(string.rep('<d', filled), unpa
 return reply
 
 -- Written by `npm run lua`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script 8a87bb9e7f64013dcfaa15c3233e6dd7c9deead2 and "user_script:12", see line 12.
+-- If an error of Redis names the script 67b898e9300695428ceffa45cc46fe5b999d66b7 and "user_script:12", see line 12.

@@ -20,6 +20,7 @@ import { race, runRounds } from "tidegate-test-support/race";
 import type { RowDatabase } from "../../../packages/tidegate/src/stores/sql/row-database.ts";
 import { InRows } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
 import { LIMITS, type PolicyName } from "../races/policies.ts";
+import { changedLimitsContract } from "./changed-limits-contract.ts";
 
 const HISTORIES = {
   ...Object.fromEntries(
@@ -62,6 +63,7 @@ export function onDatabase(openEmpty: () => Promise<RowDatabase>) {
 }
 
 export function equalsMemory(numRuns: number, other: (clock: Clock) => ComparedStore): void {
+  changedLimitsContract(numRuns, other);
   for (const [name, histories] of Object.entries(HISTORIES)) {
     test(`the database decides as memory does, field by field: ${name}`, async () => {
       assert.ok((await holdEqual(other, histories, { numRuns })) > numRuns);

@@ -2,8 +2,10 @@
 // lua/changed-limits.lua.
 
 import { moveCalendarWindow } from "./calendar-window/arithmetic.ts";
-import { type CompiledLimit, isPermits, raise } from "./dispatch.ts";
+import { addGainedUnits, carryUnits } from "./carried-units.ts";
+import { type CompiledLimit, isPermits, lasting, raise } from "./dispatch.ts";
 import {
+  type Arrival,
   advanceExtras,
   endOf,
   extrasOf,
@@ -13,8 +15,8 @@ import {
   usedOf,
 } from "./extras.ts";
 import { freshState, type Receipt } from "./key-state.ts";
-import { continuedLimits, idsOf } from "./limit-base.ts";
-import { mapLimits, type State } from "./state.ts";
+import { createState, mapLimits, type State } from "./state.ts";
+import { countIdOf, storedIdOf } from "./stored-rules.ts";
 
 /** Maximum number of absent counts of a key. Further ones are merged. */
 const MAX_ABSENT = 16;
@@ -36,39 +38,68 @@ export function carryOver(
   const present = countsOf(before, keyState);
   const counts = [...present, ...extras.absent.filter((count) => endOf(count) > now)];
   const continued = continuedLimits(before, after);
-  const ids = idsOf(after);
+  const ids = after.map(countIdOf);
   const carried = freshState(after, now);
   const replaced = new Set<LimitCount>();
-  mapLimits(after, carried, (limit, state) => {
-    const { name } = limit;
+  const arrivals = mapLimits(after, carried, (limit, state): Arrival => {
     const ownCount = counts.find(({ id }) => id === ids[state.index]);
-    const placed = present[continued[state.index]!];
-    const named = counts.find((count) => name !== undefined && count.limit.name === name);
-    const moved = counts.find(
-      (count) => count.limit.name === name && isMoved(count.limit, limit) && endOf(count) > now,
-    );
+    const sameId = counts.filter((count) => hasSameId(count.limit, limit));
+    const from = continued[state.index]!;
+    const previous = present[from];
+    const arrival = extras.arrivals?.[from] ?? [0, 0];
+    const sources = [...new Set([sameId[0], previous])];
+    const moved = sameId.find((count) => isMoved(count.limit, limit) && endOf(count) > now);
     const copied =
-      [placed, named].find((count) => isCopied(limit, count, ownCount, now)) ?? ownCount ?? moved;
+      sources.findLast((count) => isCopied(limit, count, ownCount, now)) ?? ownCount ?? moved;
     if (copied !== undefined) {
       state.numbers.set(copied.numbers, state.at);
       if (limit.algorithm === "calendar-window" && isMoved(copied.limit, limit)) {
         moveCalendarWindow(limit, state);
-        if (copied.limit.name === name) replaced.add(copied);
+        if (sameId.includes(copied)) replaced.add(copied);
       }
       const entries = copied.entries?.[0];
       if (entries)
         state.entries![state.index] = isPeek || copied !== ownCount ? entries.copy() : entries;
     }
-    if (ownCount !== undefined && present.includes(ownCount)) return;
-    const others = [placed, named].map((count) => {
-      return count === undefined || count === copied ? 0 : usedOf(count, now);
-    });
-    raise(limit, state, Math.max(...others, ownCount ? 0 : unitsOf(extras.merged, now)));
+    if (previous && previous === ownCount) return arrival;
+    if (previous && copied === ownCount) addGainedUnits(previous, arrival, limit, state);
+    const related = previous && !sameId.includes(previous) ? counts : sameId;
+    const hasThird = related.length > (ownCount ? 2 : 1);
+    for (const count of sources)
+      if (count && count !== copied) carryUnits(count, limit, state, hasThird);
+    if (ownCount === undefined) raise(limit, state, unitsOf(extras.merged, now));
+    const numbers = state.numbers.slice(state.at, state.at + limit.width);
+    return [now, lasting(limit, createState(numbers, now))];
   });
   const absent = counts.filter(
     (count) => !ids.includes(count.id) && !replaced.has(count) && endOf(count) > now,
   );
-  return { ...carried, extras: withAbsent(extras, absent, now) };
+  return {
+    ...carried,
+    extras: withAbsent(
+      { ...extras, arrivals: absent.length > 0 ? arrivals : undefined },
+      absent,
+      now,
+    ),
+  };
+}
+
+function hasSameId(a: CompiledLimit, b: CompiledLimit): boolean {
+  return a.id === b.id || storedIdOf(a) === storedIdOf(b);
+}
+
+/**
+ * Returns, for each limit, the index of the earlier one with its id, or -1. A single limit also continues a single one
+ * with another id, unless both have names.
+ */
+function continuedLimits(
+  before: readonly CompiledLimit[],
+  after: readonly CompiledLimit[],
+): number[] {
+  const both = [...before, ...after];
+  const isSingle = both.length === 2 && !both.some(({ isOwnRule }) => isOwnRule);
+  if (isSingle && both.some(({ id }) => id.includes("/"))) return [0];
+  return after.map((limit) => before.findIndex((old) => hasSameId(old, limit)));
 }
 
 /**
@@ -120,9 +151,8 @@ function withoutStart({ rule }: CompiledLimit): string {
 }
 
 export function countsOf(limits: readonly CompiledLimit[], keyState: State): LimitCount[] {
-  const ids = idsOf(limits);
   return mapLimits(limits, keyState, (limit, { numbers, at, entries, index }) => ({
-    id: ids[index]!,
+    id: countIdOf(limit),
     limit,
     numbers: numbers.slice(at, at + limit.width),
     entries: entries?.[index] && [entries[index]],
@@ -156,8 +186,10 @@ export function sameRules(a: readonly CompiledLimit[], b: readonly CompiledLimit
   return (
     a.length === b.length &&
     a.every(
-      ({ name, ownPeriod, rule }, index) =>
-        ownPeriod === b[index]!.ownPeriod && name === b[index]!.name && rule === b[index]!.rule,
+      (limit, index) =>
+        limit.rule === b[index]!.rule &&
+        limit.isOwnRule === b[index]!.isOwnRule &&
+        hasSameId(limit, b[index]!),
     )
   );
 }

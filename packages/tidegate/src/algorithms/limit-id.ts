@@ -29,7 +29,7 @@ function periodOf(limit: Limit, windowUs: number): string {
 }
 
 /** Uses the largest unit that divides the period, so that "60s" and "1m" are equal. */
-function formatPeriod(us: number): string {
+export function formatPeriod(us: number): string {
   const [unit, ms] = UNITS_MS.find(([, length]) => us % (1_000 * length) === 0)!;
   return `${us / (1_000 * ms)}${unit}`;
 }

@@ -59,8 +59,8 @@ function debtOf({ limit, windowUs }: CompiledLimit, cost: number): CompiledLimit
   // Named by its rate, so that the units of a larger share do not become the debt of a smaller one.
   const name = `debt-${limit}-${windowUs}`;
   return {
-    id: name,
     algorithm: "token-bucket",
     ...bucketOf({ name, capacity, units: limit, periodUs: windowUs }),
+    id: name,
   };
 }

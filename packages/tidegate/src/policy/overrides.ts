@@ -123,7 +123,7 @@ export function compileOverride(
           ...limit,
           id: old.id,
           name: old.name,
-          ...(old.ownPeriod && { ownPeriod: old.ownPeriod }),
+          ...(old.isOwnRule && { isOwnRule: old.isOwnRule }),
         });
       else if (limit.name !== undefined) {
         limits.push(limit);

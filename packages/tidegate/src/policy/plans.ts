@@ -5,10 +5,9 @@ import { compileLimits } from "../algorithms/limits.ts";
 import { type ErrorCode, TidegateError } from "../errors.ts";
 import { didYouMean, joinWords, optionError, validateName } from "../options/options.ts";
 import { type FieldName, invalid, pathOf, show } from "../options/problem.ts";
-import { parseRate } from "../options/rate.ts";
 import { createLimitSet, type LimitSet } from "./limit-set.ts";
 import { memoize } from "./memoize.ts";
-import { type NamedLimits, readLimits } from "./policy.ts";
+import { readLimits } from "./policy.ts";
 import type { PolicyOptions } from "./policy-options.ts";
 import type { LimitChoice } from "./request.ts";
 import { requestError } from "./request.ts";
@@ -56,19 +55,16 @@ export function findPlan(plans: Plans, field: FieldName, name: string, code?: Er
  */
 export function createChooser(standard: LimitSet, plans: Plans): (choice: LimitChoice) => LimitSet {
   const lists = new Map<string, LimitSet>();
-  let usualPeriods: (string | undefined)[] | undefined;
   const ofList = memoize((limits: readonly Limit[]) => {
     const choice = choiceOf(limits);
     const known = lists.get(choice);
     if (known !== undefined) return known;
     const { name, settings } = standard.base;
     const read = readLimits(name, "limits", limits, settings.limits);
-    usualPeriods ??= periodsOf(settings.limits, standard);
-    const marked = periodsOf(limits, read).map((period, index) => {
-      const limit = read.limits[index]!;
-      return limit.name || !period || period === usualPeriods![index]
+    const marked = read.limits.map((limit) => {
+      return limit.name || standard.limits.some(({ id }) => id === limit.id)
         ? limit
-        : { ...limit, ownPeriod: period };
+        : { ...limit, isOwnRule: true };
     });
     const set = createLimitSet({ ...standard, choice }, { ...read, limits: marked });
     if (lists.size >= MAX_LISTS) lists.clear();
@@ -87,20 +83,6 @@ export function createChooser(standard: LimitSet, plans: Plans): (choice: LimitC
       throw error instanceof TidegateError ? invalid(error.problem!, "INVALID_REQUEST") : error;
     }
   };
-}
-
-/**
- * Returns the LimitBase.ownPeriod of each limit. That of a bucket is in its rate as written, such as the day of "10/d".
- */
-function periodsOf(written: readonly Limit[], { limits }: NamedLimits): (string | undefined)[] {
-  const rates = written.flatMap((limit) => {
-    if (limit.algorithm === "burst") return [limit.rate, limit.upTo];
-    return "refill" in limit ? limit.refill : "rate" in limit ? limit.rate : undefined;
-  });
-  return limits.map(({ algorithm, windowUs }, index) => {
-    if (algorithm === "concurrency" || algorithm === "fair-share") return undefined;
-    return `~${(rates[index] ? parseRate("rate", rates[index]).periodUs : windowUs) / 1_000}`;
-  });
 }
 
 /** Returns limits as JSON; "" if they are so wrong that they have none. */

@@ -175,7 +175,8 @@ runSteps(
     [62_500, 0, true, 6, 0, 57_500],
     [90_000, 0, true, 8, 0, 30_000],
     [log(10)],
-    [90_000, 11, false, 8, null, 60_000],
+    // The four units count as taken at 0, 15, 30 and 45 seconds.
+    [90_000, 11, false, 9, null, 15_000],
     [bucket(10)],
     [150_000, 0, true, 10, 0, 0],
   ],
@@ -195,12 +196,12 @@ runSteps(
 );
 
 runSteps(
-  "another list: limits are matched by kind and window, then by position; new ones start unused",
+  "another list: limits are matched by id, never by position; new ones start unused",
   [bucket(10)],
   [
     [0, 6, true, 4, 0, 6_000],
     [minutely(8), daily(100)],
-    [0, 2, true, 0, 0, 60_000],
+    [0, 2, true, 6, 0, 60_000],
     [daily(100)],
     [0, 0, true, 98, 0, DAY],
   ],

@@ -1,5 +1,6 @@
 // The coordination "hybrid": this node decides in its memory, with units that the shared store has leased to it.
 
+import { sameRules } from "../../algorithms/changed-limits.ts";
 import type { Decision } from "../../decisions/decision.ts";
 import { isNever, type Policy } from "../../policy/policy.ts";
 import type { Clock, SteadyClock } from "../../ports/clock.ts";
@@ -153,7 +154,8 @@ export class LeasingStore implements PolicyStore {
     const lease = this.#keeper.find(policy.name, key);
     // A lease under other rules may have been debited from other counts. One under larger limits may exceed these.
     const isOwn =
-      lease?.policy.rules === policy.rules &&
+      lease !== undefined &&
+      sameRules(lease.policy.limits, policy.limits) &&
       lease.policy.limits.every(({ limit }, index) => limit <= policy.limits[index]!.limit);
     const held = isOwn ? lease.held.unitsAt(this.#clock.now()) : 0;
     const missing = isNever(policy, cost) ? cost : Math.max(cost - held, 0);

@@ -2,6 +2,7 @@
 // arrays, errors and shared objects, so each value that is not plain becomes an array with a tag.
 
 import type { CompiledLimit } from "../../algorithms/dispatch.ts";
+import { impliedIdOf } from "../../algorithms/stored-rules.ts";
 import { KeyUnavailableError, messageOf, TidegateError } from "../../errors.ts";
 import type { Part } from "../../ports/store.ts";
 import { readLimits, writeLimits } from "../rows/limit-format.ts";
@@ -75,6 +76,11 @@ export function readWire(text: string): unknown {
     else
       for (const [name, element] of content as [string, unknown][])
         Reflect.set(container, name, read(element));
+    // The limits of an older Worker have no id.
+    if ("rule" in container && !("id" in container)) {
+      const limit = container as CompiledLimit;
+      Reflect.set(limit, "id", limit.name ?? impliedIdOf(limit));
+    }
     return container;
   }
   const [version, root] = JSON.parse(text);

@@ -17,8 +17,8 @@ import {
   type FairShareLimit,
 } from "../../algorithms/fair-share/arithmetic.ts";
 import { freshState } from "../../algorithms/key-state.ts";
-import { rulesOf } from "../../algorithms/limit-base.ts";
 import type { State } from "../../algorithms/state.ts";
+import { rulesOf } from "../../algorithms/stored-rules.ts";
 import type { RedisCommands } from "./client.ts";
 import { escapeChoice } from "./encode-policy.ts";
 import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";

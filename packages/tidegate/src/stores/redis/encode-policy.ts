@@ -2,7 +2,7 @@
 // To parse the rules in Lua would take longer than the check.
 
 import { type CompiledLimit, hasEntries } from "../../algorithms/dispatch.ts";
-import { idsOf } from "../../algorithms/limit-base.ts";
+import { countIdOf } from "../../algorithms/stored-rules.ts";
 import type { Policy } from "../../policy/policy.ts";
 
 /** The boundaries of calendar windows are chosen for a whole hour, the hour before it and the hour after it. */
@@ -20,13 +20,12 @@ export interface EncodedPolicy {
 
 export function writePolicy(policy: Policy, hour: number): EncodedPolicy {
   const { limits, blockUs } = policy;
-  const ids = idsOf(limits);
   const values: unknown[] = [`${headerOf(policy)}|`];
   const suffixes: string[] = [];
-  for (const [index, limit] of limits.entries()) {
+  for (const limit of limits) {
     values.push(...valuesOf(limit, hour * HOUR_US));
     if (hasEntries(limit)) {
-      suffixes.push(`:${ids[index]}`);
+      suffixes.push(`:${countIdOf(limit)}`);
       values.push(suffixes.at(-1));
     }
     if (limit.soft) values.push("soft");

@@ -3,7 +3,7 @@
 
 import type { KeyExtras } from "../../algorithms/extras.ts";
 
-/** The numbers of limits, by the ids of idsOf(). */
+/** The numbers of limits, by countIdOf(). */
 type Counts = ReadonlyMap<string, readonly number[]>;
 
 export interface StoredValue extends Omit<KeyExtras, "absent"> {
@@ -45,13 +45,11 @@ export function writeValue(rules: string, value: StoredValue): string {
 function readCounts(text: string): [Counts, string] {
   const counts = new Map<string, number[]>();
   let at = text.indexOf("|") + 1;
-  const head = text.slice(0, at).replace(/~\d+=/g, "");
-  for (const first of head.match(/[^;|]+/g) ?? []) {
-    const rule = first.replace(/^.*=/, "");
+  const head = text.slice(0, at).replace(/~|#\d+/g, "");
+  for (const id of head.match(/[^;|]+/g) ?? []) {
+    const rule = id.replace(/^.*=/, "");
     const end = at + 8 * (WIDTHS[rule.slice(0, 2)] ?? Number.parseInt(rule, 10));
     if (!(end <= text.length)) throw new Error("a count in Redis has an unknown format");
-    let id = first;
-    for (let same = 2; counts.has(id); same += 1) id = `${first}#${same}`;
     counts.set(id, unpackDoubles(text.slice(at, end)));
     at = end;
   }

@@ -4,6 +4,7 @@
 import { DEFINITIONS } from "../../algorithms/algorithms.ts";
 import type { CompiledLimit } from "../../algorithms/dispatch.ts";
 import { widthOf } from "../../algorithms/state.ts";
+import { impliedIdOf, storedIdOf } from "../../algorithms/stored-rules.ts";
 import { bucketOf } from "../../algorithms/token-bucket/arithmetic.ts";
 import { memoize } from "../../policy/memoize.ts";
 import type { Policy } from "../../policy/policy.ts";
@@ -15,11 +16,15 @@ export const writeLimits = memoize((limits: readonly CompiledLimit[]): string =>
 /** The limits have no `unit`: it is part of the name of their counts. */
 export function readLimits(text: string): CompiledLimit[] {
   return text.split(";").map((limitText) => {
-    const numbers = limitOf(limitText.split(" "));
-    const limit = { ...numbers, id: numbers.name ?? numbers.rule } as CompiledLimit;
-    return Object.freeze(
-      limit.name?.startsWith("~") ? { ...limit, name: undefined, ownPeriod: limit.name } : limit,
-    );
+    const words = limitText.split(" ");
+    const isOwnRule = words[3]?.startsWith("~");
+    const id = words[3]?.replace("~", "");
+    const limit = limitOf(words, id && !id.includes("/") ? id : undefined);
+    return Object.freeze({
+      ...limit,
+      id: id || impliedIdOf(limit),
+      ...(isOwnRule && { isOwnRule }),
+    }) as CompiledLimit;
   });
 }
 
@@ -32,11 +37,12 @@ export function storedPolicy(name: string, limits: readonly CompiledLimit[]): Po
 
 /** Returns the rule, and the properties that it leaves out. */
 function wordsOf(limit: CompiledLimit): unknown[] {
+  const id = storedIdOf(limit);
   const words = [
     limit.algorithm,
     limit.rule,
     limit.limit,
-    limit.name ?? limit.ownPeriod,
+    (limit.isOwnRule ? "~" : "") + (id === impliedIdOf(limit) ? "" : id),
     limit.soft ? "soft" : "",
   ];
   switch (limit.algorithm) {
@@ -53,10 +59,9 @@ function wordsOf(limit: CompiledLimit): unknown[] {
   }
 }
 
-function limitOf([kind, rule = "", most, named, softness, ...more]: string[]) {
+function limitOf([kind, rule = "", most, , softness, ...more]: string[], name: string | undefined) {
   const algorithm = kind as CompiledLimit["algorithm"];
   const limit = Number(most);
-  const name = named || undefined;
   const soft = softness === "soft";
   const [, first, second] = rule.split(",");
   const numbers = more.map(Number);

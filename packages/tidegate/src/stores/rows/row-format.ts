@@ -73,6 +73,7 @@ export type SavedExtras = [
   merged: [units: number, from: number, until: number],
   absentUntil: number,
   absent: [id: string, limit: number, numbers: number[], entries: SavedEntries][],
+  arrivals?: readonly (readonly [since: number, units: number])[],
 ];
 
 /** Without `ledger`, it was removed. */

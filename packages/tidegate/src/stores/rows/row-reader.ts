@@ -4,8 +4,8 @@
 import { type CompiledLimit, createEntries } from "../../algorithms/dispatch.ts";
 import { EntryLog } from "../../algorithms/entry-log.ts";
 import type { KeyExtras } from "../../algorithms/extras.ts";
-import { rulesOf } from "../../algorithms/limit-base.ts";
 import { briefState, type State } from "../../algorithms/state.ts";
+import { rulesOf } from "../../algorithms/stored-rules.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { type CountName, findAt, KEY_BYTES, type KeyTable } from "../memory/key-table.ts";
 import type { InMemory } from "../memory/memory-store.ts";
@@ -172,7 +172,14 @@ export class RowReader {
     });
   }
 
-  #extras([choice, block, [units, from, until], absentUntil, counts]: SavedExtras): KeyExtras {
+  #extras([
+    choice,
+    block,
+    [units, from, until],
+    absentUntil,
+    counts,
+    arrivals,
+  ]: SavedExtras): KeyExtras {
     const absent = counts.map(([id, index, numbers, entries]) => ({
       id,
       limit: this.#limits[index]![0]!,
@@ -180,7 +187,15 @@ export class RowReader {
       entries: this.#entries(this.#limits[index]!, entries),
     }));
     const [blockedUntil, blockUs] = block;
-    return { choice, blockedUntil, blockUs, absent, merged: { units, from, until }, absentUntil };
+    return {
+      choice,
+      blockedUntil,
+      blockUs,
+      absent,
+      merged: { units, from, until },
+      absentUntil,
+      arrivals,
+    };
   }
 
   #ledger([, name, saved]: LedgerRow): void {

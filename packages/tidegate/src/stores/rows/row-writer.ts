@@ -229,7 +229,15 @@ export class RowWriter {
     });
   }
 
-  #extras({ choice, blockedUntil, blockUs, merged, absentUntil, absent }: KeyExtras): SavedExtras {
+  #extras({
+    choice,
+    blockedUntil,
+    blockUs,
+    merged,
+    absentUntil,
+    absent,
+    arrivals = [],
+  }: KeyExtras): SavedExtras {
     this.#weight += 1 + 4 * absent.length;
     return [
       choice,
@@ -239,6 +247,7 @@ export class RowWriter {
       absent.map(({ id, limit, numbers, entries }) => {
         return [id, this.#indexOf([limit]), [...numbers], this.#entries(entries)];
       }),
+      arrivals,
     ];
   }
 }

@@ -4,6 +4,7 @@ import { createSeededRandom } from "../../../../simulator/src/world/seeded-rando
 import { CountedKeys } from "../../../src/coordination/gossip/counts/counted-keys.ts";
 import { countingStore } from "../../../src/coordination/gossip/counts/counting-store.ts";
 import { encodeDemand } from "../../../src/coordination/gossip/counts/demand.ts";
+import { limitIdsOf } from "../../../src/coordination/gossip/counts/limit-ids.ts";
 import {
   createClusterView,
   type NodeContext,
@@ -62,6 +63,7 @@ export function createRig(limits: readonly Limit[], options: Omit<PolicyOptions,
       node.isUnreachable = false;
       node.isStale = false;
       const register = keys.addRegister(node, 1, key.counted, limits.length);
+      register.ids = limitIdsOf(policy.limits);
       setFields(register, { demand: encodeDemand(demand), ...fields });
       register.updatedAt = steady();
       return register;

@@ -1,5 +1,6 @@
 // The limits of each counted key. Peers send only counts, so each node finds the limits by itself, and caches them.
 
+import { sameRules } from "../../../algorithms/changed-limits.ts";
 import { isHash } from "../../../policy/counted-key.ts";
 import type { Policy } from "../../../policy/policy.ts";
 import type { PolicyLookup } from "../../../ports/gossip-context.ts";
@@ -60,10 +61,11 @@ export class KeyPolicies {
     key.policy = policy;
     key.generation = this.#generationOf(key);
     if (active === undefined) return;
-    if (before?.rules !== policy.rules) {
+    if (before === undefined || !sameRules(before.limits, policy.limits)) {
       if (before !== undefined) this.#shares.endDivision(active, before);
       // Windows of other limits begin at other times.
       active.windows = [];
+      active.givenBack = undefined;
     }
     active.allowance.revoke();
     this.#usage.restoreForgiven(active, policy);

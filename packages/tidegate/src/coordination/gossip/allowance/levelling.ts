@@ -10,6 +10,7 @@ import { type CompiledLimit, consumed } from "../../../algorithms/dispatch.ts";
 import { MAX_LIMITS } from "../../../algorithms/limits.ts";
 import { stateOfLimit } from "../../../algorithms/state.ts";
 import type { Policy } from "../../../policy/policy.ts";
+import { limitIdsOf } from "../counts/limit-ids.ts";
 import type { NodeContext } from "../counts/node-context.ts";
 import type { ActiveKey, Register } from "../counts/register.ts";
 import { createRemoteUnits, isWindow } from "../counts/remote-units.ts";
@@ -41,8 +42,9 @@ export class Levelling {
   level(key: ActiveKey, policy: Policy, now: number): boolean {
     const { own } = key;
     if (own === undefined || !this.#isRecent(own, now)) return false;
+    if (own.ids.text !== limitIdsOf(policy.limits).text) return false;
     return this.#charge(key, policy, (limit, index) => {
-      const mean = this.#meanLevel(own, index, now, this.#usedUpLevel(limit));
+      const mean = this.#meanLevel(own, policy, index, now);
       const distance = ((mean - own.levelOf(index)) * limit.limit) / 100;
       const step = Math.floor(STEP * distance + this.#context.random.next());
       return step === 0 ? 0 : boundStep(key, limit, index, step);
@@ -88,9 +90,10 @@ export class Levelling {
 
   /**
    * Returns the mean level of a limit over all nodes of this region that published the key lately, this one included.
-   * Levels from other regions are too old to use. Returns this node's level if none is above `usedUp`.
+   * Levels from other regions are too old to use. Returns this node's level if none is used up.
    */
-  #meanLevel(ownRegister: Register, index: number, now: number, usedUp: number): number {
+  #meanLevel(ownRegister: Register, policy: Policy, index: number, now: number): number {
+    const usedUp = this.#usedUpLevel(policy.limits[index]!);
     const { region } = this.#context;
     let sum = ownRegister.levelOf(index);
     let highest = sum;
@@ -98,8 +101,10 @@ export class Levelling {
     for (const register of ownRegister.key.registers) {
       const { node } = register;
       if (node.isStale || node.region !== region || !this.#isRecent(register, now)) continue;
-      sum += register.levelOf(index);
-      highest = Math.max(highest, register.levelOf(index));
+      const level = register.findLevel(policy, index);
+      if (level === undefined) continue;
+      sum += level;
+      highest = Math.max(highest, level);
       count += 1;
     }
     return highest > usedUp ? sum / count : ownRegister.levelOf(index);

@@ -9,6 +9,7 @@
 import type { Policy } from "../../../policy/policy.ts";
 import { Allowance } from "./allowance.ts";
 import { Demand } from "./demand.ts";
+import { findLimit, NO_IDS } from "./limit-ids.ts";
 import { PartitionShare } from "./partition-share.ts";
 
 /** The count of one node for one key. */
@@ -28,6 +29,7 @@ export class Register {
   life = 0;
   /** Number of limits of the policy on that node. */
   readonly limits: number;
+  ids = NO_IDS;
   /** Levels of the first four limits, one byte each. `#moreLevels` has the other four. */
   #levels = 0;
   #moreLevels = 0;
@@ -77,6 +79,12 @@ export class Register {
   levelOf(limit: number): number {
     const levels = limit < 4 ? this.#levels : this.#moreLevels;
     return (levels >>> (8 * (limit % 4))) & 0xff;
+  }
+
+  /** Returns the level of a limit of this node; undefined if the writer lacks that limit. */
+  findLevel({ limits }: Policy, index: number): number | undefined {
+    const found = findLimit(this.ids, "levels", limits, index);
+    return found < 0 ? undefined : this.levelOf(found);
   }
 
   setLevel(limit: number, level: number): void {

@@ -12,7 +12,8 @@ import {
 } from "../../../algorithms/dispatch.ts";
 import { type State, stateOfLimit } from "../../../algorithms/state.ts";
 import { MAX_COUNT } from "../../../algorithms/window-count.ts";
-import type { WindowCount } from "./register.ts";
+import { findLimit } from "./limit-ids.ts";
+import type { Register, WindowCount } from "./register.ts";
 
 /** The units of a key that a node may spend a share of. */
 export interface Availability {
@@ -95,18 +96,17 @@ export interface Moment {
 /** Assigns the units by which a register has grown to the windows in which they were allowed. */
 export function assignToWindows(
   limits: readonly CompiledLimit[],
-  windows: readonly WindowCount[],
+  { ids, windows }: Pick<Register, "ids" | "windows">,
   units: number,
   moment: Moment,
   { present, before }: RemoteUnits,
 ): void {
-  let window = 0;
   for (let index = 0; index < limits.length; index += 1) {
     present[index] = units;
     before[index] = 0;
     const limit = limits[index]!;
     if (!isWindow(limit)) continue;
-    const remote = windows[window++];
+    const remote = windows[findLimit(ids, "windows", limits, index)];
     if (remote === undefined) continue;
     const distance = windowDistance(limit, remote, moment);
     // A refund belongs to the present window.

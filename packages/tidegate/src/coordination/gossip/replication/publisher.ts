@@ -5,6 +5,7 @@ import { type CompiledLimit, consumed } from "../../../algorithms/dispatch.ts";
 import { stateOfLimit } from "../../../algorithms/state.ts";
 import type { Policy } from "../../../policy/policy.ts";
 import { decodeDemand, encodeDemand } from "../counts/demand.ts";
+import { findLimit, limitIdsOf } from "../counts/limit-ids.ts";
 import type { NodeContext } from "../counts/node-context.ts";
 import type { ActiveKey, NodeState, OwnWindow, Register, WindowCount } from "../counts/register.ts";
 import { isWindow, windowStart } from "../counts/remote-units.ts";
@@ -77,7 +78,7 @@ export class Publisher {
       if (!isWindow(limit)) continue;
       const start = windowStart(limit, now);
       if (index === key.windows.length)
-        key.windows = key.windows.concat(this.#resumeWindow(key, limit, index, start));
+        key.windows = key.windows.concat(this.#resumeWindow(key, policy, limit, start));
       const window = key.windows[index++]!;
       if (window.start - start > limit.windowUs) {
         // The clock was set back. Keep the counts and move the window, as the store does.
@@ -98,11 +99,16 @@ export class Publisher {
   }
 
   /** Returns the window that a key's register has published, or else a new one that begins at `start`. */
-  #resumeWindow({ own }: ActiveKey, limit: CompiledLimit, index: number, start: number): OwnWindow {
+  #resumeWindow(
+    { own }: ActiveKey,
+    { limits }: Policy,
+    limit: CompiledLimit,
+    start: number,
+  ): OwnWindow {
     const { wall, steady } = this.#context;
     // Units that are not published yet are assumed to belong to this window.
     const published = own?.units ?? 0;
-    const last = own?.windows[index];
+    const last = own?.windows[findLimit(own.ids, "windows", limits, limits.indexOf(limit))];
     if (last === undefined) return { start, base: published, baseBefore: published };
     const base =
       last.present === Number.POSITIVE_INFINITY ? Math.min(published, 0) : published - last.present;
@@ -148,16 +154,17 @@ export class Publisher {
   /** Returns the register of a key, or a new one if there is none or it cannot be continued. */
   #prepareRegister(key: ActiveKey, policy: Policy, now: number): Register {
     const { own } = key;
-    const { length } = policy.limits;
+    const ids = limitIdsOf(policy.limits);
     const life = lifeOf(policy);
     const isOpen =
-      own?.limits === length &&
+      own?.ids.text === ids.text &&
       own.life === life &&
       own.version > this.#own.lowWatermark &&
       now <= own.expiresAt(this.#context.retentionUs);
     if (isOpen && Math.abs(key.units) < MAX_REGISTER_UNITS) return own;
     if (own !== undefined) this.#leaveRegister(key, own);
-    key.own = this.#context.keys.addOwn(this.#own, key.counted, length);
+    key.own = this.#context.keys.addOwn(this.#own, key.counted, policy.limits.length);
+    key.own.ids = ids;
     key.own.life = life;
     return key.own;
   }

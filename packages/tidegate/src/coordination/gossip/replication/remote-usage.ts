@@ -61,7 +61,7 @@ export class RemoteUsage {
     this.#units.before.fill(0);
     policy.limits.forEach((limit, index) => {
       const used = state ? consumed(limit, stateOfLimit(policy.limits, state, index)) : 0;
-      const units = Math.ceil(this.#inUse(register, limit, index)) - used;
+      const units = Math.ceil(this.#inUse(register, policy, index)) - used;
       this.#units.present[index] = isWindow(limit) ? 0 : Math.min(Math.max(units, 0), most);
     });
     store.addRemoteUnits(policy, counted, this.#units);
@@ -79,7 +79,7 @@ export class RemoteUsage {
       units -= presumed;
     }
     if (units === 0) return;
-    assignToWindows(policy.limits, register.windows, units, this.#moment, this.#units);
+    assignToWindows(policy.limits, register, units, this.#moment, this.#units);
     const isLate = node.isUnreachable && this.#moment.steadyNow - node.asOf > retentionUs;
     if (units > 0 && (isInitial || isLate)) this.#leaveOutRefilled(register, policy, isInitial);
     const before = policy.thresholds && this.#levelsOf(policy, key.name);
@@ -109,20 +109,21 @@ export class RemoteUsage {
    * Units that arrive late may have been allowed over hours. Of a bucket, count those that the writer still has in
    * use, or that the refill since the last contact cannot have returned. A used-up bucket counts in full, as a debt.
    */
-  #leaveOutRefilled(register: Register, { limits }: Policy, isInitial: boolean): void {
+  #leaveOutRefilled(register: Register, policy: Policy, isInitial: boolean): void {
     const { present } = this.#units;
-    limits.forEach((limit, index) => {
+    policy.limits.forEach((limit, index) => {
       if (isWindow(limit)) return;
-      const inUse = this.#inUse(register, limit, index);
-      if (register.levelOf(index) >= 100 && inUse > 0 && !isInitial) return;
+      const inUse = this.#inUse(register, policy, index);
+      if ((register.findLevel(policy, index) ?? 0) >= 100 && inUse > 0 && !isInitial) return;
       const unreturned = present[index]! - this.#refillSince(limit, register.node.asOf);
       present[index] = Math.min(present[index]!, Math.ceil(Math.max(inUse, unreturned, 0)));
     });
   }
 
   /** Returns the units of a bucket that are still in use, by the level in a register. */
-  #inUse(register: Register, limit: CompiledLimit, index: number): number {
-    const used = (register.levelOf(index) * limit.limit) / 100;
+  #inUse(register: Register, policy: Policy, index: number): number {
+    const limit = policy.limits[index]!;
+    const used = ((register.findLevel(policy, index) ?? 0) * limit.limit) / 100;
     return used - this.#refillSince(limit, register.updatedAt);
   }
 

@@ -249,6 +249,7 @@ export class Replica {
       this.recordGap();
     register.version = names?.version ?? version;
     register.life = names?.life ?? register.life;
+    register.ids = names?.ids ?? register.ids;
     register.updatedAt = now - received.ageUs;
     register.units = received.units;
     register.demand = received.demand;

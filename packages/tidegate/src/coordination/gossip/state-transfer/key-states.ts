@@ -7,6 +7,7 @@ import { type CompiledLimit, followClock, windowEnd } from "../../../algorithms/
 import { MAX_LIMITS } from "../../../algorithms/limits.ts";
 import { mapLimits, type State, widthOf } from "../../../algorithms/state.ts";
 import { type KeyCount, raiseTo, stateOfCount } from "../counts/counting-store.ts";
+import { NO_IDS } from "../counts/limit-ids.ts";
 import type { NodeContext } from "../counts/node-context.ts";
 import { CountedKey, type Register, type WindowCount } from "../counts/register.ts";
 import {
@@ -123,9 +124,9 @@ export class KeyStates {
   ): KeyCount {
     const { limits, numbers, at } = count;
     const counted = this.#context.keys.find(state.policy, state.key);
-    const add = (units: number, windows: readonly WindowCount[] = []) => {
+    const add = (units: number, windows: readonly WindowCount[] = [], ids = NO_IDS) => {
       if (units === 0) return;
-      assignToWindows(limits, windows, units, moment, this.#units);
+      assignToWindows(limits, { ids, windows }, units, moment, this.#units);
       addRemoteUnits(limits, stateOfCount(count, moment.now), this.#units);
     };
     // Units in the page that will reach this node later, in registers. They are subtracted, so that they count once.
@@ -134,7 +135,7 @@ export class KeyStates {
       if (id > (this.#replica.find(digest[node]?.instance ?? "")?.version ?? 0)) surplus += units;
     }
     let isReset = false;
-    for (const { node, id, units, resets, windows } of registersOf(counted)) {
+    for (const { node, id, units, resets, windows, ids } of registersOf(counted)) {
       const included = state.registers.find(
         (register) => register.id === id && digest[register.node]?.instance === node.instance,
       );
@@ -143,7 +144,7 @@ export class KeyStates {
       const resetsKey = resets > (included?.resets ?? 0);
       if (resetsKey) numbers.fill(0, at, at + widthOf(limits));
       isReset ||= resetsKey;
-      add(units - (resetsKey ? 0 : (included?.units ?? 0)), windows);
+      add(units - (resetsKey ? 0 : (included?.units ?? 0)), windows, ids);
     }
     add((counted?.active?.unpublished ?? 0) - (isReset ? 0 : surplus));
     return isReset ? { limits, numbers, at } : count;

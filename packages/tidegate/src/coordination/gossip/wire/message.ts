@@ -14,12 +14,14 @@
 //     there are no later ones (byte), age in ms, `consistentFrom` less the version at which it ends
 //   end: 0, or 2 if there was no room for other nodes (byte); if a page follows: see state-page.ts
 //   register: version less the one before; id less the one before (signed);
-//     (limits - 1) × 4 + 1 if it has an age + 2 if it is long (byte);
+//     (limits - 1) × 4 + 1 if it has an age + 2 if it is long + 32 if it has ids (byte);
 //     if the version is the id: policy (0 and a string, or the number of an earlier string), key, later writes in
-//     versions, life (byte); age in ms; units (signed), demand (byte), levels (bytes);
+//     versions, life (byte), ids of the limits (written like the policy; see counts/limit-ids.ts);
+//     age in ms; units (signed), demand (byte), levels (bytes);
 //     if long: resets, number of windows; for each its age in ms, and 0 if all units belong to it, or else its
 //     units + 1 and those of the window before
 
+import type { LimitIds } from "../counts/limit-ids.ts";
 import type { NodeState, Register } from "../counts/register.ts";
 import { type ByteWriter, clampUnits } from "./bytes.ts";
 import { type KeyState, type PageHead, type StatePage, writePage } from "./state-page.ts";
@@ -31,6 +33,8 @@ export const KINDS: readonly MessageKind[] = ["syn", "ack", "push"];
 export const MAGIC: readonly number[] = [0x54, 0x47];
 /** Version of the layout. Messages of any other version are rejected. */
 export const MESSAGE_VERSION = 3;
+/** A flag in the first byte of a register. */
+export const HAS_IDS = 32;
 
 /** The start of a message. */
 export interface Header {
@@ -123,6 +127,7 @@ export interface ReceivedNames {
   /** The version of the write that the values are from. */
   readonly version: number;
   readonly life: number;
+  readonly ids?: LimitIds;
 }
 
 /** A window of a limit as received. */
@@ -245,18 +250,20 @@ export class MessageWriter {
     const { id, key, limits, resets, windows } = register;
     const isNamed = id === at;
     const hasAge = isNamed || this.#now - register.updatedAt > OLD_US;
+    const hasIds = isNamed && register.ids.text !== "";
     const isLong = resets > 0 || windows.length > 0;
     writer.number(at - this.#versionBefore);
     writer.signed(id - this.#idBefore);
     this.#versionBefore = at;
     this.#idBefore = id;
-    writer.byte((limits - 1) * 4 + (hasAge ? 1 : 0) + (isLong ? 2 : 0));
+    writer.byte((limits - 1) * 4 + (hasAge ? 1 : 0) + (isLong ? 2 : 0) + (hasIds ? HAS_IDS : 0));
     if (isNamed) {
       writer.repeatedString(key.policyName);
       writer.string(key.name);
       writer.number(register.version - at);
       writer.byte(register.life);
     }
+    if (hasIds) writer.repeatedString(register.ids.text);
     if (hasAge) writer.number(this.#ageMs(register.updatedAt));
     writer.signed(clampUnits(register.units));
     writer.byte(register.demand);

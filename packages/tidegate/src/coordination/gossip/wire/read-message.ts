@@ -3,9 +3,11 @@
 
 import { MAX_LIMITS } from "../../../algorithms/limits.ts";
 import { MAX_COUNTED } from "../../../policy/counted-key.ts";
+import { parseLimitIds } from "../counts/limit-ids.ts";
 import { ByteReader, MAX_SENT_UNITS, MalformedMessage } from "./bytes.ts";
 import {
   type Delta,
+  HAS_IDS,
   type Header,
   KINDS,
   MAGIC,
@@ -115,7 +117,7 @@ const NO_WINDOWS: readonly ReceivedWindow[] = [];
 
 function readRegister(reader: ByteReader, version: number, id: number): ReceivedRegister {
   const head = reader.byte();
-  const names = id === version ? readNames(reader, version) : undefined;
+  const names = id === version ? readNames(reader, version, (head & HAS_IDS) > 0) : undefined;
   const ageUs = head % 2 === 1 ? readAge(reader) : 0;
   const units = reader.signed();
   if (Math.abs(units) > MAX_SENT_UNITS) throw new MalformedMessage("too many units");
@@ -142,10 +144,19 @@ function readWindows(reader: ByteReader): ReceivedWindow[] {
   return windows;
 }
 
-function readNames(reader: ByteReader, first: number): ReceivedNames {
+function readNames(reader: ByteReader, first: number, hasIds: boolean): ReceivedNames {
   const policy = reader.repeatedString(MAX_POLICY);
   const key = reader.string(MAX_COUNTED);
-  return { policy, key, version: first + readVersion(reader), life: reader.byte() };
+  const version = first + readVersion(reader);
+  const life = reader.byte();
+  if (!hasIds) return { policy, key, version, life };
+  return {
+    policy,
+    key,
+    version,
+    life,
+    ids: parseLimitIds(reader.repeatedString(MAX_LIMITS * MAX_POLICY)),
+  };
 }
 
 function readVersion(reader: ByteReader): number {

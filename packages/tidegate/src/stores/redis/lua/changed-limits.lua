@@ -1,7 +1,7 @@
 -- Converts the state of a key to other limits, and loses no count. Twin of algorithms/changed-limits.ts.
 
-local ceil, max, min, call, LARGEST, now, kindOf, unitsMax, overdraw, drop, SKIP_ALL, countId, nameLimits,
-  readCounts, absentOf = ...
+local ceil, max, min, call, LARGEST, now, kindOf, carryUnits, raiseBucket, drop, SKIP_ALL, nameLimits,
+  readCounts, absentOf, addGainedUnits, readNumbers, pack = ...
 
 -- Maximum number of absent counts of a key. Further ones are merged.
 local MAX_ABSENT = 16
@@ -35,30 +35,16 @@ local function raise(limit, s, at, used)
   kind.advance(limit, s, at)
   local missing = used - kind.consumed(limit, s, at)
   if missing <= 0 then return end
-  if limit.kind ~= 'tb' then return kind.take(limit, s, at, missing) end
-  used, s[at] = min(used, unitsMax(limit)), 0
-  overdraw(limit, s, at, used, used)
-end
-
--- The four ways in which a limit can continue an earlier one, the best first. Twin of algorithms/limit-base.ts.
-local function continues(way, limit, old, isSamePosition)
-  if way == 1 then return limit.name and limit.name == old.name end
-  if way == 4 then return isSamePosition and limit.ownPeriod == old.ownPeriod and not (limit.name and old.name) end
-  return (way == 3 or isSamePosition) and not limit.name and not old.name and limit.rule == old.rule
+  if limit.kind == 'tb' then raiseBucket(limit, s, at, used) else kind.take(limit, s, at, missing) end
 end
 
 -- Returns, for each limit, the present count that it continues; nil if there is none.
 local function continuedCounts(present, limits)
-  local from, isUsed = {}, {}
-  for way = 1, 4 do
-    for i = 1, #limits do
-      for n = 1, from[i] and 0 or #present do
-        if not isUsed[n] and continues(way, limits[i], present[n].limit, i == n) then
-          from[i], isUsed[n] = present[n], true
-          break
-        end
-      end
-    end
+  local old, new, from = #present == 1 and present[1].limit, #limits == 1 and limits[1], {}
+  local isSingle = old and new and not old.isOwnRule and not new.isOwnRule
+  if isSingle and string.find(old.id .. new.id, '/') then return { present[1] } end
+  for i, limit in ipairs(limits) do
+    for _, count in ipairs(present) do from[i] = from[i] or count.limit.id == limit.id and count or nil end
   end
   return from
 end
@@ -116,38 +102,48 @@ local function carryOver(state, position)
   local counts, after = readCounts(state.value, position, state.key)
   if not counts or #counts == 0 then return nil end
   nameLimits(state.policy)
-  local limits, s, isInForce, present = state.limits, {}, {}, #counts
+  local limits, s, isInForce, arrivals = state.limits, {}, {}, ''
   local continued = continuedCounts(counts, limits)
   local absent, merged = absentOf(state)
   for _, count in ipairs(absent) do
     if endOf(count) > now then counts[#counts + 1] = count end
   end
   for i, limit in ipairs(limits) do
-    local id, at, placed, own, named, isPresent = countId(limits, i), #s + 1, continued[i], nil, nil, false
-    local moved
-    for n, count in ipairs(counts) do
-      if count.id == id then own, isPresent = count, n <= present end
-      if not named and limit.name and count.limit.name == limit.name then named = count end
-      moved = moved or count.limit.name == limit.name and isMoved(count.limit, limit) and endOf(count) > now and count
+    local at, before, own, latest, moved, related = #s + 1, continued[i], nil, nil, nil, 0
+    for _, count in ipairs(counts) do
+      if count.limit.id == limit.id then
+        own, latest, related = own or count.id == limit.countId and count, latest or count, related + 1
+        moved = moved or isMoved(count.limit, limit) and endOf(count) > now and count
+      end
     end
-    local copied = isCopied(limit, placed, own) and placed or isCopied(limit, named, own) and named or own or moved
-    local used = own and 0 or mergedUnits(merged)
+    local copied = isCopied(limit, before, own) and before or isCopied(limit, latest, own) and latest or own or moved
     for n = 1, state.policy.kinds[i].width do s[at + n - 1] = copied and copied.s[n] or 0 end
     if copied and isMoved(copied.limit, limit) then
       kindOf('cw').advance(limit, s, at)
       kindOf('cw').move(limit, s, at)
-      if copied.limit.name == limit.name then copied.isReplaced = true end
+      if copied.limit.id == limit.id then copied.isReplaced = true end
     end
     if limit.entries then copyEntries(limit, copied and copied.limit.entries) end
-    if placed and placed ~= copied then used = max(used, usedOf(placed)) end
-    if named and named ~= copied then used = max(used, usedOf(named)) end
-    if not isPresent then raise(limit, s, at, used) end
-    isInForce[id] = true
+    local stored = before and string.sub(state.extras.arrivals, 16 * before.index - 15) or ''
+    local arrival = #stored >= 16 and readNumbers(2, stored, 1) or { 0, 0 }
+    if not before or before ~= own then
+      if before and copied == own then addGainedUnits(before, usedOf(before) - arrival[2], arrival[1], limit, s, at) end
+      local hasThird = (before and before.limit.id ~= limit.id and #counts or related) > (own and 2 or 1)
+      if latest and latest ~= copied then carryUnits(latest, usedOf(latest), limit, s, at, hasThird) end
+      if before and before ~= copied and before ~= latest then
+        carryUnits(before, usedOf(before), limit, s, at, hasThird)
+      end
+      if not own then raise(limit, s, at, mergedUnits(merged)) end
+      arrival = { now, usedOf({ limit = limit, s = { unpack(s, at) } }) }
+    end
+    arrivals = arrivals .. pack('<dd', unpack(arrival))
+    isInForce[limit.countId] = true
   end
   absent = {}
   for _, count in ipairs(counts) do
     if not isInForce[count.id] and not count.isReplaced and endOf(count) > now then absent[#absent + 1] = count end
   end
+  state.extras.arrivals = #absent > 0 and arrivals or ''
   setAbsent(state.extras, absent, merged)
   return s, after
 end
@@ -158,7 +154,7 @@ local function layoutOf(rules)
   local layout = { counts = counts, limits = {}, marks = {}, width = 0 }
   for i, count in ipairs(counts or {}) do
     local limit = count.limit
-    count.index, layout.limits[i] = i, limit
+    layout.limits[i] = limit
     layout.marks[i] = layout.width + 1 + (limit.kind and kindOf(limit.kind).mark or 0)
     layout.width = layout.width + limit.width
   end

@@ -3,10 +3,11 @@
 --
 -- A value with a block or absent counts begins with "!", so plain-checks.lua does not read it. Then follow doubles: the
 -- end of the block, its whole length, the end of all absent counts, and the length of their text. That text has the
--- three numbers of the merged count, the ids of the absent counts with ";" between them, "|", and their numbers. It is
--- read only if the limits change. The choice and "@" come last, before the rules.
+-- three numbers of the merged count, the ids of the absent counts with ";" between them, "|", their numbers, and two
+-- numbers for the arrival of each limit in force. It is read only if the limits change.
+-- The choice and "@" come last, before the rules.
 
-local min, pack, match, sub, now, limitOf, countId, readNumbers = ...
+local min, pack, match, sub, now, limitOf, readNumbers = ...
 
 -- Bytes before the text of the absent counts.
 local EXTRAS_SIZE = 33
@@ -42,14 +43,13 @@ end
 local function readCounts(text, position, key)
   local ids, at = match(text, '^([%w,;/_+.=#~-]*)|()', position)
   if not ids then return nil end
-  local counts, limits = {}, {}
+  local counts = {}
   for id in string.gmatch(ids, '[^;]+') do
-    local rule = match(id, '^(.*)#%d$')
-    local limit, i = limitOf(rule or id), #counts + 1
+    local limit, i = limitOf(id), #counts + 1
     local s = limit and i <= 64 and #text >= at - 1 + 8 * limit.width and readNumbers(limit.width, text, at)
     if not s then return nil end
-    limits[i], at = limit, at + 8 * limit.width
-    counts[i] = { id = rule and id or countId(limits, i), limit = limit, s = s }
+    at = at + 8 * limit.width
+    counts[i] = { id = limit.countId, index = i, limit = limit, s = s }
     if limit.kind == 'sl' or limit.kind == 'cc' then limit.entries = key .. ':' .. counts[i].id end
   end
   return counts, at
@@ -60,7 +60,8 @@ local function absentOf(state)
   local extras = ownExtras(state)
   if not extras.absent then
     extras.merged = #extras.text > 24 and readNumbers(3, extras.text, 1) or { 0, 0, 0 }
-    extras.absent = readCounts(extras.text, 25, state.key) or {}
+    local absent, after = readCounts(extras.text, 25, state.key)
+    extras.absent, extras.arrivals = absent or {}, after and sub(extras.text, after) or ''
   end
   return extras.absent, extras.merged
 end
@@ -74,9 +75,9 @@ local function headOf(state)
   if extras.absent and extras.absentUntil > 0 then
     local ids, numbers = {}, ''
     for i, count in ipairs(extras.absent) do
-      ids[i], numbers = count.id, numbers .. pack('<' .. string.rep('d', #count.s), unpack(count.s))
+      ids[i], numbers = count.limit.text, numbers .. pack('<' .. string.rep('d', #count.s), unpack(count.s))
     end
-    text = pack('<ddd', unpack(extras.merged)) .. table.concat(ids, ';') .. '|' .. numbers
+    text = pack('<ddd', unpack(extras.merged)) .. table.concat(ids, ';') .. '|' .. numbers .. extras.arrivals
   end
   if ends > 0 then
     head = '!' .. pack('<dddd', extras.blockedUntil, extras.blockUs, extras.absentUntil, #text) .. text .. head

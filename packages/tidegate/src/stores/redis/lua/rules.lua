@@ -1,22 +1,36 @@
 -- Reads the rules of stored values, which are needed if the limits of a key have changed. Twin of
--- algorithms/limit-base.ts.
+-- algorithms/stored-rules.ts.
 
 local find, match, sub, LARGEST, kindOf, reply = ...
 
 local function isRuleNumber(number) return number > 0 and number < LARGEST end
 
--- Gives a limit the name or period and the rule of its text, such as "fw,window", "burst=fw,window" or "~9=fw,window".
+-- Returns the id that a rule stands for if none is stored with it.
+local function impliedId(limit)
+  if limit.kind == 'cw' then
+    local per = match(limit.rule, ',(%l+)')
+    return per == 'day' and '/1d' or per == 'week' and '/7d' or '/' .. per
+  end
+  if limit.kind == 'tb' then return '/1s' end
+  if limit.kind == 'cc' then return '/concurrency' end
+  for unit, us in string.gmatch(limit.window and 'd=864e8 h=36e8 m=6e7 s=1e6 ms=1e3' or '', '(%l+)=(%w+)') do
+    if limit.window % us == 0 then return '/' .. limit.window / us .. unit end
+  end
+  return '/' .. limit.rule
+end
+
+-- Gives a limit the parts of its text, such as "cc", "burst=tb,period,units" or "~fw,window#capacity".
 local function named(limit, text)
-  local equals = find(text, '=', 1, true)
-  limit.name, limit.rule = equals and sub(text, 1, equals - 1), equals and sub(text, equals + 1) or text
-  if sub(text, 1, 1) == '~' then limit.ownPeriod, limit.name = limit.name, nil end
+  limit.text, limit.isOwnRule, limit.countId = text, sub(text, 1, 1) == '~', match(text, '^~?([^#]*)')
+  limit.rule, limit.storedCapacity = match(limit.countId, '[^=]*$'), tonumber(match(text, '#(%d+)$') or 0)
+  limit.id = match(limit.countId, '^(.*)=') or impliedId(limit)
   return limit
 end
 
 -- Reads a limit without a capacity from its text. Returns nil for any other string: values of other programs must not
 -- be misread. The kinds of later versions begin with their count of numbers, as "3xy,…", and get no `kind`.
 local function limitOf(text)
-  local rule = match(text, '^[^=]*=(.*)$') or text
+  local rule = match(match(text, '^(.*)#%d+$') or text, '[^=~]*$')
   local kind, first, second = match(rule, '^(%l%l),(%d+),(%d+)$')
   if not kind then kind, first = match(rule, '^(%l%l),(%d+)$') end
   first, second = tonumber(first), tonumber(second)
@@ -35,20 +49,10 @@ local function limitOf(text)
   return limit and named(limit, text)
 end
 
--- Returns the id of the count of limit i: its name and its rule, with a number if limits before it have the same.
-local function countId(limits, i)
-  local limit, same = limits[i], 1
-  if limit.name then return limit.name .. '=' .. limit.rule end
-  for n = 1, i - 1 do
-    if not limits[n].name and limits[n].rule == limit.rule then same = same + 1 end
-  end
-  return same > 1 and limit.rule .. '#' .. same or limit.rule
-end
-
--- Gives the limits of a policy their names and rules.
+-- Gives the limits of a policy their ids and rules.
 local function nameLimits(policy)
   local nextText = not policy.limits[1].rule and string.gmatch(policy.rules, '[^;]+')
   for i = 1, nextText and #policy.limits or 0 do named(policy.limits[i], nextText()) end
 end
 
-return limitOf, countId, nameLimits
+return limitOf, nameLimits

@@ -79,3 +79,14 @@ test("a change and its undo hand out nothing on any node", async () => {
   setEverywhere(quota);
   for (const node of [0, 1]) assertNear(await takeAll(cluster, node, "k"), 0);
 });
+
+test("a node that lists other limits, in another order, counts the units of its peer", async () => {
+  const minute = fixedWindow({ limit: 100, window: "1m" });
+  const day = fixedWindow({ limit: 1_000, window: "1d" });
+  const cluster = await createCluster({ limits: [minute, day] });
+  const limits = [fixedWindow({ limit: 500, window: "1h" }), day, minute];
+  cluster.nodes[0]!.limiter.setPolicy("api", { limits });
+  await cluster.pass(120_000);
+  assertNear(await takeAll(cluster, 0, "k"), 100);
+  assertNear(await takeAll(cluster, 1, "k"), 0);
+});

@@ -1,0 +1,44 @@
+// The ids of the limits that the levels and windows of a register belong to. During a deployment, the reader of a
+// register may have other limits than its writer, or another order.
+
+import type { CompiledLimit } from "../../../algorithms/dispatch.ts";
+import { storedIdOf } from "../../../algorithms/stored-rules.ts";
+import { memoize } from "../../../policy/memoize.ts";
+
+export interface LimitIds {
+  /** As in messages: the ids with spaces between them, and "#" before that of a window. */
+  readonly text: string;
+  readonly levels: readonly string[];
+  readonly windows: readonly string[];
+}
+
+const MAX_CACHED = 1_000;
+/** Registers with the same limits share one object. */
+const byText = new Map<string, LimitIds>();
+
+export function parseLimitIds(text: string): LimitIds {
+  if (!byText.has(text)) {
+    if (byText.size >= MAX_CACHED) byText.clear();
+    const levels = text.split(" ");
+    byText.set(text, { text, levels, windows: levels.filter((id) => id.startsWith("#")) });
+  }
+  return byText.get(text)!;
+}
+
+export const NO_IDS = parseLimitIds("");
+
+export const limitIdsOf = memoize((limits: readonly CompiledLimit[]): LimitIds => {
+  const ids = limits.map((limit) => ("unitsMax" in limit ? "" : "#") + storedIdOf(limit));
+  return parseLimitIds(ids.join(" "));
+});
+
+/** Returns the index of `limits[index]` in a list of a register, or -1. A single limit continues a single one. */
+export function findLimit(
+  ids: LimitIds,
+  list: "levels" | "windows",
+  limits: readonly CompiledLimit[],
+  index: number,
+): number {
+  if (limits.length === 1 && ids.levels.length === 1) return 0;
+  return ids[list].indexOf(limitIdsOf(limits).levels[index]!);
+}
