@@ -57,7 +57,7 @@ export function findReplaced(limits: readonly CompiledLimit[], limit: CompiledLi
 }
 
 /**
- * Like findReplaced(), among the limits that a request brings. These are rules of their own, so an override that changes
+ * Like findReplaced(), among the limits that a request brings. These are separate rules, so an override that changes
  * the period of a policy's limit must not change theirs. A rule with the name of the policy, as CL.THROTTLE sends it,
  * stands for the policy's single limit.
  */
@@ -70,4 +70,13 @@ export function findReplacedRule(
   const index = findReplaced(rules, { ...limit, id: limit.name ?? unnamedId(written) });
   const isSingle = policy.limits.length === 1 && policy.limits[0]!.id === limit.id;
   return index < 0 && isSingle ? findReplaced(rules, { ...limit, id: policy.name }) : index;
+}
+
+/** @param lost the id of a limit that the policy no longer has. Without it, the warning is about one request. */
+export function unmatchedWarning(policy: string, lost?: string) {
+  const message = lost
+    ? `Policy ${policy} no longer has the limit "${lost}", so its overrides replace nothing. Set them again.`
+    : `An override of policy ${policy} has no effect on a request, because it matches none of the request's limits. ` +
+      "If it should apply, give it the name or the period of one, or set only: true.";
+  return { code: "TIDEGATE_OVERRIDE_UNMATCHED", message } as const;
 }

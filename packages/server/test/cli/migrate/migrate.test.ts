@@ -19,6 +19,7 @@ import {
 import { SavedStore, wrapStore } from "tidegate/internal/service";
 import { redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
+import { nameTwins } from "tidegate-test-support/name-twins";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
 import { onlyLong } from "tidegate-test-support/size";
@@ -41,7 +42,7 @@ const LIMITS = {
   week: [calendarWindow({ limit: 100, per: "week", keepPrevious: true })],
   share: [fairShare({ capacity: 1_000, refill: "1/d" })],
   several: [concurrency({ limit: 100, ttl: "1h" }), log, credits],
-  twins: [100, 200].map((limit) => slidingLog({ limit, window: "10d" })),
+  twins: nameTwins([100, 200].map((limit) => slidingLog({ limit, window: "10d" }))),
   units: [credits, fixedWindow({ unit: "tokens", limit: 500, window: "36500d" })],
 };
 
