@@ -15,7 +15,7 @@ Examples:
   tidegate check login user:42                    send a check to the local service; exit 0 allowed, 1 denied
   tidegate check api user:42 --cost 5 --json      take five units, print the answer as JSON
   tidegate explain login user:42                  show why a key is denied, and until when
-  tidegate override set api user:42 --limit "token-bucket capacity=500 refill=50/s" --for 2h --reason "ticket 4711"
+  tidegate override set login user:42 --limit "token-bucket capacity=50 refill=50/m" --for 2h --reason "ticket 4711"
                                                   raise the limit of one key, on all nodes
   tidegate ready                                  check whether the local service is ready; exit 0 ready, 1 not
   tidegate config check tidegate.yaml             check a file, for example in CI; exit 0 valid, 2 invalid

@@ -11,6 +11,11 @@ export function limitIdOf(written: Limit, { windowUs }: LimitBase): string {
   return written.name ?? `${written.unit ?? ""}/${periodOf(written, windowUs)}`;
 }
 
+/** Returns the name that decisions show for an unnamed limit among `count` limits: "api" for one, or else "api-1m". */
+export function derivedName(policy: string, id: string, count: number): string {
+  return count === 1 ? policy : `${policy}/${id}`.replace(/\/+/g, "-");
+}
+
 /** The period of a bucket is that of its rate as written, so it stays if the numbers change. */
 function periodOf(limit: Limit, windowUs: number): string {
   switch (limit.algorithm) {

@@ -3,6 +3,7 @@
 
 export type { AlgorithmTraits } from "../algorithms/algorithm.ts";
 export { hasTrait } from "../algorithms/algorithms.ts";
+export { derivedName } from "../algorithms/limit-id.ts";
 export { compileLimits, MAX_LIMITS, readLimitId, validateLimit } from "../algorithms/limits.ts";
 export {
   ALGORITHMS,

@@ -16,7 +16,7 @@ export type Cost = number | Readonly<Record<string, number>>;
 export interface LimitChoice {
   /** One of the policy's `plans`, unless an override chooses another one. */
   readonly plan?: string | undefined;
-  /** Limits in place of a plan, as from a database. An override still replaces those that it names. */
+  /** Limits in place of a plan, as from a database. An override still replaces those with its ids. */
   readonly limits?: readonly Limit[] | undefined;
 }
 

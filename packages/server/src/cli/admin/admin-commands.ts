@@ -105,7 +105,7 @@ function addOverride(program: Command, add: Add): void {
     .description("Set custom limits or a plan for a key or key pattern, keeping its counts.")
     .option(
       "--limit <limit>",
-      `replace the limit with the same name (or unit and period), ${LIMIT}`,
+      `change these options of the limit with the same name (or unit and period), ${LIMIT}`,
       collect,
     )
     .option("--plan <plan>", "put the key on this plan, even if its requests ask for another")

@@ -1,8 +1,10 @@
 // The option --limit: its text, and the limit of a policy that it changes.
 
-import type { Limit } from "tidegate";
+import { isDeepStrictEqual } from "node:util";
+import type { Limit, PolicyOptions } from "tidegate";
 import {
   ALGORITHMS,
+  derivedName,
   describeLimit,
   messageOf,
   optionError,
@@ -28,26 +30,61 @@ export function parseLimit(text: string): Limit {
 }
 
 /** Changes the limit with the id of each given one. Its other options stay, if the algorithm has them. */
-export function withLimits(written: readonly Limit[], given: readonly Limit[]): readonly Limit[] {
+export function withLimits(
+  policy: string,
+  written: readonly Limit[],
+  given: readonly Limit[],
+): readonly Limit[] {
   if (written.length === 0) return given;
   const present = written.flatMap(validateLimit);
   const limits = [...present];
   for (const limit of given.flatMap((limit) =>
     limit.algorithm === "burst" ? validateLimit(limit) : limit,
   )) {
-    const index = findLimit(present, limit);
+    const index = findLimit(policy, present, limit);
     const old = present[index]!;
     if (limits[index] !== old) throw unmatched(present, `changes "${readLimitId(old)}" twice`);
-    const options = ALGORITHMS[limit.algorithm]?.options ?? {};
-    const kept = Object.entries(old).filter(([option]) => option in options);
-    limits[index] = Object.assign({ algorithm: limit.algorithm }, Object.fromEntries(kept), limit, {
-      name: old.name,
-    });
+    limits[index] = { ...keepOptions([old], limit), name: old.name };
   }
   return limits;
 }
 
-function findLimit(present: readonly Limit[], limit: Limit): number {
+/** Gives an override's limit the other options of the one that it replaces, so that a raise moves no billing day. */
+export function completeOverride(
+  policy: string,
+  { limits, plans = {} }: PolicyOptions,
+  plan: string | undefined,
+  limit: Limit,
+): Limit {
+  // The limiter itself completes a fair share, and a burst stands for two limits.
+  if (limit.algorithm === "fair-share" || limit.algorithm === "burst") return limit;
+  const lists = plan === undefined ? [limits, ...Object.values(plans)] : [plans[plan] ?? []];
+  const replaced = lists.flatMap((list) => {
+    try {
+      const present = list
+        .filter(({ algorithm }) => algorithm !== "fair-share")
+        .flatMap(validateLimit);
+      return present[findLimit(policy, present, limit)]!;
+    } catch {
+      // The service decides whether a limit without a match is added or rejected.
+      return [];
+    }
+  });
+  return { ...keepOptions(replaced, limit), name: limit.name };
+}
+
+/** Adds the options on which all earlier limits agree, if the algorithm has them. */
+function keepOptions(earlier: readonly Limit[], limit: Limit): Limit {
+  const options = ALGORITHMS[limit.algorithm]?.options ?? {};
+  const kept = Object.entries(earlier[0] ?? {}).filter(
+    ([option, value]) =>
+      option in options &&
+      earlier.every((old) => isDeepStrictEqual(Reflect.get(old, option), value)),
+  );
+  return Object.assign({ algorithm: limit.algorithm }, Object.fromEntries(kept), limit);
+}
+
+function findLimit(policy: string, present: readonly Limit[], limit: Limit): number {
   const hasUnit = ({ unit }: Limit) => (limit.unit ?? unit) === unit;
   if (present.length === 1 && limit.name === undefined && hasUnit(present[0]!)) return 0;
   let id: string;
@@ -56,7 +93,11 @@ function findLimit(present: readonly Limit[], limit: Limit): number {
   } catch (error) {
     throw unmatched(present, `needs a name, or all required options (${messageOf(error)})`);
   }
-  const index = present.findIndex((old) => readLimitId(old) === id && hasUnit(old));
+  const namesOf = (old: Limit) => [
+    readLimitId(old),
+    old.name ?? derivedName(policy, readLimitId(old), present.length),
+  ];
+  const index = present.findIndex((old) => namesOf(old).includes(id) && hasUnit(old));
   if (index >= 0) return index;
   const unit = limit.name && limit.unit ? ` with the unit ${limit.unit}` : "";
   throw unmatched(present, `"${id}"${unit} matches none of the policy's limits`);

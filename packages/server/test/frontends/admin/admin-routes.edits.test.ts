@@ -193,3 +193,25 @@ test("policy set keeps the options that are not given, and removes an empty one"
   await run("policy set api --reason r --revision 1 --limit fixed-window,name=/1d,start=");
   assert.deepEqual((await saved())[1], { ...daily, limit: 2 });
 });
+
+test("override set keeps the billing day, and both commands accept the name that decisions show", async (t) => {
+  const { deploy, limits, run } = await setUp(t);
+  const monthly = calendarWindow({ limit: 1, per: "month", startsOn: 15, timeZone: "Asia/Tokyo" });
+  await deploy({
+    limits: [burst(10), monthly],
+    plans: { pro: [{ ...monthly, timeZone: "Asia/Seoul" }] },
+  });
+  for (const [key, options, expected] of [
+    ["a", "per=month --plan pro", /with 5 per month from day 15 in Asia.Seoul/],
+    ["b", "per=month", /api: 5 per month from day 15 in UTC/],
+    ["c", "name=api-month,startsOn=", /api: 5 per month in Asia.Tokyo/],
+    ["d", "per=month --only", /only 5 per month in UTC/],
+  ] as const) {
+    const { stdout, stderr } = await run(
+      `override set api ${key} --reason r --limit calendar-window,limit=5,${options}`,
+    );
+    assert.match(stdout + stderr, expected);
+  }
+  await run("policy set api --reason r --limit calendar-window,name=api-month,limit=3");
+  assert.deepEqual(await limits(), [10, 3]);
+});
