@@ -1622,14 +1622,14 @@ if nextKey or list and list[nextCommand] then
                   for position = nextKey or 1, nextKey and #policyOf or 0 do
                     local own = given[position + policyOf[position].shift]
                     if type(own) == 'string' then
-                      F[116](F[4](position), own) -- lease, stateOf
-                    elseif own then F[114](position, own) end -- checkAny
+                      F[117](F[4](position), own) -- lease, stateOf
+                    elseif own then F[115](position, own) end -- checkAny
                   end
                   local at = nextCommand
                   while list and list[at] do
                     local letter, first, last = list[at], at + 3, at + 3 * list[at + 1]
                     at = last + 3 + list[at + 2]
-                    local run = commons and letter == 't' and at == first + 3 and F[79] or (letter == 't' or letter == 'T') and F[13] or letter == 's' and F[24] or letter == 'c' and F[80] or letter == 'e' and F[140] or letter == 'g' and F[115] or letter == 'l' and F[118] or letter == 'z' and F[117] or letter == 'b' and F[119] or letter == 'u' and F[121] or F[120] -- takeShare, take, settle, takeOrCharge, extend, give, leaseListed, reset, blockKey, readUsage, peekKey
+                    local run = commons and letter == 't' and at == first + 3 and F[79] or (letter == 't' or letter == 'T') and F[13] or letter == 's' and F[24] or letter == 'c' and F[80] or letter == 'e' and F[141] or letter == 'g' and F[116] or letter == 'l' and F[119] or letter == 'z' and F[118] or letter == 'b' and F[120] or letter == 'u' and F[122] or F[121] -- takeShare, take, settle, takeOrCharge, extend, give, leaseListed, reset, blockKey, readUsage, peekKey
                     local levels
                     for i = first, isWatched and last or 0, 3 do
                       levels = F[71](levels, list[i]) -- addLevels
@@ -1739,10 +1739,10 @@ if nextKey or list and list[nextCommand] then
                   local policy, s, old, ledger = state.policy, state.s, state.value, state.ledger
                   if policy.common then s[1], s[2], s[3], s[4], s[5] = 0, 0, 0, 0, 0 end
                   local head, ends, tail, unused = policy.header, now, not ledger and state.ended or '', F[7](policy, s) -- unusedFrom
-                  if state.extras ~= policy.extras then head, ends = F[126](state) end -- headOf
+                  if state.extras ~= policy.extras then head, ends = F[127](state) end -- headOf
                   if ledger and now < ledger.ends then
                     local holds, refunds = ledger.holds, ledger.refunds or ''
-                    if refunds ~= '' and type(refunds) ~= 'string' then refunds = F[137](refunds, policy) end -- refundsText
+                    if refunds ~= '' and type(refunds) ~= 'string' then refunds = F[138](refunds, policy) end -- refundsText
                     tail = pack('<ddd', ledger.ends, ledger.resetAt, #holds / 40) .. holds .. refunds
                     if ends < ledger.ends then ends = ledger.ends end
                   end
@@ -1770,7 +1770,7 @@ if nextKey or list and list[nextCommand] then
                   call('PEXPIREAT', key, lastExpiryText)
                 end
                 F[10] = function(state, cost, isWaiter) -- peek
-                  local longest, waits, policy = state.extras.isShared and 0 or F[127](state), nil, state.policy -- blockedFor
+                  local longest, waits, policy = state.extras.isShared and 0 or F[128](state), nil, state.policy -- blockedFor
                   local limits, s, kinds, ats = state.limits, state.s, policy.kinds, policy.ats
                   for i = 1, #limits do
                     local limit, kind, at = limits[i], kinds[i], ats[i]
@@ -1799,11 +1799,11 @@ if nextKey or list and list[nextCommand] then
                   filled = n2 + width
                   if not hasDetails then return end
                   local held = wait > 0 and state.ledger and F[37](state) or 0 -- heldOf
-                  reply[filled + 1], reply[filled + 2] = F[70](wait), blockedUs or F[127](state) -- waitNumber, blockedFor
+                  reply[filled + 1], reply[filled + 2] = F[70](wait), blockedUs or F[128](state) -- waitNumber, blockedFor
                   filled = filled + 2
                   for i, limit in ipairs(policy.limits) do
                     local mark = units and s[policy.marks[i]] or 0
-                    if refunds and limit.isBucket then mark = F[131](refunds[i], mark) end -- positionTaken
+                    if refunds and limit.isBucket then mark = F[132](refunds[i], mark) end -- positionTaken
                     reply[filled + 1] = F[70](waits and waits[i] or 0) -- waitNumber
                     reply[filled + 2] = units and units[i] or 0
                     reply[filled + 3] = units and units.isCovered and -mark or mark
@@ -1884,7 +1884,7 @@ if nextKey or list and list[nextCommand] then
                     if taken then taken[i], taken.isCovered = units, isCovered or nil end
                   end
                   if policy.common and cost > 0 then F[63](policy.common, s) end -- publish
-                  if state.extras ~= policy.extras and cost > 0 and (permit or policy.hasCounts) then F[129](state) end -- choose
+                  if state.extras ~= policy.extras and cost > 0 and (permit or policy.hasCounts) then F[130](state) end -- choose
                 end
               else
                 F[16] = function(key, rules, cost, first) -- partText
@@ -1930,7 +1930,7 @@ if nextKey or list and list[nextCommand] then
                 end
                 F[21] = function(state) -- ledgerOf
                   local ledger = state.ledger or { ends = 0, resetAt = 0, holds = '', refunds = false }
-                  if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[136](state, ledger.refunds) end -- readRefunds
+                  if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[137](state, ledger.refunds) end -- readRefunds
                   state.ledger = ledger
                   return ledger
                 end
@@ -1998,16 +1998,16 @@ if nextKey or list and list[nextCommand] then
                   if not actual or actual == cost then return end
                   local state = F[4](list[i]) -- stateOf
                   if actual > cost then return F[67](state, actual - cost) end -- charge
-                  local layout = rules == state.policy.rules and state.policy or F[111](rules) -- layoutOf
+                  local layout = rules == state.policy.rules and state.policy or F[112](rules) -- layoutOf
                   if not layout then return end
                   local marks, lacking = F[30](layout, cost, number, flags, from) -- receiptOf
-                  if layout ~= state.policy then marks, lacking = F[112](layout, state.policy, cost, marks, lacking) end -- carryReceipt
+                  if layout ~= state.policy then marks, lacking = F[113](layout, state.policy, cost, marks, lacking) end -- carryReceipt
                   F[68](state, cost - actual, at, marks, lacking) -- giveBack
                 end
                 F[27] = function(position, permit) -- release
                   local state = F[36](position) -- peekState
                   if not state.policy.hasPermits and state.extras.isShared then return false end
-                  if state.policy.hasPermits and F[139](state) then -- isCurrent
+                  if state.policy.hasPermits and F[140](state) then -- isCurrent
                     if not F[69](state, 'release', permit) then return false end -- onPermit
                     for i = 1, #state.limits do
                       if state.limits[i].entries then state.limits[i].skip = false end
@@ -2015,7 +2015,7 @@ if nextKey or list and list[nextCommand] then
                     states[position] = state
                     return true
                   end
-                  return F[138](state, 'find', permit) and F[138](F[4](position), 'release', permit) -- onAnyPermit, onAnyPermit, stateOf
+                  return F[139](state, 'find', permit) and F[139](F[4](position), 'release', permit) -- onAnyPermit, onAnyPermit, stateOf
                 end
                 F[28] = function(number, position) -- readPart
                   local key, rules, cost, count, flags, after = unpackNumbers('<Hc0sdHd', values[number], position)
@@ -2717,7 +2717,7 @@ if nextKey or list and list[nextCommand] then
             end
           elseif n <= 67 then
             F[67] = function(state, units, storesChoice) -- charge
-              if storesChoice and state.policy.hasCounts then F[129](state) end -- choose
+              if storesChoice and state.policy.hasCounts then F[130](state) end -- choose
               local s, kinds, ats = state.s, state.policy.kinds, state.policy.ats
               for i, limit in ipairs(state.limits) do
                 kinds[i].advance(limit, s, ats[i])
@@ -2736,12 +2736,12 @@ if nextKey or list and list[nextCommand] then
                 kind.advance(limit, s, at)
                 if own > 0 and ledger and limit.isBucket then
                   local refunds, full = ledger.refunds and ledger.refunds[i], s[at] > now and s[at] or now
-                  local last = refunds and F[130](refunds, full) or full -- positionOf
-                  local size = kind.give(limit, s, at, own, mark and (refunds and F[132](refunds, mark) or mark) or takenAt) -- instantOf
+                  local last = refunds and F[131](refunds, full) or full -- positionOf
+                  local size = kind.give(limit, s, at, own, mark and (refunds and F[133](refunds, mark) or mark) or takenAt) -- instantOf
                   local isLast = mark == last and limit.whole > 0 and not (refunds and refunds.list[1])
                   if size > 0 and not isLast then
-                    ledger.refunds = ledger.refunds or F[136](state, '') -- readRefunds
-                    F[134](ledger.refunds[i], mark or last - size, size) -- addRefund
+                    ledger.refunds = ledger.refunds or F[137](state, '') -- readRefunds
+                    F[135](ledger.refunds[i], mark or last - size, size) -- addRefund
                   end
                 elseif own > 0 then kind.give(limit, s, at, own, mark or takenAt, isUndone) end
               end
@@ -2829,12 +2829,12 @@ if nextKey or list and list[nextCommand] then
             end
           else
             F[77] = function(state) -- readUnusual
-              local policy, value, position = state.policy, state.value, F[123](state) -- readExtras
+              local policy, value, position = state.policy, state.value, F[124](state) -- readExtras
               if not position then return nil end
               local offset = position + #policy.rules + 1
               local after = offset + 8 * policy.width
               if #value < after - 1 or string.sub(value, position, offset - 1) ~= policy.rules .. '|' then
-                state.s, after = F[110](state, position) -- carryOver
+                state.s, after = F[111](state, position) -- carryOver
               else
                 state.s = F[6](policy.width, value, offset) -- readNumbers
               end
@@ -2852,19 +2852,19 @@ if nextKey or list and list[nextCommand] then
               local name = nameAt(i)
               delays[i] = delays[i] or { wait = 0 }
               waits[name] = math.max(waits[name] or 0, delays[i].wait)
-              blocks[name] = math.max(blocks[name] or 0, F[127](F[4](list[i]))) -- blockedFor, stateOf
+              blocks[name] = math.max(blocks[name] or 0, F[128](F[4](list[i]))) -- blockedFor, stateOf
             end
             for i = first, last, 3 do
               local state, name = F[4](list[i]), nameAt(i) -- stateOf
               local mayBlock = state.policy.blockUs > 0 and blocks[name] == 0 and waits[name] < 2 ^ 1024 and delays[i].waits
-              if mayBlock and F[99](state, list[i + 1], delays[i].waits) then isCertain[name] = true end -- recordDenial
+              if mayBlock and F[100](state, list[i + 1], delays[i].waits) then isCertain[name] = true end -- recordDenial
             end
             for i = first, last, 3 do
               local state, delay, isShadow = F[4](list[i]), delays[i], list[i + 2] -- stateOf
               local wait, blockedUs, blockUs = waits[nameAt(i)], blocks[nameAt(i)], state.policy.blockUs
               if wait > 0 and (isShadow or blockUs > 0) then
                 if blockUs > 0 and isCertain[nameAt(i)] then
-                  F[128](state, blockUs) -- block
+                  F[129](state, blockUs) -- block
                   blockedUs = blockUs
                 end
                 delay.wait, delay.blockedUs = math.max(isShadow and wait or delay.wait, blockedUs), blockedUs
@@ -3149,18 +3149,30 @@ if nextKey or list and list[nextCommand] then
           end
         elseif n <= 97 then
           if n <= 95 then
-            F[95] = function(count, units, since, limit, s, at) -- addGainedUnits
-              if units <= 0 or since == 0 or since > now or limit.kind == 'cc' then return end
+            F[95] = function(limit, s, at, time2) -- levelOf
+              if limit.kind == 'tb' then return math.max(s[at] - time2, 0) / F[88](limit) end -- unitUsOf
+              if limit.kind == 'cc' or not limit.kind then return 0 end
+              return s[limit.kind == 'sl' and at or at + 1]
+            end
+          elseif n <= 96 then
+            F[96] = function(count, used, arrival, limit, s, at) -- addGainedUnits
+              local old, since, carried = count.limit, unpack(arrival)
+              local hasNewWindow = old.kind ~= 'tb' and old.kind ~= 'sl' and count.s[1] > since
+              if used == 0 or since == 0 or since > now or limit.kind == 'cc' then return end
+              local isRecent = now - since < F[89](old, count.s, 1, carried) -- lifeUsOf
+              local gained = isRecent and F[95](old, count.s, 1, since) - (hasNewWindow and 0 or carried) or used - carried -- levelOf
+              local units = math.min(math.floor(gained + 0.5), used)
+              if units <= 0 then return end
               F[3](limit.kind).advance(limit, s, at) -- kindOf
               if F[3](limit.kind).consumed(limit, s, at) == 0 then return end -- kindOf
               if limit.kind == 'tb' then
                 F[93](limit, s, at, (s[at] - now) / F[88](limit) + units) -- raiseBucket, unitUsOf
               elseif limit.kind ~= 'sl' then
                 s[at + 1] = s[at + 1] + (since >= s[at] and units or 0)
-              elseif count.limit.kind == 'tb' or count.limit.kind ~= 'sl' and count.s[1] <= since then F[50](limit, s, at, units, since) end -- pushEntry
+              elseif old.kind ~= 'sl' and not hasNewWindow then F[50](limit, s, at, units, since) end -- pushEntry
             end
-          elseif n <= 96 then
-            F[96] = function(count, used, limit, s, at, hasThird) -- carryUnits
+          else
+            F[97] = function(count, used, limit, s, at, hasThird) -- carryUnits
               if used == 0 or limit.kind == 'cc' then return end
               F[3](limit.kind).advance(limit, s, at) -- kindOf
               local old, numbers = count.limit, { unpack(count.s) }
@@ -3189,8 +3201,10 @@ if nextKey or list and list[nextCommand] then
               end
               F[94](limit, s, at, spans, batches, used - spare - F[3](limit.kind).consumed(limit, s, at)) -- raiseBySpans, kindOf
             end
-          else
-            F[97] = function(state, name, window, least, amount) -- addToTally
+          end
+        elseif n <= 99 then
+          if n <= 98 then
+            F[98] = function(state, name, window, least, amount) -- addToTally
               local ledger, start, id, kept, total = F[21](state), now - now % window, string.sub(name .. '        ', 1, 8), '', least -- ledgerOf
               for position = 1, #ledger.holds, 40 do
                 local at, want, _2, ends, node = unpackNumbers('<ddddc8', ledger.holds, position)
@@ -3201,10 +3215,8 @@ if nextKey or list and list[nextCommand] then
               ledger.holds, ledger.ends = kept, math.max(ledger.ends, start + window)
               return total + amount
             end
-          end
-        elseif n <= 99 then
-          if n <= 98 then
-            F[98] = function(state, i, cost) -- recordAtLimit
+          else
+            F[99] = function(state, i, cost) -- recordAtLimit
               local limit, kind, s, at = state.limits[i], state.policy.kinds[i], state.s, state.policy.ats[i]
               if limit.kind == 'cc' or limit.kind == 'tb' and not limit.isBucket then return true end
               local held = 0
@@ -3212,46 +3224,46 @@ if nextKey or list and list[nextCommand] then
                 if not kind.period or instant >= s[at] then held = held + units end
               end)
               if limit.kind == 'fs' then return kind.exceeds(limit, s, held) end
-              if held > 0 and kind.consumed(limit, s, at) - held + cost <= limit.capacity then return F[97](state, 'held' .. i - 1, 1000000, 0, 1) > limit.capacity end -- addToTally
+              if held > 0 and kind.consumed(limit, s, at) - held + cost <= limit.capacity then return F[98](state, 'held' .. i - 1, 1000000, 0, 1) > limit.capacity end -- addToTally
               if limit.kind ~= 'sw' then return true end
               local spent = math.max(s[at + 1] - held, 0)
               if spent + cost > limit.capacity then return true end
-              return F[97](state, 'sent' .. i - 1, limit.window, spent, cost) > limit.capacity -- addToTally
-            end
-          else
-            F[99] = function(state, cost, waits) -- recordDenial
-              local isCertain = false
-              for i, limit in ipairs(state.limits) do
-                if waits[i] and not limit.soft and F[98](state, i, cost) then isCertain = true end -- recordAtLimit
-              end
-              return isCertain
+              return F[98](state, 'sent' .. i - 1, limit.window, spent, cost) > limit.capacity -- addToTally
             end
           end
         elseif n <= 100 then
-          F[100] = function(count) -- endOf
-            local limit = count.limit
-            return limit.kind and math.max(F[3](limit.kind).unusedFrom(limit, count.s, 1), now) or now -- kindOf
+          F[100] = function(state, cost, waits) -- recordDenial
+            local isCertain = false
+            for i, limit in ipairs(state.limits) do
+              if waits[i] and not limit.soft and F[99](state, i, cost) then isCertain = true end -- recordAtLimit
+            end
+            return isCertain
           end
         else
-          F[101] = function(count) -- usedOf
-            local limit, s = count.limit, { unpack(count.s) }
-            if limit.kind == 'sl' then return now - s[2] < limit.window and s[1] or 0 end
-            if limit.kind == 'cc' or not limit.kind then return 0 end
-            if limit.kind == 'cw' then return (now < s[3] and s[2] - s[5] or 0) + (now < s[6] and s[5] or 0) end
-            F[3](limit.kind).advance(limit, s, 1) -- kindOf
-            return F[3](limit.kind).consumed(limit, s, 1) -- kindOf
+          F[101] = function(count) -- endOf
+            local limit = count.limit
+            return limit.kind and math.max(F[3](limit.kind).unusedFrom(limit, count.s, 1), now) or now -- kindOf
           end
         end
       elseif n <= 108 then
         if n <= 104 then
           if n <= 102 then
-            F[102] = function(merged) -- mergedUnits
+            F[102] = function(count) -- usedOf
+              local limit, s = count.limit, { unpack(count.s) }
+              if limit.kind == 'sl' then return now - s[2] < limit.window and s[1] or 0 end
+              if limit.kind == 'cc' or not limit.kind then return 0 end
+              if limit.kind == 'cw' then return (now < s[3] and s[2] - s[5] or 0) + (now < s[6] and s[5] or 0) end
+              F[3](limit.kind).advance(limit, s, 1) -- kindOf
+              return F[3](limit.kind).consumed(limit, s, 1) -- kindOf
+            end
+          elseif n <= 103 then
+            F[103] = function(merged) -- mergedUnits
               local units, from, ends = unpack(merged)
               if now >= ends then return 0 end
               return now <= from and units or math.ceil(units * ((ends - now) / (ends - from)))
             end
-          elseif n <= 103 then
-            F[103] = function(limit, s, at, used) -- raise
+          else
+            F[104] = function(limit, s, at, used) -- raise
               if used == 0 or limit.kind == 'cc' then return end
               local kind = F[3](limit.kind) -- kindOf
               kind.advance(limit, s, at)
@@ -3263,8 +3275,10 @@ if nextKey or list and list[nextCommand] then
                 kind.take(limit, s, at, missing)
               end
             end
-          else
-            F[104] = function(present, limits) -- continuedCounts
+          end
+        elseif n <= 106 then
+          if n <= 105 then
+            F[105] = function(present, limits) -- continuedCounts
               local old, new, from = #present == 1 and present[1].limit, #limits == 1 and limits[1], {}
               local isSingle = old and new and not old.isOwnRule and not new.isOwnRule
               if isSingle and string.find(old.id .. new.id, '/') then return { present[1] } end
@@ -3275,50 +3289,48 @@ if nextKey or list and list[nextCommand] then
               end
               return from
             end
-          end
-        elseif n <= 106 then
-          if n <= 105 then
-            F[105] = function(limit) -- withoutStart
-              return (string.gsub(limit.rule, '^6c[wp],(%l+),[^,]*', '%1'))
-            end
           else
-            F[106] = function(old, limit) -- isMoved
-              return old.rule ~= limit.rule and F[105](old) == F[105](limit) -- withoutStart, withoutStart
+            F[106] = function(limit) -- withoutStart
+              return (string.gsub(limit.rule, '^6c[wp],(%l+),[^,]*', '%1'))
             end
           end
         elseif n <= 107 then
-          F[107] = function(limit, other, own) -- isCopied
-            if not other or F[105](other.limit) ~= F[105](limit) then return false end -- withoutStart, withoutStart
-            if F[106](other.limit, limit) and F[100](other) <= now then return false end -- isMoved, endOf
-            return not own or limit.kind == 'cc' and other.s[1] > own.s[1]
+          F[107] = function(old, limit) -- isMoved
+            return old.rule ~= limit.rule and F[106](old) == F[106](limit) -- withoutStart, withoutStart
           end
         else
-          F[108] = function(limit, from) -- copyEntries
-            if from == limit.entries then return end
-            if limit.skip then
-              limit.entries, limit.skip = from or limit.entries, from and 0 or 2 ^ 31
-              return
-            end
-            local list2 = not from and {} or limit.kind == 'sl' and call('LRANGE', from, 0, -1) or call('ZRANGE', from, 0, -1, 'WITHSCORES')
-            F[65](limit.entries) -- drop
-            limit.renewed = true
-            if limit.kind == 'sl' then
-              for n2 = 1, #list2, 1000 do
-                call('RPUSH', limit.entries, unpack(list2, n2, math.min(n2 + 999, #list2)))
-              end
-            else
-              for n2 = 1, #list2, 2 do
-                call('ZADD', limit.entries, list2[n2 + 1], list2[n2])
-              end
-            end
+          F[108] = function(limit, other, own) -- isCopied
+            if not other or F[106](other.limit) ~= F[106](limit) then return false end -- withoutStart, withoutStart
+            if F[107](other.limit, limit) and F[101](other) <= now then return false end -- isMoved, endOf
+            return not own or limit.kind == 'cc' and other.s[1] > own.s[1]
           end
         end
       elseif n <= 112 then
         if n <= 110 then
           if n <= 109 then
-            F[109] = function(extras, absent, merged) -- setAbsent
+            F[109] = function(limit, from) -- copyEntries
+              if from == limit.entries then return end
+              if limit.skip then
+                limit.entries, limit.skip = from or limit.entries, from and 0 or 2 ^ 31
+                return
+              end
+              local list2 = not from and {} or limit.kind == 'sl' and call('LRANGE', from, 0, -1) or call('ZRANGE', from, 0, -1, 'WITHSCORES')
+              F[65](limit.entries) -- drop
+              limit.renewed = true
+              if limit.kind == 'sl' then
+                for n2 = 1, #list2, 1000 do
+                  call('RPUSH', limit.entries, unpack(list2, n2, math.min(n2 + 999, #list2)))
+                end
+              else
+                for n2 = 1, #list2, 2 do
+                  call('ZADD', limit.entries, list2[n2 + 1], list2[n2])
+                end
+              end
+            end
+          else
+            F[110] = function(extras, absent, merged) -- setAbsent
               local rankOf = function(count)
-                return count.limit.kind == 'cc' and 2 ^ 53 or F[100](count) -- endOf
+                return count.limit.kind == 'cc' and 2 ^ 53 or F[101](count) -- endOf
               end
               while #absent > 16 do
                 local first = 1
@@ -3326,68 +3338,68 @@ if nextKey or list and list[nextCommand] then
                   if rankOf(absent[i]) < rankOf(absent[first]) then first = i end
                 end
                 local count = table.remove(absent, first)
-                local from = count.limit.kind == 'tb' and now or F[100](count) -- endOf
-                merged = { math.max(F[102](merged), F[101](count)), math.max(merged[2], from), math.max(merged[3], F[100](count)) } -- mergedUnits, usedOf, endOf
+                local from = count.limit.kind == 'tb' and now or F[101](count) -- endOf
+                merged = { math.max(F[103](merged), F[102](count)), math.max(merged[2], from), math.max(merged[3], F[101](count)) } -- mergedUnits, usedOf, endOf
               end
               extras.absent, extras.merged, extras.absentUntil = absent, merged, merged[3]
               for _2, count in ipairs(absent) do
-                extras.absentUntil = math.max(extras.absentUntil, F[100](count)) -- endOf
+                extras.absentUntil = math.max(extras.absentUntil, F[101](count)) -- endOf
               end
-            end
-          else
-            F[110] = function(state, position) -- carryOver
-              local counts, after = F[124](state.value, position, state.key) -- readCounts
-              if not counts or #counts == 0 then return nil end
-              F[145](state.policy) -- nameLimits
-              local limits, s, isInForce, arrivals = state.limits, {}, {}, ''
-              local continued = F[104](counts, limits) -- continuedCounts
-              local absent, merged = F[125](state) -- absentOf
-              for _2, count in ipairs(absent) do
-                if F[100](count) > now then counts[#counts + 1] = count end -- endOf
-              end
-              for i, limit in ipairs(limits) do
-                local at, before, own, latest, moved, related = #s + 1, continued[i], nil, nil, nil, 0
-                for _2, count in ipairs(counts) do
-                  if count.limit.id == limit.id then
-                    own, latest, related = own or count.id == limit.countId and count, latest or count, related + 1
-                    moved = moved or F[106](count.limit, limit) and F[100](count) > now and count -- isMoved, endOf
-                  end
-                end
-                local copied = F[107](limit, before, own) and before or F[107](limit, latest, own) and latest or own or moved -- isCopied, isCopied
-                for n2 = 1, state.policy.kinds[i].width do
-                  s[at + n2 - 1] = copied and copied.s[n2] or 0
-                end
-                if copied and F[106](copied.limit, limit) then -- isMoved
-                  F[3]('cw').advance(limit, s, at) -- kindOf
-                  F[3]('cw').move(limit, s, at) -- kindOf
-                  if copied.limit.id == limit.id then copied.isReplaced = true end
-                end
-                if limit.entries then F[108](limit, copied and copied.limit.entries) end -- copyEntries
-                local stored = before and string.sub(state.extras.arrivals, 16 * before.index - 15) or ''
-                local arrival = #stored >= 16 and F[6](2, stored, 1) or { 0, 0 } -- readNumbers
-                if not before or before ~= own then
-                  if before and copied == own then F[95](before, F[101](before) - arrival[2], arrival[1], limit, s, at) end -- addGainedUnits, usedOf
-                  local hasThird = (before and before.limit.id ~= limit.id and #counts or related) > (own and 2 or 1)
-                  if latest and latest ~= copied then F[96](latest, F[101](latest), limit, s, at, hasThird) end -- carryUnits, usedOf
-                  if before and before ~= copied and before ~= latest then F[96](before, F[101](before), limit, s, at, hasThird) end -- carryUnits, usedOf
-                  if not own then F[103](limit, s, at, F[102](merged)) end -- raise, mergedUnits
-                  arrival = { now, F[101]({ limit = limit, s = { unpack(s, at) } }) } -- usedOf
-                end
-                arrivals = arrivals .. pack('<dd', unpack(arrival))
-                isInForce[limit.countId] = true
-              end
-              absent = {}
-              for _2, count in ipairs(counts) do
-                if not isInForce[count.id] and not count.isReplaced and F[100](count) > now then absent[#absent + 1] = count end -- endOf
-              end
-              state.extras.arrivals = #absent > 0 and arrivals or ''
-              F[109](state.extras, absent, merged) -- setAbsent
-              return s, after
             end
           end
         elseif n <= 111 then
-          F[111] = function(rules) -- layoutOf
-            local counts = F[124](rules .. '|' .. string.rep('\000', 512), 1, '') -- readCounts
+          F[111] = function(state, position) -- carryOver
+            local counts, after = F[125](state.value, position, state.key) -- readCounts
+            if not counts or #counts == 0 then return nil end
+            F[146](state.policy) -- nameLimits
+            local limits, s, isInForce, arrivals = state.limits, {}, {}, ''
+            local continued = F[105](counts, limits) -- continuedCounts
+            local absent, merged = F[126](state) -- absentOf
+            for _2, count in ipairs(absent) do
+              if F[101](count) > now then counts[#counts + 1] = count end -- endOf
+            end
+            for i, limit in ipairs(limits) do
+              local at, before, own, latest, moved, related = #s + 1, continued[i], nil, nil, nil, 0
+              for _2, count in ipairs(counts) do
+                if count.limit.id == limit.id then
+                  own, latest, related = own or count.id == limit.countId and count, latest or count, related + 1
+                  moved = moved or F[107](count.limit, limit) and F[101](count) > now and count -- isMoved, endOf
+                end
+              end
+              local copied = F[108](limit, before, own) and before or F[108](limit, latest, own) and latest or own or moved -- isCopied, isCopied
+              for n2 = 1, state.policy.kinds[i].width do
+                s[at + n2 - 1] = copied and copied.s[n2] or 0
+              end
+              if copied and F[107](copied.limit, limit) then -- isMoved
+                F[3]('cw').advance(limit, s, at) -- kindOf
+                F[3]('cw').move(limit, s, at) -- kindOf
+                if copied.limit.id == limit.id then copied.isReplaced = true end
+              end
+              if limit.entries then F[109](limit, copied and copied.limit.entries) end -- copyEntries
+              local stored = before and string.sub(state.extras.arrivals, 16 * before.index - 15) or ''
+              local arrival = #stored >= 16 and F[6](2, stored, 1) or { 0, 0 } -- readNumbers
+              if not before or before ~= own then
+                if before and copied == own then F[96](before, F[102](before), arrival, limit, s, at) end -- addGainedUnits, usedOf
+                local hasThird = (before and before.limit.id ~= limit.id and #counts or related) > (own and 2 or 1)
+                if latest and latest ~= copied then F[97](latest, F[102](latest), limit, s, at, hasThird) end -- carryUnits, usedOf
+                if before and before ~= copied and before ~= latest then F[97](before, F[102](before), limit, s, at, hasThird) end -- carryUnits, usedOf
+                if not own then F[104](limit, s, at, F[103](merged)) end -- raise, mergedUnits
+                arrival = { now, F[95](limit, s, at, now) } -- levelOf
+              end
+              arrivals = arrivals .. pack('<dd', unpack(arrival))
+              isInForce[limit.countId] = true
+            end
+            absent = {}
+            for _2, count in ipairs(counts) do
+              if not isInForce[count.id] and not count.isReplaced and F[101](count) > now then absent[#absent + 1] = count end -- endOf
+            end
+            state.extras.arrivals = #absent > 0 and arrivals or ''
+            F[110](state.extras, absent, merged) -- setAbsent
+            return s, after
+          end
+        else
+          F[112] = function(rules) -- layoutOf
+            local counts = F[125](rules .. '|' .. string.rep('\000', 512), 1, '') -- readCounts
             local layout = { counts = counts, limits = {}, marks = {}, width = 0 }
             for i, count in ipairs(counts or {}) do
               local limit = count.limit
@@ -3397,48 +3409,48 @@ if nextKey or list and list[nextCommand] then
             end
             return counts and layout
           end
-        else
-          F[112] = function(layout, policy, cost, marks, lacking) -- carryReceipt
-            F[145](policy) -- nameLimits
+        end
+      elseif n <= 114 then
+        if n <= 113 then
+          F[113] = function(layout, policy, cost, marks, lacking) -- carryReceipt
+            F[146](policy) -- nameLimits
             local limits = policy.limits
-            local continued, newMarks, newLacking = F[104](layout.counts, limits), {}, {} -- continuedCounts
+            local continued, newMarks, newLacking = F[105](layout.counts, limits), {}, {} -- continuedCounts
             for i, limit in ipairs(limits) do
               local from = continued[i]
-              from = from and F[105](from.limit) == F[105](limit) and from -- withoutStart, withoutStart
+              from = from and F[106](from.limit) == F[106](limit) and from -- withoutStart, withoutStart
               newMarks[i] = from and marks[from.index] or 0
-              if newMarks[i] > 0 and F[106](from.limit, limit) then newMarks[i] = -newMarks[i] end -- isMoved
+              if newMarks[i] > 0 and F[107](from.limit, limit) then newMarks[i] = -newMarks[i] end -- isMoved
               newLacking[i] = not from and cost or lacking and lacking[from.index] or 0
             end
             return newMarks, newLacking
           end
-        end
-      elseif n <= 114 then
-        if n <= 113 then
-          F[113] = function(state, held, withChoice) -- pushReplyPrefix
-            local chosen = withChoice and state.policy.choice == '' and state.extras.choice or ''
-            if chosen == '' and held == 0 and F[127](state) == 0 then return end -- blockedFor
-            F[11](string.format('!%.0f %.0f ', F[127](state), held) .. chosen) -- push, blockedFor
-          end
         else
-          F[114] = function(position, costs) -- checkAny
-            for _2, cost in ipairs(type(costs) == 'table' and costs or { costs == true and 1 or costs }) do
-              local state = (cost > 0 and F[4] or F[36])(position) -- stateOf, peekState
-              local s, ats, levels = state.s, state.policy.ats, state.policy.isWatched and F[71](nil, position) -- addLevels
-              local isTaken = F[10](state, cost) == 0 and cost >= 0 -- peek
-              F[113](state, not isTaken and state.ledger and F[37](state) or 0) -- pushReplyPrefix, heldOf
-              if isTaken then F[15](state, cost) end -- takeFrom
-              for i, limit in ipairs(state.limits) do
-                F[11](2 * (s[ats[i]] - now) + (isTaken and i == 1 and 1 or 0)) -- push
-                for at = ats[i] + 1, limit.part ~= 0 and ats[i] + state.policy.kinds[i].width - 1 or 0 do
-                  F[11](s[at]) -- push
-                end
-              end
-              if levels then F[72](F[71](levels, position)) end -- pushLevels, addLevels
-            end
+          F[114] = function(state, held, withChoice) -- pushReplyPrefix
+            local chosen = withChoice and state.policy.choice == '' and state.extras.choice or ''
+            if chosen == '' and held == 0 and F[128](state) == 0 then return end -- blockedFor
+            F[11](string.format('!%.0f %.0f ', F[128](state), held) .. chosen) -- push, blockedFor
           end
         end
       elseif n <= 115 then
-        F[115] = function(i, _2, takenAt, marks, lacking, undone, deniedUs, hold, number, ttlUs, asked, hash) -- give
+        F[115] = function(position, costs) -- checkAny
+          for _2, cost in ipairs(type(costs) == 'table' and costs or { costs == true and 1 or costs }) do
+            local state = (cost > 0 and F[4] or F[36])(position) -- stateOf, peekState
+            local s, ats, levels = state.s, state.policy.ats, state.policy.isWatched and F[71](nil, position) -- addLevels
+            local isTaken = F[10](state, cost) == 0 and cost >= 0 -- peek
+            F[114](state, not isTaken and state.ledger and F[37](state) or 0) -- pushReplyPrefix, heldOf
+            if isTaken then F[15](state, cost) end -- takeFrom
+            for i, limit in ipairs(state.limits) do
+              F[11](2 * (s[ats[i]] - now) + (isTaken and i == 1 and 1 or 0)) -- push
+              for at = ats[i] + 1, limit.part ~= 0 and ats[i] + state.policy.kinds[i].width - 1 or 0 do
+                F[11](s[at]) -- push
+              end
+            end
+            if levels then F[72](F[71](levels, position)) end -- pushLevels, addLevels
+          end
+        end
+      else
+        F[116] = function(i, _2, takenAt, marks, lacking, undone, deniedUs, hold, number, ttlUs, asked, hash) -- give
           local status, ends = F[31](undone) -- readRecord
           if status then F[29](undone, 'U', math.min(ends, now + deniedUs)) end -- changeRecord
           if number and F[86](number, i, i, '', asked, hash) then return end -- repeatAnswer
@@ -3449,44 +3461,44 @@ if nextKey or list and list[nextCommand] then
           local parts = number and F[16](state.key, state.policy.rules, 0, from) -- partText
           if number then F[17](number, done and 'A' or 'D', ttlUs, asked, hash, parts) end -- writeRecord
         end
-      else
-        F[116] = function(state, text, returned) -- lease
-          local request, limits = F[81](text), state.limits -- readLeaseRequest
-          for _2, back in ipairs(returned or {}) do
-            if now - back[2] <= request.keepUs or not state.policy.hasBucket then F[68](state, unpack(back)) end -- giveBack
-          end
-          local room, kinds, ats = F[127](state) > 0 and 0 or 2 ^ 1024, state.policy.kinds, state.policy.ats -- blockedFor
-          for i = 1, #limits do
-            kinds[i].advance(limits[i], state.s, ats[i])
-            room = math.min(room, limits[i].capacity - kinds[i].consumed(limits[i], state.s, ats[i]))
-          end
-          local ledger = F[21](state) -- ledgerOf
-          local demand, held, holds = F[82](ledger.holds, 1, #ledger.holds, request) -- otherHolds
-          local granted = F[83](room, request, demand, held) -- grantOf
-          local hold, ends = F[84](request, granted) -- holdOf
-          ledger.holds, ledger.ends = holds .. hold, math.max(ledger.ends, ends)
-          local refunds = granted > 0 and ledger.refunds
-          if granted > 0 then F[15](state, granted) end -- takeFrom
-          F[113](state, 0) -- pushReplyPrefix
-          F[11](2 * granted + (refunds and 1 or 0)) -- push
-          F[11](held) -- push
-          for i = 1, #limits do
-            F[11](state.s[ats[i]] - now) -- push
-            for at = ats[i] + 1, ats[i] + kinds[i].width - 1 do
-              F[11](state.s[at]) -- push
-            end
-          end
-          for i = 1, refunds and #limits or 0 do
-            local first = state.s[ats[i]]
-            F[11](limits[i].isBucket and F[131](refunds[i], first) - first or 0) -- push, positionTaken
-          end
-        end
       end
-    elseif n <= 130 then
+    elseif n <= 131 then
       if n <= 123 then
         if n <= 119 then
           if n <= 117 then
-            F[117] = function(i) -- reset
+            F[117] = function(state, text, returned) -- lease
+              local request, limits = F[81](text), state.limits -- readLeaseRequest
+              for _2, back in ipairs(returned or {}) do
+                if now - back[2] <= request.keepUs or not state.policy.hasBucket then F[68](state, unpack(back)) end -- giveBack
+              end
+              local room, kinds, ats = F[128](state) > 0 and 0 or 2 ^ 1024, state.policy.kinds, state.policy.ats -- blockedFor
+              for i = 1, #limits do
+                kinds[i].advance(limits[i], state.s, ats[i])
+                room = math.min(room, limits[i].capacity - kinds[i].consumed(limits[i], state.s, ats[i]))
+              end
+              local ledger = F[21](state) -- ledgerOf
+              local demand, held, holds = F[82](ledger.holds, 1, #ledger.holds, request) -- otherHolds
+              local granted = F[83](room, request, demand, held) -- grantOf
+              local hold, ends = F[84](request, granted) -- holdOf
+              ledger.holds, ledger.ends = holds .. hold, math.max(ledger.ends, ends)
+              local refunds = granted > 0 and ledger.refunds
+              if granted > 0 then F[15](state, granted) end -- takeFrom
+              F[114](state, 0) -- pushReplyPrefix
+              F[11](2 * granted + (refunds and 1 or 0)) -- push
+              F[11](held) -- push
+              for i = 1, #limits do
+                F[11](state.s[ats[i]] - now) -- push
+                for at = ats[i] + 1, ats[i] + kinds[i].width - 1 do
+                  F[11](state.s[at]) -- push
+                end
+              end
+              for i = 1, refunds and #limits or 0 do
+                local first = state.s[ats[i]]
+                F[11](limits[i].isBucket and F[132](refunds[i], first) - first or 0) -- push, positionTaken
+              end
+            end
+          elseif n <= 118 then
+            F[118] = function(i) -- reset
               local ledger = F[21](F[4](list[i])) -- ledgerOf, stateOf
               ledger.resetAt, ledger.holds, ledger.ends = now, '', math.max(ledger.ends, now + 86400000000)
               values[list[i]], states[list[i]] = false, nil
@@ -3494,87 +3506,89 @@ if nextKey or list and list[nextCommand] then
               call('DEL', KEYS[list[i]])
               F[35](1, i, i) -- answerStanding
             end
-          elseif n <= 118 then
-            F[118] = function(i, _2, ...) -- leaseListed
-              F[116](F[4](list[i]), ...) -- lease, stateOf
-            end
           else
-            F[119] = function(i, _2, us) -- blockKey
-              F[128](F[4](list[i]), us) -- block, stateOf
-              F[35](1, i, i) -- answerStanding
+            F[119] = function(i, _2, ...) -- leaseListed
+              F[117](F[4](list[i]), ...) -- lease, stateOf
             end
           end
         elseif n <= 121 then
           if n <= 120 then
-            F[120] = function(i) -- peekKey
-              F[35](0, i, i, true) -- answerStanding
+            F[120] = function(i, _2, us) -- blockKey
+              F[129](F[4](list[i]), us) -- block, stateOf
+              F[35](1, i, i) -- answerStanding
             end
           else
-            F[121] = function(i) -- readUsage
-              F[113](F[36](list[i]), 0, true) -- pushReplyPrefix, peekState
-              F[35](1, i, i) -- answerStanding
-              F[11](0) -- push
-              local count = filled
-              F[37](F[36](list[i]), function(at, held) -- heldOf, peekState
-                F[11](at) -- push
-                F[11](held) -- push
-              end)
-              reply[count] = (filled - count) / 2
-              local _2, waits = F[10](F[36](list[i]), 1) -- peek, peekState
-              for n2 = 1, #policyOf[list[i]].limits do
-                F[11](waits and waits[n2] ~= 2 ^ 1024 and waits[n2] or 0) -- push
-              end
+            F[121] = function(i) -- peekKey
+              F[35](0, i, i, true) -- answerStanding
             end
           end
         elseif n <= 122 then
-          F[122] = function(state) -- ownExtras
+          F[122] = function(i) -- readUsage
+            F[114](F[36](list[i]), 0, true) -- pushReplyPrefix, peekState
+            F[35](1, i, i) -- answerStanding
+            F[11](0) -- push
+            local count = filled
+            F[37](F[36](list[i]), function(at, held) -- heldOf, peekState
+              F[11](at) -- push
+              F[11](held) -- push
+            end)
+            reply[count] = (filled - count) / 2
+            local _2, waits = F[10](F[36](list[i]), 1) -- peek, peekState
+            for n2 = 1, #policyOf[list[i]].limits do
+              F[11](waits and waits[n2] ~= 2 ^ 1024 and waits[n2] or 0) -- push
+            end
+          end
+        else
+          F[123] = function(state) -- ownExtras
             if state.extras.isShared then state.extras = { choice = state.extras.choice, blockedUntil = 0, blockUs = 0, absentUntil = 0, text = '' } end
             return state.extras
           end
-        else
-          F[123] = function(state) -- readExtras
-            local value, position = state.value, 1
-            if string.sub(value, 1, 1) == '!' then
-              local head = #value > 33 and F[6](4, value, 2) -- readNumbers
-              if not head or head[4] % 1 ~= 0 or head[4] > #value then return nil end
-              local extras = F[122](state) -- ownExtras
-              position = 34 + head[4]
-              if head[1] > now then extras.blockedUntil, extras.blockUs = math.min(head[1], now + head[2]), head[2] end
-              if head[3] > now then extras.absentUntil, extras.text = head[3], string.sub(value, 34, position - 1) end
-            end
-            local choice, after = string.match(value, '^([^@|]+)@()', position)
-            if choice then F[122](state).choice = choice end -- ownExtras
-            return after or position
-          end
         end
-      elseif n <= 126 then
-        if n <= 124 then
-          F[124] = function(text, position, key) -- readCounts
-            local ids, at = string.match(text, '^([%w,;/_+.=#~-]*)|()', position)
-            if not ids then return nil end
-            local counts = {}
-            for id in string.gmatch(ids, '[^;]+') do
-              local limit, i = F[144](id), #counts + 1 -- limitOf
-              local s = limit and i <= 64 and #text >= at - 1 + 8 * limit.width and F[6](limit.width, text, at) -- readNumbers
-              if not s then return nil end
-              at = at + 8 * limit.width
-              counts[i] = { id = limit.countId, index = i, limit = limit, s = s }
-              if limit.kind == 'sl' or limit.kind == 'cc' then limit.entries = key .. ':' .. counts[i].id end
+      elseif n <= 127 then
+        if n <= 125 then
+          if n <= 124 then
+            F[124] = function(state) -- readExtras
+              local value, position = state.value, 1
+              if string.sub(value, 1, 1) == '!' then
+                local head = #value > 33 and F[6](4, value, 2) -- readNumbers
+                if not head or head[4] % 1 ~= 0 or head[4] > #value then return nil end
+                local extras = F[123](state) -- ownExtras
+                position = 34 + head[4]
+                if head[1] > now then extras.blockedUntil, extras.blockUs = math.min(head[1], now + head[2]), head[2] end
+                if head[3] > now then extras.absentUntil, extras.text = head[3], string.sub(value, 34, position - 1) end
+              end
+              local choice, after = string.match(value, '^([^@|]+)@()', position)
+              if choice then F[123](state).choice = choice end -- ownExtras
+              return after or position
             end
-            return counts, at
+          else
+            F[125] = function(text, position, key) -- readCounts
+              local ids, at = string.match(text, '^([%w,;/_+.=#~-]*)|()', position)
+              if not ids then return nil end
+              local counts = {}
+              for id in string.gmatch(ids, '[^;]+') do
+                local limit, i = F[145](id), #counts + 1 -- limitOf
+                local s = limit and i <= 64 and #text >= at - 1 + 8 * limit.width and F[6](limit.width, text, at) -- readNumbers
+                if not s then return nil end
+                at = at + 8 * limit.width
+                counts[i] = { id = limit.countId, index = i, limit = limit, s = s }
+                if limit.kind == 'sl' or limit.kind == 'cc' then limit.entries = key .. ':' .. counts[i].id end
+              end
+              return counts, at
+            end
           end
-        elseif n <= 125 then
-          F[125] = function(state) -- absentOf
-            local extras = F[122](state) -- ownExtras
+        elseif n <= 126 then
+          F[126] = function(state) -- absentOf
+            local extras = F[123](state) -- ownExtras
             if not extras.absent then
               extras.merged = #extras.text > 24 and F[6](3, extras.text, 1) or { 0, 0, 0 } -- readNumbers
-              local absent, after = F[124](extras.text, 25, state.key) -- readCounts
+              local absent, after = F[125](extras.text, 25, state.key) -- readCounts
               extras.absent, extras.arrivals = absent or {}, after and string.sub(extras.text, after) or ''
             end
             return extras.absent, extras.merged
           end
         else
-          F[126] = function(state) -- headOf
+          F[127] = function(state) -- headOf
             local extras, policy = state.extras, state.policy
             local ends = extras.blockedUntil > extras.absentUntil and extras.blockedUntil or extras.absentUntil
             if ends == 0 and extras.choice == policy.choice then return policy.header, 0 end
@@ -3590,20 +3604,20 @@ if nextKey or list and list[nextCommand] then
             return head, ends
           end
         end
-      elseif n <= 128 then
-        if n <= 127 then
-          F[127] = function(state) -- blockedFor
+      elseif n <= 129 then
+        if n <= 128 then
+          F[128] = function(state) -- blockedFor
             local left = state.extras.blockedUntil - now
             return left > 0 and left or 0
           end
         else
-          F[128] = function(state, us) -- block
-            local extras = F[122](state) -- ownExtras
+          F[129] = function(state, us) -- block
+            local extras = F[123](state) -- ownExtras
             if now + us > extras.blockedUntil then extras.blockedUntil, extras.blockUs = now + us, us end
           end
         end
-      elseif n <= 129 then
-        F[129] = function(state) -- choose
+      elseif n <= 130 then
+        F[130] = function(state) -- choose
           if state.extras.isShared then
             state.extras = state.policy.extras
           else
@@ -3611,7 +3625,7 @@ if nextKey or list and list[nextCommand] then
           end
         end
       else
-        F[130] = function(refunds, instant) -- positionOf
+        F[131] = function(refunds, instant) -- positionOf
           local total = refunds.passed
           for i = 2, #refunds.list, 2 do
             total = total + refunds.list[i]
@@ -3619,16 +3633,16 @@ if nextKey or list and list[nextCommand] then
           return instant + total
         end
       end
-    elseif n <= 137 then
-      if n <= 133 then
-        if n <= 131 then
-          F[131] = function(refunds, instant) -- positionTaken
-            local position, last = F[130](refunds, instant), refunds.list[#refunds.list - 1] -- positionOf
-            if last and last > position then refunds.passed, refunds.list = F[130](refunds, 0), {} end -- positionOf
+    elseif n <= 138 then
+      if n <= 134 then
+        if n <= 132 then
+          F[132] = function(refunds, instant) -- positionTaken
+            local position, last = F[131](refunds, instant), refunds.list[#refunds.list - 1] -- positionOf
+            if last and last > position then refunds.passed, refunds.list = F[131](refunds, 0), {} end -- positionOf
             return position
           end
-        elseif n <= 132 then
-          F[132] = function(refunds, position) -- instantOf
+        elseif n <= 133 then
+          F[133] = function(refunds, position) -- instantOf
             local instant, list2 = position - refunds.passed, refunds.list
             for i = 1, #list2, 2 do
               if list2[i] > position then break end
@@ -3637,14 +3651,14 @@ if nextKey or list and list[nextCommand] then
             return instant
           end
         else
-          F[133] = function(list2, index) -- removeRefund
+          F[134] = function(list2, index) -- removeRefund
             table.remove(list2, index)
             return table.remove(list2, index)
           end
         end
-      elseif n <= 135 then
-        if n <= 134 then
-          F[134] = function(refunds, position, size) -- addRefund
+      elseif n <= 136 then
+        if n <= 135 then
+          F[135] = function(refunds, position, size) -- addRefund
             local list2, index = refunds.list, 1
             while list2[index] and list2[index] <= position do
               index = index + 2
@@ -3652,31 +3666,31 @@ if nextKey or list and list[nextCommand] then
             table.insert(list2, index, position)
             table.insert(list2, index + 1, size)
             while list2[1] and list2[1] - refunds.passed - list2[2] <= now do
-              refunds.passed = refunds.passed + F[133](list2, 1) -- removeRefund
+              refunds.passed = refunds.passed + F[134](list2, 1) -- removeRefund
             end
             if #list2 <= 128 then return end
             local nearest = 3
             for i = 5, #list2, 2 do
               if list2[i] - list2[i - 2] < list2[nearest] - list2[nearest - 2] then nearest = i end
             end
-            list2[nearest - 1] = list2[nearest - 1] + F[133](list2, nearest) -- removeRefund
+            list2[nearest - 1] = list2[nearest - 1] + F[134](list2, nearest) -- removeRefund
           end
         else
-          F[135] = function(policy) -- idOf
+          F[136] = function(policy) -- idOf
             policy.id = policy.id or string.sub(redis.sha1hex(policy.rules), 1, 8)
             return policy.id
           end
         end
-      elseif n <= 136 then
-        F[136] = function(state, value) -- readRefunds
+      elseif n <= 137 then
+        F[137] = function(state, value) -- readRefunds
           local width = (#value - 8) / 8
           local numbers, all, n2, most = width > 0 and F[6](width, value, 9) or {}, {}, 1, 0 -- readNumbers
           while numbers[n2 + 1] and numbers[n2 + 1] % 1 == 0 and n2 + 1 + 2 * numbers[n2 + 1] <= width do
             local last = n2 + 1 + 2 * numbers[n2 + 1]
             local refunds = { passed = numbers[n2], list = { unpack(numbers, n2 + 2, last) } }
-            all[#all + 1], n2, most = refunds, last + 1, math.max(most, F[130](refunds, 0)) -- positionOf
+            all[#all + 1], n2, most = refunds, last + 1, math.max(most, F[131](refunds, 0)) -- positionOf
           end
-          if #all == #state.limits and string.sub(value, 1, 8) == F[135](state.policy) then return all end -- idOf
+          if #all == #state.limits and string.sub(value, 1, 8) == F[136](state.policy) then return all end -- idOf
           all = {}
           for i = 1, #state.limits do
             all[i] = { passed = most, list = {} }
@@ -3684,22 +3698,22 @@ if nextKey or list and list[nextCommand] then
           return all
         end
       else
-        F[137] = function(all, policy) -- refundsText
+        F[138] = function(all, policy) -- refundsText
           local text, isAny = '', false
           for i = 1, #all do
             local passed, list2 = all[i].passed, all[i].list
             isAny = isAny or passed > 0 or #list2 > 0
             text = text .. pack('<dd' .. string.rep('d', #list2), passed, #list2 / 2, unpack(list2))
           end
-          return isAny and F[135](policy) .. text or '' -- idOf
+          return isAny and F[136](policy) .. text or '' -- idOf
         end
       end
-    elseif n <= 141 then
-      if n <= 139 then
-        if n <= 138 then
-          F[138] = function(state, action, permit) -- onAnyPermit
+    elseif n <= 142 then
+      if n <= 140 then
+        if n <= 139 then
+          F[139] = function(state, action, permit) -- onAnyPermit
             local isHeld = state.policy.hasPermits and F[69](state, action, permit) ~= nil -- onPermit
-            for _2, count in ipairs(state.extras.absentUntil > now and F[125](state) or {}) do -- absentOf
+            for _2, count in ipairs(state.extras.absentUntil > now and F[126](state) or {}) do -- absentOf
               local isDone, units = pcall(function()
                 if count.limit.kind ~= 'cc' then return nil end
                 if action ~= 'find' then F[3]('cc').advance(count.limit, count.s, 1) end -- kindOf
@@ -3710,7 +3724,7 @@ if nextKey or list and list[nextCommand] then
             return isHeld
           end
         else
-          F[139] = function(state) -- isCurrent
+          F[140] = function(state) -- isCurrent
             if state.extras ~= state.policy.extras then return false end
             local limits, s, ats = state.policy.limits, state.s, state.policy.ats
             for i = 1, #limits do
@@ -3720,11 +3734,11 @@ if nextKey or list and list[nextCommand] then
             return true
           end
         end
-      elseif n <= 140 then
-        F[140] = function(first, last, permit, hasOnlyPermits) -- extend
+      elseif n <= 141 then
+        F[141] = function(first, last, permit, hasOnlyPermits) -- extend
           local held, isFound, isLost, isWhole = {}, false, false, hasOnlyPermits
           for i = first, last, 3 do
-            held[i] = F[138](F[36](list[i]), 'find', permit) and F[69](F[4](list[i]), 'extend', permit) or nil -- onAnyPermit, peekState, onPermit, stateOf
+            held[i] = F[139](F[36](list[i]), 'find', permit) and F[69](F[4](list[i]), 'extend', permit) or nil -- onAnyPermit, peekState, onPermit, stateOf
             if not held[i] and list[i + 1] > 0 then isWhole = false end
           end
           local extendPart = function(i, _2, _3, ttlUs, _4, _5, flags)
@@ -3742,13 +3756,13 @@ if nextKey or list and list[nextCommand] then
           F[35](done and 1 or 0, first, last) -- answerStanding
         end
       else
-        F[141] = function(number) -- isRuleNumber
+        F[142] = function(number) -- isRuleNumber
           return number > 0 and number < 2 ^ 53
         end
       end
-    elseif n <= 143 then
-      if n <= 142 then
-        F[142] = function(limit) -- impliedId
+    elseif n <= 144 then
+      if n <= 143 then
+        F[143] = function(limit) -- impliedId
           if limit.kind == 'cw' then
             local per = string.match(limit.rule, ',(%l+)')
             return per == 'day' and '/1d' or per == 'week' and '/7d' or '/' .. per
@@ -3761,24 +3775,24 @@ if nextKey or list and list[nextCommand] then
           return '/' .. limit.rule
         end
       else
-        F[143] = function(limit, text) -- named
+        F[144] = function(limit, text) -- named
           limit.text, limit.isOwnRule, limit.countId = text, string.sub(text, 1, 1) == '~', string.match(text, '^~?([^#]*)')
           limit.rule, limit.storedCapacity = string.match(limit.countId, '[^=]*$'), tonumber(string.match(text, '#(%d+)$') or 0)
-          limit.id = string.match(limit.countId, '^(.*)=') or F[142](limit) -- impliedId
+          limit.id = string.match(limit.countId, '^(.*)=') or F[143](limit) -- impliedId
           return limit
         end
       end
-    elseif n <= 144 then
-      F[144] = function(text) -- limitOf
+    elseif n <= 145 then
+      F[145] = function(text) -- limitOf
         local rule = string.match(string.match(text, '^(.*)#%d+$') or text, '[^=~]*$')
         local kind, first, second = string.match(rule, '^(%l%l),(%d+),(%d+)$')
         if not kind then kind, first = string.match(rule, '^(%l%l),(%d+)$') end
         first, second = tonumber(first), tonumber(second)
         local limit
         if kind == 'tb' or kind == 'lb' then
-          limit = second and F[141](first) and F[141](second) and F[3]('tb').create(0, first, second) -- isRuleNumber, isRuleNumber, kindOf
+          limit = second and F[142](first) and F[142](second) and F[3]('tb').create(0, first, second) -- isRuleNumber, isRuleNumber, kindOf
         elseif kind == 'fw' and second == 1 or (kind == 'fw' or kind == 'sw' or kind == 'sl') and not second then
-          limit = F[141](first) and F[3](kind).create(0, first, second) -- isRuleNumber, kindOf
+          limit = F[142](first) and F[3](kind).create(0, first, second) -- isRuleNumber, kindOf
         elseif find(rule, '^6c[wp],%l+,[%w/_+-]+$') then
           limit = F[3]('cw').create(0, 0, 0, 0, find(rule, '^6cp')) -- kindOf
         elseif rule == 'cc' then
@@ -3787,13 +3801,13 @@ if nextKey or list and list[nextCommand] then
           limit = { kind = 'fs' }
         elseif find(rule, '^%d%d?%l') then limit, reply.hasSkipped = { width = tonumber(string.match(rule, '^%d+')) }, true end
         if limit and limit.kind then limit.width = F[3](limit.kind).width end -- kindOf
-        return limit and F[143](limit, text) -- named
+        return limit and F[144](limit, text) -- named
       end
     else
-      F[145] = function(policy) -- nameLimits
+      F[146] = function(policy) -- nameLimits
         local nextText = not policy.limits[1].rule and string.gmatch(policy.rules, '[^;]+')
         for i = 1, nextText and #policy.limits or 0 do
-          F[143](policy.limits[i], nextText()) -- named
+          F[144](policy.limits[i], nextText()) -- named
         end
       end
     end
@@ -3805,4 +3819,4 @@ elseif mayPack and filled < 7000 then return pack(string.rep('<d', filled), unpa
 return reply
 
 -- Written by `npm run lua`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script 67b898e9300695428ceffa45cc46fe5b999d66b7 and "user_script:12", see line 12.
+-- If an error of Redis names the script 0526dd55d0599c5591377b9664fe44585e839aa0 and "user_script:12", see line 12.

@@ -71,7 +71,17 @@ export function limitsOf(
     .find(({ until }) => until === undefined || nowMs < Date.parse(String(until)));
   const planOf = (plan: string | undefined) => policy.plans?.[plan ?? ""];
   const below = planOf(override?.plan) ?? request.limits ?? planOf(request.plan) ?? policy.limits;
-  const own = override?.limits ?? [];
+  // A request's limit with the name of the policy stands for the policy's single limit.
+  const alias = below === request.limits && policy.limits.length === 1 ? request.policy : undefined;
+  const isAliased =
+    alias &&
+    below.every(({ name }) => name !== policy.limits[0]!.name) &&
+    below.some(({ name }) => name === alias);
+  const own = (override?.limits ?? []).map((one) =>
+    isAliased && !override!.only && one.name === policy.limits[0]!.name
+      ? { ...one, name: alias }
+      : one,
+  );
   const kept = override?.only
     ? []
     : below.filter((one) => own.every(({ name }) => name !== one.name));

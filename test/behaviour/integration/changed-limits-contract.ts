@@ -213,6 +213,18 @@ function historiesContract(numRuns: number, openStore: OpenStore): void {
     await fc.assert(property, { numRuns });
   });
 
+  test("a bucket in turn with a window allows its rate, and locks nobody out", async () => {
+    for (const kind of [sliding, fixed]) {
+      const { send } = await openKey(openStore);
+      const [first, second] = [policyOf(bucket(30, 1_000)), policyOf(kind(30, 1_000))];
+      const allowed = await send([first, first, second, first, second, second], {
+        count: 384,
+        every: 13,
+      });
+      assert.ok(allowed >= 4 * 30 && allowed <= 6 * 30, `${kind.name}: ${allowed} in 5 s`);
+    }
+  });
+
   test("definitions in turn allow no more than the largest", async () => {
     const property = fc.asyncProperty(alternatives, fc.nat(999), async (all, from) => {
       const policies = all.map(({ kind, units }) => policyOf(kind(units, 1_000)));

@@ -39,16 +39,31 @@ export function addGainedUnits(
   state: State,
 ): void {
   const { numbers, at, now } = state;
-  const units = usedOf(count, now) - carried;
-  if (units <= 0 || since === 0 || since > now || isPermits(limit)) return;
+  const hasNewWindow = !("unitsMax" in count.limit) && !count.entries && count.numbers[0]! > since;
+  const used = usedOf(count, now);
+  if (used === 0 || since === 0 || since > now || isPermits(limit)) return;
+  // If definitions alternate, compare the levels at the arrival: units that have returned since would hide new ones.
+  const atArrival = stateOfCount(count, since);
+  const isRecent = now - since < lifeUsOf(count.limit, atArrival, carried);
+  const gained = isRecent
+    ? levelOf(count.limit, atArrival) - (hasNewWindow ? 0 : carried)
+    : used - carried;
+  const units = Math.min(Math.floor(gained + 0.5), used);
+  if (units <= 0) return;
   advance(limit, state);
   if (consumed(limit, state) === 0) return;
   if ("unitsMax" in limit)
     raiseBucket(limit, state, (numbers[at]! - now) / unitUsOf(limit) + units);
   else if (limit.algorithm !== "sliding-log") numbers[at + 1]! += since >= numbers[at]! ? units : 0;
   // From a log or a later window, carryUnits() has better times.
-  else if ("unitsMax" in count.limit || (!count.entries && count.numbers[0]! <= since))
-    takeSlidingLog(state, units, since);
+  else if (!count.entries && !hasNewWindow) takeSlidingLog(state, units, since);
+}
+
+/** Returns the exact level of a bucket, or the stored total of a log or of the last window. */
+export function levelOf(limit: CompiledLimit, { numbers, at, now }: State): number {
+  if ("unitsMax" in limit) return Math.max(numbers[at]! - now, 0) / unitUsOf(limit);
+  if (isPermits(limit)) return 0;
+  return numbers[limit.algorithm === "sliding-log" ? at : at + 1]!;
 }
 
 /**

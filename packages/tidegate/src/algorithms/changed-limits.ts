@@ -2,8 +2,8 @@
 // lua/changed-limits.lua.
 
 import { moveCalendarWindow } from "./calendar-window/arithmetic.ts";
-import { addGainedUnits, carryUnits } from "./carried-units.ts";
-import { type CompiledLimit, isPermits, lasting, raise } from "./dispatch.ts";
+import { addGainedUnits, carryUnits, levelOf } from "./carried-units.ts";
+import { type CompiledLimit, isPermits, raise } from "./dispatch.ts";
 import {
   type Arrival,
   advanceExtras,
@@ -15,7 +15,7 @@ import {
   usedOf,
 } from "./extras.ts";
 import { freshState, type Receipt } from "./key-state.ts";
-import { createState, mapLimits, type State } from "./state.ts";
+import { mapLimits, type State } from "./state.ts";
 import { countIdOf, storedIdOf } from "./stored-rules.ts";
 
 /** Maximum number of absent counts of a key. Further ones are merged. */
@@ -68,8 +68,7 @@ export function carryOver(
     for (const count of sources)
       if (count && count !== copied) carryUnits(count, limit, state, hasThird);
     if (ownCount === undefined) raise(limit, state, unitsOf(extras.merged, now));
-    const numbers = state.numbers.slice(state.at, state.at + limit.width);
-    return [now, lasting(limit, createState(numbers, now))];
+    return [now, levelOf(limit, state)];
   });
   const absent = counts.filter(
     (count) => !ids.includes(count.id) && !replaced.has(count) && endOf(count) > now,

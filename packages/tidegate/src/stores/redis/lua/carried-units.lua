@@ -118,14 +118,26 @@ local function raiseBySpans(limit, s, at, spans, batches, maxAdded)
   end
 end
 
+local function levelOf(limit, s, at, time)
+  if limit.kind == 'tb' then return max(s[at] - time, 0) / unitUsOf(limit) end
+  if limit.kind == 'cc' or not limit.kind then return 0 end
+  return s[limit.kind == 'sl' and at or at + 1]
+end
+
 -- Adds the units that another count has gained since an instant to the limit that it had replaced.
-local function addGainedUnits(count, units, since, limit, s, at)
-  if units <= 0 or since == 0 or since > now or limit.kind == 'cc' then return end
+local function addGainedUnits(count, used, arrival, limit, s, at)
+  local old, since, carried = count.limit, unpack(arrival)
+  local hasNewWindow = old.kind ~= 'tb' and old.kind ~= 'sl' and count.s[1] > since
+  if used == 0 or since == 0 or since > now or limit.kind == 'cc' then return end
+  local isRecent = now - since < lifeUsOf(old, count.s, 1, carried)
+  local gained = isRecent and levelOf(old, count.s, 1, since) - (hasNewWindow and 0 or carried) or used - carried
+  local units = min(floor(gained + 0.5), used)
+  if units <= 0 then return end
   kindOf(limit.kind).advance(limit, s, at)
   if kindOf(limit.kind).consumed(limit, s, at) == 0 then return end
   if limit.kind == 'tb' then raiseBucket(limit, s, at, (s[at] - now) / unitUsOf(limit) + units)
   elseif limit.kind ~= 'sl' then s[at + 1] = s[at + 1] + (since >= s[at] and units or 0)
-  elseif count.limit.kind == 'tb' or count.limit.kind ~= 'sl' and count.s[1] <= since then
+  elseif old.kind ~= 'sl' and not hasNewWindow then
     pushEntry(limit, s, at, units, since)
   end
 end
@@ -160,4 +172,4 @@ local function carryUnits(count, used, limit, s, at, hasThird)
   raiseBySpans(limit, s, at, spans, batches, used - spare - kindOf(limit.kind).consumed(limit, s, at))
 end
 
-return addGainedUnits, carryUnits, raiseBucket
+return addGainedUnits, carryUnits, raiseBucket, levelOf

@@ -1,7 +1,7 @@
 -- Converts the state of a key to other limits, and loses no count. Twin of algorithms/changed-limits.ts.
 
 local ceil, max, min, call, LARGEST, now, kindOf, carryUnits, raiseBucket, drop, SKIP_ALL, nameLimits,
-  readCounts, absentOf, addGainedUnits, readNumbers, pack = ...
+  readCounts, absentOf, addGainedUnits, levelOf, readNumbers, pack = ...
 
 -- Maximum number of absent counts of a key. Further ones are merged.
 local MAX_ABSENT = 16
@@ -127,14 +127,14 @@ local function carryOver(state, position)
     local stored = before and string.sub(state.extras.arrivals, 16 * before.index - 15) or ''
     local arrival = #stored >= 16 and readNumbers(2, stored, 1) or { 0, 0 }
     if not before or before ~= own then
-      if before and copied == own then addGainedUnits(before, usedOf(before) - arrival[2], arrival[1], limit, s, at) end
+      if before and copied == own then addGainedUnits(before, usedOf(before), arrival, limit, s, at) end
       local hasThird = (before and before.limit.id ~= limit.id and #counts or related) > (own and 2 or 1)
       if latest and latest ~= copied then carryUnits(latest, usedOf(latest), limit, s, at, hasThird) end
       if before and before ~= copied and before ~= latest then
         carryUnits(before, usedOf(before), limit, s, at, hasThird)
       end
       if not own then raise(limit, s, at, mergedUnits(merged)) end
-      arrival = { now, usedOf({ limit = limit, s = { unpack(s, at) } }) }
+      arrival = { now, levelOf(limit, s, at, now) }
     end
     arrivals = arrivals .. pack('<dd', unpack(arrival))
     isInForce[limit.countId] = true
