@@ -86,6 +86,18 @@ function idsContract(openStore: OpenStore): void {
     });
   }
 
+  test("a request's rules for the minute and the day count apart, whatever the policy has", async () => {
+    const daily = fixed(10, DAY);
+    for (const usual of [[fixed(100, MINUTE)], [fixed(100, MINUTE), fixed(1_000, DAY)]]) {
+      for (const other of [daily, { ...daily, name: "exports" }]) {
+        const { send } = await openKey(openStore);
+        const choose = chooserOf(usual);
+        assert.equal(await send([choose({ limits: [fixed(5, MINUTE)] })], { count: 6 }), 5);
+        assert.equal(await send([choose({ limits: [other] })], { count: 11 }), 10);
+      }
+    }
+  });
+
   test("limits keep their counts if their order, numbers and algorithms change at once", async () => {
     const { check } = await openKey(openStore);
     await check(HOUR, policyOf(bucket(10, MINUTE), sliding(20, DAY)), 7);

@@ -86,7 +86,10 @@ export class LivePolicy {
     const below = plans.get(plan ?? "")?.assigned.limits ?? known;
     return compileLimits(limits).flatMap(({ id, unit, algorithm }) => {
       if (unit && !known.some((limit) => limit.unit === unit)) return `unit "${unit}"`;
-      const isFound = only || algorithm === "fair-share" || below.some((limit) => limit.id === id);
+      const isFound =
+        only ||
+        algorithm === "fair-share" ||
+        below.some((limit) => limit.id === id && limit.unit === unit);
       return isFound ? [] : `limit "${id}"`;
     });
   }

@@ -3,7 +3,7 @@
 export interface LimitBase {
   /** Name in decisions and headers. If undefined, it is derived from the policy's. */
   readonly name: string | undefined;
-  /** Whether a request brings it without a name, and its policy lacks its id. It then continues no other id. */
+  /** Whether a request brings it, in a list with other ids than the policy's. It then continues no other id. */
   readonly isOwnRule?: boolean | undefined;
   /** The unit of a cost that it counts. Absent if it has none. */
   readonly unit?: string;

@@ -1,6 +1,7 @@
 // Limits that a request or an override chooses: the plans of a policy, and lists that requests bring along.
 
 import type { Limit } from "../algorithms/algorithms.ts";
+import type { CompiledLimit } from "../algorithms/dispatch.ts";
 import { compileLimits } from "../algorithms/limits.ts";
 import { type ErrorCode, TidegateError } from "../errors.ts";
 import { didYouMean, joinWords, optionError, validateName } from "../options/options.ts";
@@ -62,9 +63,9 @@ export function createChooser(standard: LimitSet, plans: Plans): (choice: LimitC
     const { name, settings } = standard.base;
     const read = readLimits(name, "limits", limits, settings.limits);
     const marked = read.limits.map((limit) => {
-      return limit.name || standard.limits.some(({ id }) => id === limit.id)
-        ? limit
-        : { ...limit, isOwnRule: true };
+      const isUsual = idsBeside(limit, read.limits) === idsBeside(limit, standard.limits);
+      // A rule with the name of the policy stands for its single limit.
+      return isUsual || limit.apart || limit.name === name ? limit : { ...limit, isOwnRule: true };
     });
     const set = createLimitSet({ ...standard, choice }, { ...read, limits: marked });
     if (lists.size >= MAX_LISTS) lists.clear();
@@ -83,6 +84,11 @@ export function createChooser(standard: LimitSet, plans: Plans): (choice: LimitC
       throw error instanceof TidegateError ? invalid(error.problem!, "INVALID_REQUEST") : error;
     }
   };
+}
+
+/** Returns the ids of the limits that would share a state with a limit. */
+function idsBeside({ unit }: CompiledLimit, limits: readonly CompiledLimit[]): string {
+  return limits.flatMap((limit) => (limit.unit === unit && !limit.apart ? limit.id : [])).join();
 }
 
 /** Returns limits as JSON; "" if they are so wrong that they have none. */

@@ -3,7 +3,7 @@
 import type { Limit } from "../algorithms/algorithms.ts";
 import { type CompiledLimit, isPermits } from "../algorithms/dispatch.ts";
 import { compileLimits, readLimitId, validateLimit } from "../algorithms/limits.ts";
-import { joinWords } from "../options/options.ts";
+import { joinWords, optionError } from "../options/options.ts";
 import { type FieldName, invalid, pathOf, show } from "../options/problem.ts";
 import type { NamedLimits } from "./policy.ts";
 
@@ -11,7 +11,7 @@ import type { NamedLimits } from "./policy.ts";
  * Returns the limits of a new override. If one replaces a limit with another id, it gets that id as its `name`.
  * Returns undefined if none needs that.
  * @param lists the limits of the override's plan, or else those of the policy and of all plans.
- * @throws TidegateError INVALID_OPTION if a limit without a name matches none.
+ * @throws TidegateError INVALID_OPTION if a limit without a name matches none, or if a name is that of another unit.
  */
 export function pinLimits(
   field: FieldName,
@@ -27,10 +27,18 @@ export function pinLimits(
   const single = ids.length === 1 && unnamed.length === 1 ? known[0] : undefined;
   const pinned = given.map((limit, index) => {
     const { id, name, unit, algorithm } = limits[index]!;
-    if (ids.includes(id) || algorithm === "fair-share") return limit;
-    // It may be the derived name that decisions show.
-    if (name !== undefined)
-      return names.includes(name) ? { ...limit, name: known[names.indexOf(name)]!.id } : limit;
+    if (algorithm === "fair-share") return limit;
+    // Its name may be the derived one that decisions show.
+    const meant = known.filter((old, at) =>
+      ids.includes(id) ? old.id === id : names[at] === name,
+    );
+    const old = meant.find((old) => old.unit === unit);
+    if (old !== undefined) return old.id === id ? limit : { ...limit, name: old.id };
+    if (meant[0] !== undefined) {
+      const expected = `${meant[0].unit ? show(meant[0].unit) : "left out"}, as in the limit ${show(id)}`;
+      throw optionError(pathOf(field, index, "unit"), expected, unit);
+    }
+    if (name !== undefined) return limit;
     // With its own id as its name, it is meant for the limits that requests bring.
     if (limit.name === unnamedId(limit)) return limit;
     const isAlike =
@@ -52,7 +60,7 @@ const unnamedId = (limit: Limit) => readLimitId({ ...limit, name: undefined });
 export function findReplaced(limits: readonly CompiledLimit[], limit: CompiledLimit): number {
   return limits.findIndex(
     ({ id, apart, unit }) =>
-      apart === limit.apart && (apart ? unit === limit.unit : id === limit.id),
+      apart === limit.apart && unit === limit.unit && (apart || id === limit.id),
   );
 }
 

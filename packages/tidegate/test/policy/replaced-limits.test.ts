@@ -74,6 +74,22 @@ test("a single limit is not replaced by permits, by another unit, or by one of t
     assert.throws(() => override(...limits), /must match the id of a limit, "\/1m"/);
 });
 
+test("an override never switches off the limit of another unit", () => {
+  const tokens = (name?: string) => ({ ...per("1d", 100, name), unit: "tokens" });
+  for (const [name, given] of [
+    [undefined, "tokens/1d"],
+    [undefined, "api"],
+    ["day", "day"],
+  ]) {
+    const { override } = create({ limits: [tokens(name)] });
+    assert.throws(() => override(per("1d", 900, given)), /unit must be "tokens", as in the limit/);
+  }
+  const { limiter, override, sizes, warnings } = create({ limits: [per("1d", 5, "day")] });
+  override(per("1d", 9, "day"));
+  limiter.setPolicy("api", { limits: [tokens("day")] });
+  assert.deepEqual([sizes(), warnings.length], [[100, 9], 1]);
+});
+
 test("an override of a plan's limit leaves the other plans alone, and warns once", () => {
   const { override, sizes, warnings } = create({
     limits: [per("1m", 5)],

@@ -65,7 +65,11 @@ test("an override of a limit or unit that does not exist is reported, also after
   const set = async (key: string, more: object) =>
     (await override({ key, limits: [burst(50, more)] })).summary;
   assert.match(await set("a", { name: "bust" }), /but the policy has no limit "bust"/);
-  assert.match(await set("b", { unit: "token" }), /but the policy has no unit "token"/);
+  await assert.rejects(set("b", { unit: "token" }), /unit must be left out/);
+  assert.match(
+    await set("b", { name: "more", unit: "token" }),
+    /but the policy has no unit "token"/,
+  );
   assert.doesNotMatch(await set("c", {}), /but/);
   assert.equal(await problems(), "");
   await deploy({ limits: [month(100)] });
