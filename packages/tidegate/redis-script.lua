@@ -3279,12 +3279,20 @@ if nextKey or list and list[nextCommand] then
         elseif n <= 106 then
           if n <= 105 then
             F[105] = function(present, limits) -- continuedCounts
-              local old, new, from = #present == 1 and present[1].limit, #limits == 1 and limits[1], {}
-              local isSingle = old and new and not old.isOwnRule and not new.isOwnRule
-              if isSingle and string.find(old.id .. new.id, '/') then return { present[1] } end
+              local isSingle, from, stays = #present == 1 and #limits == 1, {}, {}
               for i, limit in ipairs(limits) do
+                stays[limit.id] = true
                 for _2, count in ipairs(present) do
                   from[i] = from[i] or count.limit.id == limit.id and count or nil
+                end
+              end
+              for i, limit in ipairs(limits) do
+                for _2, count in ipairs(present) do
+                  local old = count.limit
+                  if not (from[i] or limit.isOwnRule or old.isOwnRule or stays[old.id]) then
+                    local _3, unnamed = string.gsub(old.id .. limit.id, '/', '')
+                    if isSingle and unnamed > 0 or unnamed == 1 and old.rule == limit.rule then from[i] = count end
+                  end
                 end
               end
               return from
@@ -3819,4 +3827,4 @@ elseif mayPack and filled < 7000 then return pack(string.rep('<d', filled), unpa
 return reply
 
 -- Written by `npm run lua`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script 0526dd55d0599c5591377b9664fe44585e839aa0 and "user_script:12", see line 12.
+-- If an error of Redis names the script e67739b78ff42716d6af38977f422499878f0db1 and "user_script:12", see line 12.

@@ -115,6 +115,22 @@ function idsContract(openStore: OpenStore): void {
     );
   });
 
+  test("a limit of a list keeps its count if it gets or loses its name", async () => {
+    for (const kind of KINDS) {
+      const daily = kind(10, DAY);
+      const named = policyOf(kind(50, HOUR), { ...daily, name: "day" });
+      const unnamed = policyOf(daily, kind(50, HOUR));
+      for (const policies of [
+        [named, unnamed],
+        [unnamed, named],
+        [policyOf(daily), named],
+      ]) {
+        const { send } = await openKey(openStore);
+        assert.equal(await send(policies, { count: 12, from: HOUR }), 10, kind.name);
+      }
+    }
+  });
+
   test("a single limit keeps its count if its period changes", async () => {
     for (const kind of KINDS) {
       for (const period of [MINUTE, DAY]) {

@@ -88,17 +88,23 @@ function hasSameId(a: CompiledLimit, b: CompiledLimit): boolean {
 }
 
 /**
- * Returns, for each limit, the index of the earlier one with its id, or -1. A single limit also continues a single one
- * with another id, unless both have names.
+ * Returns, for each limit, the index of the earlier one with its id, or -1. The id may change if the limit is the only
+ * one, or if it only gets or loses its name.
  */
 function continuedLimits(
   before: readonly CompiledLimit[],
   after: readonly CompiledLimit[],
 ): number[] {
-  const both = [...before, ...after];
-  const isSingle = both.length === 2 && !both.some(({ isOwnRule }) => isOwnRule);
-  if (isSingle && both.some(({ id }) => id.includes("/"))) return [0];
-  return after.map((limit) => before.findIndex((old) => hasSameId(old, limit)));
+  const isSingle = before.length === 1 && after.length === 1;
+  return after.map((limit) => {
+    const index = before.findIndex((old) => hasSameId(old, limit));
+    if (index >= 0 || limit.isOwnRule) return index;
+    return before.findIndex((old) => {
+      if (old.isOwnRule || after.some((other) => hasSameId(old, other))) return false;
+      const unnamed = [old, limit].filter(({ id }) => id.includes("/")).length;
+      return isSingle ? unnamed > 0 : unnamed === 1 && old.rule === limit.rule;
+    });
+  });
 }
 
 /**

@@ -40,11 +40,19 @@ end
 
 -- Returns, for each limit, the present count that it continues; nil if there is none.
 local function continuedCounts(present, limits)
-  local old, new, from = #present == 1 and present[1].limit, #limits == 1 and limits[1], {}
-  local isSingle = old and new and not old.isOwnRule and not new.isOwnRule
-  if isSingle and string.find(old.id .. new.id, '/') then return { present[1] } end
+  local isSingle, from, stays = #present == 1 and #limits == 1, {}, {}
   for i, limit in ipairs(limits) do
+    stays[limit.id] = true
     for _, count in ipairs(present) do from[i] = from[i] or count.limit.id == limit.id and count or nil end
+  end
+  for i, limit in ipairs(limits) do
+    for _, count in ipairs(present) do
+      local old = count.limit
+      if not (from[i] or limit.isOwnRule or old.isOwnRule or stays[old.id]) then
+        local _, unnamed = string.gsub(old.id .. limit.id, '/', '')
+        if isSingle and unnamed > 0 or unnamed == 1 and old.rule == limit.rule then from[i] = count end
+      end
+    end
   end
   return from
 end
