@@ -3159,8 +3159,8 @@ if nextKey or list and list[nextCommand] then
               local old, since, carried = count.limit, unpack(arrival)
               local hasNewWindow = old.kind ~= 'tb' and old.kind ~= 'sl' and count.s[1] > since
               if used == 0 or since == 0 or since > now or limit.kind == 'cc' then return end
-              local isRecent = now - since < F[89](old, count.s, 1, carried) -- lifeUsOf
-              local gained = isRecent and F[95](old, count.s, 1, since) - (hasNewWindow and 0 or carried) or used - carried -- levelOf
+              local isRecent = (old.kind ~= 'tb' or limit.kind ~= 'tb') and now - since < F[89](old, count.s, 1, carried) -- lifeUsOf
+              local gained = isRecent and F[95](old, count.s, 1, since) - (hasNewWindow and 0 or carried) or used - math.ceil(carried) -- levelOf
               local units = math.min(math.floor(gained + 0.5), used)
               if units <= 0 then return end
               F[3](limit.kind).advance(limit, s, at) -- kindOf
@@ -3827,4 +3827,4 @@ elseif mayPack and filled < 7000 then return pack(string.rep('<d', filled), unpa
 return reply
 
 -- Written by `npm run lua`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script e67739b78ff42716d6af38977f422499878f0db1 and "user_script:12", see line 12.
+-- If an error of Redis names the script 0501a1972279e71c7f4f862966ecdbdac6c1696a and "user_script:12", see line 12.

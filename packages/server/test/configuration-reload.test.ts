@@ -103,7 +103,7 @@ test("changes survive a kill, and are reported if they hide or no longer fit the
   await service.hasLeft(50);
   await service.undo(change);
   await service.hasLeft(20);
-  const eight = Array.from({ length: 8 }, () => bucket(20)[0]);
+  const eight = Array.from({ length: 8 }, (_, at) => ({ ...bucket(20)[0], name: `n${at}` }));
   writeFileSync(file, JSON.stringify({ policies: { api: { limits: eight } } }));
   await service.shows(new RegExp(`^change #${unfit.revision} could not be applied`));
   assert.equal((await service.explain({ policy: "api", key: "bad" })).allowed, false);

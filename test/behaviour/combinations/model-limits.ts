@@ -75,6 +75,7 @@ export function limitsOf(
   const alias = below === request.limits && policy.limits.length === 1 ? request.policy : undefined;
   const isAliased =
     alias &&
+    policy.limits[0]!.algorithm !== "fair-share" &&
     below.every(({ name }) => name !== policy.limits[0]!.name) &&
     below.some(({ name }) => name === alias);
   const own = (override?.limits ?? []).map((one) =>

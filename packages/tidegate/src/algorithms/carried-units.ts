@@ -44,10 +44,13 @@ export function addGainedUnits(
   if (used === 0 || since === 0 || since > now || isPermits(limit)) return;
   // If definitions alternate, compare the levels at the arrival: units that have returned since would hide new ones.
   const atArrival = stateOfCount(count, since);
-  const isRecent = now - since < lifeUsOf(count.limit, atArrival, carried);
+  // Between two buckets, raising is enough: the faster one decides.
+  const isRecent =
+    !("unitsMax" in count.limit && "unitsMax" in limit) &&
+    now - since < lifeUsOf(count.limit, atArrival, carried);
   const gained = isRecent
     ? levelOf(count.limit, atArrival) - (hasNewWindow ? 0 : carried)
-    : used - carried;
+    : used - Math.ceil(carried);
   const units = Math.min(Math.floor(gained + 0.5), used);
   if (units <= 0) return;
   advance(limit, state);

@@ -1,7 +1,9 @@
 // The entry point "tidegate/internal/service": the parts of the library that each service needs. Unlike
 // "tidegate/internal", it loads no code of shared stores, so that a service in memory starts sooner. No public API.
 
+export { contextOf } from "../calls/call-context.ts";
 export { withDefaultTimeout } from "../calls/default-timeout.ts";
+export { resetInStore } from "../calls/key-calls.ts";
 export { chargeAfterwards, peekBeforeCharge } from "../calls/pay-later.ts";
 export { awaitPermit } from "../calls/permit-wait.ts";
 export { rememberedChoice } from "../calls/usage.ts";

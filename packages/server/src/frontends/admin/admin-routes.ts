@@ -1,8 +1,8 @@
 // The routes under /admin/v1. A caller needs the permission `read` to see a policy, and `admin` to change it.
 // `read` and `reset` are enough to reset a key.
 
-import { resetInStore } from "tidegate/internal";
 import { countedKey, requestError, validateName } from "tidegate/internal/options";
+import { resetInStore } from "tidegate/internal/service";
 import {
   applyEdits,
   type Change,

@@ -1,7 +1,7 @@
 // Changes a running service: by a new configuration file, or by the log of changes that all nodes share.
 
 import type { Limiter } from "tidegate";
-import { contextOf } from "tidegate/internal";
+import { contextOf } from "tidegate/internal/service";
 import {
   type Change,
   type Follower,

@@ -129,8 +129,9 @@ local function addGainedUnits(count, used, arrival, limit, s, at)
   local old, since, carried = count.limit, unpack(arrival)
   local hasNewWindow = old.kind ~= 'tb' and old.kind ~= 'sl' and count.s[1] > since
   if used == 0 or since == 0 or since > now or limit.kind == 'cc' then return end
-  local isRecent = now - since < lifeUsOf(old, count.s, 1, carried)
-  local gained = isRecent and levelOf(old, count.s, 1, since) - (hasNewWindow and 0 or carried) or used - carried
+  local isRecent = (old.kind ~= 'tb' or limit.kind ~= 'tb') and now - since < lifeUsOf(old, count.s, 1, carried)
+  local gained = isRecent and levelOf(old, count.s, 1, since) - (hasNewWindow and 0 or carried)
+    or used - ceil(carried)
   local units = min(floor(gained + 0.5), used)
   if units <= 0 then return end
   kindOf(limit.kind).advance(limit, s, at)
