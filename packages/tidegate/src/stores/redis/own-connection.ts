@@ -66,6 +66,7 @@ export class OwnConnection implements RedisCommands {
     });
     if (this.cluster) {
       client.on("+node", (link) => watchSetUp(link, systemTimer));
+      client.on("+node", handleAsking);
       client.on("ready", () => this.#sendWaiting());
       return;
     }
@@ -221,6 +222,16 @@ export class OwnConnection implements RedisCommands {
     for (const call of this.#waiting) call.reject(error);
     this.#waiting.clear();
   }
+}
+
+/** ioredis drops the promise of this command. Its error also reaches the call that follows it. */
+function handleAsking(node: Redis): void {
+  const asking = node.asking.bind(node);
+  node.asking = () => {
+    const reply = asking();
+    reply.catch(() => undefined);
+    return reply;
+  };
 }
 
 /** Whether ioredis gave up on a command because it had no connection. */
