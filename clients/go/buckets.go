@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	maxOwnBuckets = 262_144
-	sharedSlots   = 65_536
+	maxBuckets  = 262_144
+	sharedSlots = 65_536
 )
 
 // bucket counts one limit and key. A rate.Limiter could not take back a part of a reservation.
@@ -44,45 +44,51 @@ func (b *bucket) returnedAt(units float64) time.Time {
 	return b.at.Add(duration(windows * b.windowMs))
 }
 
-type sharedID struct {
-	policy   string
-	position int
-	slot     uint64
-}
-
 // buckets gives each key its own. If too many are in use, new keys share some, so that no flood of keys clears a count.
+// Two limits never share one, because the faster would refill the slower.
 type buckets struct {
 	seed    maphash.Seed
 	own     map[uint64]*bucket
-	shared  map[sharedID]*bucket
+	shared  map[uint64]*bucket // for the limits of the catalog, whose number bounds it
+	adHoc   map[uint64]*bucket // shared too, for the limits that requests bring
 	sweptAt time.Time
 }
 
 func newBuckets() buckets {
-	return buckets{seed: maphash.MakeSeed(), own: map[uint64]*bucket{}, shared: map[sharedID]*bucket{}}
+	type table = map[uint64]*bucket
+	return buckets{seed: maphash.MakeSeed(), own: table{}, shared: table{}, adHoc: table{}}
 }
 
 func (b *buckets) nameOf(request Request, l limit) uint64 {
 	return maphash.Comparable(b.seed, [...]string{request.Policy, request.Key, cmp.Or(l.ID, l.Name)})
 }
 
-func (b *buckets) find(request Request, l limit, position int) *bucket {
+// find returns false, and a bucket that is not kept, if there is no room for a limit of the request.
+func (b *buckets) find(request Request, l limit) (*bucket, bool) {
 	name := b.nameOf(request, l)
-	id := sharedID{request.Policy, position, name % sharedSlots}
+	slot := name % sharedSlots
 	if l.Algorithm == "fair-share" {
-		id.position, id.slot = -1, 0
-	} else if b.own[name] != nil || len(b.own) < maxOwnBuckets {
+		slot = 0
+	} else if b.own[name] != nil || len(b.own) < maxBuckets {
 		b.own[name] = cmp.Or(b.own[name], &bucket{})
-		return b.own[name]
+		return b.own[name], true
 	}
-	b.shared[id] = cmp.Or(b.shared[id], &bucket{isShared: true})
-	return b.shared[id]
+	name, table := b.nameOf(Request{Policy: request.Policy}, l)+slot, b.shared
+	if l.isAdHoc {
+		if table = b.adHoc; table[name] == nil && len(table) >= maxBuckets {
+			return &bucket{}, false
+		}
+	}
+	table[name] = cmp.Or(table[name], &bucket{isShared: true})
+	return table[name], true
 }
 
 // makeRoom drops the buckets that are full again, once a second at most.
 func (b *buckets) makeRoom() {
-	if len(b.own) >= maxOwnBuckets && time.Since(b.sweptAt) >= time.Second {
+	if max(len(b.own), len(b.adHoc)) >= maxBuckets && time.Since(b.sweptAt) >= time.Second {
 		b.sweptAt = time.Now()
-		maps.DeleteFunc(b.own, func(_ uint64, own *bucket) bool { return !own.returnedAt(own.used).After(b.sweptAt) })
+		isFull := func(_ uint64, kept *bucket) bool { return !kept.returnedAt(kept.used).After(b.sweptAt) }
+		maps.DeleteFunc(b.own, isFull)
+		maps.DeleteFunc(b.adHoc, isFull)
 	}
 }

@@ -1,6 +1,7 @@
 package tidegate
 
 import (
+	"encoding/json"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -32,11 +33,49 @@ func TestAFullFallbackKeepsItsCountsUntilTheyExpire(t *testing.T) {
 		f, check := localCheck(limit{Limit: 1, WindowMs: 60_000})
 		check("ada")
 		used := &bucket{used: 1, perWindow: 1, windowMs: 1000, at: time.Now()}
-		for name := range uint64(maxOwnBuckets - 1) {
+		for name := range uint64(maxBuckets - 1) {
 			f.buckets.own[name] = used
 		}
 		expect(t, "true false 262144", check("new").Allowed, check("new").Allowed, len(f.buckets.own))
 		time.Sleep(time.Second)
 		expect(t, "false 1", check("ada").Allowed, len(f.buckets.own))
+	})
+}
+
+// fillTable adds buckets to a table until it is full. They are in use for the given time.
+func fillTable(table map[uint64]*bucket, ms float64) {
+	used := &bucket{used: 1, perWindow: 1, windowMs: ms, at: time.Now()}
+	for name := uint64(0); len(table) < maxBuckets; name++ {
+		table[name] = used
+	}
+}
+
+func TestASharedBucketFollowsTheIDOfItsLimit(t *testing.T) {
+	f := newFallback(Options{})
+	fillTable(f.buckets.own, dayMs)
+	allows := func(limits ...limit) bool {
+		decision, _ := f.count("check", Local, Request{Policy: "api", Key: "ada", Cost: Units(1)}, limits)
+		return decision.Allowed
+	}
+	day, second := limit{ID: "/1d", Limit: 2, WindowMs: dayMs}, limit{ID: "/1s", Limit: 9, WindowMs: 1000}
+	expect(t, "true true false true", allows(day, second), allows(second, day), allows(day), allows(second))
+}
+
+func TestEverNewLimitsOfRequestsTakeBoundedMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, check := localCheck(limit{Limit: 1, WindowMs: 60_000})
+		known := &catalog{Limits: map[string]map[string][]limit{"api": {"": {}}}}
+		waitFor := func(name string) time.Duration {
+			request := Request{Policy: "api", Key: "ada"}
+			_ = json.Unmarshal([]byte(`[{"name":"`+name+`","capacity":2,"refill":"1/h"}]`), &request.Limits)
+			decision, _ := f.decide(known, "check", []Request{request}, false)
+			return decision.RetryAfter.Round(time.Second)
+		}
+		fillTable(f.buckets.own, dayMs)
+		waitFor("old")
+		fillTable(f.buckets.adHoc, 1000)
+		expect(t, "1s 0s true 262144", waitFor("new"), waitFor("old"), check("ada").Allowed, len(f.buckets.adHoc))
+		time.Sleep(time.Second)
+		expect(t, "0s 59m59s 2", waitFor("new"), waitFor("old"), len(f.buckets.adHoc))
 	})
 }

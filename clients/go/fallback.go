@@ -41,6 +41,7 @@ type limit struct {
 	Limit                        int64
 	WindowMs                     float64
 	Soft                         bool
+	isAdHoc                      bool // from a request, not from the catalog
 }
 
 func (l limit) hasPermits() bool { return l.Algorithm == "concurrency" }
@@ -202,9 +203,10 @@ func (f *fallback) count(method string, mode FailureMode, request Request, limit
 	if mode == Share {
 		clients = int64(f.ExpectedClients)
 	}
-	for position, l := range limits {
+	for _, l := range limits {
 		amount, _ := request.Cost.amount(l.Unit)
-		size, b := max(1, l.Limit/clients), f.buckets.find(request, l, position)
+		size := max(1, l.Limit/clients)
+		b, hasRoom := f.buckets.find(request, l)
 		b.refill(l, float64(l.Limit)/float64(clients))
 		if method == "refund" {
 			if !b.isShared && !l.hasPermits() {
@@ -219,6 +221,9 @@ func (f *fallback) count(method string, mode FailureMode, request Request, limit
 		switch {
 		case amount > l.Limit:
 			own = own.denied(Never)
+		case needed > 0 && !hasRoom:
+			own.Remaining = 0
+			own = own.denied(time.Second)
 		case needed > own.Remaining && l.hasPermits():
 			own.OnlyHeld = true
 			own = own.denied(time.Second)

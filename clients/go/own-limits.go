@@ -34,6 +34,7 @@ func ownLimits(request Request, ofPolicy []limit) (limits []limit) {
 		return ofPolicy
 	}
 	for _, w := range written {
+		w.isAdHoc = true
 		w.Limit = cmp.Or(w.Limit, w.Capacity, w.Queue+1)
 		w.WindowMs = readDuration(w.Window) + readDuration(w.TTL) + readDuration(w.Per)
 		amount, period, _ := strings.Cut(plain.Replace(strings.ToLower(w.Refill+w.Rate)), "/")

@@ -125,7 +125,7 @@ class Batches(unittest.IsolatedAsyncioTestCase):
     async def test_a_full_fallback_keeps_its_counts_and_limits_new_keys(self):
         self.client._sync._own.remote.catalog["policies"]["api"]["onStoreFailure"] = "local"
         self.before_answer = mock.Mock(side_effect=OSError("cut"))
-        with mock.patch.object(_buckets, "MAX_OWN_BUCKETS", 1):
+        with mock.patch.object(_buckets, "MAX_BUCKETS", 1):
             allowed = [bool(await self.check(key, cost=3)) for key in ("old", "new", "old", "new")]
         self.assertEqual(allowed, [True, True, False, False])
 

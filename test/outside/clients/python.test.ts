@@ -62,6 +62,9 @@ describe("the Python client", { concurrency: 2 }, () => {
   test("keeps its reservations right if a call is interrupted or wrong", () =>
     run("test/outside/clients", "python-mishaps.py"));
 
+  test("keeps limits apart in a full fallback", () =>
+    run("test/outside/clients", "python-fallback.py"));
+
   test("sends concurrent checks together", () => run("test/outside/clients", "python-batches.py"));
 
   test("leaves the features of Flask and Django alone", () =>

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from ._decision import Json
 
-MAX_OWN_BUCKETS = 262_144
+MAX_BUCKETS = 262_144
 SHARED_SLOTS = 65_536
 
 
@@ -36,26 +36,47 @@ class Bucket:
 
 
 class Buckets:
-    """Each key has its own. If too many are in use, new keys share some, so that no flood of keys clears a count."""
+    """Each key has its own. If too many are in use, new keys share some, so that no flood of keys clears a count.
+
+    Two limits never share one, because the faster would refill the slower.
+    """
 
     def __init__(self) -> None:
         self._own: dict[int, Bucket] = {}
-        self._shared: dict[tuple[str, int, int], Bucket] = {}
+        self._shared: dict[int, Bucket] = {}
+        """For the limits of the catalog, whose number bounds it."""
+        self._ad_hoc: dict[int, Bucket] = {}
+        """Shared too, for the limits that requests bring."""
         self._sweep_at = 0.0
 
-    def find(self, policy: str, key: str, limit: Json, position: int) -> Bucket:
-        name = hash((policy, key, limit.get("id", limit["name"])))
+    def find(self, policy: str, key: str, limit: Json) -> tuple[Bucket, bool]:
+        """Returns False, and a bucket that is not kept, if there is no room for a limit of the request."""
+        name = name_of(policy, key, limit)
+        slot = name % SHARED_SLOTS
         if limit["algorithm"] == "fair-share":
-            return self._shared.setdefault((policy, -1, 0), Bucket(is_shared=True))
-        if name in self._own or len(self._own) < MAX_OWN_BUCKETS:
-            return self._own.setdefault(name, Bucket())
-        return self._shared.setdefault((policy, position, name % SHARED_SLOTS), Bucket(is_shared=True))
+            slot = 0
+        elif name in self._own or len(self._own) < MAX_BUCKETS:
+            return self._own.setdefault(name, Bucket()), True
+        name, table = name_of(policy, slot, limit), self._shared
+        if limit.get("isAdHoc"):
+            table = self._ad_hoc
+            if name not in table and len(table) >= MAX_BUCKETS:
+                return Bucket(), False
+        return table.setdefault(name, Bucket(is_shared=True)), True
 
     def remove(self, policy: str, key: str, limit: Json) -> None:
-        self._own.pop(hash((policy, key, limit.get("id", limit["name"]))), None)
+        self._own.pop(name_of(policy, key, limit), None)
 
     def make_room(self) -> None:
         """Drops the buckets that are full again, once a second at most."""
-        if len(self._own) >= MAX_OWN_BUCKETS and (now := time.monotonic()) >= self._sweep_at:
-            self._own = {name: bucket for name, bucket in self._own.items() if bucket.returned_at(bucket.used) > now}
+        if max(len(self._own), len(self._ad_hoc)) >= MAX_BUCKETS and (now := time.monotonic()) >= self._sweep_at:
+            self._own, self._ad_hoc = in_use(self._own, now), in_use(self._ad_hoc, now)
             self._sweep_at = now + 1
+
+
+def name_of(policy: str, key_or_slot: str | int, limit: Json) -> int:
+    return hash((policy, key_or_slot, limit.get("id", limit["name"])))
+
+
+def in_use(table: dict[int, Bucket], now: float) -> dict[int, Bucket]:
+    return {name: bucket for name, bucket in table.items() if bucket.returned_at(bucket.used) > now}

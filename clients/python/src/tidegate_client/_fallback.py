@@ -87,9 +87,9 @@ class Fallback:
     def _count(self, request: Json, mode: str, limits: list[Json], method: str) -> Decision:
         base, clients = allow(request["policy"], request["key"], "fallback"), self._clients if mode == "share" else 1
         decisions, charges = [], []
-        for position, limit in enumerate(limits):
+        for limit in limits:
             size, amount = max(1, limit["limit"] // clients), amount_of(request.get("cost", 1), limit)
-            bucket = self._buckets.find(base.policy, base.key, limit, position)
+            bucket, has_room = self._buckets.find(base.policy, base.key, limit)
             bucket.refill(limit, limit["limit"] / clients)
             if method == "refund":
                 if not bucket.is_shared and not has_permits(limit):
@@ -100,6 +100,8 @@ class Fallback:
             own = replace(base, limit_name=limit["name"], limit=size, remaining=left)
             if amount > limit["limit"]:
                 decisions.append(deny(own, None))
+            elif needed and not has_room:
+                decisions.append(deny(replace(own, remaining=0), RETRY_SECONDS))
             elif needed > left and has_permits(limit):
                 decisions.append(deny(replace(own, only_held=True), RETRY_SECONDS))
             elif needed > left:

@@ -29,7 +29,7 @@ def read_limit(limit: Json) -> Json:
     if not (size > 0 and window_ms > 0):
         raise ValueError(limit)
     name = limit.get("name") or f"{limit.get('unit', '')}/{format_period(limit, period_ms)}"
-    return limit | {"name": name, "limit": size, "windowMs": window_ms}
+    return limit | {"name": name, "limit": size, "windowMs": window_ms, "isAdHoc": True}
 
 
 def format_period(limit: Json, ms: float) -> str:
