@@ -31,7 +31,8 @@ for (const address of ADDRESSES) {
     address,
     createLimiter({
       coordination: "gossip",
-      gossip: gossip({ transport: createTransport(address), interval: "50ms" }),
+      // These messages never leave the process. On a network, pass a secret.
+      gossip: gossip({ transport: createTransport(address), secret: false, interval: "50ms" }),
       policies: { api: { limits: [tokenBucket({ capacity: 30, refill: "1/h" })] } },
     }),
   );

@@ -27,7 +27,7 @@ test("gossip needs only members and a secret", async () => {
     regionInterval: 1_000,
     maxMessageSize: 1_048_576,
   });
-  assert.deepEqual(peers, { port: 8083, members: ["a:8083", "b:8083"], secret: SECRET, tls: {} });
+  assert.deepEqual(peers, { port: 8083, members: ["a:8083", "b:8083"], secret: [SECRET], tls: {} });
 });
 
 test("the default of regionInterval is at least interval", async () => {
@@ -59,7 +59,7 @@ test("a file can set every option of peers and gossip", async () => {
       port: 9000,
       advertise: "10.0.0.7",
       dns: "tidegate-peers.default.svc:8083",
-      secret: SECRET,
+      secret: [SECRET],
     },
   };
   const { gossip, peers, region } = accepted(await load(FULL));
@@ -88,7 +88,7 @@ test("a file can set every option of peers and gossip", async () => {
         port: 0,
         advertise: "[fd00::1]:7000",
         dns: "other:1",
-        secret: `${SECRET}!`,
+        secret: [`${SECRET}!`],
       },
     },
   );
@@ -153,7 +153,7 @@ policies:
 
 const ADDRESS = "an address such as 10.0.0.1:8083 or tidegate-1:8083";
 const LIST = "a list of 1 to 1024 addresses such as [tidegate-1:8083, tidegate-2:8083]";
-const TEXT = "a string of at least 16 characters, the same on all nodes";
+const TEXT = "a string of at least 16 characters, or several separated by commas";
 const SOURCE =
   "peers must list the nodes that gossip: write peers.members: [tidegate-1:8083, tidegate-2:8083] " +
   "or peers.dns: name:8083 (or TIDEGATE_PEERS_MEMBERS or TIDEGATE_PEERS_DNS)";
@@ -172,11 +172,18 @@ const wrong: readonly (readonly [string, string, Environment, ...string[]])[] = 
     `5:11: peers.secret must be ${TEXT}, got 7 characters`,
   ],
   [
-    "secret as a list",
+    "short secret in a list",
     withPeers("members: [a]\nsecret: [hunter2]"),
     {},
-    `5:11: peers.secret must be ${TEXT}, got a list`,
+    `5:12: peers.secret[0] must be ${TEXT}, got 7 characters`,
   ],
+  [
+    "short secret after a comma",
+    withPeers(`members: [a]\nsecret: ${SECRET},x`),
+    {},
+    `5:11: peers.secret must be ${TEXT}, got 30 characters`,
+  ],
+  ["empty secret", withPeers("members: [a]"), { TIDEGATE_PEERS_SECRET: "" }, `1:15: ${NO_SECRET}`],
   [
     "two sources of members",
     withPeers("members: [a]\ndns: b"),
@@ -326,6 +333,18 @@ test("an invalid variable is named, without the value if it is the secret", asyn
 
 const TLS = new URL("../../../test/fixtures/tls/", import.meta.url);
 const pem = (name: string) => readFileSync(new URL(name, TLS), "utf8");
+
+test("several secrets are a list, or separated by commas", async () => {
+  const both = [`${SECRET}!`, SECRET];
+  for (const [line, environment] of [
+    [`secret: [${both}]`, {}],
+    [`secret: ${both}`, {}],
+    ["", { TIDEGATE_PEERS_SECRET: `${both.join(", ")}\n` }],
+  ] as const) {
+    const { peers } = accepted(await load(withPeers(`members: [a]\n${line}`), environment));
+    assert.deepEqual(peers!.secret, both);
+  }
+});
 
 test("mutual TLS works without a secret", async () => {
   const files = {

@@ -126,7 +126,7 @@ async function start(context: TestContext, options: Partial<PolicyOptions>, time
     host: "127.0.0.1",
     port,
     members: [`127.0.0.1:${port}`],
-    secret: "a-secret-for-this-test",
+    secret: ["a-secret-for-this-test"],
   };
   const descriptors = [
     { key: "user", policy: "api" },

@@ -285,7 +285,11 @@ test("if a policy is rejected, the policies before it leave nothing running", as
   };
   const policies = { api: { limits }, wrong: { limits: [] } };
   const create = () =>
-    createLimiter({ policies, coordination: "gossip", gossip: gossip({ transport }) });
+    createLimiter({
+      policies,
+      coordination: "gossip",
+      gossip: gossip({ transport, secret: false }),
+    });
   assert.throws(create, { code: "INVALID_OPTION", field: "policies.wrong.limits" });
   await settled();
   assert.equal(closed, 1, "it left, and gossips no more");

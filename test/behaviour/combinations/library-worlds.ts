@@ -155,7 +155,10 @@ export function libraryWorld(
         clock,
         internal: { timer, random: { next } },
         telemetry: { onWarning() {} },
-        gossip: coordination === "gossip" ? gossip({ transport, interval: "250ms" }) : undefined,
+        gossip:
+          coordination === "gossip"
+            ? gossip({ transport, secret: false, interval: "250ms" })
+            : undefined,
       });
     });
     async function finish<Result>(call: Promise<Result>): Promise<Result> {

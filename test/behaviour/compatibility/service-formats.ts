@@ -300,7 +300,7 @@ export function openAdminPeer(request = async (_: Uint8Array): Promise<Uint8Arra
       },
     },
     peers: () => [{ address: "a", state: "reachable" }],
-    secret: SECRET,
+    secrets: [SECRET],
     timers: systemTimers,
   });
   return { cluster, serve, asked };

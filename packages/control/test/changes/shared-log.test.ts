@@ -98,7 +98,7 @@ function createPeers(secrets = ["s", "s", "s"]) {
     replica.follow(
       throughPeers(
         { name: "", replica, claims: async () => [], report: async () => "" },
-        { transport, peers, secret, timers },
+        { transport, peers, secrets: secret.split(","), timers },
       ),
     );
     return replica;
@@ -141,6 +141,19 @@ test("a peer with another secret can neither read nor write changes", async () =
   await logs[0]!.update(edit("a"));
   await logs[1]!.update(edit("b"));
   assert.deepEqual(await exchange(), ["a", "b"]);
+});
+
+test("peers exchange changes in each step of a change of the secret", async () => {
+  for (const secrets of [
+    ["old", "old,new"],
+    ["old,new", "new,old"],
+    ["new,old", "new"],
+  ]) {
+    const { logs, exchange } = createPeers(secrets);
+    await logs[0]!.update(edit("a"));
+    await logs[1]!.update(edit("b"));
+    assert.deepEqual(await exchange(), ["ab", "ab"]);
+  }
 });
 
 test("old history is dropped, changes in force stay, and an old copy brings back no removed one", async () => {

@@ -254,7 +254,7 @@ async function openCluster(
   const options = {
     transport: gossip.transport,
     peers,
-    secret: configuration.peers!.secret,
+    secrets: configuration.peers!.secret,
     timers,
   };
   const cluster = throughPeers({ ...node, claims }, options);

@@ -163,7 +163,7 @@ function tryRequest({ limits, plans = {} }: PolicyOptions, { cost, plan }: Check
 
 function completeGossip(options: SectionOf<typeof gossipEntries>, report: ReportProblem) {
   const transport = { address: "simulated", open() {}, send() {}, members: () => [], close() {} };
-  const checked = attempt(() => validateGossip({ ...options, transport }), report);
+  const checked = attempt(() => validateGossip({ ...options, transport, secret: false }), report);
   return checked && { ...checked, options };
 }
 

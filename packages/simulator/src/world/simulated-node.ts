@@ -260,7 +260,8 @@ export class SimulatedNode {
     if (this.#connection !== undefined) this.#connections.add(this.#connection);
     this.#unitsHeld = undefined;
     this.#status = undefined;
-    const unsaved = transport && gossip({ ...configuration.gossip!.options, transport });
+    const unsaved =
+      transport && gossip({ ...configuration.gossip!.options, transport, secret: false });
     return createLimiter({
       policies: { [POLICY]: policy },
       region,

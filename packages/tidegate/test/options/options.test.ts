@@ -251,7 +251,7 @@ const table: Rejected[] = [
   [
     "gossip without a transport",
     () => createLimiter({ policies: { api }, coordination: "gossip" }),
-    'coordination "gossip" needs the option gossip: gossip({ transport }), from "tidegate/gossip"',
+    'coordination "gossip" needs the option gossip: gossip({ transport, secret }), from "tidegate/gossip"',
   ],
   [
     "gossip option with another coordination",

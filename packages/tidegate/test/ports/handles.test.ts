@@ -72,7 +72,7 @@ test("a limiter splits a list again if another copy's store has found its shards
 
 test("a limiter can use the gossip of another copy", async () => {
   const transport = { address: "a", open() {}, send() {}, members: () => [], close() {} };
-  const options = { ...createOptions(), gossip: gossip({ transport }) };
+  const options = { ...createOptions(), gossip: gossip({ transport, secret: false }) };
   const limiter = copy.createLimiter({ ...options, coordination: "gossip" });
   await options.internal.timer.advanceMs(5_000);
   assert.equal((await limiter.check(ann)).remaining, 9);

@@ -29,8 +29,8 @@ export interface PeerCluster extends Cluster {
 export interface ThroughPeersOptions {
   readonly transport: Pick<HttpTransport, "address" | "request" | "serve">;
   readonly peers: () => readonly Pick<Peer, "address" | "state">[];
-  /** Undefined if mutual TLS authenticates the peers. */
-  readonly secret: string | undefined;
+  /** The first one signs, and each is accepted. Undefined if mutual TLS authenticates the peers. */
+  readonly secrets: readonly string[] | undefined;
   readonly timers: Timers;
 }
 
@@ -48,24 +48,25 @@ const SIGNATURE_BYTES = 32;
 const REQUEST = Buffer.from("admin request");
 
 export function throughPeers(node: PeerNode, options: ThroughPeersOptions): PeerCluster {
-  const { transport, peers, secret = "", timers } = options;
+  const { transport, peers, secrets = [""], timers } = options;
+  const ownSecret = secrets[0]!;
   const backoffs = new Map<string, number>();
   let turn = 0;
   transport.serve(async (bytes) => {
-    const request = verify<Request>(secret, REQUEST, bytes);
+    const request = verify<Request>(secrets, REQUEST, bytes);
     const response = await answer(node, request).then(
       (value) => ({ value }),
       (error: unknown) => ({ error: messageOf(error) }),
     );
-    return sign(secret, bytes.subarray(0, SIGNATURE_BYTES), response);
+    return sign(ownSecret, bytes.subarray(0, SIGNATURE_BYTES), response);
   });
   async function ask<Value>(address: string, request: Request): Promise<Value> {
     // The response is signed with the request's signature, which is unique. So a recorded response is of no use.
-    const bytes = sign(secret, REQUEST, { ...request, nonce: drawBytes(12).toString("hex") });
+    const bytes = sign(ownSecret, REQUEST, { ...request, nonce: drawBytes(12).toString("hex") });
     try {
       const response = await transport.request(address, bytes);
       const context = bytes.subarray(0, SIGNATURE_BYTES);
-      const { value, error } = verify<{ value: Value; error?: string }>(secret, context, response);
+      const { value, error } = verify<{ value: Value; error?: string }>(secrets, context, response);
       if (error !== undefined) throw new Error(error);
       backoffs.delete(address);
       return value;
@@ -161,10 +162,15 @@ function sign(secret: string, context: Uint8Array, message: object): Buffer {
   return Buffer.concat([signatureOf(secret, context, body), body]);
 }
 
-function verify<Message>(secret: string, context: Uint8Array, bytes: Uint8Array): Message {
+function verify<Message>(
+  secrets: readonly string[],
+  context: Uint8Array,
+  bytes: Uint8Array,
+): Message {
   const body = bytes.subarray(SIGNATURE_BYTES);
-  const expected = signatureOf(secret, context, body);
-  if (body.length === 0 || !timingSafeEqual(expected, bytes.subarray(0, SIGNATURE_BYTES))) {
+  const hasSigned = (secret: string) =>
+    timingSafeEqual(signatureOf(secret, context, body), bytes.subarray(0, SIGNATURE_BYTES));
+  if (body.length === 0 || !secrets.some(hasSigned)) {
     throw new Error("the signature is wrong: is peers.secret the same on all nodes?");
   }
   return JSON.parse(new TextDecoder().decode(body));

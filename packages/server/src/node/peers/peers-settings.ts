@@ -4,8 +4,10 @@ import { formatPeerAddress, optionError, parsePeerAddress } from "tidegate/inter
 import {
   asWritten,
   checked,
+  convert,
   duration,
   list,
+  oneOrMany,
   optional,
   type SectionOf,
   secret,
@@ -33,6 +35,17 @@ function validateAddress(field: string, value: unknown): string {
 
 const address = checked(validateAddress, { type: "string" });
 const interval = duration({ range: "from 10ms to 1m", leastMs: 10, mostMs: 60_000 });
+
+/** At least 16 characters, without the spaces around them. */
+const SECRET = /\s*[^\s,][^,]{14,}[^\s,]\s*/.source;
+const secretLine = text(
+  "a string of at least 16 characters, or several separated by commas",
+  new RegExp(`^${SECRET}(,${SECRET})*$`),
+);
+/** A variable needs the commas. They separate in the file too, so that a value means the same in both. */
+const secrets = convert(oneOrMany(secret(secretLine)), (lines): readonly string[] =>
+  lines.flatMap((line) => line.split(",")).map((part) => part.trim()),
+);
 
 const tls = {
   cert: pemFile(
@@ -73,14 +86,12 @@ const peers = {
       "instead of `members`: a DNS name that resolves to all nodes, with their port: `tidegate-peers:8083`; " +
       "resolved every 5 s",
   }),
-  secret: optional(
-    secret(text("a string of at least 16 characters, the same on all nodes", /^[\s\S]{16}/)),
-    {
-      description:
-        "at least 16 characters, for example from `openssl rand -hex 24`. It signs the messages; others are " +
-        "rejected. Set it in `TIDEGATE_PEERS_SECRET` rather than in the file. It is never printed",
-    },
-  ),
+  secret: optional(secrets, {
+    description:
+      "at least 16 characters, for example from `openssl rand -hex 24`. It signs the messages; others are " +
+      "rejected. To [change it](gossip.md#changing-the-secret), give several, as a list or separated by commas. " +
+      "Set it in `TIDEGATE_PEERS_SECRET` rather than in the file. It is never printed",
+  }),
   tls: optional(section(tls, "{ cert: node.pem, key: node-key.pem, ca: ca.pem }"), { default: {} }),
 };
 

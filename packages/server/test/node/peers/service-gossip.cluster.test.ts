@@ -194,7 +194,7 @@ test("messages with another secret are rejected, counted and logged", {
   await withCluster(context, FILE, async ([first, ...nodes]) => {
     const stranger = first!;
     await stranger.kill("SIGKILL");
-    stranger.restart({ TIDEGATE_PEERS_SECRET: "another secret, as long" });
+    stranger.restart({ TIDEGATE_PEERS_SECRET: "another secret that is as long" });
     await stranger.waitForReachable(1);
     await eventually(() => {
       const [alone] = stranger.log(ALONE);

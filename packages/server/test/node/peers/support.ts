@@ -7,7 +7,7 @@ import type { Configuration } from "../../../src/configuration.ts";
 export function gossipWith(peers: Partial<Configuration["peers"]>, interval = 50) {
   return {
     gossip: { interval, fanout: 2, regionInterval: 1_000, maxMessageSize: 262_144 },
-    peers: { port: 0, secret: "the secret of these tests", tls: {}, ...peers },
+    peers: { port: 0, secret: ["the secret of these tests"], tls: {}, ...peers },
   } satisfies Partial<Configuration>;
 }
 

@@ -156,7 +156,7 @@ export class Cluster {
         },
         interval,
         ...(regionInterval === undefined ? {} : { regionInterval }),
-        ...(secret === undefined ? {} : { secret: secret(index) }),
+        secret: secret?.(index) ?? false,
         ...(this.#options.maxMessageBytes === undefined
           ? {}
           : { maxMessageBytes: this.#options.maxMessageBytes }),

@@ -35,7 +35,7 @@ function createNode() {
   const policy = createPolicy("api", { limits: [fixedWindow({ limit: 50, window: "1m" })] });
   const counted: string[] = [];
   const store = new GossipingStore({
-    gossip: validateGossip({ transport: transport(["b:1", "c:1", "d:1", "e:1"]) }),
+    gossip: validateGossip({ transport: transport(["b:1", "c:1", "d:1", "e:1"]), secret: false }),
     store: countingStore({ clock, random }),
     clock: withSteady(clock),
     timer,
@@ -106,14 +106,20 @@ test("keys are found by policy and name, and take memory until they have no regi
 test("invalid options are rejected by name", () => {
   const rejected = (options: object, message: RegExp) => {
     assert.throws(
-      () => validateGossip({ transport: transport(), ...options } as GossipOptions),
+      () => validateGossip({ transport: transport(), secret: false, ...options } as GossipOptions),
       (error: Error & { code?: string }) => {
         assert.match(error.message, message);
         return error.code === "INVALID_OPTION";
       },
     );
   };
-  validateGossip({ transport: transport(), interval: 10, fanout: 16, maxMessageBytes: 4_000_000 });
+  validateGossip({
+    transport: transport(),
+    secret: false,
+    interval: 10,
+    fanout: 16,
+    maxMessageBytes: 4_000_000,
+  });
   rejected({ transport: {} }, /^gossip\.transport must/);
   rejected({ transport: { ...transport(), address: 5 } }, /^gossip\.transport\.address must/);
   rejected(
@@ -133,8 +139,15 @@ test("invalid options are rejected by name", () => {
   rejected({ region: "eu" }, /region/);
   rejected(
     { secret: "short" },
-    /^gossip\.secret must be a string of at least 16 characters, got "5/,
+    /^gossip\.secret must be a string of at least 16 characters, got 5 characters/,
   );
+  for (const secret of [undefined, null, "", [], true, 0])
+    rejected({ secret }, /^gossip\.secret must .*openssl rand.*secret: false/);
+  for (const second of [undefined, "", false, "hunter2", ["hunter2"]])
+    rejected(
+      { secret: ["a secret of all nodes", second] },
+      /^gossip\.secret\[1\] must (?!.*hunter2)/,
+    );
   assert.throws(
     () => validateGossip({ transport: transport(), secret: "hunter2" }),
     ({ message }: Error) => !message.includes("hunter2"),

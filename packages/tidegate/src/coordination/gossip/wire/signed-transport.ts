@@ -25,17 +25,18 @@ export interface SignedTransport extends Pick<Transport, "send" | "close"> {
 
 interface SigningOptions {
   readonly transport: Transport;
-  readonly secret: string | undefined;
+  /** The first one signs, and each is accepted. Empty if messages are not signed. */
+  readonly secrets: readonly string[];
   readonly maxMessageBytes: number;
 }
 
 export function withSignatures(
-  { transport, secret, maxMessageBytes }: SigningOptions,
+  { transport, secrets, maxMessageBytes }: SigningOptions,
   telemetry: InternalTelemetry | undefined,
 ): SignedTransport {
   const maxBytes = maxMessageBytes + SLACK_BYTES;
-  const signatureBytes = secret === undefined ? 0 : SIGNATURE_BYTES;
-  const sign = (message: Uint8Array) => createHmac("sha256", secret!).update(message).digest();
+  const [ownSecret] = secrets;
+  const signatureBytes = ownSecret === undefined ? 0 : SIGNATURE_BYTES;
   let hasWarned = false;
 
   /** Passes a valid message to `read`, or returns the reason to reject it. */
@@ -47,7 +48,8 @@ export function withSignatures(
     if (bytes.length < signatureBytes) return "unsigned";
     const message = bytes.subarray(0, bytes.length - signatureBytes);
     const signature = bytes.subarray(message.length);
-    if (secret !== undefined && !timingSafeEqual(sign(message), signature)) return "unsigned";
+    const hasSigned = (secret: string) => timingSafeEqual(sign(secret, message), signature);
+    if (secrets.length > 0 && !secrets.some(hasSigned)) return "unsigned";
     try {
       read(message);
       telemetry?.gossiped?.({ direction: "received", bytes: bytes.length });
@@ -71,10 +73,14 @@ export function withSignatures(
     send(address, message) {
       const bytes = new Uint8Array(message.length + signatureBytes);
       bytes.set(message);
-      if (secret !== undefined) bytes.set(sign(message), message.length);
+      if (ownSecret !== undefined) bytes.set(sign(ownSecret, message), message.length);
       telemetry?.gossiped?.({ direction: "sent", bytes: bytes.length });
       transport.send(address, bytes);
     },
     close: () => transport.close(),
   };
+}
+
+function sign(secret: string, message: Uint8Array): Uint8Array {
+  return createHmac("sha256", secret).update(message).digest();
 }

@@ -15,15 +15,17 @@ import { MAX_IN_FLIGHT } from "../../../../src/coordination/gossip/http/peer-lin
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
 
-test("limiters share a limit over it", async (context) => {
+test("limiters share a limit over it, also halfway through a change of the secret", async (context) => {
+  const secrets = ["the old secret of this test", "the new secret of this test"];
   const ports = [await freePort(), await freePort()];
   const members = ports.map((port) => `127.0.0.1:${port}`);
   const limiters: Limiter[] = [];
   for (const listen of members) {
+    const secret = listen === members[0] ? secrets : secrets.toReversed();
     const transport = await httpTransport({ listen, members });
     const limiter = createLimiter({
       coordination: "gossip",
-      gossip: gossip({ transport, secret: "the secret of this test", interval: "20ms" }),
+      gossip: gossip({ transport, secret, interval: "20ms" }),
       policies: { api: { limits: [tokenBucket({ capacity: 30, refill: "1/h" })] } },
     });
     context.after(() => limiter.close());
