@@ -1,5 +1,5 @@
 // Keeps this node's copy of the log of changes equal to the other copies. One of them is the primary: the one in Redis,
-// or that of a peer. Every new change is stored there first.
+// or that of a peer. Every new change is stored there first. docs/change-log-model.md has the invariants.
 //
 // A sync reads only the changes after the last position. If the digests still differ, for example after a restart of
 // Redis, the node compares all changes, and writes back those that the other copy lacks. A damaged copy in Redis counts
