@@ -1605,7 +1605,7 @@ if nextKey or list and list[nextCommand] then
   local states, peeked = { nil }, {}
   local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
   setmetatable(F, { __index = function(_, n)
-    if n <= 87 then
+    if n <= 88 then
       if n <= 58 then
         if n <= 43 then
           if n <= 36 then
@@ -1622,14 +1622,14 @@ if nextKey or list and list[nextCommand] then
                   for position = nextKey or 1, nextKey and #policyOf or 0 do
                     local own = given[position + policyOf[position].shift]
                     if type(own) == 'string' then
-                      F[117](F[4](position), own) -- lease, stateOf
-                    elseif own then F[115](position, own) end -- checkAny
+                      F[119](F[4](position), own) -- lease, stateOf
+                    elseif own then F[117](position, own) end -- checkAny
                   end
                   local at = nextCommand
                   while list and list[at] do
                     local letter, first, last = list[at], at + 3, at + 3 * list[at + 1]
                     at = last + 3 + list[at + 2]
-                    local run = commons and letter == 't' and at == first + 3 and F[79] or (letter == 't' or letter == 'T') and F[13] or letter == 's' and F[24] or letter == 'c' and F[80] or letter == 'e' and F[141] or letter == 'g' and F[116] or letter == 'l' and F[119] or letter == 'z' and F[118] or letter == 'b' and F[120] or letter == 'u' and F[122] or F[121] -- takeShare, take, settle, takeOrCharge, extend, give, leaseListed, reset, blockKey, readUsage, peekKey
+                    local run = commons and letter == 't' and at == first + 3 and F[79] or (letter == 't' or letter == 'T') and F[13] or letter == 's' and F[24] or letter == 'c' and F[80] or letter == 'e' and F[143] or letter == 'g' and F[118] or letter == 'l' and F[121] or letter == 'z' and F[120] or letter == 'b' and F[122] or letter == 'u' and F[124] or F[123] -- takeShare, take, settle, takeOrCharge, extend, give, leaseListed, reset, blockKey, readUsage, peekKey
                     local levels
                     for i = first, isWatched and last or 0, 3 do
                       levels = F[71](levels, list[i]) -- addLevels
@@ -1739,10 +1739,10 @@ if nextKey or list and list[nextCommand] then
                   local policy, s, old, ledger = state.policy, state.s, state.value, state.ledger
                   if policy.common then s[1], s[2], s[3], s[4], s[5] = 0, 0, 0, 0, 0 end
                   local head, ends, tail, unused = policy.header, now, not ledger and state.ended or '', F[7](policy, s) -- unusedFrom
-                  if state.extras ~= policy.extras then head, ends = F[127](state) end -- headOf
+                  if state.extras ~= policy.extras then head, ends = F[129](state) end -- headOf
                   if ledger and now < ledger.ends then
                     local holds, refunds = ledger.holds, ledger.refunds or ''
-                    if refunds ~= '' and type(refunds) ~= 'string' then refunds = F[138](refunds, policy) end -- refundsText
+                    if refunds ~= '' and type(refunds) ~= 'string' then refunds = F[140](refunds, policy) end -- refundsText
                     tail = pack('<ddd', ledger.ends, ledger.resetAt, #holds / 40) .. holds .. refunds
                     if ends < ledger.ends then ends = ledger.ends end
                   end
@@ -1770,7 +1770,7 @@ if nextKey or list and list[nextCommand] then
                   call('PEXPIREAT', key, lastExpiryText)
                 end
                 F[10] = function(state, cost, isWaiter) -- peek
-                  local longest, waits, policy = state.extras.isShared and 0 or F[128](state), nil, state.policy -- blockedFor
+                  local longest, waits, policy = state.extras.isShared and 0 or F[130](state), nil, state.policy -- blockedFor
                   local limits, s, kinds, ats = state.limits, state.s, policy.kinds, policy.ats
                   for i = 1, #limits do
                     local limit, kind, at = limits[i], kinds[i], ats[i]
@@ -1799,11 +1799,11 @@ if nextKey or list and list[nextCommand] then
                   filled = n2 + width
                   if not hasDetails then return end
                   local held = wait > 0 and state.ledger and F[37](state) or 0 -- heldOf
-                  reply[filled + 1], reply[filled + 2] = F[70](wait), blockedUs or F[128](state) -- waitNumber, blockedFor
+                  reply[filled + 1], reply[filled + 2] = F[70](wait), blockedUs or F[130](state) -- waitNumber, blockedFor
                   filled = filled + 2
                   for i, limit in ipairs(policy.limits) do
                     local mark = units and s[policy.marks[i]] or 0
-                    if refunds and limit.isBucket then mark = F[132](refunds[i], mark) end -- positionTaken
+                    if refunds and limit.isBucket then mark = F[134](refunds[i], mark) end -- positionTaken
                     reply[filled + 1] = F[70](waits and waits[i] or 0) -- waitNumber
                     reply[filled + 2] = units and units[i] or 0
                     reply[filled + 3] = units and units.isCovered and -mark or mark
@@ -1884,7 +1884,7 @@ if nextKey or list and list[nextCommand] then
                     if taken then taken[i], taken.isCovered = units, isCovered or nil end
                   end
                   if policy.common and cost > 0 then F[63](policy.common, s) end -- publish
-                  if state.extras ~= policy.extras and cost > 0 and (permit or policy.hasCounts) then F[130](state) end -- choose
+                  if state.extras ~= policy.extras and cost > 0 and (permit or policy.hasCounts) then F[132](state) end -- choose
                 end
               else
                 F[16] = function(key, rules, cost, first) -- partText
@@ -1930,7 +1930,7 @@ if nextKey or list and list[nextCommand] then
                 end
                 F[21] = function(state) -- ledgerOf
                   local ledger = state.ledger or { ends = 0, resetAt = 0, holds = '', refunds = false }
-                  if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[137](state, ledger.refunds) end -- readRefunds
+                  if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[139](state, ledger.refunds) end -- readRefunds
                   state.ledger = ledger
                   return ledger
                 end
@@ -1998,16 +1998,16 @@ if nextKey or list and list[nextCommand] then
                   if not actual or actual == cost then return end
                   local state = F[4](list[i]) -- stateOf
                   if actual > cost then return F[67](state, actual - cost) end -- charge
-                  local layout = rules == state.policy.rules and state.policy or F[112](rules) -- layoutOf
+                  local layout = rules == state.policy.rules and state.policy or F[114](rules) -- layoutOf
                   if not layout then return end
                   local marks, lacking = F[30](layout, cost, number, flags, from) -- receiptOf
-                  if layout ~= state.policy then marks, lacking = F[113](layout, state.policy, cost, marks, lacking) end -- carryReceipt
+                  if layout ~= state.policy then marks, lacking = F[115](layout, state.policy, cost, marks, lacking) end -- carryReceipt
                   F[68](state, cost - actual, at, marks, lacking) -- giveBack
                 end
                 F[27] = function(position, permit) -- release
                   local state = F[36](position) -- peekState
                   if not state.policy.hasPermits and state.extras.isShared then return false end
-                  if state.policy.hasPermits and F[140](state) then -- isCurrent
+                  if state.policy.hasPermits and F[142](state) then -- isCurrent
                     if not F[69](state, 'release', permit) then return false end -- onPermit
                     for i = 1, #state.limits do
                       if state.limits[i].entries then state.limits[i].skip = false end
@@ -2015,7 +2015,7 @@ if nextKey or list and list[nextCommand] then
                     states[position] = state
                     return true
                   end
-                  return F[139](state, 'find', permit) and F[139](F[4](position), 'release', permit) -- onAnyPermit, onAnyPermit, stateOf
+                  return F[141](state, 'find', permit) and F[141](F[4](position), 'release', permit) -- onAnyPermit, onAnyPermit, stateOf
                 end
                 F[28] = function(number, position) -- readPart
                   local key, rules, cost, count, flags, after = unpackNumbers('<Hc0sdHd', values[number], position)
@@ -2662,7 +2662,7 @@ if nextKey or list and list[nextCommand] then
             if takenAt >= s[at] then s[at + 1] = math.max(s[at + 1] - units, 0) end
           end
         end
-      elseif n <= 72 then
+      elseif n <= 73 then
         if n <= 65 then
           if n <= 61 then
             if n <= 59 then
@@ -2709,23 +2709,25 @@ if nextKey or list and list[nextCommand] then
               if call('EXISTS', key) == 1 then call('DEL', key) end
             end
           end
-        elseif n <= 68 then
-          if n <= 66 then
-            F[66] = function(limit, kind, s, at, units) -- ownUnits
-              if not (limit.soft and limit.isBucket) then return units end
-              return math.min(units, math.max(limit.capacity - kind.consumed(limit, s, at), 0))
-            end
-          elseif n <= 67 then
-            F[67] = function(state, units, storesChoice) -- charge
-              if storesChoice and state.policy.hasCounts then F[130](state) end -- choose
-              local s, kinds, ats = state.s, state.policy.kinds, state.policy.ats
-              for i, limit in ipairs(state.limits) do
-                kinds[i].advance(limit, s, ats[i])
-                kinds[i].charge(limit, s, ats[i], F[66](limit, kinds[i], s, ats[i], units)) -- ownUnits
+        elseif n <= 69 then
+          if n <= 67 then
+            if n <= 66 then
+              F[66] = function(limit, kind, s, at, units) -- ownUnits
+                if not (limit.soft and limit.isBucket) then return units end
+                return math.min(units, math.max(limit.capacity - kind.consumed(limit, s, at), 0))
               end
-              if state.policy.common then F[63](state.policy.common, s) end -- publish
+            else
+              F[67] = function(state, units, storesChoice) -- charge
+                if storesChoice and state.policy.hasCounts then F[132](state) end -- choose
+                local s, kinds, ats = state.s, state.policy.kinds, state.policy.ats
+                for i, limit in ipairs(state.limits) do
+                  kinds[i].advance(limit, s, ats[i])
+                  kinds[i].charge(limit, s, ats[i], F[66](limit, kinds[i], s, ats[i], units)) -- ownUnits
+                end
+                if state.policy.common then F[63](state.policy.common, s) end -- publish
+              end
             end
-          else
+          elseif n <= 68 then
             F[68] = function(state, units, takenAt, marks, lacking, isUndone) -- giveBack
               local ledger = state.ledger and F[21](state) -- ledgerOf
               if ledger and takenAt <= ledger.resetAt then return false end
@@ -2736,21 +2738,19 @@ if nextKey or list and list[nextCommand] then
                 kind.advance(limit, s, at)
                 if own > 0 and ledger and limit.isBucket then
                   local refunds, full = ledger.refunds and ledger.refunds[i], s[at] > now and s[at] or now
-                  local last = refunds and F[131](refunds, full) or full -- positionOf
-                  local size = kind.give(limit, s, at, own, mark and (refunds and F[133](refunds, mark) or mark) or takenAt) -- instantOf
+                  local last = refunds and F[133](refunds, full) or full -- positionOf
+                  local size = kind.give(limit, s, at, own, mark and (refunds and F[135](refunds, mark) or mark) or takenAt) -- instantOf
                   local isLast = mark == last and limit.whole > 0 and not (refunds and refunds.list[1])
                   if size > 0 and not isLast then
-                    ledger.refunds = ledger.refunds or F[137](state, '') -- readRefunds
-                    F[135](ledger.refunds[i], mark or last - size, size) -- addRefund
+                    ledger.refunds = ledger.refunds or F[139](state, '') -- readRefunds
+                    F[137](ledger.refunds[i], mark or last - size, size) -- addRefund
                   end
                 elseif own > 0 then kind.give(limit, s, at, own, mark or takenAt, isUndone) end
               end
               if state.policy.common then F[63](state.policy.common, s) end -- publish
               return true
             end
-          end
-        elseif n <= 70 then
-          if n <= 69 then
+          else
             F[69] = function(state, action, permit) -- onPermit
               local units, ends, limits, kinds, ats = nil, 2 ^ 1024, state.limits, state.policy.kinds, state.policy.ats
               for i = 1, #limits do
@@ -2762,58 +2762,58 @@ if nextKey or list and list[nextCommand] then
               end
               return units, ends
             end
-          else
+          end
+        elseif n <= 71 then
+          if n <= 70 then
             F[70] = function(wait) -- waitNumber
               return wait == 2 ^ 1024 and -1 or wait
             end
-          end
-        elseif n <= 71 then
-          F[71] = function(levels, position) -- addLevels
-            if not policyOf[position].isWatched then return levels end
-            local state = F[36](position) -- peekState
-            F[10](state, 0) -- peek
-            levels = levels or {}
-            for i, limit in ipairs(state.limits) do
-              local at, kind = state.policy.ats[i], state.policy.kinds[i]
-              local since, used = kind.period and state.s[at] or 0, kind.consumed(limit, state.s, at)
-              F[37](state, function(instant, held, node) -- heldOf
-                if node == '        ' and instant >= since then used = used - held end
-              end)
-              levels[#levels + 1] = math.max(used, 0)
+          else
+            F[71] = function(levels, position) -- addLevels
+              if not policyOf[position].isWatched then return levels end
+              local state = F[36](position) -- peekState
+              F[10](state, 0) -- peek
+              levels = levels or {}
+              for i, limit in ipairs(state.limits) do
+                local at, kind = state.policy.ats[i], state.policy.kinds[i]
+                local since, used = kind.period and state.s[at] or 0, kind.consumed(limit, state.s, at)
+                F[37](state, function(instant, held, node) -- heldOf
+                  if node == '        ' and instant >= since then used = used - held end
+                end)
+                levels[#levels + 1] = math.max(used, 0)
+              end
+              return levels
             end
-            return levels
           end
-        else
+        elseif n <= 72 then
           F[72] = function(levels) -- pushLevels
             F[11]('!') -- push
             for _2, level in ipairs(levels) do
               F[11](level) -- push
             end
           end
+        else
+          F[73] = function(number) -- readOldest
+            local value = number and values[number]
+            if not value or #value < 24 then return nil end
+            local since, headStart, ends = unpackNumbers('<ddd', value)
+            if ends > now and ends <= now + 10000000 + 250000 then return string.sub(value, 25), since, headStart, ends end
+          end
         end
-      elseif n <= 79 then
-        if n <= 75 then
-          if n <= 73 then
-            F[73] = function(number) -- readOldest
-              local value = number and values[number]
-              if not value or #value < 24 then return nil end
-              local since, headStart, ends = unpackNumbers('<ddd', value)
-              if ends > now and ends <= now + 10000000 + 250000 then return string.sub(value, 25), since, headStart, ends end
-            end
-          elseif n <= 74 then
+      elseif n <= 80 then
+        if n <= 76 then
+          if n <= 74 then
             F[74] = function(waiter, part) -- yieldFor
               local id, since, headStart, ends = F[73](waiter[2 * part + 2]) -- readOldest
               if not id or id == waiter[1] or since + headStart >= now - waiter[2] then return 0 end
               return math.min(math.max(ends - 250000 - now, 5000), 100000)
             end
-          else
+          elseif n <= 75 then
             F[75] = function(waiter, part) -- isBehind
               local id, since = F[73](waiter[2 * part + 2]) -- readOldest
               return id and id ~= waiter[1] and since <= now - waiter[2]
             end
-          end
-        elseif n <= 77 then
-          if n <= 76 then
+          else
             F[76] = function(waiter, isAllowed) -- recordWaiter
               for at = 4, #waiter, 2 do
                 local number, keepUs, own = waiter[at], waiter[at + 1], now - waiter[2]
@@ -2827,51 +2827,53 @@ if nextKey or list and list[nextCommand] then
                 end
               end
             end
-          else
+          end
+        elseif n <= 78 then
+          if n <= 77 then
             F[77] = function(state) -- readUnusual
-              local policy, value, position = state.policy, state.value, F[124](state) -- readExtras
+              local policy, value, position = state.policy, state.value, F[126](state) -- readExtras
               if not position then return nil end
               local offset = position + #policy.rules + 1
               local after = offset + 8 * policy.width
               if #value < after - 1 or string.sub(value, position, offset - 1) ~= policy.rules .. '|' then
-                state.s, after = F[111](state, position) -- carryOver
+                state.s, after = F[113](state, position) -- carryOver
               else
                 state.s = F[6](policy.width, value, offset) -- readNumbers
               end
               if state.s and after <= #value then F[20](state, after) end -- loadLedger
               return state.s
             end
-          end
-        elseif n <= 78 then
-          F[78] = function(first, last, delays) -- joinUnits
-            local waits, blocks, isCertain = {}, {}, {}
-            local nameAt = function(i)
-              return string.match(F[4](list[i]).key, '({[^}]*})[^}]*$') -- stateOf
-            end
-            for i = first, last, 3 do
-              local name = nameAt(i)
-              delays[i] = delays[i] or { wait = 0 }
-              waits[name] = math.max(waits[name] or 0, delays[i].wait)
-              blocks[name] = math.max(blocks[name] or 0, F[128](F[4](list[i]))) -- blockedFor, stateOf
-            end
-            for i = first, last, 3 do
-              local state, name = F[4](list[i]), nameAt(i) -- stateOf
-              local mayBlock = state.policy.blockUs > 0 and blocks[name] == 0 and waits[name] < 2 ^ 1024 and delays[i].waits
-              if mayBlock and F[100](state, list[i + 1], delays[i].waits) then isCertain[name] = true end -- recordDenial
-            end
-            for i = first, last, 3 do
-              local state, delay, isShadow = F[4](list[i]), delays[i], list[i + 2] -- stateOf
-              local wait, blockedUs, blockUs = waits[nameAt(i)], blocks[nameAt(i)], state.policy.blockUs
-              if wait > 0 and (isShadow or blockUs > 0) then
-                if blockUs > 0 and isCertain[nameAt(i)] then
-                  F[129](state, blockUs) -- block
-                  blockedUs = blockUs
+          else
+            F[78] = function(first, last, delays) -- joinUnits
+              local waits, blocks, isCertain = {}, {}, {}
+              local nameAt = function(i)
+                return string.match(F[4](list[i]).key, '({[^}]*})[^}]*$') -- stateOf
+              end
+              for i = first, last, 3 do
+                local name = nameAt(i)
+                delays[i] = delays[i] or { wait = 0 }
+                waits[name] = math.max(waits[name] or 0, delays[i].wait)
+                blocks[name] = math.max(blocks[name] or 0, F[130](F[4](list[i]))) -- blockedFor, stateOf
+              end
+              for i = first, last, 3 do
+                local state, name = F[4](list[i]), nameAt(i) -- stateOf
+                local mayBlock = state.policy.blockUs > 0 and blocks[name] == 0 and waits[name] < 2 ^ 1024 and delays[i].waits
+                if mayBlock and F[102](state, list[i + 1], delays[i].waits) then isCertain[name] = true end -- recordDenial
+              end
+              for i = first, last, 3 do
+                local state, delay, isShadow = F[4](list[i]), delays[i], list[i + 2] -- stateOf
+                local wait, blockedUs, blockUs = waits[nameAt(i)], blocks[nameAt(i)], state.policy.blockUs
+                if wait > 0 and (isShadow or blockUs > 0) then
+                  if blockUs > 0 and isCertain[nameAt(i)] then
+                    F[131](state, blockUs) -- block
+                    blockedUs = blockUs
+                  end
+                  delay.wait, delay.blockedUs = math.max(isShadow and wait or delay.wait, blockedUs), blockedUs
                 end
-                delay.wait, delay.blockedUs = math.max(isShadow and wait or delay.wait, blockedUs), blockedUs
               end
             end
           end
-        else
+        elseif n <= 79 then
           F[79] = function(i) -- takeShare
             local position, cost = list[i], list[i + 1]
             local policy, value = policyOf[position], values[position]
@@ -2892,25 +2894,25 @@ if nextKey or list and list[nextCommand] then
             values[position] = (value or s[10] > now) and pack('<c0dddddddddd', header, 0, 0, 0, 0, 0, unpack(s, 6))
             if values[position] ~= value then F[9](KEYS[position], values[position], s[10] > now and s[10] or now, before) end -- write
           end
-        end
-      elseif n <= 83 then
-        if n <= 81 then
-          if n <= 80 then
-            F[80] = function(first, last) -- takeOrCharge
-              local start = filled
-              local longest, delays = F[13](first, last) -- take
-              for i = first, delays and last or 0, 3 do
-                local isLeft = longest > 0 or delays[i] and delays[i].wait > 0
-                if isLeft and list[i + 1] > 0 then F[67](F[4](list[i]), list[i + 1], true) end -- charge, stateOf
-              end
-              if longest == 0 then return end
-              for n2 = start + 1, filled do
-                reply[n2] = nil
-              end
-              filled = start
-              F[35](0, first, last, true) -- answerStanding
+        else
+          F[80] = function(first, last) -- takeOrCharge
+            local start = filled
+            local longest, delays = F[13](first, last) -- take
+            for i = first, delays and last or 0, 3 do
+              local isLeft = longest > 0 or delays[i] and delays[i].wait > 0
+              if isLeft and list[i + 1] > 0 then F[67](F[4](list[i]), list[i + 1], true) end -- charge, stateOf
             end
-          else
+            if longest == 0 then return end
+            for n2 = start + 1, filled do
+              reply[n2] = nil
+            end
+            filled = start
+            F[35](0, first, last, true) -- answerStanding
+          end
+        end
+      elseif n <= 84 then
+        if n <= 82 then
+          if n <= 81 then
             F[81] = function(text) -- readLeaseRequest
               requests = requests or {}
               local request = requests[text]
@@ -2922,25 +2924,25 @@ if nextKey or list and list[nextCommand] then
               end
               return request
             end
-          end
-        elseif n <= 82 then
-          F[82] = function(value, first, last, request) -- otherHolds
-            local total, others, count, kept, from = request.want, 0, 0, '', first
-            for at = first, last, 40 do
-              local instant, units, own, ends, name = unpackNumbers('<ddddc8', value, at)
-              local isKept = name ~= request.node and ends > now and units >= 0 and units < 2 ^ 53 and own >= 0 and own < 2 ^ 53
-              if isKept and count < 127 then
-                others, count = others + own, count + 1
-                if instant <= now and now - instant < 1000000 then total = total + units end
-              else
-                if from < at then kept = kept .. string.sub(value, from, at - 1) end
-                from = at + 40
+          else
+            F[82] = function(value, first, last, request) -- otherHolds
+              local total, others, count, kept, from = request.want, 0, 0, '', first
+              for at = first, last, 40 do
+                local instant, units, own, ends, name = unpackNumbers('<ddddc8', value, at)
+                local isKept = name ~= request.node and ends > now and units >= 0 and units < 2 ^ 53 and own >= 0 and own < 2 ^ 53
+                if isKept and count < 127 then
+                  others, count = others + own, count + 1
+                  if instant <= now and now - instant < 1000000 then total = total + units end
+                else
+                  if from < at then kept = kept .. string.sub(value, from, at - 1) end
+                  from = at + 40
+                end
               end
+              if from < last then kept = kept .. string.sub(value, from, last) end
+              return total, others, kept
             end
-            if from < last then kept = kept .. string.sub(value, from, last) end
-            return total, others, kept
           end
-        else
+        elseif n <= 83 then
           F[83] = function(room, request, demand, heldByOthers) -- grantOf
             local want, least, most = request.want, request.least, request.most
             if want == 0 or room <= 0 or room < request.smallest then return 0 end
@@ -2953,9 +2955,7 @@ if nextKey or list and list[nextCommand] then
             if granted < least and room >= least then granted = least end
             return granted < request.smallest and request.smallest or granted
           end
-        end
-      elseif n <= 85 then
-        if n <= 84 then
+        else
           F[84] = function(request, granted) -- holdOf
             local units = request.held + granted
             if units == 0 and request.want == 0 then return '', 0 end
@@ -2963,51 +2963,53 @@ if nextKey or list and list[nextCommand] then
             if units >= request.waiting then units = units - request.waiting end
             return pack('<ddddc8', now, request.want, units, last, request.node), last
           end
-        else
+        end
+      elseif n <= 86 then
+        if n <= 85 then
           F[85] = function(status, instant, units, ends) -- pushLongStatus
             F[11](status) -- push
             F[11](instant) -- push
             F[11](units or 0) -- push
             F[11](units and ends - now or 0) -- push
           end
-        end
-      elseif n <= 86 then
-        F[86] = function(number, first, last, permit, asked, hash) -- repeatAnswer
-          local status, recordEnds, _2, at, from, to, ownAsked, ownHash = F[31](number) -- readRecord
-          if not status then return false end
-          if ownAsked ~= asked then
-            F[11](2) -- push
+        else
+          F[86] = function(number, first, last, permit, asked, hash) -- repeatAnswer
+            local status, recordEnds, _2, at, from, to, ownAsked, ownHash = F[31](number) -- readRecord
+            if not status then return false end
+            if ownAsked ~= asked then
+              F[11](2) -- push
+              return true
+            end
+            local isOver, position, units, ends = status == 'U', from, nil, 2 ^ 1024
+            for i = first, last, 3 do
+              if position >= to then break end
+              local after, _3, _4, _5, flags = F[28](number, position) -- readPart
+              position = after
+              if permit ~= '' and flags % 8 >= 4 and policyOf[list[i]].hasPermits then
+                local own, its = F[69](F[4](list[i]), 'find', permit) -- onPermit, stateOf
+                if not own then
+                  isOver = true
+                elseif its < ends then units, ends = own, its end
+              end
+            end
+            local isAllowed = not isOver and status ~= 'D'
+            if isOver or ownHash ~= hash then
+              F[85](isAllowed and 4 or 3, isAllowed and at or recordEnds, isAllowed and units, ends) -- pushLongStatus
+              F[35](nil, first, last, string.sub(asked, 1, 1) ~= '-') -- answerStanding
+              return true
+            end
+            F[85](isAllowed and 7 or 6, at, units, ends) -- pushLongStatus
+            while from < to do
+              local after, _3, _4, _5, _6, numbers = F[28](number, from) -- readPart
+              for offset = numbers, after - 8, 8 do
+                F[11]((unpackNumbers('<d', values[number], offset))) -- push
+              end
+              from = after
+            end
             return true
           end
-          local isOver, position, units, ends = status == 'U', from, nil, 2 ^ 1024
-          for i = first, last, 3 do
-            if position >= to then break end
-            local after, _3, _4, _5, flags = F[28](number, position) -- readPart
-            position = after
-            if permit ~= '' and flags % 8 >= 4 and policyOf[list[i]].hasPermits then
-              local own, its = F[69](F[4](list[i]), 'find', permit) -- onPermit, stateOf
-              if not own then
-                isOver = true
-              elseif its < ends then units, ends = own, its end
-            end
-          end
-          local isAllowed = not isOver and status ~= 'D'
-          if isOver or ownHash ~= hash then
-            F[85](isAllowed and 4 or 3, isAllowed and at or recordEnds, isAllowed and units, ends) -- pushLongStatus
-            F[35](nil, first, last, string.sub(asked, 1, 1) ~= '-') -- answerStanding
-            return true
-          end
-          F[85](isAllowed and 7 or 6, at, units, ends) -- pushLongStatus
-          while from < to do
-            local after, _3, _4, _5, _6, numbers = F[28](number, from) -- readPart
-            for offset = numbers, after - 8, 8 do
-              F[11]((unpackNumbers('<d', values[number], offset))) -- push
-            end
-            from = after
-          end
-          return true
         end
-      else
+      elseif n <= 87 then
         F[87] = function(first, last, permit) -- answerHeld
           local units, ends = nil, 2 ^ 1024
           for i = first, last, 3 do
@@ -3020,22 +3022,22 @@ if nextKey or list and list[nextCommand] then
           F[35](nil, first, last) -- answerStanding
           return true
         end
+      else
+        F[88] = function(limit) -- unitUsOf
+          return limit.period / limit.units
+        end
       end
-    elseif n <= 116 then
-      if n <= 101 then
-        if n <= 94 then
-          if n <= 90 then
-            if n <= 88 then
-              F[88] = function(limit) -- unitUsOf
-                return limit.period / limit.units
-              end
-            elseif n <= 89 then
+    elseif n <= 118 then
+      if n <= 103 then
+        if n <= 95 then
+          if n <= 91 then
+            if n <= 89 then
               F[89] = function(limit, s, at, units) -- lifeUsOf
                 if limit.kind == 'tb' then return math.ceil(units * F[88](limit)) end -- unitUsOf
                 if limit.kind == 'cw' then return s[at + 2] - s[at] end
                 return limit.kind == 'sw' and 2 * limit.window or limit.window
               end
-            else
+            elseif n <= 90 then
               F[90] = function(limit, s, used, capacity, maxSpread) -- readSpans
                 local spans, batches, start, window = {}, {}, s[1], limit.window
                 local open = function(from, to)
@@ -3082,9 +3084,7 @@ if nextKey or list and list[nextCommand] then
                 end
                 return spans, batches
               end
-            end
-          elseif n <= 92 then
-            if n <= 91 then
+            else
               F[91] = function(batches, from) -- unitsSince
                 local sum = 0
                 for _2, batch in ipairs(batches) do
@@ -3092,7 +3092,9 @@ if nextKey or list and list[nextCommand] then
                 end
                 return sum
               end
-            else
+            end
+          elseif n <= 93 then
+            if n <= 92 then
               F[92] = function(limit, s, at, span) -- raiseLog
                 if s[at + 1] > span.to then return end
                 local known = s[at + 1] >= span.from and s[at] or 0
@@ -3109,16 +3111,16 @@ if nextKey or list and list[nextCommand] then
                   end
                 end
               end
+            else
+              F[93] = function(limit, s, at, level) -- raiseBucket
+                local units = math.min(level, F[54](limit)) -- unitsMax
+                if units * F[88](limit) <= math.max(s[at] - now, 0) then return end -- unitUsOf
+                s[at] = 0
+                F[55](limit, s, at, math.ceil(units), math.ceil(units)) -- overdraw
+                s[at] = s[at] - math.floor((math.ceil(units) - units) * F[88](limit) + 0.5) -- unitUsOf
+              end
             end
-          elseif n <= 93 then
-            F[93] = function(limit, s, at, level) -- raiseBucket
-              local units = math.min(level, F[54](limit)) -- unitsMax
-              if units * F[88](limit) <= math.max(s[at] - now, 0) then return end -- unitUsOf
-              s[at] = 0
-              F[55](limit, s, at, math.ceil(units), math.ceil(units)) -- overdraw
-              s[at] = s[at] - math.floor((math.ceil(units) - units) * F[88](limit) + 0.5) -- unitUsOf
-            end
-          else
+          elseif n <= 94 then
             F[94] = function(limit, s, at, spans, batches, maxAdded) -- raiseBySpans
               if limit.kind == 'sl' then
                 for _2, span in ipairs(spans) do
@@ -3146,33 +3148,72 @@ if nextKey or list and list[nextCommand] then
                 s[at + 2] = s[at + 2] + math.max(math.min(previous - s[at + 2], maxAdded - added), 0)
               end
             end
-          end
-        elseif n <= 97 then
-          if n <= 95 then
-            F[95] = function(limit, s, at, time2) -- levelOf
-              if limit.kind == 'tb' then return math.max(s[at] - time2, 0) / F[88](limit) end -- unitUsOf
-              if limit.kind == 'cc' or not limit.kind then return 0 end
-              return s[limit.kind == 'sl' and at or at + 1]
+          else
+            F[95] = function(limit, s, at) -- levelOf
+              return math.max(s[at] - now, 0) / F[88](limit) -- unitUsOf
             end
-          elseif n <= 96 then
-            F[96] = function(count, used, arrival, limit, s, at) -- addGainedUnits
-              local old, since, carried = count.limit, unpack(arrival)
-              local hasNewWindow = old.kind ~= 'tb' and old.kind ~= 'sl' and count.s[1] > since
-              if used == 0 or since == 0 or since > now or limit.kind == 'cc' then return end
-              local isRecent = (old.kind ~= 'tb' or limit.kind ~= 'tb') and now - since < F[89](old, count.s, 1, carried) -- lifeUsOf
-              local gained = isRecent and F[95](old, count.s, 1, since) - (hasNewWindow and 0 or carried) or used - math.ceil(carried) -- levelOf
-              local units = math.min(math.floor(gained + 0.5), used)
-              if units <= 0 then return end
+          end
+        elseif n <= 99 then
+          if n <= 97 then
+            if n <= 96 then
+              F[96] = function(limit, s, at) -- arrive
+                if limit.kind == 'cc' then return { now, 0 } end
+                if limit.kind == 'tb' then return { now, F[95](limit, s, at) } end -- levelOf
+                if limit.kind == 'sl' then
+                  local newest = s[at + 1] == now and not limit.skip and redis.call('LINDEX', limit.entries, -1)
+                  return { now, newest and select(2, unpackNumbers('<dd', newest)) or 0 }
+                end
+                if limit.kind == 'sw' then F[3]('sw').advance(limit, s, at) end -- kindOf
+                return { now, s[at + 1] }
+              end
+            else
+              F[97] = function(count, used, since, carried) -- readGains
+                local limit, s, gains = count.limit, { unpack(count.s) }, {}
+                if limit.kind == 'tb' then
+                  local left = carried - (now - since) / F[88](limit) -- unitUsOf
+                  return { { since, left > 0 and math.floor(F[95](limit, s, 1) - left + 0.5) or used } } -- levelOf
+                end
+                local add = function(time2, units)
+                  gains[#gains + 1] = time2 <= since and { since, units - carried } or { math.min(time2, now), units }
+                end
+                if limit.kind == 'sl' then
+                  local _2, batches = F[90](limit, s, used) -- readSpans
+                  for _3, batch in ipairs(batches) do
+                    if batch.time >= since then add(batch.ends - limit.window, batch.units) end
+                  end
+                  return gains
+                end
+                if limit.kind == 'sw' then
+                  F[3]('sw').advance(limit, s, 1) -- kindOf
+                  if s[1] > since then add(s[1] - limit.window, s[3]) end
+                end
+                add(s[1], s[2])
+                return gains
+              end
+            end
+          elseif n <= 98 then
+            F[98] = function(replacement, used, arrival, limit, s, at) -- catchUp
+              local since, carried = unpack(arrival)
+              if used == 0 or since == 0 or since > now or limit.kind == 'cc' then return false end
               F[3](limit.kind).advance(limit, s, at) -- kindOf
-              if F[3](limit.kind).consumed(limit, s, at) == 0 then return end -- kindOf
-              if limit.kind == 'tb' then
-                F[93](limit, s, at, (s[at] - now) / F[88](limit) + units) -- raiseBucket, unitUsOf
-              elseif limit.kind ~= 'sl' then
-                s[at + 1] = s[at + 1] + (since >= s[at] and units or 0)
-              elseif old.kind ~= 'sl' and not hasNewWindow then F[50](limit, s, at, units, since) end -- pushEntry
+              local areBuckets = limit.kind == 'tb' and replacement.limit.kind == 'tb'
+              local gains = areBuckets and { { since, used - math.ceil(carried) } } or F[97](replacement, used, since, carried) -- readGains
+              for _2, gain in ipairs(gains) do
+                local time2, units = unpack(gain)
+                if units > 0 then
+                  if limit.kind == 'tb' then
+                    F[93](limit, s, at, F[95](limit, s, at) + units) -- raiseBucket, levelOf
+                  elseif limit.kind == 'sl' then
+                    F[50](limit, s, at, units, time2) -- pushEntry
+                  elseif time2 >= s[at] then
+                    s[at + 1] = s[at + 1] + units
+                  elseif limit.kind == 'sw' then s[at + 2] = s[at + 2] + units end
+                end
+              end
+              return not areBuckets
             end
           else
-            F[97] = function(count, used, limit, s, at, hasThird) -- carryUnits
+            F[99] = function(count, used, limit, s, at) -- carryUnits
               if used == 0 or limit.kind == 'cc' then return end
               F[3](limit.kind).advance(limit, s, at) -- kindOf
               local old, numbers = count.limit, { unpack(count.s) }
@@ -3187,7 +3228,7 @@ if nextKey or list and list[nextCommand] then
               if old.kind == 'sl' then return end
               local isAligned = limit.kind ~= 'tb' and limit.kind ~= 'sl' and limit.grid ~= 1
               local coversBucket = isBucket and isAligned and F[89](limit, s, at, 0) >= math.floor(capacity * F[88](old)) -- lifeUsOf, unitUsOf
-              local spare = (hasThird or coversBucket) and 0 or math.max(capacity - limit.capacity, 0)
+              local spare = coversBucket and 0 or math.max(capacity - limit.capacity, 0)
               if isBucket and limit.kind == 'tb' then
                 local level = math.min(used, (numbers[1] - now) / F[88](old)) -- unitUsOf
                 return F[93](limit, s, at, F[88](limit) < F[88](old) and level - spare or level) -- raiseBucket, unitUsOf, unitUsOf
@@ -3202,9 +3243,9 @@ if nextKey or list and list[nextCommand] then
               F[94](limit, s, at, spans, batches, used - spare - F[3](limit.kind).consumed(limit, s, at)) -- raiseBySpans, kindOf
             end
           end
-        elseif n <= 99 then
-          if n <= 98 then
-            F[98] = function(state, name, window, least, amount) -- addToTally
+        elseif n <= 101 then
+          if n <= 100 then
+            F[100] = function(state, name, window, least, amount) -- addToTally
               local ledger, start, id, kept, total = F[21](state), now - now % window, string.sub(name .. '        ', 1, 8), '', least -- ledgerOf
               for position = 1, #ledger.holds, 40 do
                 local at, want, _2, ends, node = unpackNumbers('<ddddc8', ledger.holds, position)
@@ -3216,7 +3257,7 @@ if nextKey or list and list[nextCommand] then
               return total + amount
             end
           else
-            F[99] = function(state, i, cost) -- recordAtLimit
+            F[101] = function(state, i, cost) -- recordAtLimit
               local limit, kind, s, at = state.limits[i], state.policy.kinds[i], state.s, state.policy.ats[i]
               if limit.kind == 'cc' or limit.kind == 'tb' and not limit.isBucket then return true end
               local held = 0
@@ -3224,31 +3265,31 @@ if nextKey or list and list[nextCommand] then
                 if not kind.period or instant >= s[at] then held = held + units end
               end)
               if limit.kind == 'fs' then return kind.exceeds(limit, s, held) end
-              if held > 0 and kind.consumed(limit, s, at) - held + cost <= limit.capacity then return F[98](state, 'held' .. i - 1, 1000000, 0, 1) > limit.capacity end -- addToTally
+              if held > 0 and kind.consumed(limit, s, at) - held + cost <= limit.capacity then return F[100](state, 'held' .. i - 1, 1000000, 0, 1) > limit.capacity end -- addToTally
               if limit.kind ~= 'sw' then return true end
               local spent = math.max(s[at + 1] - held, 0)
               if spent + cost > limit.capacity then return true end
-              return F[98](state, 'sent' .. i - 1, limit.window, spent, cost) > limit.capacity -- addToTally
+              return F[100](state, 'sent' .. i - 1, limit.window, spent, cost) > limit.capacity -- addToTally
             end
           end
-        elseif n <= 100 then
-          F[100] = function(state, cost, waits) -- recordDenial
+        elseif n <= 102 then
+          F[102] = function(state, cost, waits) -- recordDenial
             local isCertain = false
             for i, limit in ipairs(state.limits) do
-              if waits[i] and not limit.soft and F[99](state, i, cost) then isCertain = true end -- recordAtLimit
+              if waits[i] and not limit.soft and F[101](state, i, cost) then isCertain = true end -- recordAtLimit
             end
             return isCertain
           end
         else
-          F[101] = function(count) -- endOf
+          F[103] = function(count) -- endOf
             local limit = count.limit
             return limit.kind and math.max(F[3](limit.kind).unusedFrom(limit, count.s, 1), now) or now -- kindOf
           end
         end
-      elseif n <= 108 then
-        if n <= 104 then
-          if n <= 102 then
-            F[102] = function(count) -- usedOf
+      elseif n <= 110 then
+        if n <= 106 then
+          if n <= 104 then
+            F[104] = function(count) -- usedOf
               local limit, s = count.limit, { unpack(count.s) }
               if limit.kind == 'sl' then return now - s[2] < limit.window and s[1] or 0 end
               if limit.kind == 'cc' or not limit.kind then return 0 end
@@ -3256,14 +3297,14 @@ if nextKey or list and list[nextCommand] then
               F[3](limit.kind).advance(limit, s, 1) -- kindOf
               return F[3](limit.kind).consumed(limit, s, 1) -- kindOf
             end
-          elseif n <= 103 then
-            F[103] = function(merged) -- mergedUnits
+          elseif n <= 105 then
+            F[105] = function(merged) -- mergedUnits
               local units, from, ends = unpack(merged)
               if now >= ends then return 0 end
               return now <= from and units or math.ceil(units * ((ends - now) / (ends - from)))
             end
           else
-            F[104] = function(limit, s, at, used) -- raise
+            F[106] = function(limit, s, at, used) -- raise
               if used == 0 or limit.kind == 'cc' then return end
               local kind = F[3](limit.kind) -- kindOf
               kind.advance(limit, s, at)
@@ -3276,9 +3317,9 @@ if nextKey or list and list[nextCommand] then
               end
             end
           end
-        elseif n <= 106 then
-          if n <= 105 then
-            F[105] = function(present, limits) -- continuedCounts
+        elseif n <= 108 then
+          if n <= 107 then
+            F[107] = function(present, limits) -- continuedCounts
               local isSingle, from, stays = #present == 1 and #limits == 1, {}, {}
               for i, limit in ipairs(limits) do
                 stays[limit.id] = true
@@ -3298,25 +3339,25 @@ if nextKey or list and list[nextCommand] then
               return from
             end
           else
-            F[106] = function(limit) -- withoutStart
+            F[108] = function(limit) -- withoutStart
               return (string.gsub(limit.rule, '^6c[wp],(%l+),[^,]*', '%1'))
             end
           end
-        elseif n <= 107 then
-          F[107] = function(old, limit) -- isMoved
-            return old.rule ~= limit.rule and F[106](old) == F[106](limit) -- withoutStart, withoutStart
+        elseif n <= 109 then
+          F[109] = function(old, limit) -- isMoved
+            return old.rule ~= limit.rule and F[108](old) == F[108](limit) -- withoutStart, withoutStart
           end
         else
-          F[108] = function(limit, other, own) -- isCopied
-            if not other or F[106](other.limit) ~= F[106](limit) then return false end -- withoutStart, withoutStart
-            if F[107](other.limit, limit) and F[101](other) <= now then return false end -- isMoved, endOf
+          F[110] = function(limit, other, own) -- isCopied
+            if not other or F[108](other.limit) ~= F[108](limit) then return false end -- withoutStart, withoutStart
+            if F[109](other.limit, limit) and F[103](other) <= now then return false end -- isMoved, endOf
             return not own or limit.kind == 'cc' and other.s[1] > own.s[1]
           end
         end
-      elseif n <= 112 then
-        if n <= 110 then
-          if n <= 109 then
-            F[109] = function(limit, from) -- copyEntries
+      elseif n <= 114 then
+        if n <= 112 then
+          if n <= 111 then
+            F[111] = function(limit, from) -- copyEntries
               if from == limit.entries then return end
               if limit.skip then
                 limit.entries, limit.skip = from or limit.entries, from and 0 or 2 ^ 31
@@ -3336,9 +3377,9 @@ if nextKey or list and list[nextCommand] then
               end
             end
           else
-            F[110] = function(extras, absent, merged) -- setAbsent
+            F[112] = function(extras, absent, merged) -- setAbsent
               local rankOf = function(count)
-                return count.limit.kind == 'cc' and 2 ^ 53 or F[101](count) -- endOf
+                return count.limit.kind == 'cc' and 2 ^ 53 or F[103](count) -- endOf
               end
               while #absent > 16 do
                 local first = 1
@@ -3346,68 +3387,69 @@ if nextKey or list and list[nextCommand] then
                   if rankOf(absent[i]) < rankOf(absent[first]) then first = i end
                 end
                 local count = table.remove(absent, first)
-                local from = count.limit.kind == 'tb' and now or F[101](count) -- endOf
-                merged = { math.max(F[103](merged), F[102](count)), math.max(merged[2], from), math.max(merged[3], F[101](count)) } -- mergedUnits, usedOf, endOf
+                local from = count.limit.kind == 'tb' and now or F[103](count) -- endOf
+                merged = { math.max(F[105](merged), F[104](count)), math.max(merged[2], from), math.max(merged[3], F[103](count)) } -- mergedUnits, usedOf, endOf
               end
               extras.absent, extras.merged, extras.absentUntil = absent, merged, merged[3]
               for _2, count in ipairs(absent) do
-                extras.absentUntil = math.max(extras.absentUntil, F[101](count)) -- endOf
+                extras.absentUntil = math.max(extras.absentUntil, F[103](count)) -- endOf
               end
             end
           end
-        elseif n <= 111 then
-          F[111] = function(state, position) -- carryOver
-            local counts, after = F[125](state.value, position, state.key) -- readCounts
+        elseif n <= 113 then
+          F[113] = function(state, position) -- carryOver
+            local counts, after = F[127](state.value, position, state.key) -- readCounts
             if not counts or #counts == 0 then return nil end
-            F[146](state.policy) -- nameLimits
+            F[148](state.policy) -- nameLimits
             local limits, s, isInForce, arrivals = state.limits, {}, {}, ''
-            local continued = F[105](counts, limits) -- continuedCounts
-            local absent, merged = F[126](state) -- absentOf
+            local continued = F[107](counts, limits) -- continuedCounts
+            local absent, merged = F[128](state) -- absentOf
             for _2, count in ipairs(absent) do
-              if F[101](count) > now then counts[#counts + 1] = count end -- endOf
+              if F[103](count) > now then counts[#counts + 1] = count end -- endOf
             end
             for i, limit in ipairs(limits) do
               local at, before, own, latest, moved, related = #s + 1, continued[i], nil, nil, nil, 0
               for _2, count in ipairs(counts) do
                 if count.limit.id == limit.id then
                   own, latest, related = own or count.id == limit.countId and count, latest or count, related + 1
-                  moved = moved or F[107](count.limit, limit) and F[101](count) > now and count -- isMoved, endOf
+                  moved = moved or F[109](count.limit, limit) and F[103](count) > now and count -- isMoved, endOf
                 end
               end
-              local copied = F[108](limit, before, own) and before or F[108](limit, latest, own) and latest or own or moved -- isCopied, isCopied
+              local copied = F[110](limit, before, own) and before or F[110](limit, latest, own) and latest or own or moved -- isCopied, isCopied
               for n2 = 1, state.policy.kinds[i].width do
                 s[at + n2 - 1] = copied and copied.s[n2] or 0
               end
-              if copied and F[107](copied.limit, limit) then -- isMoved
+              if copied and F[109](copied.limit, limit) then -- isMoved
                 F[3]('cw').advance(limit, s, at) -- kindOf
                 F[3]('cw').move(limit, s, at) -- kindOf
                 if copied.limit.id == limit.id then copied.isReplaced = true end
               end
-              if limit.entries then F[109](limit, copied and copied.limit.entries) end -- copyEntries
+              if limit.entries then F[111](limit, copied and copied.limit.entries) end -- copyEntries
               local stored = before and string.sub(state.extras.arrivals, 16 * before.index - 15) or ''
               local arrival = #stored >= 16 and F[6](2, stored, 1) or { 0, 0 } -- readNumbers
               if not before or before ~= own then
-                if before and copied == own then F[96](before, F[102](before), arrival, limit, s, at) end -- addGainedUnits, usedOf
-                local hasThird = (before and before.limit.id ~= limit.id and #counts or related) > (own and 2 or 1)
-                if latest and latest ~= copied then F[97](latest, F[102](latest), limit, s, at, hasThird) end -- carryUnits, usedOf
-                if before and before ~= copied and before ~= latest then F[97](before, F[102](before), limit, s, at, hasThird) end -- carryUnits, usedOf
-                if not own then F[104](limit, s, at, F[103](merged)) end -- raise, mergedUnits
-                arrival = { now, F[95](limit, s, at, now) } -- levelOf
+                local hasCaughtUp = before and own and copied == own and F[98](before, F[104](before), arrival, limit, s, at) -- catchUp, usedOf
+                if not hasCaughtUp or (before.limit.id ~= limit.id and #counts or related) > 2 then
+                  if latest and latest ~= copied then F[99](latest, F[104](latest), limit, s, at) end -- carryUnits, usedOf
+                  if before and before ~= copied and before ~= latest then F[99](before, F[104](before), limit, s, at) end -- carryUnits, usedOf
+                end
+                if not own then F[106](limit, s, at, F[105](merged)) end -- raise, mergedUnits
+                arrival = F[96](limit, s, at) -- arrive
               end
               arrivals = arrivals .. pack('<dd', unpack(arrival))
               isInForce[limit.countId] = true
             end
             absent = {}
             for _2, count in ipairs(counts) do
-              if not isInForce[count.id] and not count.isReplaced and F[101](count) > now then absent[#absent + 1] = count end -- endOf
+              if not isInForce[count.id] and not count.isReplaced and F[103](count) > now then absent[#absent + 1] = count end -- endOf
             end
             state.extras.arrivals = #absent > 0 and arrivals or ''
-            F[110](state.extras, absent, merged) -- setAbsent
+            F[112](state.extras, absent, merged) -- setAbsent
             return s, after
           end
         else
-          F[112] = function(rules) -- layoutOf
-            local counts = F[125](rules .. '|' .. string.rep('\000', 512), 1, '') -- readCounts
+          F[114] = function(rules) -- layoutOf
+            local counts = F[127](rules .. '|' .. string.rep('\000', 512), 1, '') -- readCounts
             local layout = { counts = counts, limits = {}, marks = {}, width = 0 }
             for i, count in ipairs(counts or {}) do
               local limit = count.limit
@@ -3418,35 +3460,35 @@ if nextKey or list and list[nextCommand] then
             return counts and layout
           end
         end
-      elseif n <= 114 then
-        if n <= 113 then
-          F[113] = function(layout, policy, cost, marks, lacking) -- carryReceipt
-            F[146](policy) -- nameLimits
+      elseif n <= 116 then
+        if n <= 115 then
+          F[115] = function(layout, policy, cost, marks, lacking) -- carryReceipt
+            F[148](policy) -- nameLimits
             local limits = policy.limits
-            local continued, newMarks, newLacking = F[105](layout.counts, limits), {}, {} -- continuedCounts
+            local continued, newMarks, newLacking = F[107](layout.counts, limits), {}, {} -- continuedCounts
             for i, limit in ipairs(limits) do
               local from = continued[i]
-              from = from and F[106](from.limit) == F[106](limit) and from -- withoutStart, withoutStart
+              from = from and F[108](from.limit) == F[108](limit) and from -- withoutStart, withoutStart
               newMarks[i] = from and marks[from.index] or 0
-              if newMarks[i] > 0 and F[107](from.limit, limit) then newMarks[i] = -newMarks[i] end -- isMoved
+              if newMarks[i] > 0 and F[109](from.limit, limit) then newMarks[i] = -newMarks[i] end -- isMoved
               newLacking[i] = not from and cost or lacking and lacking[from.index] or 0
             end
             return newMarks, newLacking
           end
         else
-          F[114] = function(state, held, withChoice) -- pushReplyPrefix
+          F[116] = function(state, held, withChoice) -- pushReplyPrefix
             local chosen = withChoice and state.policy.choice == '' and state.extras.choice or ''
-            if chosen == '' and held == 0 and F[128](state) == 0 then return end -- blockedFor
-            F[11](string.format('!%.0f %.0f ', F[128](state), held) .. chosen) -- push, blockedFor
+            if chosen == '' and held == 0 and F[130](state) == 0 then return end -- blockedFor
+            F[11](string.format('!%.0f %.0f ', F[130](state), held) .. chosen) -- push, blockedFor
           end
         end
-      elseif n <= 115 then
-        F[115] = function(position, costs) -- checkAny
+      elseif n <= 117 then
+        F[117] = function(position, costs) -- checkAny
           for _2, cost in ipairs(type(costs) == 'table' and costs or { costs == true and 1 or costs }) do
             local state = (cost > 0 and F[4] or F[36])(position) -- stateOf, peekState
             local s, ats, levels = state.s, state.policy.ats, state.policy.isWatched and F[71](nil, position) -- addLevels
             local isTaken = F[10](state, cost) == 0 and cost >= 0 -- peek
-            F[114](state, not isTaken and state.ledger and F[37](state) or 0) -- pushReplyPrefix, heldOf
+            F[116](state, not isTaken and state.ledger and F[37](state) or 0) -- pushReplyPrefix, heldOf
             if isTaken then F[15](state, cost) end -- takeFrom
             for i, limit in ipairs(state.limits) do
               F[11](2 * (s[ats[i]] - now) + (isTaken and i == 1 and 1 or 0)) -- push
@@ -3458,7 +3500,7 @@ if nextKey or list and list[nextCommand] then
           end
         end
       else
-        F[116] = function(i, _2, takenAt, marks, lacking, undone, deniedUs, hold, number, ttlUs, asked, hash) -- give
+        F[118] = function(i, _2, takenAt, marks, lacking, undone, deniedUs, hold, number, ttlUs, asked, hash) -- give
           local status, ends = F[31](undone) -- readRecord
           if status then F[29](undone, 'U', math.min(ends, now + deniedUs)) end -- changeRecord
           if number and F[86](number, i, i, '', asked, hash) then return end -- repeatAnswer
@@ -3470,16 +3512,16 @@ if nextKey or list and list[nextCommand] then
           if number then F[17](number, done and 'A' or 'D', ttlUs, asked, hash, parts) end -- writeRecord
         end
       end
-    elseif n <= 131 then
-      if n <= 123 then
-        if n <= 119 then
-          if n <= 117 then
-            F[117] = function(state, text, returned) -- lease
+    elseif n <= 133 then
+      if n <= 125 then
+        if n <= 121 then
+          if n <= 119 then
+            F[119] = function(state, text, returned) -- lease
               local request, limits = F[81](text), state.limits -- readLeaseRequest
               for _2, back in ipairs(returned or {}) do
                 if now - back[2] <= request.keepUs or not state.policy.hasBucket then F[68](state, unpack(back)) end -- giveBack
               end
-              local room, kinds, ats = F[128](state) > 0 and 0 or 2 ^ 1024, state.policy.kinds, state.policy.ats -- blockedFor
+              local room, kinds, ats = F[130](state) > 0 and 0 or 2 ^ 1024, state.policy.kinds, state.policy.ats -- blockedFor
               for i = 1, #limits do
                 kinds[i].advance(limits[i], state.s, ats[i])
                 room = math.min(room, limits[i].capacity - kinds[i].consumed(limits[i], state.s, ats[i]))
@@ -3491,7 +3533,7 @@ if nextKey or list and list[nextCommand] then
               ledger.holds, ledger.ends = holds .. hold, math.max(ledger.ends, ends)
               local refunds = granted > 0 and ledger.refunds
               if granted > 0 then F[15](state, granted) end -- takeFrom
-              F[114](state, 0) -- pushReplyPrefix
+              F[116](state, 0) -- pushReplyPrefix
               F[11](2 * granted + (refunds and 1 or 0)) -- push
               F[11](held) -- push
               for i = 1, #limits do
@@ -3502,11 +3544,11 @@ if nextKey or list and list[nextCommand] then
               end
               for i = 1, refunds and #limits or 0 do
                 local first = state.s[ats[i]]
-                F[11](limits[i].isBucket and F[132](refunds[i], first) - first or 0) -- push, positionTaken
+                F[11](limits[i].isBucket and F[134](refunds[i], first) - first or 0) -- push, positionTaken
               end
             end
-          elseif n <= 118 then
-            F[118] = function(i) -- reset
+          elseif n <= 120 then
+            F[120] = function(i) -- reset
               local ledger = F[21](F[4](list[i])) -- ledgerOf, stateOf
               ledger.resetAt, ledger.holds, ledger.ends = now, '', math.max(ledger.ends, now + 86400000000)
               values[list[i]], states[list[i]] = false, nil
@@ -3515,24 +3557,24 @@ if nextKey or list and list[nextCommand] then
               F[35](1, i, i) -- answerStanding
             end
           else
-            F[119] = function(i, _2, ...) -- leaseListed
-              F[117](F[4](list[i]), ...) -- lease, stateOf
+            F[121] = function(i, _2, ...) -- leaseListed
+              F[119](F[4](list[i]), ...) -- lease, stateOf
             end
           end
-        elseif n <= 121 then
-          if n <= 120 then
-            F[120] = function(i, _2, us) -- blockKey
-              F[129](F[4](list[i]), us) -- block, stateOf
+        elseif n <= 123 then
+          if n <= 122 then
+            F[122] = function(i, _2, us) -- blockKey
+              F[131](F[4](list[i]), us) -- block, stateOf
               F[35](1, i, i) -- answerStanding
             end
           else
-            F[121] = function(i) -- peekKey
+            F[123] = function(i) -- peekKey
               F[35](0, i, i, true) -- answerStanding
             end
           end
-        elseif n <= 122 then
-          F[122] = function(i) -- readUsage
-            F[114](F[36](list[i]), 0, true) -- pushReplyPrefix, peekState
+        elseif n <= 124 then
+          F[124] = function(i) -- readUsage
+            F[116](F[36](list[i]), 0, true) -- pushReplyPrefix, peekState
             F[35](1, i, i) -- answerStanding
             F[11](0) -- push
             local count = filled
@@ -3547,35 +3589,35 @@ if nextKey or list and list[nextCommand] then
             end
           end
         else
-          F[123] = function(state) -- ownExtras
+          F[125] = function(state) -- ownExtras
             if state.extras.isShared then state.extras = { choice = state.extras.choice, blockedUntil = 0, blockUs = 0, absentUntil = 0, text = '' } end
             return state.extras
           end
         end
-      elseif n <= 127 then
-        if n <= 125 then
-          if n <= 124 then
-            F[124] = function(state) -- readExtras
+      elseif n <= 129 then
+        if n <= 127 then
+          if n <= 126 then
+            F[126] = function(state) -- readExtras
               local value, position = state.value, 1
               if string.sub(value, 1, 1) == '!' then
                 local head = #value > 33 and F[6](4, value, 2) -- readNumbers
                 if not head or head[4] % 1 ~= 0 or head[4] > #value then return nil end
-                local extras = F[123](state) -- ownExtras
+                local extras = F[125](state) -- ownExtras
                 position = 34 + head[4]
                 if head[1] > now then extras.blockedUntil, extras.blockUs = math.min(head[1], now + head[2]), head[2] end
                 if head[3] > now then extras.absentUntil, extras.text = head[3], string.sub(value, 34, position - 1) end
               end
               local choice, after = string.match(value, '^([^@|]+)@()', position)
-              if choice then F[123](state).choice = choice end -- ownExtras
+              if choice then F[125](state).choice = choice end -- ownExtras
               return after or position
             end
           else
-            F[125] = function(text, position, key) -- readCounts
+            F[127] = function(text, position, key) -- readCounts
               local ids, at = string.match(text, '^([%w,;/_+.=#~-]*)|()', position)
               if not ids then return nil end
               local counts = {}
               for id in string.gmatch(ids, '[^;]+') do
-                local limit, i = F[145](id), #counts + 1 -- limitOf
+                local limit, i = F[147](id), #counts + 1 -- limitOf
                 local s = limit and i <= 64 and #text >= at - 1 + 8 * limit.width and F[6](limit.width, text, at) -- readNumbers
                 if not s then return nil end
                 at = at + 8 * limit.width
@@ -3585,18 +3627,18 @@ if nextKey or list and list[nextCommand] then
               return counts, at
             end
           end
-        elseif n <= 126 then
-          F[126] = function(state) -- absentOf
-            local extras = F[123](state) -- ownExtras
+        elseif n <= 128 then
+          F[128] = function(state) -- absentOf
+            local extras = F[125](state) -- ownExtras
             if not extras.absent then
               extras.merged = #extras.text > 24 and F[6](3, extras.text, 1) or { 0, 0, 0 } -- readNumbers
-              local absent, after = F[125](extras.text, 25, state.key) -- readCounts
+              local absent, after = F[127](extras.text, 25, state.key) -- readCounts
               extras.absent, extras.arrivals = absent or {}, after and string.sub(extras.text, after) or ''
             end
             return extras.absent, extras.merged
           end
         else
-          F[127] = function(state) -- headOf
+          F[129] = function(state) -- headOf
             local extras, policy = state.extras, state.policy
             local ends = extras.blockedUntil > extras.absentUntil and extras.blockedUntil or extras.absentUntil
             if ends == 0 and extras.choice == policy.choice then return policy.header, 0 end
@@ -3612,20 +3654,20 @@ if nextKey or list and list[nextCommand] then
             return head, ends
           end
         end
-      elseif n <= 129 then
-        if n <= 128 then
-          F[128] = function(state) -- blockedFor
+      elseif n <= 131 then
+        if n <= 130 then
+          F[130] = function(state) -- blockedFor
             local left = state.extras.blockedUntil - now
             return left > 0 and left or 0
           end
         else
-          F[129] = function(state, us) -- block
-            local extras = F[123](state) -- ownExtras
+          F[131] = function(state, us) -- block
+            local extras = F[125](state) -- ownExtras
             if now + us > extras.blockedUntil then extras.blockedUntil, extras.blockUs = now + us, us end
           end
         end
-      elseif n <= 130 then
-        F[130] = function(state) -- choose
+      elseif n <= 132 then
+        F[132] = function(state) -- choose
           if state.extras.isShared then
             state.extras = state.policy.extras
           else
@@ -3633,7 +3675,7 @@ if nextKey or list and list[nextCommand] then
           end
         end
       else
-        F[131] = function(refunds, instant) -- positionOf
+        F[133] = function(refunds, instant) -- positionOf
           local total = refunds.passed
           for i = 2, #refunds.list, 2 do
             total = total + refunds.list[i]
@@ -3641,16 +3683,16 @@ if nextKey or list and list[nextCommand] then
           return instant + total
         end
       end
-    elseif n <= 138 then
-      if n <= 134 then
-        if n <= 132 then
-          F[132] = function(refunds, instant) -- positionTaken
-            local position, last = F[131](refunds, instant), refunds.list[#refunds.list - 1] -- positionOf
-            if last and last > position then refunds.passed, refunds.list = F[131](refunds, 0), {} end -- positionOf
+    elseif n <= 140 then
+      if n <= 136 then
+        if n <= 134 then
+          F[134] = function(refunds, instant) -- positionTaken
+            local position, last = F[133](refunds, instant), refunds.list[#refunds.list - 1] -- positionOf
+            if last and last > position then refunds.passed, refunds.list = F[133](refunds, 0), {} end -- positionOf
             return position
           end
-        elseif n <= 133 then
-          F[133] = function(refunds, position) -- instantOf
+        elseif n <= 135 then
+          F[135] = function(refunds, position) -- instantOf
             local instant, list2 = position - refunds.passed, refunds.list
             for i = 1, #list2, 2 do
               if list2[i] > position then break end
@@ -3659,14 +3701,14 @@ if nextKey or list and list[nextCommand] then
             return instant
           end
         else
-          F[134] = function(list2, index) -- removeRefund
+          F[136] = function(list2, index) -- removeRefund
             table.remove(list2, index)
             return table.remove(list2, index)
           end
         end
-      elseif n <= 136 then
-        if n <= 135 then
-          F[135] = function(refunds, position, size) -- addRefund
+      elseif n <= 138 then
+        if n <= 137 then
+          F[137] = function(refunds, position, size) -- addRefund
             local list2, index = refunds.list, 1
             while list2[index] and list2[index] <= position do
               index = index + 2
@@ -3674,31 +3716,31 @@ if nextKey or list and list[nextCommand] then
             table.insert(list2, index, position)
             table.insert(list2, index + 1, size)
             while list2[1] and list2[1] - refunds.passed - list2[2] <= now do
-              refunds.passed = refunds.passed + F[134](list2, 1) -- removeRefund
+              refunds.passed = refunds.passed + F[136](list2, 1) -- removeRefund
             end
             if #list2 <= 128 then return end
             local nearest = 3
             for i = 5, #list2, 2 do
               if list2[i] - list2[i - 2] < list2[nearest] - list2[nearest - 2] then nearest = i end
             end
-            list2[nearest - 1] = list2[nearest - 1] + F[134](list2, nearest) -- removeRefund
+            list2[nearest - 1] = list2[nearest - 1] + F[136](list2, nearest) -- removeRefund
           end
         else
-          F[136] = function(policy) -- idOf
+          F[138] = function(policy) -- idOf
             policy.id = policy.id or string.sub(redis.sha1hex(policy.rules), 1, 8)
             return policy.id
           end
         end
-      elseif n <= 137 then
-        F[137] = function(state, value) -- readRefunds
+      elseif n <= 139 then
+        F[139] = function(state, value) -- readRefunds
           local width = (#value - 8) / 8
           local numbers, all, n2, most = width > 0 and F[6](width, value, 9) or {}, {}, 1, 0 -- readNumbers
           while numbers[n2 + 1] and numbers[n2 + 1] % 1 == 0 and n2 + 1 + 2 * numbers[n2 + 1] <= width do
             local last = n2 + 1 + 2 * numbers[n2 + 1]
             local refunds = { passed = numbers[n2], list = { unpack(numbers, n2 + 2, last) } }
-            all[#all + 1], n2, most = refunds, last + 1, math.max(most, F[131](refunds, 0)) -- positionOf
+            all[#all + 1], n2, most = refunds, last + 1, math.max(most, F[133](refunds, 0)) -- positionOf
           end
-          if #all == #state.limits and string.sub(value, 1, 8) == F[136](state.policy) then return all end -- idOf
+          if #all == #state.limits and string.sub(value, 1, 8) == F[138](state.policy) then return all end -- idOf
           all = {}
           for i = 1, #state.limits do
             all[i] = { passed = most, list = {} }
@@ -3706,22 +3748,22 @@ if nextKey or list and list[nextCommand] then
           return all
         end
       else
-        F[138] = function(all, policy) -- refundsText
+        F[140] = function(all, policy) -- refundsText
           local text, isAny = '', false
           for i = 1, #all do
             local passed, list2 = all[i].passed, all[i].list
             isAny = isAny or passed > 0 or #list2 > 0
             text = text .. pack('<dd' .. string.rep('d', #list2), passed, #list2 / 2, unpack(list2))
           end
-          return isAny and F[136](policy) .. text or '' -- idOf
+          return isAny and F[138](policy) .. text or '' -- idOf
         end
       end
-    elseif n <= 142 then
-      if n <= 140 then
-        if n <= 139 then
-          F[139] = function(state, action, permit) -- onAnyPermit
+    elseif n <= 144 then
+      if n <= 142 then
+        if n <= 141 then
+          F[141] = function(state, action, permit) -- onAnyPermit
             local isHeld = state.policy.hasPermits and F[69](state, action, permit) ~= nil -- onPermit
-            for _2, count in ipairs(state.extras.absentUntil > now and F[126](state) or {}) do -- absentOf
+            for _2, count in ipairs(state.extras.absentUntil > now and F[128](state) or {}) do -- absentOf
               local isDone, units = pcall(function()
                 if count.limit.kind ~= 'cc' then return nil end
                 if action ~= 'find' then F[3]('cc').advance(count.limit, count.s, 1) end -- kindOf
@@ -3732,7 +3774,7 @@ if nextKey or list and list[nextCommand] then
             return isHeld
           end
         else
-          F[140] = function(state) -- isCurrent
+          F[142] = function(state) -- isCurrent
             if state.extras ~= state.policy.extras then return false end
             local limits, s, ats = state.policy.limits, state.s, state.policy.ats
             for i = 1, #limits do
@@ -3742,11 +3784,11 @@ if nextKey or list and list[nextCommand] then
             return true
           end
         end
-      elseif n <= 141 then
-        F[141] = function(first, last, permit, hasOnlyPermits) -- extend
+      elseif n <= 143 then
+        F[143] = function(first, last, permit, hasOnlyPermits) -- extend
           local held, isFound, isLost, isWhole = {}, false, false, hasOnlyPermits
           for i = first, last, 3 do
-            held[i] = F[139](F[36](list[i]), 'find', permit) and F[69](F[4](list[i]), 'extend', permit) or nil -- onAnyPermit, peekState, onPermit, stateOf
+            held[i] = F[141](F[36](list[i]), 'find', permit) and F[69](F[4](list[i]), 'extend', permit) or nil -- onAnyPermit, peekState, onPermit, stateOf
             if not held[i] and list[i + 1] > 0 then isWhole = false end
           end
           local extendPart = function(i, _2, _3, ttlUs, _4, _5, flags)
@@ -3764,13 +3806,13 @@ if nextKey or list and list[nextCommand] then
           F[35](done and 1 or 0, first, last) -- answerStanding
         end
       else
-        F[142] = function(number) -- isRuleNumber
+        F[144] = function(number) -- isRuleNumber
           return number > 0 and number < 2 ^ 53
         end
       end
-    elseif n <= 144 then
-      if n <= 143 then
-        F[143] = function(limit) -- impliedId
+    elseif n <= 146 then
+      if n <= 145 then
+        F[145] = function(limit) -- impliedId
           if limit.kind == 'cw' then
             local per = string.match(limit.rule, ',(%l+)')
             return per == 'day' and '/1d' or per == 'week' and '/7d' or '/' .. per
@@ -3783,24 +3825,24 @@ if nextKey or list and list[nextCommand] then
           return '/' .. limit.rule
         end
       else
-        F[144] = function(limit, text) -- named
+        F[146] = function(limit, text) -- named
           limit.text, limit.isOwnRule, limit.countId = text, string.sub(text, 1, 1) == '~', string.match(text, '^~?([^#]*)')
           limit.rule, limit.storedCapacity = string.match(limit.countId, '[^=]*$'), tonumber(string.match(text, '#(%d+)$') or 0)
-          limit.id = string.match(limit.countId, '^(.*)=') or F[143](limit) -- impliedId
+          limit.id = string.match(limit.countId, '^(.*)=') or F[145](limit) -- impliedId
           return limit
         end
       end
-    elseif n <= 145 then
-      F[145] = function(text) -- limitOf
+    elseif n <= 147 then
+      F[147] = function(text) -- limitOf
         local rule = string.match(string.match(text, '^(.*)#%d+$') or text, '[^=~]*$')
         local kind, first, second = string.match(rule, '^(%l%l),(%d+),(%d+)$')
         if not kind then kind, first = string.match(rule, '^(%l%l),(%d+)$') end
         first, second = tonumber(first), tonumber(second)
         local limit
         if kind == 'tb' or kind == 'lb' then
-          limit = second and F[142](first) and F[142](second) and F[3]('tb').create(0, first, second) -- isRuleNumber, isRuleNumber, kindOf
+          limit = second and F[144](first) and F[144](second) and F[3]('tb').create(0, first, second) -- isRuleNumber, isRuleNumber, kindOf
         elseif kind == 'fw' and second == 1 or (kind == 'fw' or kind == 'sw' or kind == 'sl') and not second then
-          limit = F[142](first) and F[3](kind).create(0, first, second) -- isRuleNumber, kindOf
+          limit = F[144](first) and F[3](kind).create(0, first, second) -- isRuleNumber, kindOf
         elseif find(rule, '^6c[wp],%l+,[%w/_+-]+$') then
           limit = F[3]('cw').create(0, 0, 0, 0, find(rule, '^6cp')) -- kindOf
         elseif rule == 'cc' then
@@ -3809,13 +3851,13 @@ if nextKey or list and list[nextCommand] then
           limit = { kind = 'fs' }
         elseif find(rule, '^%d%d?%l') then limit, reply.hasSkipped = { width = tonumber(string.match(rule, '^%d+')) }, true end
         if limit and limit.kind then limit.width = F[3](limit.kind).width end -- kindOf
-        return limit and F[144](limit, text) -- named
+        return limit and F[146](limit, text) -- named
       end
     else
-      F[146] = function(policy) -- nameLimits
+      F[148] = function(policy) -- nameLimits
         local nextText = not policy.limits[1].rule and string.gmatch(policy.rules, '[^;]+')
         for i = 1, nextText and #policy.limits or 0 do
-          F[144](policy.limits[i], nextText()) -- named
+          F[146](policy.limits[i], nextText()) -- named
         end
       end
     end
@@ -3827,4 +3869,4 @@ elseif mayPack and filled < 7000 then return pack(string.rep('<d', filled), unpa
 return reply
 
 -- Written by `npm run lua`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script 0501a1972279e71c7f4f862966ecdbdac6c1696a and "user_script:12", see line 12.
+-- If an error of Redis names the script abe9f75dce596d652d86eef075c77784191b9f3d and "user_script:12", see line 12.

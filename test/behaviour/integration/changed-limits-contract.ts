@@ -205,7 +205,9 @@ const alternatives = fc
   );
 const changes = fc.oneof(
   fc.tuple(rules, rules).map((all) => ({ all, maxChanges: 1 })),
-  alternatives.map((all) => ({ all, maxChanges: Number.POSITIVE_INFINITY })),
+  fc
+    .oneof(fc.tuple(rules, rules), alternatives)
+    .map((all) => ({ all, maxChanges: Number.POSITIVE_INFINITY })),
 );
 const steps = fc.array(
   fc.record({
@@ -224,7 +226,8 @@ function historiesContract(numRuns: number, openStore: OpenStore): void {
       // An estimate can count a unit for one more window: that of a sliding window, or of a window after a bucket.
       const estimates = all.filter(
         ({ kind, units }) =>
-          (kind === sliding && units > 20) || (kind === fixed && all[0]!.kind === bucket),
+          (kind === sliding && units > 20) ||
+          (kind === fixed && all.slice(0, maxChanges).some((old) => old.kind === bucket)),
       );
       const lateMs = Math.max(0, ...estimates.map(({ ms }) => ms));
       const taken: number[] = [];

@@ -137,13 +137,23 @@ inEveryStore("absent limits", ({ check, peek, run, pass }) => {
   });
 
   test("a settlement after an undo frees no units from before the change", async () => {
-    const quota = (window: string) => policyOf([fixedWindow({ name: "quota", limit: 10, window })]);
+    const quota = (period: string) =>
+      policyOf([tokenBucket({ name: "quota", capacity: 10, refill: `10/${period}` })]);
     await check(quota("1d"), 8);
     await check(quota("1s"), 1);
     await pass(2_000);
     await reserve(quota("1s"), 8);
     await settle(quota("1d"), 0);
     assert.deepEqual(await remainingOf(quota("1d")), [2]);
+  });
+
+  test("a limit that returns is charged with the units that its replacement still counts", async () => {
+    const quota = (window: string) => policyOf([fixedWindow({ name: "quota", limit: 10, window })]);
+    await check(quota("1d"), 6);
+    await check(quota("1s"), 1);
+    await pass(2_000);
+    await check(quota("1s"), 3);
+    assert.deepEqual(await remainingOf(quota("1d")), [1]);
   });
 
   test("a receipt frees no later units after its bucket was absent", async () => {

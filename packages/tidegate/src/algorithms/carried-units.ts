@@ -4,7 +4,7 @@
 import { entriesOf } from "./add-counts.ts";
 import { advance, type CompiledLimit, consumed, isPermits, windowEnd } from "./dispatch.ts";
 import type { EntryLog } from "./entry-log.ts";
-import { type Arrival, type LimitCount, stateOfCount, usedOf } from "./extras.ts";
+import { type LimitCount, stateOfCount, usedOf } from "./extras.ts";
 import { startsOnRequest } from "./fixed-window/arithmetic.ts";
 import { takeSlidingLog } from "./sliding-log/arithmetic.ts";
 import type { State } from "./state.ts";
@@ -29,56 +29,13 @@ interface Span {
 const MAX_BATCHES = 32;
 
 /**
- * Adds the units that another count has gained to the limit that it had replaced. Raising alone would miss them if the
- * two rules return units at different times.
- */
-export function addGainedUnits(
-  count: LimitCount,
-  [since, carried]: Arrival,
-  limit: CompiledLimit,
-  state: State,
-): void {
-  const { numbers, at, now } = state;
-  const hasNewWindow = !("unitsMax" in count.limit) && !count.entries && count.numbers[0]! > since;
-  const used = usedOf(count, now);
-  if (used === 0 || since === 0 || since > now || isPermits(limit)) return;
-  // If definitions alternate, compare the levels at the arrival: units that have returned since would hide new ones.
-  const atArrival = stateOfCount(count, since);
-  // Between two buckets, raising is enough: the faster one decides.
-  const isRecent =
-    !("unitsMax" in count.limit && "unitsMax" in limit) &&
-    now - since < lifeUsOf(count.limit, atArrival, carried);
-  const gained = isRecent
-    ? levelOf(count.limit, atArrival) - (hasNewWindow ? 0 : carried)
-    : used - Math.ceil(carried);
-  const units = Math.min(Math.floor(gained + 0.5), used);
-  if (units <= 0) return;
-  advance(limit, state);
-  if (consumed(limit, state) === 0) return;
-  if ("unitsMax" in limit)
-    raiseBucket(limit, state, (numbers[at]! - now) / unitUsOf(limit) + units);
-  else if (limit.algorithm !== "sliding-log") numbers[at + 1]! += since >= numbers[at]! ? units : 0;
-  // From a log or a later window, carryUnits() has better times.
-  else if (!count.entries && !hasNewWindow) takeSlidingLog(state, units, since);
-}
-
-/** Returns the exact level of a bucket, or the stored total of a log or of the last window. */
-export function levelOf(limit: CompiledLimit, { numbers, at, now }: State): number {
-  if ("unitsMax" in limit) return Math.max(numbers[at]! - now, 0) / unitUsOf(limit);
-  if (isPermits(limit)) return 0;
-  return numbers[limit.algorithm === "sliding-log" ? at : at + 1]!;
-}
-
-/**
  * Raises a state to the units of another count. Units that it already has are not counted twice.
- * @param hasThird whether the limit has a count under a third rule, to which all units must be passed on.
+ *
+ * Only a log has the times of its units, so there are two steps. First, each unit counts from the earliest time at
+ * which it can have been taken. That denies nobody falsely, but would forget units that are younger. So the units then
+ * count until their old end, as far as the old limit would deny a request too.
  */
-export function carryUnits(
-  count: LimitCount,
-  limit: CompiledLimit,
-  state: State,
-  hasThird: boolean,
-): void {
+export function carryUnits(count: LimitCount, limit: CompiledLimit, state: State): void {
   const { now } = state;
   const used = usedOf(count, now);
   if (used === 0 || isPermits(limit)) return;
@@ -96,11 +53,12 @@ export function carryUnits(
   if (!(startsOnRequest(limit) && isBucket)) raiseBySpans(limit, state, spans, MAX_COUNT);
   if (old.algorithm === "sliding-log") return;
 
-  // The units may be younger. They count as such only as far as the old limit would deny a request too.
   const isAligned = Number.isFinite(windowEnd(limit, state)) && !startsOnRequest(limit);
+  // A window that lasts as long as the bucket takes to fill can have seen all its units.
   const coversBucket =
     isBucket && isAligned && lifeUsOf(limit, state, 0) >= Math.floor(capacity * unitUsOf(old));
-  const spare = hasThird || coversBucket ? 0 : Math.max(capacity - limit.limit, 0);
+  // The old limit had room for this many units more than the new one.
+  const spare = coversBucket ? 0 : Math.max(capacity - limit.limit, 0);
   if (isBucket && "unitsMax" in limit) {
     const level = Math.min(used, (numbers[0]! - now) / unitUsOf(old));
     raiseBucket(limit, state, unitUsOf(limit) < unitUsOf(old) ? level - spare : level);
@@ -117,7 +75,12 @@ export function carryUnits(
   raiseBySpans(limit, state, spans, used - spare - consumed(limit, state));
 }
 
-const unitUsOf = ({ periodUs, units }: BucketLimit) => periodUs / units;
+export const unitUsOf = ({ periodUs, units }: BucketLimit) => periodUs / units;
+
+/** Returns the units in use, with their fraction. */
+export function levelOf(limit: BucketLimit, { numbers, at, now }: State): number {
+  return Math.max(numbers[at]! - now, 0) / unitUsOf(limit);
+}
 
 /** Returns for how long a limit counts `units` at most. */
 function lifeUsOf(limit: CompiledLimit, state: State, units: number): number {
@@ -231,7 +194,7 @@ function raiseLog(state: State, { from, to, batches }: Span, expired: number): v
 }
 
 /** A partly returned unit stays so. If it were rounded up, alternating rates would lose their refill. */
-function raiseBucket(limit: BucketLimit, state: State, level: number): void {
+export function raiseBucket(limit: BucketLimit, state: State, level: number): void {
   const { numbers, at, now } = state;
   const units = Math.min(level, limit.unitsMax);
   if (units * unitUsOf(limit) <= Math.max(numbers[at]! - now, 0)) return;

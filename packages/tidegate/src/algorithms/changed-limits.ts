@@ -2,7 +2,7 @@
 // lua/changed-limits.lua.
 
 import { moveCalendarWindow } from "./calendar-window/arithmetic.ts";
-import { addGainedUnits, carryUnits, levelOf } from "./carried-units.ts";
+import { carryUnits } from "./carried-units.ts";
 import { type CompiledLimit, isPermits, raise } from "./dispatch.ts";
 import {
   type Arrival,
@@ -15,6 +15,7 @@ import {
   usedOf,
 } from "./extras.ts";
 import { freshState, type Receipt } from "./key-state.ts";
+import { arrive, catchUp } from "./returning-limits.ts";
 import { mapLimits, type State } from "./state.ts";
 import { countIdOf, storedIdOf } from "./stored-rules.ts";
 
@@ -62,13 +63,14 @@ export function carryOver(
         state.entries![state.index] = isPeek || copied !== ownCount ? entries.copy() : entries;
     }
     if (previous && previous === ownCount) return arrival;
-    if (previous && copied === ownCount) addGainedUnits(previous, arrival, limit, state);
     const related = previous && !sameId.includes(previous) ? counts : sameId;
-    const hasThird = related.length > (ownCount ? 2 : 1);
-    for (const count of sources)
-      if (count && count !== copied) carryUnits(count, limit, state, hasThird);
+    const hasCaughtUp =
+      previous && ownCount && copied === ownCount && catchUp(previous, arrival, limit, state);
+    // With a third definition, it may also lack the units that were taken under that one.
+    if (!hasCaughtUp || related.length > 2)
+      for (const count of sources) if (count && count !== copied) carryUnits(count, limit, state);
     if (ownCount === undefined) raise(limit, state, unitsOf(extras.merged, now));
-    return [now, levelOf(limit, state)];
+    return arrive(limit, state);
   });
   const absent = counts.filter(
     (count) => !ids.includes(count.id) && !replaced.has(count) && endOf(count) > now,

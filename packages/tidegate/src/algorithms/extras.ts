@@ -28,7 +28,7 @@ export interface KeyExtras {
   readonly arrivals?: readonly Arrival[] | undefined;
 }
 
-/** When a limit came into force for a key, or 0 if that is unknown, and its levelOf() then. */
+/** When a limit came into force for a key, or 0 if that is unknown, and its units then: see arrive(). */
 export type Arrival = readonly [since: number, units: number];
 
 /** The state of one limit, with numbers of its own. */

@@ -1,5 +1,5 @@
--- Carries the units of a count to a limit with another rule, with their age. Twin of algorithms/carried-units.ts, which
--- explains the steps.
+-- Carries the units of a count to a limit with another rule, with their age. Twin of algorithms/carried-units.ts and
+-- returning-limits.ts, which explain the steps.
 
 local ceil, floor, max, min, unpackNumbers, now, LARGEST, kindOf, unitsMax, overdraw, eachOldest, pushEntry,
   MAX_COUNT = ...
@@ -118,33 +118,67 @@ local function raiseBySpans(limit, s, at, spans, batches, maxAdded)
   end
 end
 
-local function levelOf(limit, s, at, time)
-  if limit.kind == 'tb' then return max(s[at] - time, 0) / unitUsOf(limit) end
-  if limit.kind == 'cc' or not limit.kind then return 0 end
-  return s[limit.kind == 'sl' and at or at + 1]
+local function levelOf(limit, s, at) return max(s[at] - now, 0) / unitUsOf(limit) end
+
+-- Returns the present time, and the units of the bucket, window or log entry that a charge would now raise.
+local function arrive(limit, s, at)
+  if limit.kind == 'cc' then return { now, 0 } end
+  if limit.kind == 'tb' then return { now, levelOf(limit, s, at) } end
+  if limit.kind == 'sl' then
+    local newest = s[at + 1] == now and not limit.skip and redis.call('LINDEX', limit.entries, -1)
+    return { now, newest and select(2, unpackNumbers('<dd', newest)) or 0 }
+  end
+  if limit.kind == 'sw' then kindOf('sw').advance(limit, s, at) end
+  return { now, s[at + 1] }
 end
 
--- Adds the units that another count has gained since an instant to the limit that it had replaced.
-local function addGainedUnits(count, used, arrival, limit, s, at)
-  local old, since, carried = count.limit, unpack(arrival)
-  local hasNewWindow = old.kind ~= 'tb' and old.kind ~= 'sl' and count.s[1] > since
-  if used == 0 or since == 0 or since > now or limit.kind == 'cc' then return end
-  local isRecent = (old.kind ~= 'tb' or limit.kind ~= 'tb') and now - since < lifeUsOf(old, count.s, 1, carried)
-  local gained = isRecent and levelOf(old, count.s, 1, since) - (hasNewWindow and 0 or carried)
-    or used - ceil(carried)
-  local units = min(floor(gained + 0.5), used)
-  if units <= 0 then return end
-  kindOf(limit.kind).advance(limit, s, at)
-  if kindOf(limit.kind).consumed(limit, s, at) == 0 then return end
-  if limit.kind == 'tb' then raiseBucket(limit, s, at, (s[at] - now) / unitUsOf(limit) + units)
-  elseif limit.kind ~= 'sl' then s[at + 1] = s[at + 1] + (since >= s[at] and units or 0)
-  elseif old.kind ~= 'sl' and not hasNewWindow then
-    pushEntry(limit, s, at, units, since)
+-- Returns pairs of a time and units.
+local function readGains(count, used, since, carried)
+  local limit, s, gains = count.limit, { unpack(count.s) }, {}
+  if limit.kind == 'tb' then
+    local left = carried - (now - since) / unitUsOf(limit)
+    return { { since, left > 0 and floor(levelOf(limit, s, 1) - left + 0.5) or used } }
   end
+  local function add(time, units)
+    gains[#gains + 1] = time <= since and { since, units - carried } or { min(time, now), units }
+  end
+  if limit.kind == 'sl' then
+    local _, batches = readSpans(limit, s, used)
+    for _, batch in ipairs(batches) do
+      if batch.time >= since then add(batch.ends - limit.window, batch.units) end
+    end
+    return gains
+  end
+  if limit.kind == 'sw' then
+    kindOf('sw').advance(limit, s, 1)
+    if s[1] > since then add(s[1] - limit.window, s[3]) end
+  end
+  add(s[1], s[2])
+  return gains
+end
+
+-- Charges a limit with the units that its replacement has gained. Returns false if it may lack some afterwards.
+local function catchUp(replacement, used, arrival, limit, s, at)
+  local since, carried = unpack(arrival)
+  if used == 0 or since == 0 or since > now or limit.kind == 'cc' then return false end
+  kindOf(limit.kind).advance(limit, s, at)
+  local areBuckets = limit.kind == 'tb' and replacement.limit.kind == 'tb'
+  local gains = areBuckets and { { since, used - ceil(carried) } } or readGains(replacement, used, since, carried)
+  for _, gain in ipairs(gains) do
+    local time, units = unpack(gain)
+    if units > 0 then
+      if limit.kind == 'tb' then raiseBucket(limit, s, at, levelOf(limit, s, at) + units)
+      elseif limit.kind == 'sl' then pushEntry(limit, s, at, units, time)
+      elseif time >= s[at] then s[at + 1] = s[at + 1] + units
+      elseif limit.kind == 'sw' then s[at + 2] = s[at + 2] + units
+      end
+    end
+  end
+  return not areBuckets
 end
 
 -- Raises a state to the `used` units of another count.
-local function carryUnits(count, used, limit, s, at, hasThird)
+local function carryUnits(count, used, limit, s, at)
   if used == 0 or limit.kind == 'cc' then return end
   kindOf(limit.kind).advance(limit, s, at)
   local old, numbers = count.limit, { unpack(count.s) }
@@ -158,7 +192,7 @@ local function carryUnits(count, used, limit, s, at, hasThird)
 
   local isAligned = limit.kind ~= 'tb' and limit.kind ~= 'sl' and limit.grid ~= 1
   local coversBucket = isBucket and isAligned and lifeUsOf(limit, s, at, 0) >= floor(capacity * unitUsOf(old))
-  local spare = (hasThird or coversBucket) and 0 or max(capacity - limit.capacity, 0)
+  local spare = coversBucket and 0 or max(capacity - limit.capacity, 0)
   if isBucket and limit.kind == 'tb' then
     local level = min(used, (numbers[1] - now) / unitUsOf(old))
     return raiseBucket(limit, s, at, unitUsOf(limit) < unitUsOf(old) and level - spare or level)
@@ -173,4 +207,4 @@ local function carryUnits(count, used, limit, s, at, hasThird)
   raiseBySpans(limit, s, at, spans, batches, used - spare - kindOf(limit.kind).consumed(limit, s, at))
 end
 
-return addGainedUnits, carryUnits, raiseBucket, levelOf
+return catchUp, carryUnits, raiseBucket, arrive

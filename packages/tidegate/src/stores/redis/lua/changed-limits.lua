@@ -1,7 +1,7 @@
 -- Converts the state of a key to other limits, and loses no count. Twin of algorithms/changed-limits.ts.
 
 local ceil, max, min, call, LARGEST, now, kindOf, carryUnits, raiseBucket, drop, SKIP_ALL, nameLimits,
-  readCounts, absentOf, addGainedUnits, levelOf, readNumbers, pack = ...
+  readCounts, absentOf, catchUp, arrive, readNumbers, pack = ...
 
 -- Maximum number of absent counts of a key. Further ones are merged.
 local MAX_ABSENT = 16
@@ -135,14 +135,13 @@ local function carryOver(state, position)
     local stored = before and string.sub(state.extras.arrivals, 16 * before.index - 15) or ''
     local arrival = #stored >= 16 and readNumbers(2, stored, 1) or { 0, 0 }
     if not before or before ~= own then
-      if before and copied == own then addGainedUnits(before, usedOf(before), arrival, limit, s, at) end
-      local hasThird = (before and before.limit.id ~= limit.id and #counts or related) > (own and 2 or 1)
-      if latest and latest ~= copied then carryUnits(latest, usedOf(latest), limit, s, at, hasThird) end
-      if before and before ~= copied and before ~= latest then
-        carryUnits(before, usedOf(before), limit, s, at, hasThird)
+      local hasCaughtUp = before and own and copied == own and catchUp(before, usedOf(before), arrival, limit, s, at)
+      if not hasCaughtUp or (before.limit.id ~= limit.id and #counts or related) > 2 then
+        if latest and latest ~= copied then carryUnits(latest, usedOf(latest), limit, s, at) end
+        if before and before ~= copied and before ~= latest then carryUnits(before, usedOf(before), limit, s, at) end
       end
       if not own then raise(limit, s, at, mergedUnits(merged)) end
-      arrival = { now, levelOf(limit, s, at, now) }
+      arrival = arrive(limit, s, at)
     end
     arrivals = arrivals .. pack('<dd', unpack(arrival))
     isInForce[limit.countId] = true
