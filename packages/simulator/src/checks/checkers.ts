@@ -6,12 +6,13 @@ import type { Subject } from "../measure/subject.ts";
 import { sayCount, sayUnits } from "../reports/counts.ts";
 import type { CheckResult } from "../reports/report.ts";
 import type { CheckedFault } from "../scenario/faults.ts";
+import { planOperator } from "../world/operator.ts";
 import type { DecidedRequest, SimulatedNode } from "../world/simulated-node.ts";
 import type { SimulatedRequest } from "../world/traffic.ts";
 import type { VirtualTime } from "../world/virtual-time.ts";
 import { BoundCheck, type Remaining, type Totals } from "./bound-check.ts";
 import { ConvergenceCheck } from "./convergence-check.ts";
-import { type Crash, checkCounts, watchCrashes } from "./counts-check.ts";
+import { type Crash, checkCounts, hasLastingCounts, watchCrashes } from "./counts-check.ts";
 import { DenialsCheck } from "./denials-check.ts";
 import { FairnessCheck } from "./fairness-check.ts";
 import { HandoverCheck } from "./handover-check.ts";
@@ -32,6 +33,7 @@ export class Checkers {
   readonly #convergence: ConvergenceCheck;
   readonly #handover: HandoverCheck;
   #crashes: readonly Crash[] = [];
+  #operatedKeys: readonly string[] = [];
   #denialsWithoutWait = 0;
 
   constructor(subject: Subject, time: VirtualTime, meter: Pick<Meter, "units" | "isWithin">) {
@@ -46,8 +48,10 @@ export class Checkers {
 
   /** Call it after the faults are planned. */
   watch(nodes: readonly SimulatedNode[]): void {
-    if (this.#subject.scenario.churnUs)
-      this.#crashes = watchCrashes(this.#subject, this.#time, nodes);
+    if (!this.#subject.scenario.churnUs) return;
+    this.#crashes = watchCrashes(this.#subject, this.#time, nodes);
+    if (hasLastingCounts(this.#subject))
+      this.#operatedKeys = planOperator(this.#subject, this.#time, nodes);
   }
 
   answered(answer: DecidedRequest): void {
@@ -81,7 +85,10 @@ export class Checkers {
       this.#bound.verdict(totals),
       this.#denials.verdict(),
       this.#convergence.verdict(),
-      checkCounts(this.#subject, this.#bound.allowed, nodes, this.#crashes),
+      checkCounts(this.#subject, this.#bound.allowed, nodes, {
+        crashes: this.#crashes,
+        operatedKeys: this.#operatedKeys,
+      }),
       this.#fairness.verdict(),
       this.#handover.verdict(totals.returns ?? []),
       this.#memory(up, remaining),

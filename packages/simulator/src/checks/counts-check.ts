@@ -1,4 +1,5 @@
 // The "counts" check: after `churn`, all nodes count exactly the allowed units, except for a crashed node's last.
+// They also converge on the keys that were reset, or whose limits changed node by node.
 
 import type { Subject } from "../measure/subject.ts";
 import type { CheckResult } from "../reports/report.ts";
@@ -40,23 +41,33 @@ export function watchCrashes(
   return crashes;
 }
 
-/** Returns undefined unless each key has one count, from which no unit has come back. */
-export function checkCounts(
+/** Whether each key has one count, from which no unit comes back until a time; by default the end of the traffic. */
+export function hasLastingCounts(
   { scenario, configuration, startUs }: Subject,
+  untilUs = startUs + scenario.durationUs,
+): boolean {
+  const { options, limits } = configuration;
+  if (!scenario.churnUs || scenario.backend || options.regions || limits.length > 1) return false;
+  const limit = limits[0]!;
+  return limit.algorithm === "token-bucket"
+    ? untilUs - startUs < limit.periodUs / limit.units
+    : windowOf(limit, startUs - 1_000 * scenario.clockSkewMs) === windowOf(limit, untilUs);
+}
+
+/** Returns undefined unless the counts have lasted on all nodes. */
+export function checkCounts(
+  subject: Subject,
   allowed: readonly Allowed[],
   nodes: readonly SimulatedNode[],
-  crashes: readonly Crash[],
+  {
+    crashes,
+    operatedKeys,
+  }: { readonly crashes: readonly Crash[]; readonly operatedKeys: readonly string[] },
 ): CheckResult | undefined {
-  const { options, limits } = configuration;
   if (nodes.some(({ longestStopUs }) => longestStopUs > STOP_US))
     return { check: "counts", held: false, detail: "a stop took more than half a second" };
-  if (!scenario.churnUs || scenario.backend || options.regions || limits.length > 1) return;
-  const limit = limits[0]!;
-  const isKept = ({ clockUs }: SimulatedNode) =>
-    limit.algorithm === "token-bucket"
-      ? clockUs - startUs < limit.periodUs / limit.units
-      : windowOf(limit, startUs - 1_000 * scenario.clockSkewMs) === windowOf(limit, clockUs);
-  if (!nodes.every(isKept)) return;
+  if (!nodes.every(({ clockUs }) => hasLastingCounts(subject, clockUs))) return;
+  const limit = subject.configuration.limits[0]!;
   const isSafe = ({ node, trueUs }: Allowed) =>
     crashes.every((crash) => crash.node !== node || trueUs < crash.keptUs || trueUs > crash.atUs);
   const leftAfter = (requests: Allowed[]) =>
@@ -68,6 +79,11 @@ export function checkCounts(
     const detail = `"${key}" has ${left.join(", ")} units left on the nodes, not ${least} to ${most}`;
     if (left.some((units) => units !== left[0] || units < least || units > most))
       return { check: "counts", held: false, detail };
+  }
+  for (const key of operatedKeys) {
+    const left = nodes.map((node) => node.remaining(key));
+    const detail = `"${key}" has ${left.join(", ")} units left on the nodes, after resets or new limits`;
+    if (new Set(left).size > 1) return { check: "counts", held: false, detail };
   }
   return { check: "counts", held: true, detail: "all nodes have the exact counts" };
 }

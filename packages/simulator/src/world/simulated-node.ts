@@ -181,6 +181,11 @@ export class SimulatedNode {
     this.#run(this.life, () => this.#limiter.setPolicy(POLICY, options));
   }
 
+  /** Makes a call that is no part of the traffic, if the node is ready. */
+  operate(call: (limiter: Limiter) => unknown): void {
+    if (!this.isDown && this.isReady) call(this.#limiter);
+  }
+
   pause(): void {
     if (!this.isDown) this.#paused ??= [];
   }

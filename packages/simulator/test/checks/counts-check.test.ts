@@ -69,9 +69,20 @@ test("a crash excuses the last units of the crashed node, and no others", () => 
     [0, 1_001],
   ].map(([node, trueUs]) => {
     const allowed = { node, key: "k", cost: 1, trueUs } as Allowed;
-    return checkCounts(subject, [allowed], [unaware], crashes)?.held;
+    return checkCounts(subject, [allowed], [unaware], { crashes, operatedKeys: [] })?.held;
   });
   assert.deepEqual(areHeld, [true, false, false, false]);
+});
+
+test("the check fails if the nodes differ on a key of the operator", () => {
+  const result = validateScenario(shipped);
+  assert.ok("checked" in result);
+  const scenario = result.checked;
+  const subject = { scenario, configuration: scenario.configurations[1]!, startUs: 0 };
+  const nodes = [0, 100].map(
+    (left) => ({ clockUs: 0, remaining: () => left }) as unknown as SimulatedNode,
+  );
+  assert.equal(checkCounts(subject, [], nodes, { crashes: [], operatedKeys: ["k"] })?.held, false);
 });
 
 test("the check does not apply to a window that ends during the run", async () => {

@@ -27,6 +27,8 @@ export interface GossiperOptions {
   readonly timer: Timer;
   /** Called before a message is read. */
   readonly eachMessage: () => void;
+  /** Called after the registers of a message are merged. */
+  readonly afterMerge: () => void;
   /** Called after each round that a timer has started. The first ones run before the limiter has its policies. */
   readonly eachRound: () => void;
 }
@@ -205,6 +207,7 @@ export class Gossiper {
     const message = readMessage(bytes);
     const { header } = message;
     const received = replica.receive(message, now, this.#timeOf(header.echo));
+    this.#options.afterMerge();
     if (header.instance === own.instance) {
       peers.addOwnAddress(header.to, now);
       return;

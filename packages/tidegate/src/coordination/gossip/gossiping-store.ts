@@ -23,6 +23,7 @@ import { Compactor } from "./replication/compactor.ts";
 import { Publisher } from "./replication/publisher.ts";
 import { RemoteUsage } from "./replication/remote-usage.ts";
 import { Replica } from "./replication/replica.ts";
+import { Resets } from "./replication/resets.ts";
 import { KeyStates } from "./state-transfer/key-states.ts";
 import { SavedGossip } from "./state-transfer/saved-gossip.ts";
 import { StateTransfer } from "./state-transfer/state-transfer.ts";
@@ -73,6 +74,7 @@ export class GossipingStore implements PolicyStore {
   readonly #keys: CountedKeys;
   readonly #replica: Replica;
   readonly #publisher: Publisher;
+  readonly #resets: Resets;
   readonly #shares: Shares;
   readonly #usage: RemoteUsage;
   readonly #peers: Peers;
@@ -98,7 +100,9 @@ export class GossipingStore implements PolicyStore {
     this.#shares = new Shares(context);
     this.#evict = () => evictKeys(context, this.#shares, telemetry);
     this.#policies = new KeyPolicies(options, usage, this.#shares);
-    const replica = new Replica(ownNode, this.#keys, usage.add.bind(usage));
+    const replica = new Replica(ownNode, this.#keys, (register, previous) =>
+      usage.add(register, previous, this.#resets.receive(register, previous)),
+    );
     replica.start = "empty";
     this.#replica = replica;
     this.#publisher = new Publisher(
@@ -106,6 +110,7 @@ export class GossipingStore implements PolicyStore {
       ownNode,
       Math.floor((4 * maxMessageBytes) / BYTES_OF_KEY),
     );
+    this.#resets = new Resets(context, replica, this.#publisher);
     const peers = new Peers(
       {
         replica,
@@ -137,6 +142,7 @@ export class GossipingStore implements PolicyStore {
       publisher: this.#publisher,
       transport: withSignatures(gossip, telemetry),
       eachMessage: () => usage.startMessage(),
+      afterMerge: () => usage.endMessage(),
       eachRound: () => {
         this.#keepShares();
         sweepKeys(context, this.#shares);
@@ -187,7 +193,7 @@ export class GossipingStore implements PolicyStore {
     const outcome = this.#store.run(command);
     if (command.kind === "reset") {
       const { policy, key } = command.part;
-      this.#publisher.reset(this.#findOrAddKey(policy, key), policy, this.#context.steady());
+      this.#resets.publish(this.#findOrAddKey(policy, key), policy);
     }
     return outcome.usage ? { ...outcome, usage: { ...outcome.usage, source: "gossip" } } : outcome;
   }

@@ -8,7 +8,11 @@ import { onlyLong, sized } from "tidegate-test-support/size";
 import { below, createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
 import { CountedKey } from "../../../src/coordination/gossip/counts/register.ts";
 import { MAX_SENT_UNITS } from "../../../src/coordination/gossip/wire/bytes.ts";
-import { type Header, MAX_VERSION } from "../../../src/coordination/gossip/wire/message.ts";
+import {
+  type Header,
+  MAX_VERSION,
+  MESSAGE_VERSION,
+} from "../../../src/coordination/gossip/wire/message.ts";
 import { readMessage } from "../../../src/coordination/gossip/wire/read-message.ts";
 import { fixedWindow, slidingWindow, tokenBucket } from "../../../src/index.ts";
 import { Cluster, type ClusterNode } from "./cluster.ts";
@@ -88,7 +92,7 @@ test("random bytes are rejected, with and without a secret", { skip: onlyLong },
     for (let time = 0; time < 3_000; time += 1) {
       const bytes = Uint8Array.from({ length: below(random, 200) }, () => below(random, 256));
       // Half of them begin as messages do, so that more than their first bytes is read.
-      if (time % 2 === 0) bytes.set([0x54, 0x47, 2, time % 3].slice(0, bytes.length));
+      if (time % 2 === 0) bytes.set([0x54, 0x47, MESSAGE_VERSION, time % 3].slice(0, bytes.length));
       cluster.deliver(node.address, bytes);
     }
     assert.equal(counts(node.messages, "rejected") + counts(node.messages, "received"), 3_000);

@@ -43,7 +43,7 @@ export function readInto(
 }
 
 /** Fields of a register that a test sets. */
-export type RegisterFields = Partial<Pick<Register, "units" | "demand" | "resets" | "windows">> & {
+export type RegisterFields = Partial<Pick<Register, "units" | "demand" | "reset" | "windows">> & {
   readonly levels?: Uint8Array;
 };
 
@@ -73,7 +73,7 @@ export function writeRegister(
 /** Writes a register again, after a change. */
 export function updateRegister(
   register: Register,
-  fields: Partial<Pick<Register, "units" | "demand" | "resets" | "windows">>,
+  fields: Partial<Pick<Register, "units" | "demand" | "reset" | "windows">>,
   now = 0,
 ): void {
   const { node } = register;

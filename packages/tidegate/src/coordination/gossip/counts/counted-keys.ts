@@ -1,6 +1,7 @@
 // The keys that have registers or get requests, by policy, and the memory that they take beside the store.
 
 import { ownCopy } from "../../../policy/counted-key.ts";
+import { type Cut, mergeCuts, type Reset } from "./cut.ts";
 import {
   ActiveKey,
   CountedKey,
@@ -15,6 +16,9 @@ const REGISTER_BYTES = 200;
 const ACTIVE_BYTES = 700;
 /** For each window of a register, also while it shares it: when the window ends, all registers need their own. */
 const WINDOW_BYTES = 72;
+/** Estimates for a cut, and for each writer and each total in it. */
+const CUT_BYTES = 200;
+const CUT_ENTRY_BYTES = 120;
 
 /** The keys here may fill the memory up to MAX_FILL, or take OWN_FILL of it. ACTIVE_FILL is kept for active ones. */
 const MAX_FILL = 0.95;
@@ -130,6 +134,15 @@ export class CountedKeys {
     register.windows = windows;
   }
 
+  /** Gives a register a new reset, and adds its cut to that of the key. */
+  setReset(register: Register, reset: Reset): void {
+    const { key } = register;
+    this.#count(-measureCut(register.reset?.cut) - measureCut(key.cleared));
+    register.reset = reset;
+    key.cleared = mergeCuts(key.cleared, reset.cut);
+    this.#count(measureCut(reset.cut) + measureCut(key.cleared));
+  }
+
   /** Removes the registers of a node whose last write is not after a version. All writes up to it must be here. */
   compact(node: NodeState, lowWatermark: number): void {
     if (lowWatermark <= node.lowWatermark) return;
@@ -143,7 +156,9 @@ export class CountedKeys {
     const { key } = register;
     if (key.own === register) key.own = undefined;
     else key.registers = key.registers.toSpliced(key.registers.indexOf(register), 1);
-    this.#count(-REGISTER_BYTES - WINDOW_BYTES * register.windowCount);
+    this.#count(
+      -REGISTER_BYTES - WINDOW_BYTES * register.windowCount - measureCut(register.reset?.cut),
+    );
     this.#removeIfUnused(key);
     return true;
   }
@@ -153,17 +168,24 @@ export class CountedKeys {
     return node.addRegister(id, key, limits);
   }
 
-  #removeIfUnused({ policyName, name, own, registers, active }: CountedKey): void {
+  #removeIfUnused({ policyName, name, own, registers, active, cleared }: CountedKey): void {
     if (own !== undefined || active !== undefined || registers.length > 0) return;
     const keys = this.byPolicy.get(policyName)!;
     keys.delete(name);
     if (keys.size === 0) this.byPolicy.delete(policyName);
     this.size -= 1;
-    this.#count(-KEY_BYTES - 2 * name.length);
+    this.#count(-KEY_BYTES - 2 * name.length - measureCut(cleared));
   }
 
   #count(bytes: number): void {
     this.bytes += bytes;
     this.#usage.bytes += bytes;
   }
+}
+
+function measureCut(cut: Cut | undefined): number {
+  if (cut === undefined) return 0;
+  let entries = cut.size;
+  for (const { totals } of cut.values()) entries += totals.length;
+  return CUT_BYTES + CUT_ENTRY_BYTES * entries;
 }

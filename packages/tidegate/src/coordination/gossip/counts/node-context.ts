@@ -4,7 +4,7 @@ import type { Policy } from "../../../policy/policy.ts";
 import type { Random } from "../../../ports/random.ts";
 import type { CountedKeys } from "./counted-keys.ts";
 import type { CountingStore } from "./counting-store.ts";
-import type { CountedKey } from "./register.ts";
+import type { CountedKey, NodeState } from "./register.ts";
 
 export interface NodeContext {
   readonly store: CountingStore;
@@ -26,6 +26,11 @@ export interface NodeContext {
   readonly horizonUs: number;
   /** An idle register is kept for this time if there are few. */
   readonly retentionUs: number;
+}
+
+/** Whether the units of a node count here. They do not if each region has its own count, and it is in another. */
+export function sharesCount({ region }: NodeContext, policy: Policy, node: NodeState): boolean {
+  return !policy.isRegional || node.region === region;
 }
 
 /** The state of a group of nodes, as far as decisions depend on it. Updated once per round, by `Peers`. */

@@ -8,6 +8,7 @@
 
 import type { Policy } from "../../../policy/policy.ts";
 import { Allowance } from "./allowance.ts";
+import type { Cut, Reset } from "./cut.ts";
 import { Demand } from "./demand.ts";
 import { findLimit, NO_IDS } from "./limit-ids.ts";
 import { PartitionShare } from "./partition-share.ts";
@@ -23,8 +24,8 @@ export class Register {
   units = 0;
   /** Demand in units per second, encoded by demand.ts. */
   demand = 0;
-  /** How often that node has reset the key. */
-  resets = 0;
+  /** Set by `CountedKeys.setReset()`. A reset does not change `units`. */
+  reset: Reset | undefined;
   /** Its units matter for at most 2 to the power of this many seconds after its last write. It is then closed. */
   life = 0;
   /** Number of limits of the policy on that node. */
@@ -99,10 +100,13 @@ export class Register {
 export interface WindowCount {
   /** Start of the present window by this node's steady clock. Messages contain its age, so clocks need not agree. */
   readonly startedAt: number;
-  /** Infinity if all units of the register belong to the present window. */
+  /** May be ALL_UNITS. */
   readonly present: number;
   readonly before: number;
 }
+
+/** All units of a register belong to the present window. Unlike their number, many registers can share this value. */
+export const ALL_UNITS = Number.POSITIVE_INFINITY;
 
 const NONE: readonly never[] = [];
 
@@ -220,7 +224,7 @@ export class NodeState {
       numbers[at++] = present;
       numbers[at++] = before;
     }
-    if (windows.some(({ present }) => present !== Number.POSITIVE_INFINITY)) return numbers;
+    if (windows.some(({ present }) => present !== ALL_UNITS)) return numbers;
     for (const shared of this.#sharedWindows) {
       const isSame = ({ startedAt }: WindowCount, index: number) =>
         Math.abs(startedAt - shared[3 * index]!) < SAME_START_US;
@@ -295,6 +299,8 @@ export class CountedKey {
   /** Counts of this node, as last published; undefined before that. */
   own: Register | undefined;
   active: ActiveKey | undefined;
+  /** The merged cuts of all its resets. */
+  cleared: Cut | undefined;
   /** The number of the file that has a state with all its registers; 0 if there is none. */
   savedIn = 0;
 
@@ -302,6 +308,11 @@ export class CountedKey {
     this.policyName = policyName;
     this.name = name;
   }
+}
+
+/** Returns all registers of a key, with this node's present one last. */
+export function registersOf(key: CountedKey | undefined): readonly Register[] {
+  return key?.own === undefined ? (key?.registers ?? NONE) : [...key.registers, key.own];
 }
 
 /**
@@ -313,13 +324,12 @@ export class ActiveKey {
   readonly allowance = new Allowance();
   readonly demand = new Demand();
   readonly partition = new PartitionShare();
-  /** The register that `units` and `resets` continue. Unlike `counted.own`, it stays here when it is closed. */
+  /** The register that `units` continues. Unlike `counted.own`, it stays here when it is closed. */
   own: Register | undefined;
   /** Units that this node allowed since its register was created, less refunds. */
   units = 0;
   /** One entry for each limit that counts in windows. */
   windows: readonly OwnWindow[] = NONE;
-  resets = 0;
   /** Rounds in which the key had changed but was not published, for lack of room. */
   roundsWaited = 0;
   /** Units of other nodes beyond the largest debt, since one last fitted. They count again if the limits change. */
@@ -335,7 +345,6 @@ export class ActiveKey {
     this.counted = counted;
     this.own = counted.own;
     this.units = counted.own?.units ?? 0;
-    this.resets = counted.own?.resets ?? 0;
   }
 
   /** Units that the store has counted, but that are in no register. */
@@ -343,16 +352,10 @@ export class ActiveKey {
     return this.units - (this.own?.units ?? 0) + this.partition.presumed;
   }
 
-  /** Starts the count again at 0. The demand stays, and so does the share of unreachable nodes. */
+  /** Drops the estimates that a reset makes obsolete. The demand stays, and so does the share of unreachable nodes. */
   reset(): void {
-    this.units = 0;
-    this.resets += 1;
     this.partition.presumed = 0;
     this.allowance.reset();
-    for (const window of this.windows) {
-      window.base = 0;
-      window.baseBefore = 0;
-    }
   }
 }
 

@@ -12,7 +12,7 @@ import {
 } from "../../../algorithms/dispatch.ts";
 import { type State, stateOfLimit } from "../../../algorithms/state.ts";
 import { MAX_COUNT } from "../../../algorithms/window-count.ts";
-import { findLimit } from "./limit-ids.ts";
+import { findLimit, NO_IDS } from "./limit-ids.ts";
 import type { Register, WindowCount } from "./register.ts";
 
 /** The units of a key that a node may spend a share of. */
@@ -93,10 +93,21 @@ export interface Moment {
   readonly steadyNow: number;
 }
 
+/** Units to count, below 0 for a refund, and the register that has their windows. */
+export interface Charge {
+  readonly source: Pick<Register, "ids" | "windows">;
+  readonly units: number;
+}
+
+/** Returns the charge for units that are in no register. They count in the present windows. */
+export function chargeOfPresent(units: number): Charge {
+  return { source: { ids: NO_IDS, windows: [] }, units };
+}
+
 /** Assigns the units by which a register has grown to the windows in which they were allowed. */
 export function assignToWindows(
   limits: readonly CompiledLimit[],
-  { ids, windows }: Pick<Register, "ids" | "windows">,
+  { ids, windows }: Charge["source"],
   units: number,
   moment: Moment,
   { present, before }: RemoteUnits,

@@ -21,6 +21,12 @@ const FULL = 0.9;
 const KEEP_ENDED_US = 600_000_000;
 const KEEP_SILENT_US = 3_600_000_000;
 
+/** The watermark of this node passes a write after one retention time. The rest is a margin for it to spread. */
+const FORGET_AFTER_RETENTIONS = 3;
+
+/** A register stays open until its demand has ended, and for half a horizon more: two rounds or longer. */
+const MIN_IDLE_HORIZONS = IDLE_HORIZONS + 0.5;
+
 /** Most watermarks that wait for their time. They pile up while a peer is unreachable. */
 const MAX_WATERMARKS = 64;
 
@@ -37,8 +43,7 @@ export class Compactor {
   run(peers: readonly string[], now: number): void {
     const { keys, cluster, horizonUs, retentionUs } = this.#context;
     const isForced = keys.room < 1 || keys.fill >= (keys.totalFill >= FULL ? LARGE_PART : MOST);
-    const idleUs =
-      isForced || keys.size > FEW_KEYS ? (IDLE_HORIZONS + 0.5) * horizonUs : retentionUs;
+    const idleUs = isForced || keys.size > FEW_KEYS ? MIN_IDLE_HORIZONS * horizonUs : retentionUs;
     const until = Math.min(now - idleUs, isForced ? now : cluster.stableAsOf - horizonUs);
     // Writers that have more memory than this node would keep their registers.
     const isOverfull = keys.fill >= 1;
@@ -96,7 +101,10 @@ export class Compactor {
       node.compactedAt = now;
       if (!node.isForgotten) replica.own.version += 1;
     }
-    if (cluster.stableAsOf - node.compactedAt < 3 * retentionUs || now - node.asOf < KEEP_ENDED_US)
+    if (
+      cluster.stableAsOf - node.compactedAt < FORGET_AFTER_RETENTIONS * retentionUs ||
+      now - node.asOf < KEEP_ENDED_US
+    )
       return;
     // Other nodes have the end of the node a little earlier or later.
     if (!node.isForgotten)

@@ -7,7 +7,14 @@ import type { Policy } from "../../../policy/policy.ts";
 import { decodeDemand, encodeDemand } from "../counts/demand.ts";
 import { findLimit, limitIdsOf } from "../counts/limit-ids.ts";
 import type { NodeContext } from "../counts/node-context.ts";
-import type { ActiveKey, NodeState, OwnWindow, Register, WindowCount } from "../counts/register.ts";
+import {
+  type ActiveKey,
+  ALL_UNITS,
+  type NodeState,
+  type OwnWindow,
+  type Register,
+  type WindowCount,
+} from "../counts/register.ts";
 import { isWindow, windowStart } from "../counts/remote-units.ts";
 import { MAX_SENT_UNITS } from "../wire/bytes.ts";
 
@@ -16,6 +23,15 @@ const DEMAND_FACTOR = 1.5;
 
 /** A register with this total is replaced by a new one, long before the total is too large for a message. */
 const MAX_REGISTER_UNITS = MAX_SENT_UNITS / 2;
+
+/** A debt, and the count of a sliding window, last for two windows. A calendar window may be longer than usual. */
+const RETAINED_WINDOWS = 2.25;
+
+/** The next window starts one length later, and the one after it two. Calendar windows vary, so take the middle. */
+const NEXT_WINDOW_WITHIN = 1.5;
+
+/** A level is a percentage in one byte. */
+const MAX_LEVEL = 255;
 
 export class Publisher {
   /** Changed keys that the last round had no room for. */
@@ -63,11 +79,11 @@ export class Publisher {
     return continued.concat(mostChanged(added, room));
   }
 
-  /** Records a reset of a key at once, without waiting for the next round. */
-  reset(key: ActiveKey, policy: Policy, now: number): void {
+  /** Writes the register of a key without waiting for the next round, and returns it. */
+  writeNow(key: ActiveKey, policy: Policy, now: number): Register {
     this.startWindows(key, policy);
-    key.reset();
     this.#write(key, policy, now);
+    return key.own!;
   }
 
   /** Starts the windows that are due. Call it before a request is counted. */
@@ -84,7 +100,7 @@ export class Publisher {
         // The clock was set back. Keep the counts and move the window, as the store does.
         window.start = start;
       } else if (start > window.start) {
-        const isNext = start - window.start < 1.5 * limit.windowUs;
+        const isNext = start - window.start < NEXT_WINDOW_WITHIN * limit.windowUs;
         window.baseBefore = isNext ? window.base : key.units;
         window.base = key.units;
         window.start = start;
@@ -110,8 +126,7 @@ export class Publisher {
     const published = own?.units ?? 0;
     const last = own?.windows[findLimit(own.ids, "windows", limits, limits.indexOf(limit))];
     if (last === undefined) return { start, base: published, baseBefore: published };
-    const base =
-      last.present === Number.POSITIVE_INFINITY ? Math.min(published, 0) : published - last.present;
+    const base = last.present === ALL_UNITS ? Math.min(published, 0) : published - last.present;
     const middle = wall() - (steady() - last.startedAt) + limit.windowUs / 2;
     return { start: windowStart(limit, Math.floor(middle)), base, baseBefore: base - last.before };
   }
@@ -145,7 +160,6 @@ export class Publisher {
     key.roundsWaited = 0;
     register.units = key.units;
     register.demand = encodeDemand(key.demand.unitsPerSecond);
-    register.resets = key.resets;
     register.updatedAt = now;
     this.#setLevels(key, register, policy, now);
     this.#own.recordWrite(register, this.#own.version + 1);
@@ -155,7 +169,7 @@ export class Publisher {
   #prepareRegister(key: ActiveKey, policy: Policy, now: number): Register {
     const { own } = key;
     const ids = limitIdsOf(policy.limits);
-    const life = lifeOf(policy);
+    const life = encodeLife(RETAINED_WINDOWS * longestWindowUs(policy));
     const isOpen =
       own?.ids.text === ids.text &&
       own.life === life &&
@@ -171,12 +185,6 @@ export class Publisher {
 
   /** The next register starts with the units that this one did not publish. */
   #leaveRegister(key: ActiveKey, register: Register): void {
-    if (key.resets > register.resets) {
-      // After a reset that is not published yet, `units` already starts at 0.
-      key.resets = 1;
-      return;
-    }
-    key.resets = 0;
     key.units -= register.units;
     for (const window of key.windows) {
       window.base -= register.units;
@@ -194,7 +202,7 @@ export class Publisher {
       const limit = policy.limits[index]!;
       const used =
         state === undefined ? 0 : consumed(limit, stateOfLimit(policy.limits, state, index));
-      register.setLevel(index, Math.min(Math.ceil((100 * used) / limit.limit), 255));
+      register.setLevel(index, Math.min(Math.ceil((100 * used) / limit.limit), MAX_LEVEL));
       if (!isWindow(limit)) continue;
       const window = key.windows[windows.length];
       if (window === undefined) continue;
@@ -202,7 +210,7 @@ export class Publisher {
         startedAt: now - (wallNow - window.start),
         present:
           window.base <= 0 && window.base === window.baseBefore
-            ? Number.POSITIVE_INFINITY
+            ? ALL_UNITS
             : key.units - window.base,
         before: window.base - window.baseBefore,
       });
@@ -211,11 +219,15 @@ export class Publisher {
   }
 }
 
-/** A debt, and the count of a sliding window, last for two windows. A calendar window may be longer than usual. */
-function lifeOf({ limits }: Policy): number {
+function longestWindowUs({ limits }: Policy): number {
   let windowUs = 0;
   for (const limit of limits) windowUs = Math.max(windowUs, limit.windowUs);
-  return 32 - Math.clz32(Math.min((2.25 * windowUs) / 1_000_000, 2 ** 32 - 1));
+  return windowUs;
+}
+
+/** Returns the exponent of the next power of two above a duration in seconds. See `Register.life`. */
+function encodeLife(us: number): number {
+  return 32 - Math.clz32(Math.min(us / 1_000_000, 2 ** 32 - 1));
 }
 
 /**

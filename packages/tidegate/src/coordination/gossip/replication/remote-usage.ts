@@ -6,9 +6,16 @@ import { stateOfLimit } from "../../../algorithms/state.ts";
 import { crossingsOf, type KeyLevels } from "../../../policy/crossings.ts";
 import type { Policy } from "../../../policy/policy.ts";
 import { type InternalTelemetry, reportCrossed } from "../../../ports/telemetry.ts";
-import type { NodeContext } from "../counts/node-context.ts";
-import type { ActiveKey, Register } from "../counts/register.ts";
-import { assignToWindows, createRemoteUnits, isWindow } from "../counts/remote-units.ts";
+import { unitsAfter } from "../counts/cut.ts";
+import { type NodeContext, sharesCount } from "../counts/node-context.ts";
+import { type ActiveKey, type CountedKey, type Register, registersOf } from "../counts/register.ts";
+import {
+  assignToWindows,
+  type Charge,
+  chargeOfPresent,
+  createRemoteUnits,
+  isWindow,
+} from "../counts/remote-units.ts";
 import type { PreviousCount } from "./replica.ts";
 
 /** Adds the units of other nodes to the store of this one. */
@@ -20,6 +27,8 @@ export class RemoteUsage {
   readonly #units = createRemoteUnits(MAX_LIMITS);
   /** When the present message arrived. */
   readonly #moment = { now: 0, steadyNow: 0 };
+  /** The refunds of the present message. */
+  readonly #refunds = new Map<CountedKey, Charge[]>();
 
   constructor(context: NodeContext, telemetry?: InternalTelemetry) {
     this.#telemetry = telemetry;
@@ -32,18 +41,71 @@ export class RemoteUsage {
     this.#moment.steadyNow = this.#context.steady();
   }
 
-  /** Counts the units by which a register has changed. Returns false if this node does not have its policy. */
-  add(register: Register, previous: PreviousCount): boolean {
-    const { policyOf, store, region } = this.#context;
-    const { key, node, units, resets } = register;
-    const policy = policyOf(key);
+  /**
+   * Counts the units by which a register has changed. Returns false if this node does not have its policy.
+   * @param isReset whether the cut of its key has changed too.
+   */
+  add(register: Register, previous: PreviousCount, isReset = false): boolean {
+    const { key, node } = register;
+    const policy = this.#context.policyOf(key);
     if (policy === undefined) return false;
-    if (policy.isRegional && node.region !== region) return true;
-    const isReset = resets > previous.resets;
-    if (isReset) store.run({ kind: "reset", part: { policy, key: key.name, cost: 0 } });
-    if (isReset && key.active !== undefined) key.active.partition.presumed = 0;
-    this.#addUnits(register, policy, units - (isReset ? 0 : previous.units), previous.isInitial);
+    if (!sharesCount(this.#context, policy, node)) return true;
+    if (isReset) this.#recount(register, previous, policy);
+    const units =
+      unitsAfter(key.cleared, node.instance, register) -
+      unitsAfter(key.cleared, node.instance, previous);
+    if (units >= 0) this.#addUnits(register, policy, units, previous.isInitial);
+    else this.#refunds.set(key, [...(this.#refunds.get(key) ?? []), { source: register, units }]);
     return true;
+  }
+
+  /** Ends a message. Its refunds come last: a count stops at 0, so a refund before its units would be lost. */
+  endMessage(): void {
+    const { store, policyOf } = this.#context;
+    for (const [key, refunds] of this.#refunds) {
+      const policy = policyOf(key);
+      if (policy === undefined) continue;
+      for (const { source, units } of refunds) {
+        assignToWindows(policy.limits, source, units, this.#moment, this.#units);
+        store.addRemoteUnits(policy, key, this.#units, this.#moment.now);
+        if (key.active !== undefined) expectCharge(key.active, policy, units);
+      }
+    }
+    this.#refunds.clear();
+  }
+
+  /** Replaces the count of a key by the units after its cut. The change of the `updated` register is left out. */
+  #recount(updated: Register, previous: PreviousCount, policy: Policy): void {
+    const { store } = this.#context;
+    const { key } = updated;
+    const { limits } = policy;
+    key.active?.reset();
+    const charges = [chargeOfPresent(key.active?.unpublished ?? 0)];
+    for (const source of registersOf(key)) {
+      if (!sharesCount(this.#context, policy, source.node)) continue;
+      const total = source === updated ? previous : source;
+      charges.push({ source, units: unitsAfter(key.cleared, source.node.instance, total) });
+    }
+    const refunds = charges.filter(({ units }) => units < 0);
+    const refunded = refunds.reduce((sum, { units }) => sum - units, 0);
+    this.#refunds.set(key, refunds);
+    // Totals do not show how far a bucket has refilled since. So it gets no more units than it has in use.
+    const state = store.stateOf(policy, key);
+    const room = limits.map(
+      (limit, index) =>
+        refunded + (state ? consumed(limit, stateOfLimit(limits, state, index)) : 0),
+    );
+    store.run({ kind: "reset", part: { policy, key: key.name, cost: 0 } });
+    for (const { source, units } of charges) {
+      if (units <= 0) continue;
+      assignToWindows(limits, source, units, this.#moment, this.#units);
+      for (const [index, limit] of limits.entries()) {
+        if (isWindow(limit)) continue;
+        this.#units.present[index] = Math.min(units, room[index]!);
+        room[index]! -= this.#units.present[index];
+      }
+      store.addRemoteUnits(policy, key, this.#units, this.#moment.now);
+    }
   }
 
   /**
@@ -96,9 +158,7 @@ export class RemoteUsage {
     if (active === undefined) return;
     active.forgiven = isLost ? active.forgiven + forgiven : 0;
     active.forgivenOf = isLost ? register : undefined;
-    // The remaining units change by a full limit and a full debt at most, however large the total is.
-    const most = 2 * policy.limits.reduce((largest, { limit }) => Math.max(largest, limit), 0);
-    active.partition.expectedRemaining -= Math.min(Math.max(units, -most), most);
+    expectCharge(active, policy, units);
   }
 
   #levelsOf(policy: Policy, key: string): KeyLevels {
@@ -131,4 +191,11 @@ export class RemoteUsage {
     const us = Math.max(this.#moment.steadyNow - time, 0);
     return limit.algorithm === "token-bucket" ? (us * limit.units) / limit.periodUs : 0;
   }
+}
+
+/** Keeps `partition: share` from taking a charge or a refund of another node for a change of the refill. */
+function expectCharge({ partition }: ActiveKey, { limits }: Policy, units: number): void {
+  // The remaining units change by a full limit and a full debt at most, however large the total is.
+  const max = 2 * limits.reduce((largest, { limit }) => Math.max(largest, limit), 0);
+  partition.expectedRemaining -= Math.min(Math.max(units, -max), max);
 }

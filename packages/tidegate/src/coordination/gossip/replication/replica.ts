@@ -3,6 +3,7 @@
 // idempotent and commutative, which makes the replica a state-based CRDT.
 
 import type { CountedKeys } from "../counts/counted-keys.ts";
+import type { Total } from "../counts/cut.ts";
 import { NodeState, type Register } from "../counts/register.ts";
 import {
   type Delta,
@@ -17,10 +18,11 @@ import type { PageHead } from "../wire/state-page.ts";
 /** Largest number of nodes, with earlier runs of them, and of unknown policies. */
 const MAX_NAMES = 2_048;
 
+/** The time of an event that has not happened. It is earlier than all others. */
+const NEVER = Number.NEGATIVE_INFINITY;
+
 /** State of a register before an update. */
-export interface PreviousCount {
-  readonly units: number;
-  readonly resets: number;
+export interface PreviousCount extends Total {
   /** Whether the register is new here, and this node is about to copy the state of its key. */
   readonly isInitial: boolean;
 }
@@ -52,11 +54,11 @@ export class Replica {
   /** How often writes were found missing. */
   gaps = 0;
   /** When a message last had no room for all counts. A state transfer in progress counts as such a message. */
-  lastTruncatedAt = Number.NEGATIVE_INFINITY;
+  lastTruncatedAt = NEVER;
   /** When this node last came closer to having all counts. A joining node stops waiting if this gets too old. */
-  lastProgressAt = Number.NEGATIVE_INFINITY;
+  lastProgressAt = NEVER;
   /** Nodes that ended before this time may have been removed here. The store includes their counts. */
-  forgottenAsOf = Number.NEGATIVE_INFINITY;
+  forgottenAsOf = NEVER;
   readonly #nodes = new Map<string, NodeState>();
   readonly #keys: CountedKeys;
   readonly #onUpdate: OnUpdate;
@@ -97,11 +99,11 @@ export class Replica {
 
   /**
    * Merges a message.
-   * @param writtenAt when this node wrote the message that this one answers; -Infinity if it wrote none.
+   * @param writtenAt when this node wrote the message that this one answers; NEVER if it wrote none.
    */
   receive(message: Message, now: number, writtenAt: number): ReceivedMessage {
     const { header, digest, deltas, isTruncated, page } = message;
-    const isAnswer = writtenAt !== Number.NEGATIVE_INFINITY;
+    const isAnswer = writtenAt !== NEVER;
     let isComplete = !isTruncated && deltas.every((delta) => delta.isComplete);
     let isNews = false;
     for (const delta of isAnswer ? deltas : []) {
@@ -172,14 +174,14 @@ export class Replica {
    * @param writtenAt when this node wrote the message that the delta answers.
    */
   #mergeDelta(delta: Delta, now: number, writtenAt: number, hasJoined: boolean): boolean {
-    const asOf = delta.ageUs < 1_000 * MAX_AGE_MS ? writtenAt - delta.ageUs : Number.NaN;
+    const asOf = delta.ageUs < 1_000 * MAX_AGE_MS ? writtenAt - delta.ageUs : undefined;
     const node = this.#nodeOf(delta, asOf);
     if (node === undefined) return false;
     const before = node.version;
     if (node.isForgotten) {
       node.version = Math.max(before, delta.to);
       this.#keys.compact(node, node.version);
-      node.isForgotten = !(asOf > this.forgottenAsOf);
+      node.isForgotten = asOf === undefined || asOf <= this.forgottenAsOf;
       if (!node.isForgotten) this.recordGap();
     }
     // The totals of a running cluster do not show how much has been refilled.
@@ -217,7 +219,7 @@ export class Replica {
   /** Finds or adds the node of a delta. Undefined if it is this node, or if writes before the delta are missing. */
   #nodeOf(
     { instance, address, region, hasLeft, from }: Delta,
-    asOf: number,
+    asOf: number | undefined,
   ): NodeState | undefined {
     if (instance === this.own.instance) return undefined;
     const known = this.#nodes.get(instance);
@@ -225,7 +227,7 @@ export class Replica {
     if (from > (known?.version ?? 0)) return undefined;
     if (known !== undefined) return known;
     if (this.#nodes.size >= MAX_NAMES) this.remove(this.#leastUseful());
-    const isForgotten = asOf <= this.forgottenAsOf;
+    const isForgotten = asOf !== undefined && asOf <= this.forgottenAsOf;
     const node = Object.assign(new NodeState(instance), { address, region, hasLeft, isForgotten });
     this.#nodes.set(instance, node);
     return node;
@@ -240,20 +242,16 @@ export class Replica {
         : keys.addRegister(node, id, keys.findOrAdd(names.policy, names.key), levels.length);
     // This node has closed the register. Its writer will see the low watermark, and close it too.
     if (register === undefined) return;
-    const { units, resets } = register;
-    const isNewer = version > register.version;
+    const { units, version: versionBefore } = register;
     node.recordWrite(register, version);
-    if (!isNewer) return;
-    // A late reset does not show which units of other nodes came before it.
-    if ((node.isUnreachable || this.start === "loaded") && received.resets > resets)
-      this.recordGap();
+    if (version <= versionBefore) return;
     register.version = names?.version ?? version;
     register.life = names?.life ?? register.life;
     register.ids = names?.ids ?? register.ids;
     register.updatedAt = now - received.ageUs;
     register.units = received.units;
     register.demand = received.demand;
-    register.resets = received.resets;
+    if (received.reset !== undefined) keys.setReset(register, received.reset);
     const limits = Math.min(levels.length, register.limits);
     for (let index = 0; index < limits; index += 1) register.setLevel(index, levels[index]!);
     keys.setWindows(
@@ -261,7 +259,12 @@ export class Replica {
       windows.map(({ ageUs, present, before }) => ({ startedAt: now - ageUs, present, before })),
     );
     if (this.start === "loading") return;
-    const previous = { units, resets, isInitial: names !== undefined && this.lacksCounts };
+    const previous = {
+      id,
+      version: versionBefore,
+      units,
+      isInitial: names !== undefined && this.lacksCounts,
+    };
     if (this.#onUpdate(register, previous) === false && this.unknownPolicies.size < MAX_NAMES)
       this.unknownPolicies.add(register.key.policyName);
   }

@@ -5,14 +5,16 @@
 import { shiftEarlier } from "../../../algorithms/calendar-window/arithmetic.ts";
 import { type CompiledLimit, followClock, windowEnd } from "../../../algorithms/dispatch.ts";
 import { MAX_LIMITS } from "../../../algorithms/limits.ts";
-import { mapLimits, type State, widthOf } from "../../../algorithms/state.ts";
+import { mapLimits, type State } from "../../../algorithms/state.ts";
 import { type KeyCount, raiseTo, stateOfCount } from "../counts/counting-store.ts";
-import { NO_IDS } from "../counts/limit-ids.ts";
+import { unitsAfter } from "../counts/cut.ts";
 import type { NodeContext } from "../counts/node-context.ts";
-import { CountedKey, type Register, type WindowCount } from "../counts/register.ts";
+import { CountedKey, type Register, registersOf } from "../counts/register.ts";
 import {
   addRemoteUnits,
   assignToWindows,
+  type Charge,
+  chargeOfPresent,
   createRemoteUnits,
   isWindow,
   type Moment,
@@ -82,8 +84,8 @@ export class KeyStates {
     const { store } = this.#context;
     const now = store.now();
     const nodes = this.#replica.listed();
-    const included = ({ node, id, units, resets }: Register) => {
-      return { node: nodes.indexOf(node), id, units, resets };
+    const included = ({ node, id, version, units, reset }: Register) => {
+      return { node: nodes.indexOf(node), id, version, units, hasReset: reset !== undefined };
     };
     return (counted) => {
       const { policyName: policy, name: key, slot, active } = counted;
@@ -122,37 +124,44 @@ export class KeyStates {
     { digest, versions }: ReceivedMessage,
     moment: Moment,
   ): KeyCount {
-    const { limits, numbers, at } = count;
     const counted = this.#context.keys.find(state.policy, state.key);
-    const add = (units: number, windows: readonly WindowCount[] = [], ids = NO_IDS) => {
-      if (units === 0) return;
-      assignToWindows(limits, { ids, windows }, units, moment, this.#units);
-      addRemoteUnits(limits, stateOfCount(count, moment.now), this.#units);
-    };
+    const cut = counted?.cleared;
+    const pairs = registersOf(counted).map((register) => {
+      const { instance } = register.node;
+      const listed = state.registers.find(
+        ({ id, node }) => id === register.id && digest[node]?.instance === instance,
+      );
+      // If the sender has compacted a register, its count includes all of it.
+      const isCompacted = register.id <= (versions.get(instance) ?? 0);
+      return { register, included: listed ?? (isCompacted ? register : undefined) };
+    });
+    // If the sender lacks a reset, its count is obsolete. The registers here have the units after the cut.
+    const isObsolete = pairs.some(
+      ({ register: { reset }, included }) =>
+        reset !== undefined && reset.version > (included?.version ?? 0),
+    );
+    const charges = pairs.map(({ register, included }): Charge => {
+      const { instance } = register.node;
+      const before = included && !isObsolete ? unitsAfter(cut, instance, included) : 0;
+      return { source: register, units: unitsAfter(cut, instance, register) - before };
+    });
     // Units in the page that will reach this node later, in registers. They are subtracted, so that they count once.
     let surplus = state.unpublished;
-    for (const { node, id, units } of state.registers) {
-      if (id > (this.#replica.find(digest[node]?.instance ?? "")?.version ?? 0)) surplus += units;
+    for (const included of state.registers) {
+      const instance = digest[included.node]?.instance ?? "";
+      if (included.id > (this.#replica.find(instance)?.version ?? 0))
+        surplus += unitsAfter(cut, instance, included);
     }
-    let isReset = false;
-    for (const { node, id, units, resets, windows, ids } of registersOf(counted)) {
-      const included = state.registers.find(
-        (register) => register.id === id && digest[register.node]?.instance === node.instance,
-      );
-      // The sender has compacted it.
-      if (included === undefined && id <= (versions.get(node.instance) ?? 0)) continue;
-      const resetsKey = resets > (included?.resets ?? 0);
-      if (resetsKey) numbers.fill(0, at, at + widthOf(limits));
-      isReset ||= resetsKey;
-      add(units - (resetsKey ? 0 : (included?.units ?? 0)), windows, ids);
+    charges.push(chargeOfPresent((counted?.active?.unpublished ?? 0) - (isObsolete ? 0 : surplus)));
+    const corrected = isObsolete ? emptyCount(count.limits) : count;
+    // Refunds come last, because a count stops at 0.
+    for (const { source, units } of charges.sort((first, second) => second.units - first.units)) {
+      if (units === 0) continue;
+      assignToWindows(count.limits, source, units, moment, this.#units);
+      addRemoteUnits(count.limits, stateOfCount(corrected, moment.now), this.#units);
     }
-    add((counted?.active?.unpublished ?? 0) - (isReset ? 0 : surplus));
-    return isReset ? { limits, numbers, at } : count;
+    return corrected;
   }
-}
-
-function registersOf(key: CountedKey | undefined): readonly Register[] {
-  return key?.own === undefined ? (key?.registers ?? []) : [...key.registers, key.own];
 }
 
 /** Converts a count to a clock that is `us` ahead. A window becomes the one that began closest to the same moment. */

@@ -45,10 +45,10 @@ export function loadLines(
       const { header, digest, page } = readMessage(bytesOfLine(line));
       states.apply({ ...received[index]!, page }, { replaces: true, offsetUs: 0 });
       hasAllCounts = header.hasAllCounts;
-      // The peers will send the writes that a crash has cut off, also those from before the reset.
+      // A state may include a reset whose write a crash has cut off, and that no peer has received.
       endsInReset ||=
         digest.some(({ instance, version }) => version > (replica.find(instance)?.version ?? 0)) &&
-        page!.states.some(({ registers }) => registers.some(({ resets }) => resets > 0));
+        page!.states.some(({ registers }) => registers.some(({ hasReset }) => hasReset));
     } catch (error) {
       fault ??= messageOf(error);
     }

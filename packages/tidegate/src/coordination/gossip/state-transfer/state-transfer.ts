@@ -8,6 +8,7 @@ import type { Warning } from "../../../ports/telemetry.ts";
 import type { NodeContext } from "../counts/node-context.ts";
 import type { Peers } from "../membership/peers.ts";
 import type { ReceivedMessage, Replica } from "../replication/replica.ts";
+import { FIRST_PAGE, NO_NEXT_PAGE } from "../wire/layout.ts";
 import type { Header, MessageWriter, PageCursor } from "../wire/message.ts";
 import type { StatePage } from "../wire/state-page.ts";
 import type { KeyStates, Listing } from "./key-states.ts";
@@ -126,7 +127,11 @@ export class StateTransfer {
     const { states, replica } = this.#options;
     let served = this.#listings.get(instance);
     if (served?.id !== wanted.listing) {
-      if (wanted.from > 0 || (served === undefined && this.#listings.size >= MAX_LISTINGS)) return;
+      if (
+        wanted.from !== FIRST_PAGE ||
+        (served === undefined && this.#listings.size >= MAX_LISTINGS)
+      )
+        return;
       served = {
         id: wanted.listing,
         listing: states.list(region !== this.#context.region),
@@ -165,8 +170,8 @@ export class StateTransfer {
     replica.lastProgressAt = now;
     for (const { policy, key } of page.states) transfer.unsent.get(policy)?.delete(key);
     transfer.cursor = { listing: page.listing, from: page.next };
-    if (page.next === 0) this.#finish(transfer, page);
-    return page.next > 0;
+    if (page.next === NO_NEXT_PAGE) this.#finish(transfer, page);
+    return page.next !== NO_NEXT_PAGE;
   }
 
   /** A slow peer gets more time. Otherwise each of its pages would arrive after its transfer was abandoned. */
@@ -200,7 +205,7 @@ export class StateTransfer {
       const unsentKeys = unsent.get(policy) ?? unsent.set(policy, new Set()).get(policy)!;
       for (const key of keys) unsentKeys.add(key);
     }
-    const cursor = { listing: ++this.#transfers, from: 0 };
+    const cursor = { listing: ++this.#transfers, from: FIRST_PAGE };
     const replaces = header.hasAllCounts;
     const { gaps } = replica;
     const deadline = this.#deadlineAfter(start, now);
@@ -211,9 +216,8 @@ export class StateTransfer {
   /** Whether a peer with these versions lists every node that has registers here, and has the writes compacted here. */
   #isKnownTo(versions: ReadonlyMap<string, number>): boolean {
     return this.#options.replica.listed().every(({ instance, loggedAfter, size, isForgotten }) => {
-      return (
-        isForgotten || (versions.get(instance) ?? 0) >= Math.max(loggedAfter, Math.min(size, 1))
-      );
+      const version = versions.get(instance) ?? 0;
+      return isForgotten || (version >= loggedAfter && (size === 0 || version > 0));
     });
   }
 

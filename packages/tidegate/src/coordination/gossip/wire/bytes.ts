@@ -58,6 +58,20 @@ export class ByteWriter {
     this.number(value < 0 ? -2 * value - 1 : 2 * value);
   }
 
+  boolean(value: boolean): void {
+    this.byte(value ? 1 : 0);
+  }
+
+  /** Writes a whole number plus 1, or 0 for none. */
+  optional(value: number | undefined): void {
+    this.number(value === undefined ? 0 : value + 1);
+  }
+
+  /** Ends a record with the length of the fields that later versions add. This version has none. */
+  emptyExtension(): void {
+    this.number(0);
+  }
+
   /** Writes a string in UTF-8, or as UTF-16 code units if it is not well-formed Unicode. */
   string(value: string): void {
     if (this.#ascii(value)) return;
@@ -144,6 +158,21 @@ export class ByteReader {
   signed(): number {
     const value = this.number();
     return value % 2 === 1 ? -(value + 1) / 2 : value / 2;
+  }
+
+  boolean(): boolean {
+    return this.byte() === 1;
+  }
+
+  optional(): number | undefined {
+    const value = this.number();
+    return value === 0 ? undefined : value - 1;
+  }
+
+  /** Skips the fields that a later version has added to a record. */
+  skipExtension(): void {
+    const length = this.number();
+    if (length > 0) this.raw(length);
   }
 
   /** Reads a number of entries, at most `most`, and checks that the remaining bytes can hold them. */

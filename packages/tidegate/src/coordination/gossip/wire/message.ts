@@ -2,39 +2,28 @@
 // the registers that the sender lacks, and with its own digest ("ack"). The sender then returns the registers that the
 // receiver lacks ("push").
 //
-// Layout; numbers have a variable length, unless they are marked as bytes:
-//
-//   header: "TG", layout version (byte), kind (byte), 1 if the sender has joined + 2 if it declines a push + 4 if it
-//     has all counts (byte), instance (8 bytes), address, region, address of the receiver, address at which the sender
-//     was asked (strings), timestamp, timestamp of the message that this one answers, requested page + 1, its listing
-//   digest: number of nodes; for each its instance, version, version less low watermark, age in ms, age of its
-//   knowledge in ms deltas, one for each node: 1 (byte), instance, 1 if it has left (byte), address, region, version
-//   after which the
-//     delta starts, version up to which writes may be missing; registers; 0; version at which the delta ends, 1 if
-//     there are no later ones (byte), age in ms, `consistentFrom` less the version at which it ends
-//   end: 0, or 2 if there was no room for other nodes (byte); if a page follows: see state-page.ts
-//   register: version less the one before; id less the one before (signed);
-//     (limits - 1) × 4 + 1 if it has an age + 2 if it is long + 32 if it has ids (byte);
-//     if the version is the id: policy (0 and a string, or the number of an earlier string), key, later writes in
-//     versions, life (byte), ids of the limits (written like the policy; see counts/limit-ids.ts);
-//     age in ms; units (signed), demand (byte), levels (bytes);
-//     if long: resets, number of windows; for each its age in ms, and 0 if all units belong to it, or else its
-//     units + 1 and those of the window before
+// docs/gossip-messages.md specifies the fields, and how a later version may add some.
 
+import type { Reset } from "../counts/cut.ts";
 import type { LimitIds } from "../counts/limit-ids.ts";
-import type { NodeState, Register } from "../counts/register.ts";
+import { ALL_UNITS, type NodeState, type Register, type WindowCount } from "../counts/register.ts";
 import { type ByteWriter, clampUnits } from "./bytes.ts";
-import { type KeyState, type PageHead, type StatePage, writePage } from "./state-page.ts";
+import { DELTA_MARKS, END_OF_REGISTERS, HEADER_FLAGS, REGISTER_FLAGS } from "./layout.ts";
+import {
+  type KeyState,
+  type PageHead,
+  type StatePage,
+  writePage,
+  writeTotal,
+} from "./state-page.ts";
 
 /** Purpose of a message. */
 export type MessageKind = "syn" | "ack" | "push";
 
 export const KINDS: readonly MessageKind[] = ["syn", "ack", "push"];
 export const MAGIC: readonly number[] = [0x54, 0x47];
-/** Version of the layout. Messages of any other version are rejected. */
-export const MESSAGE_VERSION = 3;
-/** A flag in the first byte of a register. */
-export const HAS_IDS = 32;
+/** Version of the layout. Messages of any other version are rejected, so an added field must not raise it. */
+export const MESSAGE_VERSION = 4;
 
 /** The start of a message. */
 export interface Header {
@@ -60,7 +49,7 @@ export interface Header {
   readonly wanted: PageCursor | undefined;
 }
 
-/** A cursor into a list of keys that a node has made for a state transfer. At `from` 0 it makes a new one. */
+/** A cursor into a list of keys that a node has made for a state transfer. At FIRST_PAGE it makes a new one. */
 export interface PageCursor {
   readonly listing: number;
   readonly from: number;
@@ -116,7 +105,8 @@ export interface ReceivedRegister {
   readonly demand: number;
   /** One for each limit. */
   readonly levels: readonly number[];
-  readonly resets: number;
+  /** Undefined if there is none, or if the receiver has it already. */
+  readonly reset: Reset | undefined;
   readonly windows: readonly ReceivedWindow[];
 }
 
@@ -170,14 +160,19 @@ export class MessageWriter {
     writer.clear();
     for (const byte of [...MAGIC, MESSAGE_VERSION, KINDS.indexOf(header.kind)]) writer.byte(byte);
     const { hasJoined, declinesPush, hasAllCounts, wanted } = header;
-    writer.byte((hasJoined ? 1 : 0) + (declinesPush ? 2 : 0) + (hasAllCounts ? 4 : 0));
+    writer.byte(
+      (hasJoined ? HEADER_FLAGS.hasJoined : 0) |
+        (declinesPush ? HEADER_FLAGS.declinesPush : 0) |
+        (hasAllCounts ? HEADER_FLAGS.hasAllCounts : 0),
+    );
     writer.encoded(header.instance, "hex");
     for (const text of [header.address, header.region, header.to, header.askedAddress])
       writer.string(text);
     writer.number(header.timestamp);
     writer.number(header.echo);
-    writer.number(wanted === undefined ? 0 : wanted.from + 1);
+    writer.optional(wanted?.from);
     if (wanted !== undefined) writer.number(wanted.listing);
+    writer.emptyExtension();
     this.#now = now;
     this.#maxBytes = maxBytes;
     this.#fullAt = maxBytes;
@@ -197,6 +192,7 @@ export class MessageWriter {
       writer.number(version - lowWatermark);
       writer.number(this.#ageMs(asOf));
       writer.number(this.#ageMs(knownAsOf));
+      writer.emptyExtension();
     }
     this.#fullAt = writer.length + this.#maxBytes;
   }
@@ -212,9 +208,9 @@ export class MessageWriter {
    */
   delta(node: NodeState, from: number, isNeeded: (register: Register) => boolean): number {
     const writer = this.#writer;
-    writer.byte(1);
+    writer.byte(DELTA_MARKS.delta);
     writer.encoded(node.instance, "hex");
-    writer.byte(node.hasLeft ? 1 : 0);
+    writer.boolean(node.hasLeft);
     writer.string(node.address);
     writer.string(node.region);
     writer.number(from);
@@ -223,20 +219,21 @@ export class MessageWriter {
     this.#idBefore = from;
     const to = node.visitAfter(from, (register, at) => {
       if (this.isFull) return false;
-      if (isNeeded(register)) this.#register(register, at);
+      if (isNeeded(register)) this.#register(register, at, from);
       return true;
     });
-    writer.number(0);
+    writer.number(END_OF_REGISTERS);
     writer.number(to);
-    writer.byte(to === node.version ? 1 : 0);
+    writer.boolean(to === node.version);
     writer.number(this.#ageMs(node.asOf));
     writer.number(Math.max(node.consistentFrom, node.version) - to);
+    writer.emptyExtension();
     return to;
   }
 
   /** Ends the message. `isTruncated` is true if there was no room for some nodes. */
   end(isTruncated: boolean): void {
-    this.#writer.byte(isTruncated ? 2 : 0);
+    this.#writer.byte(isTruncated ? DELTA_MARKS.truncated : DELTA_MARKS.end);
   }
 
   /** Adds a page after the end. It takes states until the message has `fullAt` bytes, but at least one. */
@@ -245,18 +242,25 @@ export class MessageWriter {
     writePage(this.#writer, { ...head, forgottenAgeMs }, states, fullAt);
   }
 
-  #register(register: Register, at: number): void {
+  #register(register: Register, at: number, from: number): void {
     const writer = this.#writer;
-    const { id, key, limits, resets, windows } = register;
+    const { id, key, limits, reset, windows } = register;
     const isNamed = id === at;
     const hasAge = isNamed || this.#now - register.updatedAt > OLD_US;
     const hasIds = isNamed && register.ids.text !== "";
-    const isLong = resets > 0 || windows.length > 0;
+    const hasWindows = windows.length > 0;
+    const hasReset = reset !== undefined && reset.version > from;
     writer.number(at - this.#versionBefore);
     writer.signed(id - this.#idBefore);
     this.#versionBefore = at;
     this.#idBefore = id;
-    writer.byte((limits - 1) * 4 + (hasAge ? 1 : 0) + (isLong ? 2 : 0) + (hasIds ? HAS_IDS : 0));
+    writer.byte(
+      (limits - 1) |
+        (hasAge ? REGISTER_FLAGS.hasAge : 0) |
+        (hasIds ? REGISTER_FLAGS.hasIds : 0) |
+        (hasWindows ? REGISTER_FLAGS.hasWindows : 0) |
+        (hasReset ? REGISTER_FLAGS.hasReset : 0),
+    );
     if (isNamed) {
       writer.repeatedString(key.policyName);
       writer.string(key.name);
@@ -268,13 +272,29 @@ export class MessageWriter {
     writer.signed(clampUnits(register.units));
     writer.byte(register.demand);
     for (let index = 0; index < limits; index += 1) writer.byte(register.levelOf(index));
-    if (!isLong) return;
-    writer.number(resets);
+    if (hasWindows) this.#windows(windows);
+    if (hasReset) this.#reset(reset);
+  }
+
+  #reset({ version, cut }: Reset): void {
+    const writer = this.#writer;
+    writer.number(version);
+    writer.number(cut.size);
+    for (const [instance, { version, totals }] of cut) {
+      writer.encoded(instance, "hex");
+      writer.number(version);
+      writer.number(totals.length);
+      for (const total of totals) writeTotal(writer, total);
+    }
+  }
+
+  #windows(windows: readonly WindowCount[]): void {
+    const writer = this.#writer;
     writer.number(windows.length);
     for (const { startedAt, present, before } of windows) {
       writer.number(this.#ageMs(startedAt));
-      const isAll = present === Number.POSITIVE_INFINITY;
-      writer.number(isAll ? 0 : Math.max(clampUnits(present), 0) + 1);
+      const isAll = present === ALL_UNITS;
+      writer.optional(isAll ? undefined : Math.max(clampUnits(present), 0));
       if (!isAll) writer.number(Math.max(clampUnits(before), 0));
     }
   }

@@ -1,13 +1,22 @@
-// Reads gossip messages; message.ts has their layout. Messages may come from anyone, so each value is checked, and each
-// size before memory is allocated for it.
+// Reads gossip messages; docs/gossip-messages.md has their layout. Messages may come from anyone, so each value is
+// checked, and each size before memory is allocated for it.
 
 import { MAX_LIMITS } from "../../../algorithms/limits.ts";
 import { MAX_COUNTED } from "../../../policy/counted-key.ts";
+import type { Reset, WriterCut } from "../counts/cut.ts";
 import { parseLimitIds } from "../counts/limit-ids.ts";
+import { ALL_UNITS } from "../counts/register.ts";
 import { ByteReader, MAX_SENT_UNITS, MalformedMessage } from "./bytes.ts";
 import {
+  DELTA_MARKS,
+  END_OF_REGISTERS,
+  HEADER_FLAGS,
+  INSTANCE_BYTES,
+  LIMITS_MASK,
+  REGISTER_FLAGS,
+} from "./layout.ts";
+import {
   type Delta,
-  HAS_IDS,
   type Header,
   KINDS,
   MAGIC,
@@ -22,7 +31,7 @@ import {
   type ReceivedRegister,
   type ReceivedWindow,
 } from "./message.ts";
-import { MAX_POLICY, readPage } from "./state-page.ts";
+import { MAX_POLICY, readPage, readTotal } from "./state-page.ts";
 
 /** No cluster has more nodes than this. */
 const MAX_NODES = 10_000;
@@ -31,19 +40,24 @@ const MAX_NODES = 10_000;
 export function readMessage(bytes: Uint8Array, { skipsStates = false } = {}): Message {
   const reader = new ByteReader(bytes);
   const header = readHeader(reader);
-  const digest = Array.from({ length: reader.count(MAX_NODES, 10) }, () => {
+  reader.skipExtension();
+  const digest = Array.from({ length: reader.count(MAX_NODES, INSTANCE_BYTES) }, () => {
     const instance = readInstance(reader);
     const version = readVersion(reader);
     const lowWatermark = Math.max(version - reader.number(), 0);
-    return { instance, version, lowWatermark, ageUs: readAge(reader), knownAgeUs: readAge(reader) };
+    const ageUs = readAge(reader);
+    const knownAgeUs = readAge(reader);
+    reader.skipExtension();
+    return { instance, version, lowWatermark, ageUs, knownAgeUs };
   });
   const deltas: Delta[] = [];
   let next = reader.byte();
-  for (; next === 1; next = reader.byte()) deltas.push(readDelta(reader));
-  if (next !== 0 && next !== 2) throw new MalformedMessage("no end marker");
+  for (; next === DELTA_MARKS.delta; next = reader.byte()) deltas.push(readDelta(reader));
+  if (next !== DELTA_MARKS.end && next !== DELTA_MARKS.truncated)
+    throw new MalformedMessage("no end marker");
   const page = reader.left > 0 ? readPage(reader, skipsStates) : undefined;
   if (reader.left > 0 && !skipsStates) throw new MalformedMessage("data after the end marker");
-  return { header, digest, deltas, isTruncated: next === 2, page };
+  return { header, digest, deltas, isTruncated: next === DELTA_MARKS.truncated, page };
 }
 
 /** Returns the layout version of a message; undefined if the bytes do not begin like one. */
@@ -60,9 +74,9 @@ function readHeader(reader: ByteReader): Header {
   const flags = reader.byte();
   return {
     kind,
-    hasJoined: (flags & 1) !== 0,
-    declinesPush: (flags & 2) !== 0,
-    hasAllCounts: (flags & 4) !== 0,
+    hasJoined: (flags & HEADER_FLAGS.hasJoined) !== 0,
+    declinesPush: (flags & HEADER_FLAGS.declinesPush) !== 0,
+    hasAllCounts: (flags & HEADER_FLAGS.hasAllCounts) !== 0,
     instance: readInstance(reader),
     address: reader.string(MAX_ADDRESS),
     region: reader.string(MAX_REGION),
@@ -75,20 +89,20 @@ function readHeader(reader: ByteReader): Header {
 }
 
 function readWanted(reader: ByteReader): PageCursor | undefined {
-  const from = reader.number() - 1;
-  return from < 0 ? undefined : { from, listing: reader.number() };
+  const from = reader.optional();
+  return from === undefined ? undefined : { from, listing: reader.number() };
 }
 
 function readDelta(reader: ByteReader): Delta {
   const instance = readInstance(reader);
-  const hasLeft = reader.byte() === 1;
+  const hasLeft = reader.boolean();
   const address = reader.string(MAX_ADDRESS);
   const region = reader.string(MAX_REGION);
   const from = readVersion(reader);
   const loggedAfter = readVersion(reader);
   const registers: ReceivedRegister[] = [];
   let version = from;
-  for (let step = reader.number(); step > 0; step = reader.number()) {
+  for (let step = reader.number(); step !== END_OF_REGISTERS; step = reader.number()) {
     version += step;
     if (version > MAX_READ_VERSION) throw new MalformedMessage("a version is too large");
     const id = (registers.at(-1)?.id ?? from) + reader.signed();
@@ -96,8 +110,10 @@ function readDelta(reader: ByteReader): Delta {
   }
   const to = readVersion(reader);
   if (to < version) throw new MalformedMessage("the last version is too small");
-  const isComplete = reader.byte() === 1;
+  const isComplete = reader.boolean();
   const ageUs = readAge(reader);
+  const consistentFrom = Math.min(to + reader.number(), MAX_READ_VERSION);
+  reader.skipExtension();
   return {
     instance,
     hasLeft,
@@ -109,25 +125,39 @@ function readDelta(reader: ByteReader): Delta {
     to,
     isComplete,
     ageUs,
-    consistentFrom: Math.min(to + reader.number(), MAX_READ_VERSION),
+    consistentFrom,
   };
 }
 
 const NO_WINDOWS: readonly ReceivedWindow[] = [];
 
 function readRegister(reader: ByteReader, version: number, id: number): ReceivedRegister {
-  const head = reader.byte();
-  const names = id === version ? readNames(reader, version, (head & HAS_IDS) > 0) : undefined;
-  const ageUs = head % 2 === 1 ? readAge(reader) : 0;
+  const flags = reader.byte();
+  const names =
+    id === version ? readNames(reader, version, (flags & REGISTER_FLAGS.hasIds) !== 0) : undefined;
+  const ageUs = flags & REGISTER_FLAGS.hasAge ? readAge(reader) : 0;
   const units = reader.signed();
   if (Math.abs(units) > MAX_SENT_UNITS) throw new MalformedMessage("too many units");
   const demand = reader.byte();
-  const levels = new Array<number>((Math.floor(head / 4) % 8) + 1);
+  const levels = new Array<number>((flags & LIMITS_MASK) + 1);
   for (let index = 0; index < levels.length; index += 1) levels[index] = reader.byte();
-  const isLong = head % 4 >= 2;
-  const resets = isLong ? reader.number() : 0;
-  const windows = isLong ? readWindows(reader) : NO_WINDOWS;
-  return { version, id, names, ageUs, units, demand, levels, resets, windows };
+  const windows = flags & REGISTER_FLAGS.hasWindows ? readWindows(reader) : NO_WINDOWS;
+  const reset = flags & REGISTER_FLAGS.hasReset ? readReset(reader) : undefined;
+  if (flags & REGISTER_FLAGS.hasExtension) reader.skipExtension();
+  return { version, id, names, ageUs, units, demand, levels, reset, windows };
+}
+
+function readReset(reader: ByteReader): Reset {
+  const version = readVersion(reader);
+  const cut = new Map<string, WriterCut>();
+  for (let writers = reader.count(MAX_NODES, INSTANCE_BYTES); writers > 0; writers -= 1) {
+    const instance = readInstance(reader);
+    const version = readVersion(reader);
+    const totals = [];
+    for (let left = reader.number(); left > 0; left -= 1) totals.push(readTotal(reader));
+    cut.set(instance, { version, totals });
+  }
+  return { version, cut };
 }
 
 function readWindows(reader: ByteReader): ReceivedWindow[] {
@@ -135,10 +165,10 @@ function readWindows(reader: ByteReader): ReceivedWindow[] {
   const windows = new Array<ReceivedWindow>(reader.count(MAX_LIMITS, 2));
   for (let index = 0; index < windows.length; index += 1) {
     const ageUs = readAge(reader);
-    const present = reader.number() - 1;
+    const present = reader.optional();
     windows[index] =
-      present < 0
-        ? { ageUs, present: Number.POSITIVE_INFINITY, before: 0 }
+      present === undefined
+        ? { ageUs, present: ALL_UNITS, before: 0 }
         : { ageUs, present, before: reader.number() };
   }
   return windows;
@@ -170,5 +200,5 @@ function readAge(reader: ByteReader): number {
 }
 
 function readInstance(reader: ByteReader): string {
-  return Buffer.from(reader.raw(8)).toString("hex");
+  return Buffer.from(reader.raw(INSTANCE_BYTES)).toString("hex");
 }

@@ -1,12 +1,5 @@
 // A page has the exact states of some keys in a node's store, and the registers that each state includes. Nodes copy
-// pages from each other, and save them in files. Layout, after the end of a message:
-//
-//   the sender's wall clock, age of its `forgottenAsOf` in ms, listing, offset of the first state; states; 0 (byte);
-//     offset of the next page, or 0 after the last one
-//   state: 1 (byte), policy, key, unpublished units (signed), number of registers; for each the index of its node in
-//     the digest, its id, units (signed) and resets; 0 if the key is unused, 1 for a count, 2 if it has extras
-//   count: the text of its limits, their numbers
-//   extras: number of absent counts; for each its id and a count; merged units, their start and end, end of all
+// pages from each other, and save them in files. docs/gossip-messages.md has the layout.
 
 import { DEFINITIONS } from "../../../algorithms/algorithms.ts";
 import type { CompiledLimit } from "../../../algorithms/dispatch.ts";
@@ -17,7 +10,9 @@ import { MAX_FILL_US } from "../../../algorithms/token-bucket/arithmetic.ts";
 import { MAX_COUNTED } from "../../../policy/counted-key.ts";
 import { readLimits, writeLimits } from "../../../stores/rows/limit-format.ts";
 import type { KeyCount } from "../counts/counting-store.ts";
+import type { Total } from "../counts/cut.ts";
 import { type ByteReader, type ByteWriter, clampUnits, MalformedMessage } from "./bytes.ts";
+import { COUNT_FORMS, NO_NEXT_PAGE, STATE_MARKS } from "./layout.ts";
 
 /** A name, a slash and a unit. */
 export const MAX_POLICY = 64 + 1 + 64;
@@ -36,7 +31,7 @@ export interface PageHead {
 
 export interface StatePage extends PageHead {
   readonly states: readonly KeyState[];
-  /** The offset of the next page; 0 after the last one. */
+  /** The offset of the next page, or NO_NEXT_PAGE. */
   readonly next: number;
 }
 
@@ -50,12 +45,10 @@ export interface KeyState {
   readonly registers: readonly IncludedRegister[];
 }
 
-export interface IncludedRegister {
+export interface IncludedRegister extends Total {
   /** The index of its node in the digest of the message. */
   readonly node: number;
-  readonly id: number;
-  readonly units: number;
-  readonly resets: number;
+  readonly hasReset: boolean;
 }
 
 /** Writes states until the writer has `fullAt` bytes, but at least one. */
@@ -67,6 +60,7 @@ export function writePage(
 ): void {
   for (const number of [head.wallUs, head.forgottenAgeMs, head.listing, head.from])
     writeWhole(writer, number);
+  writer.emptyExtension();
   let count = 0;
   let next = states.next();
   for (
@@ -74,30 +68,31 @@ export function writePage(
     !next.done && (count === 0 || (count < MAX_STATES && writer.length < fullAt));
     next = states.next()
   ) {
+    writer.byte(STATE_MARKS.state);
     writeState(writer, next.value);
+    writer.emptyExtension();
     count += 1;
   }
-  writer.byte(0);
-  writer.number(next.done ? 0 : head.from + count);
+  writer.byte(STATE_MARKS.end);
+  writer.number(next.done ? NO_NEXT_PAGE : head.from + count);
 }
 
 function writeState(
   writer: ByteWriter,
   { policy, key, count, unpublished, registers }: KeyState,
 ): void {
-  writer.byte(1);
   writer.repeatedString(policy);
   writer.string(key);
   writer.signed(clampUnits(unpublished));
   writer.number(registers.length);
-  for (const { node, id, units, resets } of registers) {
-    writer.number(node);
-    writer.number(id);
-    writer.signed(clampUnits(units));
-    writer.number(resets);
+  for (const register of registers) {
+    writer.number(register.node);
+    writeTotal(writer, register);
+    writer.boolean(register.hasReset);
   }
   const extras = count?.extras?.absentUntil ? count.extras : undefined;
-  writer.byte(count === undefined ? 0 : extras === undefined ? 1 : 2);
+  const form = extras === undefined ? COUNT_FORMS.plain : COUNT_FORMS.withExtras;
+  writer.byte(count === undefined ? COUNT_FORMS.unused : form);
   if (count !== undefined) writeCount(writer, count);
   if (extras === undefined) return;
   const { absent, merged, absentUntil } = extras;
@@ -108,6 +103,19 @@ function writeState(
   }
   for (const number of [merged.units, merged.from, merged.until, absentUntil])
     writeWhole(writer, number);
+}
+
+export function writeTotal(writer: ByteWriter, { id, version, units }: Total): void {
+  writer.number(id);
+  writer.number(version - id);
+  writer.signed(clampUnits(units));
+}
+
+export function readTotal(reader: ByteReader): Total {
+  const id = reader.number();
+  const version = id + reader.number();
+  if (!Number.isSafeInteger(version)) throw new MalformedMessage("a version is too large");
+  return { id, version, units: reader.signed() };
 }
 
 function writeCount(writer: ByteWriter, { limits, numbers, at }: KeyCount): void {
@@ -131,9 +139,13 @@ export function readPage(reader: ByteReader, skipsStates: boolean): StatePage {
   const forgottenAgeMs = reader.number();
   const listing = reader.number();
   const from = reader.number();
+  reader.skipExtension();
   const states: KeyState[] = [];
-  if (skipsStates) return { wallUs, forgottenAgeMs, listing, from, states, next: 0 };
-  while (reader.byte() === 1) states.push(readState(reader));
+  if (skipsStates) return { wallUs, forgottenAgeMs, listing, from, states, next: NO_NEXT_PAGE };
+  while (reader.byte() === STATE_MARKS.state) {
+    states.push(readState(reader));
+    reader.skipExtension();
+  }
   return { wallUs, forgottenAgeMs, listing, from, states, next: reader.number() };
 }
 
@@ -144,12 +156,12 @@ function readState(reader: ByteReader): KeyState {
   const registers: IncludedRegister[] = [];
   for (let left = reader.number(); left > 0; left -= 1) {
     const node = reader.number();
-    const id = reader.number();
-    registers.push({ node, id, units: reader.signed(), resets: reader.number() });
+    const { id, version, units } = readTotal(reader);
+    registers.push({ node, id, version, units, hasReset: reader.boolean() });
   }
   const form = reader.byte();
-  const count = form === 0 ? undefined : readCount(reader);
-  if (form < 2) return { policy, key, unpublished, registers, count };
+  const count = form === COUNT_FORMS.unused ? undefined : readCount(reader);
+  if (form !== COUNT_FORMS.withExtras) return { policy, key, unpublished, registers, count };
   const absent = Array.from({ length: reader.count(2 * MAX_LIMITS, 4) }, () => {
     const id = reader.repeatedString(MAX_LIMITS_TEXT);
     const { limits, numbers } = readCount(reader);

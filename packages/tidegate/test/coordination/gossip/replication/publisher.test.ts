@@ -132,21 +132,8 @@ test("after a clock step back, units stay in the current window", () => {
   assert.equal(key.units - key.windows[0]!.base, 8);
 });
 
-test("a reset starts a new sum, is sent at once, and counts once", () => {
-  const { own, key, publisher, policy, allow, round, steady } = createPublisher([minute]);
-  allow(7);
-  round();
-  publisher.reset(key, policy, steady());
-  assert.deepEqual([own.version, key.own!.units, key.own!.resets], [3, 0, 1]);
-  assert.equal(key.own!.windows[0]!.present, ALL);
-  allow(2);
-  round();
-  assert.deepEqual([key.own!.units, key.own!.resets], [2, 1]);
-});
-
-test("after a change of the number of limits, unsent units are sent, and the reset is not repeated", () => {
-  const { own, key, publisher, policy, allow, round, steady } = createPublisher([minute]);
-  publisher.reset(key, policy, steady());
+test("after a change of the number of limits, unsent units are sent", () => {
+  const { own, key, allow, round } = createPublisher([minute]);
   allow(7);
   round();
   const before = key.own!;
@@ -154,14 +141,8 @@ test("after a change of the number of limits, unsent units are sent, and the res
   allow(2);
   round();
   assert.notEqual(key.own, before);
-  assert.deepEqual([key.own!.units, key.own!.resets, key.own!.limits], [2, 0, 2]);
+  assert.deepEqual([key.own!.units, key.own!.limits], [2, 2]);
   assert.deepEqual([own.size, before.demand, key.own!.windows[0]!.present], [2, 0, ALL]);
-  publisher.reset(key, createPolicy("api", { limits: [minute] }), steady());
-  assert.deepEqual(
-    [key.own!.units, key.own!.resets],
-    [0, 1],
-    "a reset at the same time is published",
-  );
 });
 
 test("a register is continued until it is closed or has expired, and the next one has the later units", () => {

@@ -15,7 +15,7 @@ const sliding = slidingWindow({ limit: 100, window: "1m" });
 const bucket = tokenBucket({ capacity: 100, refill: "100/m" });
 
 const from = (units: number, fields: Partial<PreviousCount> = {}): PreviousCount => {
-  return { units, resets: 0, isInitial: false, ...fields };
+  return { id: 2, version: 2, units, isInitial: false, ...fields };
 };
 
 function createUsage(...args: Parameters<typeof createRig>) {
@@ -23,7 +23,9 @@ function createUsage(...args: Parameters<typeof createRig>) {
   const usage = new RemoteUsage(rig.context);
   const add: RemoteUsage["add"] = (register, previous) => {
     usage.startMessage();
-    return usage.add(register, previous);
+    const isKnown = usage.add(register, previous);
+    usage.endMessage();
+    return isKnown;
   };
   return { ...rig, usage, add };
 }
@@ -134,17 +136,6 @@ test("an expired window stays expired", () => {
   const windows = windowOf(steady(), 90_000, 70);
   add(other(1, { units: 70, levels: new Uint8Array([70]), windows }), from(0, { isInitial: true }));
   assert.equal(remaining(), 100);
-});
-
-test("a reset clears the key, and later allowed requests count", () => {
-  const { add, other, remaining } = createUsage([bucket]);
-  const register = other(1, { units: 70 });
-  add(register, from(0));
-  Object.assign(register, { units: 4, resets: 1 });
-  add(register, from(70));
-  assert.equal(remaining(), 96);
-  add(register, from(4, { resets: 1 }));
-  assert.equal(remaining(), 96);
 });
 
 test("units that were assumed for a silent node are not counted again, whichever peer sends them", () => {

@@ -59,6 +59,10 @@ test("registers survive encoding, with names only for receivers that need them",
     { startedAt: now, present: Number.POSITIVE_INFINITY, before: 0 },
   ];
   const levels = new Uint8Array([0, 100, 255]);
+  const reset = {
+    version: 3,
+    cut: new Map([[two, { version: 9, totals: [{ id: 4, version: 7, units: -2 }] }]]),
+  };
   const plain = writeRegister(
     node,
     { policy: "api", name: "k" },
@@ -68,7 +72,7 @@ test("registers survive encoding, with names only for receivers that need them",
   writeRegister(
     node,
     { policy: "other", name: "\ud800é" },
-    { units: 12, resets: 2, levels, windows },
+    { units: 12, reset, levels, windows },
     now,
   );
   writeRegister(node, { policy: "api", name: "k2" }, { units: 1 });
@@ -91,12 +95,18 @@ test("registers survive encoding, with names only for receivers that need them",
     units: -3,
     demand: 9,
     levels: [0],
-    resets: 0,
+    reset: undefined,
     windows: [],
   });
-  const { names, version, resets, windows: read, levels: readLevels } = delta!.registers[1]!;
+  const {
+    names,
+    version,
+    reset: readReset,
+    windows: read,
+    levels: readLevels,
+  } = delta!.registers[1]!;
   assert.deepEqual(names, { policy: "other", key: "\ud800é", version: 3, life: 0 });
-  assert.deepEqual([version, resets, [...readLevels]], [3, 2, [0, 100, 255]]);
+  assert.deepEqual([version, readReset, [...readLevels]], [3, reset, [0, 100, 255]]);
   assert.deepEqual(read, [
     { ageUs: 3_000_000, present: 7, before: 1_000_000_000 },
     { ageUs: 61_000_000, present: 0, before: 0 },
@@ -204,7 +214,7 @@ test("invalid versions, addresses, regions and names are rejected", () => {
 
 test("other versions, unknown kinds and data after the end are rejected", () => {
   const message = messageOf([]);
-  assert.equal(versionOf(message), 3);
+  assert.equal(versionOf(message), 4);
   assert.equal(versionOf(new Uint8Array(4)), undefined);
   assert.equal(versionOf(new TextEncoder().encode("TH....")), undefined);
   const changed = (at: number, to: number) => {
@@ -215,7 +225,7 @@ test("other versions, unknown kinds and data after the end are rejected", () => 
   assert.throws(changed(2, 1), /unsupported version/);
   assert.throws(changed(3, 3), /unknown kind/);
   assert.throws(changed(message.length - 1, 3), /no end/);
-  const emptyPage = [0, 0, 0, 0, 0, 0];
+  const emptyPage = [0, 0, 0, 0, 0, 0, 0];
   assert.throws(
     () => readMessage(new Uint8Array([...message, ...emptyPage, 0])),
     /data after the end marker/,
@@ -238,7 +248,6 @@ test("random registers survive encoding", () => {
     name: fc.string({ unit: "binary", minLength: 1, maxLength: 40 }),
     units: fc.integer({ min: -MAX_SENT_UNITS, max: MAX_SENT_UNITS }),
     demand: fc.integer({ min: 0, max: 255 }),
-    resets: fc.nat(5),
     levels: fc.uint8Array({ minLength: 1, maxLength: 8 }),
     windows: fc.array(
       fc.record({ startedAt: fc.nat(10 ** 9), present: fc.nat(), before: fc.nat() }),
@@ -252,15 +261,15 @@ test("random registers survive encoding", () => {
         writeRegister(node, new CountedKey(policy, name), rest);
       }
       const { deltas } = readMessage(messageOf([[node, Math.min(from, node.version)]], 10 ** 9));
-      const read = deltas[0]!.registers.map(({ names, units, demand, resets, levels, windows }) => {
-        return [names!.policy, names!.key, units, demand, resets, [...levels], windows];
+      const read = deltas[0]!.registers.map(({ names, units, demand, levels, windows }) => {
+        return [names!.policy, names!.key, units, demand, [...levels], windows];
       });
       const written = registers.slice(Math.max(from - 1, 0)).map((sent) => {
-        const { policy, name, units, demand, resets, levels, windows } = sent;
+        const { policy, name, units, demand, levels, windows } = sent;
         const readWindows = windows.map(({ startedAt, present, before }) => {
           return { ageUs: Math.ceil((10 ** 9 - startedAt) / 1_000) * 1_000, present, before };
         });
-        return [policy, name, units, demand, resets, [...levels], readWindows];
+        return [policy, name, units, demand, [...levels], readWindows];
       });
       assert.deepEqual(read, written);
     }),

@@ -1,0 +1,35 @@
+// The flags, markers and special values that the writer and the reader of a message share. docs/gossip-messages.md
+// specifies all fields.
+
+export const HEADER_FLAGS = { hasJoined: 1, declinesPush: 2, hasAllCounts: 4 } as const;
+
+export const REGISTER_FLAGS = {
+  hasAge: 8,
+  hasIds: 16,
+  hasWindows: 32,
+  hasReset: 64,
+  hasExtension: 128,
+} as const;
+
+/** The bits below the flags of a register have its number of limits, less one. */
+export const LIMITS_MASK = 7;
+
+/** The byte before each delta, and after the last one. */
+export const DELTA_MARKS = { end: 0, delta: 1, truncated: 2 } as const;
+
+/** The byte before each state of a page, and after the last one. */
+export const STATE_MARKS = { end: 0, state: 1 } as const;
+
+/** The byte before the count of a state. */
+export const COUNT_FORMS = { unused: 0, plain: 1, withExtras: 2 } as const;
+
+/** In place of the step to the next version, which is at least 1. */
+export const END_OF_REGISTERS = 0;
+
+/** The offset of the first page. A request for it starts a new listing. */
+export const FIRST_PAGE = 0;
+
+/** In place of the offset of the next page, which is at least 1. */
+export const NO_NEXT_PAGE = 0;
+
+export const INSTANCE_BYTES = 8;

@@ -1,0 +1,183 @@
+// Resets and refunds leave all nodes with the same count, in whichever order they arrive.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { SEED } from "tidegate-test-support/seed";
+import { isRelease, sized } from "tidegate-test-support/size";
+import { below, createSeededRandom } from "../../../../../simulator/src/world/seeded-random.ts";
+import { calendarWindow, fixedWindow, slidingWindow, tokenBucket } from "../../../../src/index.ts";
+import type { Cluster } from "../cluster.ts";
+import { createCluster, MINUTE_MS, remaining, stop, take } from "../quota-cluster.ts";
+
+const K = { policy: "api", key: "k" };
+const SIDES = [["node-0"], ["node-1", "node-2"]];
+const name = "quota";
+const QUOTAS = [
+  (limit: number) => calendarWindow({ name, limit, per: "month" }),
+  (limit: number) => fixedWindow({ name, limit, window: "30d" }),
+  (limit: number) => slidingWindow({ name, limit, window: "30d" }),
+  (capacity: number) => tokenBucket({ name, capacity, refill: "1/d" }),
+];
+const skewUs = (node: number) => node * 600_000_000;
+const reset = (cluster: Cluster, node: number) => cluster.nodes[node]!.limiter.reset(K);
+
+/** Each starts with 20 of 100 units in use, and returns the units that must be left. */
+const STORIES: Record<string, (cluster: Cluster) => Promise<number>> = {
+  "units just after a reset count, although their node has not received it": async (cluster) => {
+    await reset(cluster, 1);
+    await cluster.pass(5);
+    await take(cluster, 0, 7);
+    return 93;
+  },
+  "resets on both sides of a partition keep the later units of both": async (cluster) => {
+    cluster.weather.sides = SIDES;
+    for (const node of [0, 1]) await take(cluster, node, 10);
+    for (const node of [0, 2]) await reset(cluster, node);
+    for (const node of [0, 1, 2]) await take(cluster, node, 3);
+    await cluster.pass(20_000);
+    return 91;
+  },
+  "a reset clears the earlier units of the other side of a partition": async (cluster) => {
+    cluster.weather.sides = SIDES;
+    await take(cluster, 1, 80);
+    await cluster.pass(20_000);
+    await reset(cluster, 0);
+    await take(cluster, 0, 4);
+    return 96;
+  },
+  "a reset on a node that has not joined yet clears all units": async (cluster) => {
+    await cluster.pass(MINUTE_MS);
+    await take(cluster, 1, 5);
+    await stop(cluster, 2);
+    cluster.start(2);
+    await reset(cluster, 2);
+    return 100;
+  },
+  "a reset of a key that all nodes are denying frees all of it": async (cluster) => {
+    for (let round = 0; round < 10; round += 1) {
+      for (const node of [0, 1, 2]) await cluster.ask(node, "api", "k", 20);
+      await cluster.pass(1_000);
+    }
+    await reset(cluster, 1);
+    let left = 100;
+    for (let round = 0; round < 5; round += 1) {
+      for (const node of [0, 1, 2]) left -= await cluster.ask(node, "api", "k");
+      await cluster.pass(1_000);
+    }
+    return left;
+  },
+  "a refund counts if it arrives together with the units of another node": async (cluster) => {
+    for (const [taker, refunder] of [
+      [1, 2],
+      [2, 1],
+    ] as const) {
+      cluster.weather.sides = SIDES;
+      await take(cluster, taker, 40);
+      await cluster.nodes[refunder]!.limiter.refund({ ...K, cost: 40 });
+      await cluster.pass(3_000);
+      cluster.weather.sides = [];
+      await cluster.pass(5_000);
+    }
+    return 80;
+  },
+};
+
+for (const quota of QUOTAS) {
+  const options = { policies: { api: { limits: [quota(100)] } }, skewUs };
+  const { algorithm } = quota(100);
+  for (const [title, story] of Object.entries(STORIES)) {
+    test(`${algorithm}: ${title}`, async () => {
+      const cluster = await createCluster(options);
+      await take(cluster, 0, 20);
+      const left = await story(cluster);
+      cluster.weather.sides = [];
+      await cluster.pass(10_000);
+      assert.deepEqual(await remaining(cluster), [left, left, left]);
+    });
+  }
+
+  test(`${algorithm}: nodes agree after a reset that comes 5 ms after a burst on another node`, async () => {
+    for (const node of [1, 2]) {
+      const cluster = await createCluster(options);
+      await cluster.ask(0, "api", "k", 100);
+      await cluster.pass(5);
+      await reset(cluster, node);
+      await cluster.pass(10_000);
+      assert.equal(new Set(await remaining(cluster)).size, 1);
+    }
+  });
+}
+
+test("a late reset does not charge units again that a bucket has refilled", async () => {
+  const limits = [tokenBucket({ capacity: 100, refill: "100/m" })];
+  const cluster = await createCluster({ policies: { api: { limits } } });
+  cluster.weather.sides = SIDES;
+  await reset(cluster, 0);
+  for (let time = 0; time < 50; time += 1) await take(cluster, 1, 2);
+  cluster.weather.sides = [];
+  await cluster.pass(5_000);
+  assert.deepEqual(await remaining(cluster), [100, 100, 100]);
+});
+
+test("a reset of a limit that is split by region leaves the other region as it is", async () => {
+  const cluster = await createCluster({
+    policies: { api: { limits: [QUOTAS[0]!(200)], regions: { eu: 1, us: 1 } } },
+    region: (node) => (node === 0 ? "eu" : "us"),
+  });
+  for (const node of [0, 1]) await take(cluster, node, 10);
+  await reset(cluster, 0);
+  await take(cluster, 1, 5);
+  assert.deepEqual(await remaining(cluster), [100, 85, 85]);
+});
+
+const KEYS = ["a", "b", "c", "d", "e", "f"];
+const EXTRA = fixedWindow({ name: "extra", limit: 100_000, window: "1m" });
+
+for (let number = 0; number < (isRelease ? 200 : sized(12, 4)); number += 1) {
+  test(`history ${number + 1}: nodes agree, and count at least the units after the last reset`, async () => {
+    const random = createSeededRandom(SEED + number);
+    const pick = <T>(list: readonly T[]) => list[below(random, list.length)]!;
+    const quota = QUOTAS[number % QUOTAS.length]!;
+    const api = { limits: [quota(1_000)], partition: pick(["full", "share"] as const) };
+    const cluster = await createCluster({
+      policies: { api },
+      random,
+      skewUs,
+      maxMessageBytes: 1_024,
+    });
+    const { weather, nodes } = cluster;
+    Object.assign(weather, { loss: pick([0, 0.05]), repeats: 0.1, latencyUs: pick([500, 50_000]) });
+    const sinceReset = new Map(KEYS.map((key) => [key, 0]));
+    for (let step = 0; step < 25; step += 1) {
+      const node = below(random, nodes.length);
+      const event = pick(["split", "heal", "restart", "join", "reload", "idle", "none", "none"]);
+      if (event === "split") weather.sides = [[`node-${node}`]];
+      if (event === "heal") weather.sides = [];
+      if (event === "restart") cluster.start(node, await stop(cluster, node));
+      if (event === "join" && nodes.length === 3) cluster.members.push(cluster.start(3).address);
+      if (event === "reload")
+        nodes[node]!.limiter.setPolicy("api", { ...api, limits: [EXTRA, quota(2_000)] });
+      if (event === "idle") await cluster.pass(pick([10_000, 35_000]));
+      for (let call = 0; call < 10; call += 1) {
+        const key = pick(KEYS);
+        const isReset = below(random, 8) === 0;
+        if (isReset) await pick(nodes).limiter.reset({ ...K, key });
+        const units = isReset
+          ? 0
+          : sinceReset.get(key)! + (await cluster.ask(below(random, nodes.length), "api", key, 2));
+        sinceReset.set(key, units);
+        await cluster.pass(pick([5, 5, 300]));
+      }
+    }
+    weather.sides = [];
+    for (const { limiter } of nodes) limiter.setPolicy("api", api);
+    await cluster.pass(30_000);
+    for (const [key, units] of sinceReset) {
+      const used = (await remaining(cluster, key)).map((left) => 1_000 - left);
+      assert.ok(
+        new Set(used).size === 1 && used[0]! >= units,
+        `${key}: ${used}, at least ${units}`,
+      );
+    }
+  });
+}
