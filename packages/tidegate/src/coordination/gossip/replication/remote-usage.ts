@@ -80,16 +80,22 @@ export class RemoteUsage {
     const { key } = updated;
     const { limits } = policy;
     key.active?.reset();
-    const charges = [chargeOfPresent(key.active?.unpublished ?? 0)];
+    const unpublished = key.active?.unpublished ?? 0;
+    const charges = [chargeOfPresent(unpublished)];
+    let refunded = Math.max(-unpublished, 0);
     for (const source of registersOf(key)) {
       if (!sharesCount(this.#context, policy, source.node)) continue;
       const total = source === updated ? previous : source;
-      charges.push({ source, units: unitsAfter(key.cleared, source.node.instance, total) });
+      const units = unitsAfter(key.cleared, source.node.instance, total);
+      charges.push({ source, units });
+      refunded -= Math.min(units, unitsAfter(previous.cleared, source.node.instance, total), 0);
     }
-    const refunds = charges.filter(({ units }) => units < 0);
-    const refunded = refunds.reduce((sum, { units }) => sum - units, 0);
-    this.#refunds.set(key, refunds);
-    // Totals do not show how far a bucket has refilled since. So it gets no more units than it has in use.
+    this.#refunds.set(
+      key,
+      charges.filter(({ units }) => units < 0),
+    );
+    // Totals do not show how far a bucket has refilled since. So it gets at most the units that it would have in use
+    // without refunds.
     const state = store.stateOf(policy, key);
     const room = limits.map(
       (limit, index) =>

@@ -3,7 +3,7 @@
 // idempotent and commutative, which makes the replica a state-based CRDT.
 
 import type { CountedKeys } from "../counts/counted-keys.ts";
-import type { Total } from "../counts/cut.ts";
+import type { Cut, Total } from "../counts/cut.ts";
 import { NodeState, type Register } from "../counts/register.ts";
 import {
   type Delta,
@@ -23,6 +23,8 @@ const NEVER = Number.NEGATIVE_INFINITY;
 
 /** State of a register before an update. */
 export interface PreviousCount extends Total {
+  /** The cut of its key. */
+  readonly cleared?: Cut | undefined;
   /** Whether the register is new here, and this node is about to copy the state of its key. */
   readonly isInitial: boolean;
 }
@@ -243,6 +245,7 @@ export class Replica {
     // This node has closed the register. Its writer will see the low watermark, and close it too.
     if (register === undefined) return;
     const { units, version: versionBefore } = register;
+    const { cleared } = register.key;
     node.recordWrite(register, version);
     if (version <= versionBefore) return;
     register.version = names?.version ?? version;
@@ -263,6 +266,7 @@ export class Replica {
       id,
       version: versionBefore,
       units,
+      cleared,
       isInitial: names !== undefined && this.lacksCounts,
     };
     if (this.#onUpdate(register, previous) === false && this.unknownPolicies.size < MAX_NAMES)

@@ -3,7 +3,13 @@
 import type { Policy } from "../../../policy/policy.ts";
 import { type Cut, mergeCuts, type Total, unitsAfter, type WriterCut } from "../counts/cut.ts";
 import { type NodeContext, sharesCount } from "../counts/node-context.ts";
-import { type ActiveKey, type NodeState, type Register, registersOf } from "../counts/register.ts";
+import {
+  type ActiveKey,
+  type CountedKey,
+  type NodeState,
+  type Register,
+  registersOf,
+} from "../counts/register.ts";
 import type { Publisher } from "./publisher.ts";
 import type { PreviousCount, Replica } from "./replica.ts";
 
@@ -41,6 +47,7 @@ export class Resets {
     if (policy === undefined || !sharesCount(this.#context, policy, node)) return false;
     const isNew = reset !== undefined && reset.version > previous.version;
     if (isNew && this.#isCompactedAfter(key.cleared, policy)) this.#replica.recordGap();
+    if (isNew) this.#clearOwnRefund(key, key.cleared, policy);
     return this.#extendTo(register, policy) || isNew;
   }
 
@@ -55,10 +62,22 @@ export class Resets {
     if (reset?.calledAt === undefined || updatedAt >= reset.calledAt) return false;
     if (unitsAfter(key.cleared, node.instance, register) === 0) return false;
     if (cluster.hasJoined && this.#isCompactedAfter(reset.cut, policy)) return false;
-    const added = new Map([[node.instance, { version: 0, totals: [totalOf(register)] }]]);
     const own = this.#publisher.writeNow(keys.activate(key.policyName, key.name), policy, steady());
-    keys.setReset(own, { ...reset, version: own.version, cut: mergeCuts(reset.cut, added) });
+    keys.setReset(own, { ...reset, version: own.version, cut: extendCut(reset.cut, register) });
     return true;
+  }
+
+  /**
+   * Extends a received reset to a refund that this node made before it arrived. The refunded units are cleared already,
+   * so the refund would remove later units, and only on the nodes that have those first.
+   */
+  #clearOwnRefund(key: CountedKey, cut: Cut, policy: Policy): void {
+    const { keys, steady } = this.#context;
+    key.active?.reset();
+    const published = key.own ? unitsAfter(cut, key.own.node.instance, key.own) : 0;
+    if (published + (key.active?.unpublished ?? 0) >= 0) return;
+    const own = this.#publisher.writeNow(keys.activate(key.policyName, key.name), policy, steady());
+    keys.setReset(own, { ...own.reset, version: own.version, cut: extendCut(cut, own) });
   }
 
   /** Whether writes after a cut are compacted here. The registers may then lack units that still count. */
@@ -73,6 +92,13 @@ export class Resets {
   #writers(policy: Policy): NodeState[] {
     return this.#replica.listed().filter((node) => sharesCount(this.#context, policy, node));
   }
+}
+
+function extendCut(cut: Cut, register: Register): Cut {
+  return mergeCuts(
+    cut,
+    new Map([[register.node.instance, { version: 0, totals: [totalOf(register)] }]]),
+  );
 }
 
 function totalOf({ id, version, units }: Register): Total {

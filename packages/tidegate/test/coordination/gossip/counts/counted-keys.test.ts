@@ -36,3 +36,18 @@ test("an active key takes about the bytes that are counted for it", () => {
     `${names.length} keys take ${ratio} times the counted bytes`,
   );
 });
+
+test("the bytes of resets are counted until their registers are compacted", () => {
+  const { keys } = createRig([fixedWindow({ limit: 10, window: "1m" })]).context;
+  const empty = keys.bytes;
+  const node = nodeStateOf("1".repeat(16));
+  const register = keys.addOwn(node, keys.findOrAdd("api", "reset"), 1);
+  node.recordWrite(register, register.id);
+  for (const instance of ["a", "b"]) {
+    const before = keys.bytes;
+    keys.setReset(register, { version: 2, cut: new Map([[instance, { version: 1, totals: [] }]]) });
+    assert.ok(keys.bytes > before);
+  }
+  keys.compact(node, node.version);
+  assert.equal(keys.bytes, empty);
+});

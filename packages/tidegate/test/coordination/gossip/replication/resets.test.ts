@@ -66,6 +66,25 @@ const STORIES: Record<string, (cluster: Cluster) => Promise<number>> = {
     }
     return left;
   },
+  "a refund of units that a reset has cleared removes no later ones": async (cluster) => {
+    cluster.weather.sides = SIDES;
+    await reset(cluster, 1);
+    await cluster.nodes[0]!.limiter.refund({ ...K, cost: 15 });
+    await take(cluster, 2, 6);
+    return 94;
+  },
+  "a reset clears a debt, although idle nodes have published it lately": async (cluster) => {
+    cluster.weather.sides = SIDES;
+    await cluster.pass(10_000);
+    for (const node of [0, 2]) await take(cluster, node, 70);
+    cluster.weather.sides = [];
+    await cluster.pass(5_000);
+    for (const node of [0, 2]) await cluster.ask(node, "api", "k", 20);
+    await cluster.pass(1_500);
+    await reset(cluster, 1);
+    await take(cluster, 1, 3);
+    return 97;
+  },
   "a refund counts if it arrives together with the units of another node": async (cluster) => {
     for (const [taker, refunder] of [
       [1, 2],
@@ -128,6 +147,21 @@ test("a reset of a limit that is split by region leaves the other region as it i
   await reset(cluster, 0);
   await take(cluster, 1, 5);
   assert.deepEqual(await remaining(cluster), [100, 85, 85]);
+});
+
+test("nodes agree on a reset that arrives after they have compacted later units", async () => {
+  const cluster = await createCluster();
+  await take(cluster, 1, 20);
+  cluster.weather.sides = SIDES;
+  cluster.membersOf = (address) => (address === "node-0" ? cluster.members : SIDES[1]!);
+  await reset(cluster, 0);
+  await take(cluster, 1, 5);
+  await cluster.pass(2 * MINUTE_MS);
+  await take(cluster, 2, 3);
+  cluster.weather.sides = [];
+  cluster.membersOf = () => cluster.members;
+  await cluster.pass(30_000);
+  assert.equal(new Set(await remaining(cluster)).size, 1);
 });
 
 const KEYS = ["a", "b", "c", "d", "e", "f"];
