@@ -159,7 +159,7 @@ test("a count of a newer algorithm in Redis starts anew, with one warning", {
 });
 
 /** The third byte is the version. */
-const newerMessage = (text: string) => Buffer.from(text, "base64").fill(4, 2, 3);
+const newerMessage = (text: string) => Buffer.from(text, "base64").fill(255, 2, 3);
 
 test("gossip in a newer format is rejected, with one warning", async (context) => {
   const codes: string[] = [];

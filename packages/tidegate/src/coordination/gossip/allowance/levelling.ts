@@ -10,9 +10,10 @@ import { type CompiledLimit, consumed } from "../../../algorithms/dispatch.ts";
 import { MAX_LIMITS } from "../../../algorithms/limits.ts";
 import { stateOfLimit } from "../../../algorithms/state.ts";
 import type { Policy } from "../../../policy/policy.ts";
+import { unitsAfter } from "../counts/cut.ts";
 import { limitIdsOf } from "../counts/limit-ids.ts";
 import type { NodeContext } from "../counts/node-context.ts";
-import type { ActiveKey, Register } from "../counts/register.ts";
+import { type ActiveKey, type Register, registersOf } from "../counts/register.ts";
 import { createRemoteUnits, isWindow } from "../counts/remote-units.ts";
 
 /** Part of the distance to the mean that each round covers. */
@@ -44,6 +45,7 @@ export class Levelling {
     if (own === undefined || !this.#isRecent(own, now)) return false;
     if (own.ids.text !== limitIdsOf(policy.limits).text) return false;
     return this.#charge(key, policy, (limit, index) => {
+      if (isFreshlyReset(key, limit)) return 0;
       const mean = this.#meanLevel(own, policy, index, now);
       const distance = ((mean - own.levelOf(index)) * limit.limit) / 100;
       const step = Math.floor(STEP * distance + this.#context.random.next());
@@ -118,6 +120,15 @@ export class Levelling {
   #isRecent({ updatedAt }: Register, now: number): boolean {
     return now - updatedAt <= 4 * this.#context.intervalUs;
   }
+}
+
+/** Whether too few units came since a reset to use a bucket up. A level that shows otherwise is from before it. */
+function isFreshlyReset({ counted }: ActiveKey, { limit }: CompiledLimit): boolean {
+  if (counted.cleared === undefined) return false;
+  let units = 0;
+  for (const register of registersOf(counted))
+    units += unitsAfter(counted.cleared, register.node.instance, register);
+  return units < limit;
 }
 
 /** Returns the part of a step that may be taken, and records it. */

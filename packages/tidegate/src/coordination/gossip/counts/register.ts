@@ -357,6 +357,7 @@ export class ActiveKey {
     this.partition.presumed = 0;
     for (const window of this.windows) window.presumedBefore = 0;
     this.allowance.reset();
+    this.forgiven = 0;
   }
 }
 
