@@ -28,10 +28,12 @@ export interface StoreConnection {
   readonly busyAnswers: number;
   /** Whether the store answers, but nodes take turns on its locks. A wait for a lock is no silence. */
   readonly isContended?: boolean | undefined;
+  /** The time that one call took while the connection opened. */
+  readonly roundTripMs?: number | undefined;
   /**
-   * Returns a promise until the first connection is open or has failed, a second at most; also after a routine loss of
-   * the connection, or a pause of the process. Calls wait for it, and their timeout begins after it. Begins to connect
-   * if that has not happened yet.
+   * Returns a promise until the first connection is open or has failed, three seconds at most; also after a routine
+   * loss of the connection, or a pause of the process. Calls wait for it, and their timeout begins after it. Begins to
+   * connect if that has not happened yet.
    */
   connecting(): Promise<void> | undefined;
   /** @param node the name of a server; default: any. */

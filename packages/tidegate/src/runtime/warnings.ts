@@ -24,10 +24,13 @@ const MESSAGES = {
   back: "The shared store is available again: limits are enforced.",
   unavailable(node: string, reason: string | undefined): string {
     const store = node === "" ? "the shared store" : `node ${node} of the shared store`;
+    // Redis rejects a wrong password at once.
+    const advice = reason?.startsWith("no answer within the timeout")
+      ? "Check that the store is running, and that it is neither too busy nor too far away for the policy's timeout."
+      : "Check that the store is running and that its URL, password and permissions are correct.";
     return (
       `Limits are not enforced as configured: ${store} is unavailable (${reason}). Until it is back, each policy ` +
-      "follows its onStoreFailure setting; on Redis, the default allows all requests. Check that the store " +
-      "is running and that its URL, password and permissions are correct."
+      `follows its onStoreFailure setting; on Redis, the default allows all requests. ${advice}`
     );
   },
 };
@@ -90,7 +93,7 @@ export function createWarningTelemetry(
       shedQuietUntil = clock.steady() + QUIET_US;
       warn(OVERLOADED);
     },
-    onCircuitChange({ node, timeoutMs, state, reason }) {
+    onCircuitChange({ node, timeoutMs, state, reason, roundTripMs }) {
       const circuit = `${timeoutMs} ${node}`;
       // Limiters share these hooks, and the circuit of a closed limiter never reports again.
       for (const [name, at] of open) if (clock.steady() - at > GONE_US) open.delete(name);
@@ -102,6 +105,8 @@ export function createWarningTelemetry(
       } else if (state === "open") {
         isReported &&= open.size > 0;
         open.set(circuit, clock.steady());
+        // A store that is only slow has a warning of its own.
+        if (roundTripMs !== undefined) return;
         // The circuit opens again after each failed probe, so one of these reports an outage from the quiet time.
         if (isReported || clock.steady() < quietUntil) return;
         isReported = true;

@@ -9,6 +9,7 @@ import type { Random } from "../../ports/random.ts";
 import type { StoreConnection } from "../../ports/shared-store.ts";
 import type { CircuitState, InternalTelemetry } from "../../ports/telemetry.ts";
 import { BACKGROUND } from "../../ports/timer.ts";
+import { BackgroundCalls } from "./background-calls.ts";
 import { CallQueue, type CallQueueOptions } from "./call-queue.ts";
 import { FailureReport } from "./failure-report.ts";
 import {
@@ -48,6 +49,9 @@ const SKIPPED = 59;
 
 /** Shortest time between two warnings about late answers, for a store that is sometimes in time. */
 const WARN_EVERY_US = 60_000_000;
+
+/** For how long a late answer shows that the store is only slow. The next probe is answered within that time. */
+const SLOW_US = 1_000 * (PROBE_MS_MAX + MAX_TIMEOUT_MS);
 
 export interface CircuitOptions
   extends Timing,
@@ -100,6 +104,10 @@ export class Circuit implements ResultCounter {
   #lateSince = 0;
   /** When late answers may be reported again. Infinity while the circuit stays open after a report. */
   #warnAt = Number.NEGATIVE_INFINITY;
+  /** The store's last result, if that was an answer too late for a check, but in time for a background call. */
+  #slowAnswer: { readonly at: number; readonly tookMs: number } | undefined;
+  #hasSucceeded = false;
+  #background: BackgroundCalls | undefined;
 
   constructor(node: string, timeoutMs: number, options: CircuitOptions, queue?: CallQueue) {
     this.node = node;
@@ -115,6 +123,33 @@ export class Circuit implements ResultCounter {
   #createQueue(): CallQueue {
     const { shortestTimeoutMs = () => this.timeoutMs, telemetry } = this.#options;
     return new CallQueue({ ...this.#options, shortestTimeoutMs, shed: () => telemetry?.shed?.() });
+  }
+
+  get background(): BackgroundCalls {
+    const options = this.#options;
+    this.#background ??= new BackgroundCalls(this, this.timeoutMs, {
+      ...options,
+      load: this.queue,
+    });
+    return this.#background;
+  }
+
+  /** Whether the node gets no checks, but still background calls, because it answers within their timeout. */
+  get isOnlySlow(): boolean {
+    return this.state !== "closed" && this.#slowMs !== undefined;
+  }
+
+  /** Whether the node gets no calls at all. */
+  get isUnreachable(): boolean {
+    return this.state !== "closed" && this.#slowMs === undefined;
+  }
+
+  /** The round trip of a node that answers, but too late for checks. */
+  get #slowMs(): number | undefined {
+    const answer = this.#slowAnswer;
+    return answer && Math.abs(this.#options.clock.now() - answer.at) < SLOW_US
+      ? answer.tookMs
+      : undefined;
   }
 
   /** Separates the next call from all earlier ones: they share neither a timer nor a queue. */
@@ -165,6 +200,8 @@ export class Circuit implements ResultCounter {
     this.#consecutive = 0;
     this.#late = 0;
     this.#probes = 0;
+    this.#hasSucceeded = true;
+    this.#slowAnswer = undefined;
     const age = startedAt - this.#spanStartUs;
     // The call may have begun before this span. A larger difference means that the clock was stepped back.
     if (age >= SPAN_US || age < -SPAN_US) this.#beginSpan(age);
@@ -184,6 +221,15 @@ export class Circuit implements ResultCounter {
 
   /** Logs the reason of a degraded answer. While the circuit is open, its changes do that. */
   report(error: Error, isLate = false): void {
+    const { store, clock } = this.#options;
+    if (!(error instanceof NoAnswerError)) this.#slowAnswer = undefined;
+    // The first checks of a distant store can open the circuit before any of them is answered.
+    else if (
+      !this.#hasSucceeded &&
+      this.generation === 0 &&
+      (store.roundTripMs ?? 0) > this.timeoutMs
+    )
+      this.#slowAnswer ??= { at: clock.now(), tookMs: store.roundTripMs! };
     if (this.state !== "closed" || this.#stopped) return;
     if (isLate) this.#failures.explain(reasonOf(error));
     else this.#failures.add(reasonOf(error), error instanceof NoAnswerError);
@@ -206,9 +252,9 @@ export class Circuit implements ResultCounter {
    * most once for each time that the circuit opens, and once a minute.
    */
   answeredLate(startedAt: number): void {
-    const { clock, telemetry } = this.#options;
-    const now = clock.now();
+    const now = this.#options.clock.now();
     const tookMs = Math.ceil((now - startedAt) / 1_000);
+    if (tookMs > this.timeoutMs && tookMs <= MAX_TIMEOUT_MS) this.#slowAnswer = { at: now, tookMs };
     if (this.#late === 0) this.#lateSince = now;
     this.#late += 1;
     // After an outage, a client sends all calls that it has queued. Only a later call shows that the store is slow.
@@ -216,12 +262,18 @@ export class Circuit implements ResultCounter {
     const isClosed = this.state === "closed";
     // Fewer may only have waited for a new connection. No timeout may be longer than MAX_TIMEOUT_MS.
     const isOften = isClosed ? this.#hasFailed(WARN_SHARE) : isStillSlow;
-    if (!isOften || tookMs > MAX_TIMEOUT_MS || now < this.#warnAt) return;
-    this.#warnAt = isClosed ? now + WARN_EVERY_US : Number.POSITIVE_INFINITY;
+    if (isOften && tookMs <= MAX_TIMEOUT_MS) this.#warnOfSlowness(tookMs);
+  }
+
+  #warnOfSlowness(tookMs: number): void {
+    const { clock, telemetry } = this.#options;
+    const now = clock.now();
+    if (now < this.#warnAt) return;
+    this.#warnAt = this.state === "closed" ? now + WARN_EVERY_US : Number.POSITIVE_INFINITY;
     const enoughMs = Math.min(Math.ceil(tookMs / 5) * 10, MAX_TIMEOUT_MS);
     const message =
       `The shared store answered after ${tookMs} ms. The timeout is ${this.timeoutMs} ms, so onStoreFailure ` +
-      `applies instead. If the store is always that slow, set the policy's timeout to "${enoughMs}ms", or use a ` +
+      `applies instead. If the store is that slow or far away, set the policy's timeout to "${enoughMs}ms", or use a ` +
       "closer store.";
     telemetry?.onWarning?.({ code: "TIDEGATE_STORE_SLOW", message });
   }
@@ -247,14 +299,17 @@ export class Circuit implements ResultCounter {
     if (this.#stopped) return;
     this.generation += 1;
     this.#failures.opened(reason);
-    this.reason = reason;
+    const slowMs = this.#slowMs;
+    const wasClosed = this.state === "closed";
+    this.reason = slowMs === undefined ? reason : this.#describeAnswer(slowMs);
     const { clock, random, timer, store } = this.#options;
     const ceiling = Math.min(PROBE_MS_MIN * 2 ** Math.min(this.#probes, 8), this.#maxDelayMs);
     const rests = store.restsWhenIdle && this.#idleProbes++ >= IDLE_PROBES;
     const delayMs = rests ? RESTING_PROBE_MS : Math.ceil(ceiling * (0.5 + 0.5 * random.next()));
     this.#probes += 1;
     this.#probeAtUs = clock.now() + delayMs * 1_000;
-    this.#change("open", reason);
+    this.#change("open", this.reason, slowMs);
+    if (wasClosed && slowMs !== undefined) this.#warnOfSlowness(slowMs);
     // The delay counts from the report, also if the process stalls. A hook may have closed the limiter.
     if (!this.#stopped && !store.isServerless)
       this.#cancelProbe = timer.after(delayMs, () => void this.#sendProbe(), BACKGROUND);
@@ -282,6 +337,7 @@ export class Circuit implements ResultCounter {
 
   #close(): void {
     this.#isTrial = false;
+    this.#slowAnswer = undefined;
     this.#consecutive = 0;
     this.#late = 0;
     this.#span = { good: 0, bad: 0 };
@@ -300,19 +356,23 @@ export class Circuit implements ResultCounter {
       await store.ping(this.node);
     } catch (error) {
       this.reason = reasonOf(error);
+      this.#slowAnswer = undefined;
       throw error;
     } finally {
       this.#unanswered -= 1;
     }
     const tookUs = clock.now() - startedAt;
-    const tookMs = Math.ceil(tookUs / 1_000);
-    this.reason = `an answer after ${tookMs} ms, and the timeout is ${this.timeoutMs} ms`;
+    this.reason = this.#describeAnswer(Math.ceil(tookUs / 1_000));
     if (tookUs > this.timeoutMs * 1_000) this.answeredLate(startedAt);
   }
 
-  #change(state: CircuitState, reason: string | undefined): void {
+  #describeAnswer(tookMs: number): string {
+    return `an answer after ${tookMs} ms, and the timeout is ${this.timeoutMs} ms`;
+  }
+
+  #change(state: CircuitState, reason: string | undefined, roundTripMs?: number): void {
     this.state = state;
     const change = { node: this.node, timeoutMs: this.timeoutMs, state, reason };
-    this.#options.telemetry?.onCircuitChange?.(change);
+    this.#options.telemetry?.onCircuitChange?.(roundTripMs ? { ...change, roundTripMs } : change);
   }
 }

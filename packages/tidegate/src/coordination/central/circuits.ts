@@ -32,6 +32,11 @@ export class Circuits {
     return this.#all.some(({ state }) => state === "closed") ? undefined : this.#all.at(-1);
   }
 
+  /** Whether the whole store is unavailable, and not only too slow for checks. */
+  get isUnreachable(): boolean {
+    return this.#all.length > 0 && this.#all.every((circuit) => circuit.isUnreachable);
+  }
+
   /** Returns the circuit for calls about a key. */
   of(policy: Policy, key: string, timeoutMs = policy.timeoutMs): Circuit {
     const { store } = this.#options;

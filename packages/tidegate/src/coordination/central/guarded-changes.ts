@@ -39,7 +39,7 @@ export class GuardedChanges {
     this.#options = options;
   }
 
-  /** Requests a lease. Rejects with STORE_UNAVAILABLE within the policy's timeout. */
+  /** Requests a lease. Rejects with STORE_UNAVAILABLE within a second. */
   lease(command: LeaseCommand): Promise<Outcome> {
     // Not async, which would cost each lease another promise.
     try {
@@ -49,7 +49,7 @@ export class GuardedChanges {
         this.#options.denials.drop(policy, key, this.#options.clock.now());
       const circuit = this.#options.circuits.of(policy, key);
       const routed = { command, circuit, since: this.#options.clock.steady() };
-      return circuit.queue.add(circuit.timeout, this.#leases, routed, 1);
+      return circuit.queue.add(circuit.background.timeout, this.#leases, routed, 1);
     } catch (error) {
       return Promise.reject(error);
     }
@@ -80,7 +80,8 @@ export class GuardedChanges {
     // A lease begins after its wait in the queue, or it might expire before it arrives.
     send: (routed) => {
       const waitedUs = this.#options.clock.steady() - routed.since;
-      const outcome = this.#changes.send(routed);
+      if (routed.circuit.isUnreachable) throw routed.circuit.openError();
+      const outcome = this.#options.store.run(routed.command);
       return waitedUs < 1_000
         ? outcome
         : onceThere(outcome, (granted) => withWait(granted, waitedUs));
@@ -98,7 +99,7 @@ export class GuardedChanges {
   /** Sends a plain check, which neither the denial cache nor the fallback may answer. */
   pay(part: Part): Promise<Decision> {
     const circuit = this.#options.circuits.of(part.policy, part.key);
-    return circuit.queue.add(circuit.timeout, this.#payments, part, 1);
+    return circuit.queue.add(circuit.background.timeout, this.#payments, part, 1);
   }
 
   readonly #payments: QueuedKind<Part, Decision> = {
@@ -106,6 +107,25 @@ export class GuardedChanges {
     namesOf: (part) => [nameOfPart(part)],
     classOf: () => "charge",
     fallback: throwUnavailable,
+  };
+
+  /**
+   * Charges a request that the fallback has allowed, even beyond its limit. The store's denial then lasts until the
+   * debt is repaid, and the cache applies it to the key's next requests.
+   */
+  charge(part: Part, { queue, background }: Circuit): void {
+    queue.add(background.timeout, this.#charges, part, HEAVY).catch(() => undefined);
+  }
+
+  readonly #charges: QueuedKind<Part, Outcome> = {
+    send: (part) => this.#options.store.run({ kind: "take", parts: [part], chargeDenied: true }),
+    namesOf: (part) => [nameOfPart(part)],
+    classOf: () => "charge",
+    fallback: throwUnavailable,
+    arrived: ({ policy, key, cost }, { decision }, startedAt) => {
+      this.#options.denials.add(policy, key, cost, decision, startedAt);
+      reportCrossed(this.#options.telemetry, decision);
+    },
   };
 
   /** Undoes a command answered too late. If this fails, units return with time, and permits when their ttl ends. */

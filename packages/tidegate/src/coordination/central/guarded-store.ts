@@ -16,7 +16,7 @@ import type {
   TakeCommand,
 } from "../../ports/store.ts";
 import { type InternalTelemetry, reportCrossed } from "../../ports/telemetry.ts";
-import { type CallQueue, HEAVY, type QueuedKind } from "./call-queue.ts";
+import { HEAVY, type QueuedKind } from "./call-queue.ts";
 import type { Circuit } from "./circuit.ts";
 import { Circuits } from "./circuits.ts";
 import { DenialCache } from "./denial-cache.ts";
@@ -73,7 +73,7 @@ export class GuardedStore implements PolicyStore {
   readonly #circuits: Circuits;
   readonly #node: ProcessNode;
   readonly #divided: DividedPolicies;
-  readonly #isDown = () => this.#users > 0 && this.#circuits.down !== undefined;
+  readonly #isDown = () => this.#users > 0 && this.#circuits.isUnreachable;
   readonly #answers: FailureAnswers;
   readonly #changes: GuardedChanges;
   readonly #late: LateTakes;
@@ -207,9 +207,9 @@ export class GuardedStore implements PolicyStore {
     return this.#circuits.of(policy, key).state !== "closed";
   }
 
-  /** Returns the queue of a key's server. */
-  queueOf(policy: Policy, key: string): CallQueue {
-    return this.#circuits.of(policy, key).queue;
+  /** Returns the circuit of a key's server. */
+  circuitOf(policy: Policy, key: string, timeoutMs?: number): Circuit {
+    return this.#circuits.of(policy, key, timeoutMs);
   }
 
   /** Decides a plain take without the store: denies it if the error is OVERLOADED, else by `onStoreFailure`. */
@@ -217,7 +217,23 @@ export class GuardedStore implements PolicyStore {
     if (error === OVERLOADED) return shed(parts, this.#clock.now());
     const circuit = this.#circuits.ofParts(parts);
     if (error !== undefined) circuit.report(error);
-    return this.#answers.take({ kind: "take", parts }, circuit.untilProbeMs);
+    const command = { kind: "take", parts } as const;
+    // After an error, the store may have the request already.
+    if (error !== undefined || !circuit.isOnlySlow) return this.#answers.take(command, circuit.untilProbeMs);
+    // The store answers, only too late for this request. So it can still count it, and limit the next ones.
+    const outcome = this.#takeKnown({ command, circuit }, true)!;
+    for (const part of outcome.decision.allowed ? parts : []) {
+      const own = this.#circuits.of(part.policy, part.key);
+      if (part.cost > 0 && !own.isUnreachable) this.#changes.charge(part, own);
+    }
+    return outcome;
+  }
+
+  /** Like a check with decide(), for "hybrid": if the store is only too slow, it is charged in the background. */
+  check(part: Part): Decision | Promise<Decision> {
+    const { policy, key, cost } = part;
+    if (this.#circuits.of(policy, key).isOnlySlow) return this.takeAlone([part]).decision;
+    return this.decide(policy, key, cost, true);
   }
 
   /** Reports units that the store took after the timeout. */

@@ -46,14 +46,14 @@ export interface Timing {
 export interface ResultCounter {
   /** Passed back with the results of the calls that begin now. */
   readonly generation: number;
-  succeeded(generation: number, startedAt: number): void;
+  succeeded?(generation: number, startedAt: number): void;
   failed(generation: number, reason: string): void;
   /** Called for each call that fails, and again if its own error arrives after the timeout. */
-  report(error: Error, isLate: boolean): void;
+  report?(error: Error, isLate: boolean): void;
   /** Called for each answer that arrives after the timeout. */
-  answeredLate(startedAt: number): void;
+  answeredLate?(startedAt: number): void;
   /** Called if a connection that calls wait for fails. */
-  unreachable(reason: string): void;
+  unreachable?(reason: string): void;
 }
 
 /** The load on a store, which tells overload from an outage. */
@@ -153,7 +153,7 @@ export class Timeout {
   #connecting(): Promise<void> | undefined {
     const pending = this.#timing.store.connecting();
     return pending?.catch((error: Error) => {
-      if (!isBug(error)) this.counter?.unreachable(reasonOf(error));
+      if (!isBug(error)) this.counter?.unreachable?.(reasonOf(error));
     });
   }
 
@@ -273,7 +273,7 @@ export class PendingCall<Request, Answer> {
   /** Passes on the store's answer. */
   resolve(answer: Answer): void {
     if (this.isOver) {
-      this.#timeout.counter?.answeredLate(this.sentAt);
+      this.#timeout.counter?.answeredLate?.(this.sentAt);
       this.kind.late?.(this.request, answer);
       return;
     }
@@ -287,7 +287,7 @@ export class PendingCall<Request, Answer> {
     if (error === POSTPONED && this.#load !== undefined) this.#load.postponed(this);
     else if (error === OVERLOADED) this.giveUp(OVERLOADED);
     else if (isUnavailable(error)) {
-      if (this.isOver) this.#timeout.counter?.report(error, true);
+      if (this.isOver) this.#timeout.counter?.report?.(error, true);
       this.giveUp(error);
     } else if (!this.isOver) {
       this.#end(true);
@@ -332,12 +332,12 @@ export class PendingCall<Request, Answer> {
     if (this.weight > 0) this.#load!.ended(this, isAnswered);
     if (!isAnswered || tick.isCounted) return;
     tick.isCounted = true;
-    this.#timeout.counter?.succeeded(tick.generation, this.sentAt);
+    this.#timeout.counter?.succeeded?.(tick.generation, this.sentAt);
   }
 
   #countFailure(error: Error): void {
     const { counter } = this.#timeout;
-    counter?.report(error, false);
+    counter?.report?.(error, false);
     if (error instanceof KeyUnavailableError) return;
     if (!this.#tick.isCounted) counter?.failed(this.#tick.generation, reasonOf(error));
     this.#tick.isCounted = true;

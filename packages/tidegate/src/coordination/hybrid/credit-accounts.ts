@@ -4,7 +4,7 @@ import type { Decision } from "../../decisions/decision.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
 import { nameOfPart } from "../../ports/parts.ts";
 import type { Part, StoreContext } from "../../ports/store.ts";
-import { BACKGROUND } from "../../ports/timer.ts";
+import { BACKGROUND, waitAtMost } from "../../ports/timer.ts";
 import type { GuardedStore } from "../central/guarded-store.ts";
 import { CreditAccount } from "./credit-account.ts";
 
@@ -101,7 +101,7 @@ export class CreditAccounts {
    * Sends the debt of a key, so that it reaches the store before the next call for that key. A denied debt is sent
    * again only to free credit for this part. Otherwise, it would take the units that the part has waited for.
    */
-  payNow(part: Part, { wantsCredit = false } = {}): Promise<void> | undefined {
+  payNow(part: Part, { wantsCredit = false } = {}): Promise<unknown> | undefined {
     const account = this.find(part);
     if (account === undefined) return undefined;
     if (account.isOverdue && !(wantsCredit && account.couldCover(part))) return undefined;
@@ -111,14 +111,17 @@ export class CreditAccounts {
     // A call costs the store as much as dozens of payments, so this one takes the others along.
     for (const [intervalMs, { since }] of this.#due)
       if (now - since >= ALONG_US) this.#payDue(intervalMs);
-    return paid;
+    // A payment has a longer timeout than the request that waits for it.
+    const { store, timer } = this.#options;
+    if (store.isDown(part.policy, part.key)) return undefined;
+    return waitAtMost(part.policy.timeoutMs, timer, paid);
   }
 
   async #pay(account: CreditAccount, now: number): Promise<void> {
     const { store, clock } = this.#options;
     const { policy, key } = account;
     this.#due.get(policy.syncIntervalMs)?.accounts.delete(account);
-    const cost = store.isDown(policy, key) ? 0 : account.beginPayment(now);
+    const cost = store.circuitOf(policy, key).isUnreachable ? 0 : account.beginPayment(now);
     if (cost === 0) return;
     let answer: Decision | undefined;
     try {

@@ -68,7 +68,7 @@ export class CreditStore implements PolicyStore {
     const { policy, key, cost } = part;
     const { store, clock } = this.#options;
     const paid = this.#accounts.payNow(part, { wantsCredit: true });
-    const [decision] = await Promise.all([store.decide(policy, key, cost, true), paid]);
+    const [decision] = await Promise.all([store.check(part), paid]);
     this.#accounts.find(part)?.observe(policy, decision, clock.steady());
     return decision.allowed ? decision : (this.decideNow(policy, key, cost) ?? decision);
   }
@@ -101,7 +101,7 @@ export class CreditStore implements PolicyStore {
       const isCertain = store.hasCountedNodes(part.policy, now);
       const account = this.#accounts.open(part);
       if (!account?.update(part.policy, store.nodesOf(part.policy), now)) continue;
-      const isDown = store.isDown(part.policy, part.key);
+      const isDown = store.circuitOf(part.policy, part.key).isUnreachable;
       const denial = account.denial(part.cost, now, isDown);
       if (denial !== undefined || (isCertain && !isDown && account.hasRoom(part.cost, now)))
         covered.push({ part, account, denial });
@@ -120,7 +120,11 @@ export class CreditStore implements PolicyStore {
     const { store, clock } = this.#options;
     const account = this.#accounts.find(part);
     if (account?.policy.identity !== part.policy.identity) return undefined;
-    return account.denial(part.cost, clock.steady(), store.isDown(part.policy, part.key));
+    return account.denial(
+      part.cost,
+      clock.steady(),
+      store.circuitOf(part.policy, part.key).isUnreachable,
+    );
   }
 
   takeNow(parts: readonly Part[]): Outcome | undefined {

@@ -192,7 +192,7 @@ export class LeaseKeeper {
   }
 
   #isDown({ policy, key }: Lease): boolean {
-    return this.#options.store.isDown(policy, key);
+    return this.#options.store.circuitOf(policy, key).isUnreachable;
   }
 
   /** Adds a lease to the next batch, unless it has an open request. */

@@ -125,7 +125,12 @@ export class LeaseLists {
     const now = this.#options.clock.now();
     for (const [index, lease] of list.leases.entries()) lease.demand.add(parts[index]!.cost, now);
     const first = lacking.find(({ policy, key }) => !store.isDown(policy, key));
-    if (first === undefined) return this.#decideAlone(list);
+    if (first === undefined) {
+      // A store that is only slow can grant units for later lists.
+      for (const part of lacking)
+        this.#options.keeper.renew(list.leases[parts.indexOf(part)]!, now);
+      return this.#decideAlone(list);
+    }
     const timeoutMs = Math.min(...parts.map(({ policy }) => policy.timeoutMs));
     const call = this.#options.waits.begin(this.#lists, list, first, timeoutMs);
     if (!call.isOver) this.#wait(call, lacking, timeoutMs);
@@ -163,7 +168,7 @@ export class LeaseLists {
       isSent ||= added.some((part) => leaseOf(part).isDropped);
       // The store's queue ranks a list by all its keys. Lease requests for a flood's new keys would seem quiet.
       isSent ||=
-        (keeper.isCrowded || store.queueOf(open[0]!.policy, open[0]!.key).isFull) &&
+        (keeper.isCrowded || store.circuitOf(open[0]!.policy, open[0]!.key).queue.isFull) &&
         added.some((part) => !leaseOf(part).isRequested);
       if (isSent) this.#askStore(call);
       else for (const part of added) enqueue(part);

@@ -29,8 +29,11 @@ export class LeaseWaits {
    */
   wait(lease: Lease, { policy, key, cost }: Part): Decision | Promise<Decision> {
     const check = { policy, key, cost, requests: 0 };
-    if (this.#options.store.isDown(policy, key))
+    if (this.#options.store.isDown(policy, key)) {
+      // A store that is only slow can grant units for later checks.
+      this.#keeper.renew(lease, this.#options.clock.now());
       return this.#options.store.takeAlone([check]).decision;
+    }
     const call = this.begin(this.#checks, check, check, policy.timeoutMs);
     if (!call.isOver) this.#keeper.enqueue(lease, call, policy.timeoutMs);
     return call.answer;
@@ -44,12 +47,13 @@ export class LeaseWaits {
     timeoutMs: number,
   ): PendingCall<Request, Answer> {
     const { store, telemetry } = this.#options;
-    const queue = store.queueOf(policy, key);
+    const { queue, background } = store.circuitOf(policy, key, timeoutMs);
     const timeouts = this.#timeouts.get(queue) ?? new Map<number, Timeout>();
     let waiting = 0;
     for (const { pending } of timeouts.values()) waiting += pending;
     const timeout =
-      timeouts.get(timeoutMs) ?? new Timeout(timeoutMs, { ...this.#options, load: queue });
+      timeouts.get(timeoutMs) ??
+      new Timeout(timeoutMs, { ...this.#options, load: queue }, background.waiters);
     this.#timeouts.set(queue, timeouts.set(timeoutMs, timeout));
     const call = new PendingCall(timeout, kind, request, queue);
     if (waiting >= MAX_WAITING) call.giveUp(OVERLOADED);

@@ -95,6 +95,9 @@ export class LeasingStore implements PolicyStore {
     const now = this.#clock.now();
     // Sent first, because the store may need the units of these leases to allow the request.
     for (const { policy, key } of command.parts) this.#giveBack(policy, key, now);
+    const isOnlySlow = ({ policy, key }: Part) => this.#store.circuitOf(policy, key).isOnlySlow;
+    if (isPlainTake(command) && command.parts.some(isOnlySlow))
+      return this.#store.takeAlone(command.parts);
     return this.#store.run(command);
   }
 
@@ -197,12 +200,11 @@ export class LeasingStore implements PolicyStore {
   #ask(policy: Policy, key: string, cost: number): Decision | Promise<Decision> {
     const now = this.#clock.now();
     if (!policy.leasable) this.#giveBack(policy, key, now);
-    if (!policy.leasable || isNever(policy, cost))
-      return this.#store.decide(policy, key, cost, true);
+    if (!policy.leasable || isNever(policy, cost)) return this.#store.check({ policy, key, cost });
     const lease = this.#keeper.leaseOf(policy, key, now);
     lease.demand.add(cost, now);
     return this.#keeper.isRare(lease, now)
-      ? this.#store.decide(policy, key, cost, true)
+      ? this.#store.check({ policy, key, cost })
       : this.#waits.wait(lease, { policy, key, cost });
   }
 }

@@ -97,7 +97,7 @@ export interface RedisCommands {
   /** Closes the connection. Left out if the application owns the client. */
   close?(): void;
   /**
-   * Resolves when a client of the application has a connection, and Redis the script; rejects if that fails.
+   * Resolves when the client has a connection, and Redis the script; rejects if that fails.
    * @param ping sends a command. Some clients connect only then, and reject it until they have connected.
    */
   whenReady?(ping: () => Promise<void>): Promise<void>;

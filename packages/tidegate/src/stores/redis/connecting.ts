@@ -6,8 +6,11 @@ import { type Timer, waitAtMost } from "../../ports/timer.ts";
 import { storeUnavailable } from "./faults.ts";
 import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";
 
-/** A process may wake with a connection that is dead, and only find that out by its first attempt. */
-const ATTEMPTS = 3;
+/**
+ * The longest wait. The first connection to a distant server takes about ten round trips. And a process may wake with
+ * a connection that is dead, and only find that out by its first attempt.
+ */
+export const CONNECTING_MS = 3 * CALL_TIMEOUT_MS;
 
 /** Opens or tests the connection. Calls `works` as soon as it does, and may then prepare more. It may be repeated. */
 type Open = (isAgain: boolean, works: () => void) => Promise<void>;
@@ -38,16 +41,19 @@ export class Connecting {
 
   async #connect(isAgain: boolean): Promise<void> {
     let failure: unknown;
-    for (let attempt = 0; attempt < ATTEMPTS && this.#wasInterrupted; attempt += 1) {
+    for (let waitedMs = 0; waitedMs < CONNECTING_MS && this.#wasInterrupted; ) {
       this.#wasInterrupted = false;
-      let error: unknown = new Error(`no connection within ${CALL_TIMEOUT_MS} ms`);
-      const end = (reason?: unknown) => {
-        error = reason;
+      let result: { readonly error: unknown } | undefined;
+      const end = (error?: unknown) => {
+        result = { error };
       };
-      const opened = this.#open(isAgain || attempt > 0, end).catch(end);
-      // Begins after the ping's own timeout, whose error has the reason.
-      await waitAtMost(CALL_TIMEOUT_MS, this.#timer, opened);
-      failure = error;
+      const opened = this.#open(isAgain || waitedMs > 0, end).catch(end);
+      do {
+        // Begins after the ping's own timeout, whose error has the reason.
+        await waitAtMost(CALL_TIMEOUT_MS, this.#timer, opened);
+        waitedMs += CALL_TIMEOUT_MS;
+      } while (!result && !isAgain && !this.#wasInterrupted && waitedMs < CONNECTING_MS);
+      failure = result ? result.error : new Error(`no connection within ${waitedMs} ms`);
     }
     this.pending = undefined;
     if (isBug(failure)) throw failure;

@@ -20,9 +20,9 @@ import { ScriptBatch } from "./batch.ts";
 import type { RedisCommands } from "./client.ts";
 import type { Pending, PendingCheck } from "./command.ts";
 import { Connecting } from "./connecting.ts";
-import { DataWatch, findOtherVersion } from "./data-watch.ts";
-import { findEviction } from "./eviction.ts";
+import { DataWatch } from "./data-watch.ts";
 import { lacksPermission, storeUnavailable } from "./faults.ts";
+import { inspectServer } from "./inspect-server.ts";
 import type { KeyNames } from "./key.ts";
 import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";
 import { Probe } from "./probe.ts";
@@ -85,6 +85,7 @@ export class InRedis implements RemoteStore {
   readonly isCluster: boolean;
   readonly restsWhenIdle = false;
   readonly busyAnswers = 0;
+  roundTripMs: number | undefined;
   readonly #commands: RedisCommands;
   readonly #script: Script;
   readonly #options: InRedisOptions;
@@ -133,10 +134,8 @@ export class InRedis implements RemoteStore {
       listeners,
       warn,
       data: this.#data,
-      afterFirst(key) {
-        void findEviction(commands, key, warn);
-        if (commands.isServerless)
-          findOtherVersion(commands, prefix).then((warning) => warning && warn(warning));
+      afterFirst: async (key) => {
+        this.roundTripMs = await inspectServer({ commands, key, prefix, clock, warn });
       },
     });
     this.#connecting = new Connecting(this.#open.bind(this), options.timer, commands.cluster);

@@ -85,6 +85,8 @@ export function openIoredis(address: RedisUrl, tls: ConnectionOptions, delayMs: 
   return new Cluster([...address.nodes], {
     clusterRetryStrategy: delayMs,
     retryDelayOnTryAgain: TRY_AGAIN_MS,
+    // It includes a new connection, with TLS and the password.
+    slotsRefreshTimeout: CONNECT_TIMEOUT_MS,
     retryDelayOnFailover: 0,
     maxRedirections: MAX_REDIRECTIONS,
     redisOptions: shared,

@@ -8,6 +8,7 @@ import { BACKGROUND, waitAtMost } from "../../ports/timer.ts";
 import { systemRandom, systemTimer } from "../../runtime/system.ts";
 import { createSystemClock } from "../../runtime/system-clock.ts";
 import { type ConnectionEvents, corkAll, type RedisCommands } from "./client.ts";
+import { CONNECTING_MS } from "./connecting.ts";
 import { isSlotMoving } from "./faults.ts";
 import { slotOf } from "./key.ts";
 import { CALL_TIMEOUT_MS, openIoredis, reconnectMs, unrefLink } from "./open-ioredis.ts";
@@ -104,6 +105,20 @@ export class OwnConnection implements RedisCommands {
     // An error without a code is Tidegate's own: the server did not answer.
     stream.on("end", lose).on("error", (error) => "code" in error && lose());
     this.#sendWaiting();
+  }
+
+  /** A distant server needs more round trips for a connection than one call waits for. */
+  async whenReady(ping: () => Promise<void>): Promise<void> {
+    for (let left = CONNECTING_MS / CALL_TIMEOUT_MS - 1; ; left -= 1) {
+      const [wasOpen, attempts] = [this.#isOpen, this.#attempts];
+      try {
+        return await ping();
+      } catch (error) {
+        const hasFailed =
+          this.#closed || this.#lastError !== undefined || this.#attempts > attempts;
+        if (wasOpen || hasFailed || left === 0) throw error;
+      }
+    }
   }
 
   watch(events: ConnectionEvents): () => void {

@@ -3,8 +3,8 @@
 
 import { BACKGROUND, type Timer } from "../../ports/timer.ts";
 
-/** Longest silence during set-up. Half of the time for a recovery, because the next attempt starts after it. */
-const SILENT_MS = 500;
+/** Longest silence during set-up. A tunnel accepts at once, so the first answer takes two round trips. */
+const SILENT_MS = 1_000;
 
 /** The members of an ioredis connection that Tidegate uses. */
 export interface OwnLink {

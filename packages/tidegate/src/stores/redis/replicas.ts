@@ -42,7 +42,7 @@ export class ReplicatedCommands implements RedisCommands {
     this.#commands = commands;
     this.#replicas = replicas;
     if (commands.nodeOf !== undefined) this.nodeOf = commands.nodeOf.bind(commands);
-    if (commands.whenReady !== undefined) this.whenReady = commands.whenReady;
+    if (commands.whenReady !== undefined) this.whenReady = commands.whenReady.bind(commands);
     if (commands.watch !== undefined) this.watch = commands.watch.bind(commands);
     if (commands.holdWrites !== undefined) this.holdWrites = commands.holdWrites.bind(commands);
     if (commands.close !== undefined) this.close = commands.close.bind(commands);

@@ -5,6 +5,7 @@ import { createHash } from "node:crypto";
 import { messageOf } from "../../errors.ts";
 import type { Warning } from "../../ports/telemetry.ts";
 import { type Timer, waitAtMost } from "../../ports/timer.ts";
+import { createSystemId } from "../../runtime/system.ts";
 import type { RedisCommands } from "./client.ts";
 import { storeUnavailable } from "./faults.ts";
 import { routeOf, slotOf, tagOf } from "./key.ts";
@@ -24,6 +25,8 @@ const NAME_SERVER = `
 local name = redis.call('MGET', KEYS[2])[1] or KEYS[1]
 redis.call('SET', KEYS[2], name, 'PX', 10000)
 return name`;
+
+const SET_ALL = "for _, key in ipairs(KEYS) do redis.call('SET', key, '', 'PX', 10000) end";
 
 export interface ShardOptions {
   readonly prefix: string;
@@ -75,7 +78,7 @@ export class Shards {
   }
 
   async #group(): Promise<void> {
-    if (await this.#areApart((text) => `{${text}}`)) {
+    if (!(await this.#isOneServer()) && (await this.#areApart((text) => `{${text}}`))) {
       // A call for one policy key is right behind any proxy: its logs and records stay on the server of that key.
       const { sharesTags } = this.#options!;
       const keepsTags = !(await this.#areApart((text) => `{ping}:${text}`));
@@ -86,6 +89,20 @@ export class Shards {
       if (sharesTags && !keepsTags) this.#warn({ code: "TIDEGATE_REDIS_IGNORES_TAGS", message });
     }
     this.isKnown = true;
+  }
+
+  /**
+   * Recognises the usual case with two commands: a script writes keys on one server, and DEL, which a proxy divides
+   * among its servers, finds them all. Returns false if in doubt, as while a shard is down.
+   */
+  async #isOneServer(): Promise<boolean> {
+    const id = createSystemId();
+    const keys = spreadTags().map((tag) => `${this.#options!.prefix}:{${tag}}:${id}`);
+    const send = (...head: string[]) =>
+      this.#commands.send(keys[0]!, [...head, ...keys], CALL_TIMEOUT_MS).catch(() => 0);
+    const written = send("EVAL", SET_ALL, `${keys.length}`);
+    if (!this.#commands.ordered) await written;
+    return Number(await send("DEL")) === keys.length;
   }
 
   /** Whether scripts with such first keys run on different servers. */

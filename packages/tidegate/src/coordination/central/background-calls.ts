@@ -1,0 +1,39 @@
+// Payments and leases have the longest timeout, whatever their policy's is: a late answer still serves later requests.
+// docs/decisions/0136-a-distant-store.md has the reasons.
+
+import { MAX_TIMEOUT_MS } from "../../policy/policy.ts";
+import { type ResultCounter, Timeout, type TimeoutOptions } from "./timeout.ts";
+
+/** The background calls of a circuit. The circuit protects checks, so it counts the results by their timeout. */
+export class BackgroundCalls {
+  readonly timeout: Timeout;
+  /** For checks that wait for one of these calls. Their timeouts open the circuit, but only if the store is silent. */
+  readonly waiters: ResultCounter;
+
+  constructor(circuit: ResultCounter, checkTimeoutMs: number, options: TimeoutOptions) {
+    const { clock } = options;
+    const isRecent = (instant: number) => clock.now() - instant <= 1_000 * checkTimeoutMs;
+    let succeededAt = Number.NEGATIVE_INFINITY;
+    this.timeout = new Timeout(MAX_TIMEOUT_MS, options, {
+      get generation() {
+        return circuit.generation;
+      },
+      succeeded(generation, startedAt = clock.now()) {
+        if (!isRecent(startedAt)) return circuit.answeredLate?.(startedAt);
+        succeededAt = clock.now();
+        circuit.succeeded?.(generation, startedAt);
+      },
+      failed: (generation, reason) => circuit.failed(generation, reason),
+      report: (error, isLate) => circuit.report?.(error, isLate),
+      unreachable: (reason) => circuit.unreachable?.(reason),
+    });
+    this.waiters = {
+      get generation() {
+        return circuit.generation;
+      },
+      failed: (generation, reason) => {
+        if (this.timeout.pending > 0 && !isRecent(succeededAt)) circuit.failed(generation, reason);
+      },
+    };
+  }
+}
