@@ -169,7 +169,7 @@ describe("a Redis that hangs", options, () => {
     const server = await startRedis();
     process.kill(server.pid, "SIGSTOP");
     const limiter = open({ url: server.url });
-    await rejectsWithin(check(limiter), /no connection (within 1000 ms|\(no data for 500 ms)/);
+    await rejectsWithin(check(limiter), /no connection (within 1000 ms|\(no data for 1000 ms)/);
     const late = rejectsWithin(check(limiter), /no (connection|answer)/);
     await closesInTime(limiter);
     await late;

@@ -97,3 +97,23 @@ test("rejects invalid regions", () => {
     `region must be a name of at most 64 characters, got "${"e".repeat(65)}"`,
   );
 });
+
+test("a limit that the weights cannot split is reported, wherever it comes from", () => {
+  const daily = (limit: number) => [fixedWindow({ limit, window: "1d" })];
+  const warningsOf = (policy: object, request: object = {}) => {
+    const messages: string[] = [];
+    const limiter = limiterIn("eu", {
+      policies: { api: { regions: { eu: 6, us: 3, asia: 1 }, limits: daily(105), ...policy } },
+      telemetry: { onWarning: ({ message }) => void messages.push(message) },
+    });
+    for (const _ of [1, 2]) limiter.checkNow({ policy: "api", key: "k", ...request });
+    return messages.map((message) => / of \d+: [^.]*/.exec(message)?.[0]);
+  };
+  const tooMany = [" of 1: they allow 1 + 1 + 1 = 3"];
+  assert.deepEqual(warningsOf({}), []);
+  assert.deepEqual(warningsOf({ limits: daily(1) }), tooMany);
+  assert.deepEqual(warningsOf({ limits: daily(6) }), [" of 6: they allow 3 + 1 + 1 = 5"]);
+  assert.deepEqual(warningsOf({ plans: { free: daily(1) } }), tooMany);
+  assert.deepEqual(warningsOf({ overrides: [{ key: "k", limits: daily(1) }] }), tooMany);
+  assert.deepEqual(warningsOf({}, { limits: daily(1) }), tooMany);
+});

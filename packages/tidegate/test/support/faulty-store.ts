@@ -27,10 +27,12 @@ interface Controls {
   readonly announced: [limiter: string, ttlMs: number][];
   /** Number of nodes that the store reports. */
   nodes: number;
+  /** Delays the calls that succeed. */
+  delay?: ((answer: () => void) => void) | undefined;
 }
 
 /** Creates the calls of a store. Each ends by the state of its node. */
-function createCalls(cluster: boolean) {
+function createCalls(cluster: boolean, schedule: (answer: () => void) => void) {
   const modes = new Map<string, Mode>();
   const calls: string[] = [];
   let standard: Mode = "up";
@@ -50,7 +52,7 @@ function createCalls(cluster: boolean) {
           reject(error);
         }
       };
-      if (mode === "up") go();
+      if (mode === "up") schedule(go);
       else if (mode === "down") lose();
       else hung.push({ go, lose });
     });
@@ -75,10 +77,12 @@ function createCalls(cluster: boolean) {
 /** Creates the store. */
 export function createFaultyStore(clock: ManualClock, { cluster = false } = {}): FaultyStore {
   const memory = new InMemory({ clock });
-  const { call, calls, hanging, end, set } = createCalls(cluster);
+  const { call, calls, hanging, end, set } = createCalls(cluster, (answer) =>
+    store.delay ? store.delay(answer) : answer(),
+  );
   const nodeOf = (_policy: Policy, key: string) => key[0]!;
   const told = (decision: Decision): Decision => ({ ...decision, source: "store" });
-  return asShared<StandIn & Controls>({
+  const store: FaultyStore = asShared<StandIn & Controls>({
     calls,
     set,
     announced: [],
@@ -117,4 +121,5 @@ export function createFaultyStore(clock: ManualClock, { cluster = false } = {}):
       memory.detach(telemetry);
     },
   });
+  return store;
 }

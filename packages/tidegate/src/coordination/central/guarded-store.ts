@@ -219,7 +219,8 @@ export class GuardedStore implements PolicyStore {
     if (error !== undefined) circuit.report(error);
     const command = { kind: "take", parts } as const;
     // After an error, the store may have the request already.
-    if (error !== undefined || !circuit.isOnlySlow) return this.#answers.take(command, circuit.untilProbeMs);
+    if (error !== undefined || !circuit.isOnlySlow)
+      return this.#answers.take(command, circuit.untilProbeMs);
     // The store answers, only too late for this request. So it can still count it, and limit the next ones.
     const outcome = this.#takeKnown({ command, circuit }, true)!;
     for (const part of outcome.decision.allowed ? parts : []) {

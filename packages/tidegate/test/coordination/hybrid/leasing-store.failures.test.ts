@@ -117,13 +117,28 @@ test("application errors are passed on, and not answered by the failure policy",
   await nodes.close();
 });
 
-test("a grant that arrives after all checks have ended is returned", async () => {
+test("a grant that is too late for its check serves the next one", async () => {
+  const nodes = createHybridNodes([HOUR]);
+  nodes.store.set("hung");
+  const answer = nodes.limiter.check(request);
+  await nodes.timer.advanceMs(250);
+  assert.equal((await answer).source, "fail-open");
+  nodes.store.set("up");
+  nodes.store.thaw();
+  await settled();
+  assert.equal(nodes.limiter.checkNow(request)?.source, "lease");
+  await nodes.close();
+  assert.equal(await nodes.left(), 99);
+});
+
+test("a grant that takes more than a second is returned", async () => {
   const nodes = createHybridNodes([HOUR]);
   const { limiter, store, timer } = nodes;
   store.set("hung");
   const answer = limiter.check(request);
   await timer.advanceMs(60);
   assert.equal((await answer).source, "fail-open");
+  await timer.advanceMs(1_000);
   store.set("up");
   store.thaw();
   await settled();
@@ -156,7 +171,7 @@ test("close() ends even if the store hangs", async () => {
   nodes.store.set("hung");
   const waiting = nodes.limiter.check({ ...request, key: "cold" });
   const closed = nodes.close();
-  for (let step = 0; step < 10; step += 1) await nodes.timer.advanceMs(50);
+  for (let step = 0; step < 10; step += 1) await nodes.timer.advanceMs(250);
   await closed;
   assert.equal((await waiting).source, "fail-open");
   assert.equal(nodes.timer.size, 0);

@@ -28,10 +28,10 @@ test("a silent connection is closed during setup, and so is the next one", async
   for (let round = 0; round < 2; round += 1) {
     link.stream = new FakeStream();
     link.emit("connect");
-    await timer.advanceMs(499);
+    await timer.advanceMs(999);
     assert.deepEqual(link.stream.ended, []);
     await timer.advanceMs(1);
-    assert.deepEqual(link.stream.ended, ["no data for 500 ms during connection setup"]);
+    assert.deepEqual(link.stream.ended, ["no data for 1000 ms during connection setup"]);
     link.emit("close");
   }
   assert.equal(timer.size, 0);
@@ -43,12 +43,12 @@ test("received data restarts the timeout, even if it is read after the timeout h
   link.emit("connect");
   await timer.advanceMs(400);
   stream.emit("data");
-  await timer.advanceMs(499);
+  await timer.advanceMs(999);
   // The process was busy: it runs its timers first, and reads the received data afterwards.
   timer.after(1, () => stream.emit("data"));
   await timer.advanceMs(1);
   assert.deepEqual(stream.ended, []);
-  await timer.advanceMs(500);
+  await timer.advanceMs(1_000);
   assert.equal(stream.ended.length, 1);
 });
 

@@ -1,0 +1,98 @@
+// A real Redis behind a proxy that delays all data.
+
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { describe, type TestContext, test } from "node:test";
+import { createLimiter, tokenBucket, type Warning } from "tidegate";
+import { redisStore } from "tidegate/redis";
+import { eventually } from "tidegate-test-support/eventually";
+import { startFaultProxy } from "tidegate-test-support/fault-proxy";
+import { freePort } from "tidegate-test-support/free-port";
+import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+
+const request = { policy: "api", key: "ann" };
+const limits = [tokenBucket({ capacity: 100, refill: "10/s" })];
+
+async function startServer(t: TestContext, args: string[] = []) {
+  const server = await startRedis({ args });
+  t.after(server.stop);
+  return server;
+}
+
+async function delay(t: TestContext, target: number, roundTripMs: number): Promise<string> {
+  const proxy = await startFaultProxy({ target });
+  t.after(() => proxy.stop());
+  await proxy.turn({ kind: "delay", ms: roundTripMs / 2 });
+  return `127.0.0.1:${proxy.port}`;
+}
+
+function open(t: TestContext, options: Parameters<typeof redisStore>[0], timeout = "1s") {
+  const warnings: Warning[] = [];
+  const limiter = createLimiter({
+    store: redisStore(options),
+    policies: { api: { limits, timeout } },
+    telemetry: { onWarning: (warning) => void warnings.push(warning) },
+  });
+  t.after(() => limiter.close());
+  return { limiter, warnings };
+}
+
+describe("a distant Redis", { skip: withoutRedis, concurrency: true }, () => {
+  test("decides the first check, with TLS and a password", async (t) => {
+    const pem = (name: string) => `${import.meta.dirname}/../../fixtures/tls/nodes/${name}.pem`;
+    const port = await freePort();
+    const files = ["--tls-cert-file", pem("certificate"), "--tls-key-file", pem("key")];
+    const server = await startServer(t, [
+      "--tls-port",
+      `${port}`,
+      "--tls-auth-clients",
+      "no",
+      ...files,
+    ]);
+    await server.client.config("SET", "requirepass", "secret");
+    const url = `rediss://:secret@${await delay(t, port, 220)}`;
+    const { limiter, warnings } = open(t, { url, tls: { ca: readFileSync(pem("ca"), "utf8") } });
+    assert.deepEqual([(await limiter.check(request)).source, warnings], ["store", []]);
+  });
+
+  test("is reached if its first answer takes as long as through a tunnel at 270 ms", async (t) => {
+    const { port } = await startServer(t);
+    const { limiter } = open(t, { url: `redis://${await delay(t, port, 2 * 270)}` });
+    await eventually(async () => assert.equal((await limiter.check(request)).source, "store"));
+  });
+
+  test("is called far in the first warning", async (t) => {
+    const { port } = await startServer(t);
+    const { limiter, warnings } = open(t, { url: `redis://${await delay(t, port, 250)}` }, "50ms");
+    await eventually(() => {
+      void limiter.check(request);
+      assert.notDeepEqual(warnings, []);
+    });
+    assert.match(warnings[0]!.message, /answered after \d+ ms.* far away/);
+  });
+
+  test("gets few scripts at a start", async (t) => {
+    const { url, client } = await startServer(t);
+    const { limiter } = open(t, { url });
+    for (const _ of [1, 2]) await limiter.check(request);
+    const calls = [...(await client.info("commandstats")).matchAll(/_eval\w*:calls=(\d+)/g)];
+    assert.equal(
+      calls.reduce((sum, [, count]) => sum + Number(count), 0),
+      7,
+    );
+  });
+
+  test("is reported if it has the role of KeyDB's active replicas", async (t) => {
+    const { client } = await startServer(t);
+    const { limiter, warnings } = open(t, {
+      async send(name, ...args) {
+        const reply = await client.call(name!, ...args);
+        return typeof reply === "string"
+          ? reply.replace("role:master", "role:active-replica")
+          : reply;
+      },
+    });
+    await limiter.check(request);
+    await eventually(() => assert.equal(warnings[0]?.code, "TIDEGATE_REDIS_ACTIVE_ACTIVE"));
+  });
+});
