@@ -85,8 +85,8 @@ describe("a distant Redis", { skip: withoutRedis, concurrency: true }, () => {
   test("is reported if it has the role of KeyDB's active replicas", async (t) => {
     const { client } = await startServer(t);
     const { limiter, warnings } = open(t, {
-      async send(name, ...args) {
-        const reply = await client.call(name!, ...args);
+      async send(name, args) {
+        const reply = await client.call(name, ...args);
         return typeof reply === "string"
           ? reply.replace("role:master", "role:active-replica")
           : reply;

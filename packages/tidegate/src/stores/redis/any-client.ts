@@ -23,6 +23,7 @@ export function adaptSend(send: RedisSend): RedisCommands {
     cluster: IS_WORKER,
     ordered: false,
     isServerless: IS_WORKER,
+    sendsOnlyScripts: true,
     async send(_key, command) {
       const args = command[0]!.startsWith("EVAL") ? command : asScript(command);
       try {

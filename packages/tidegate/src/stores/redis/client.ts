@@ -76,6 +76,8 @@ export interface RedisCommands {
   readonly ordered: boolean;
   /** Whether there is no connection to keep, and the process may stop between two requests. */
   readonly isServerless?: boolean;
+  /** Whether other commands are sent within a script, so that no proxy divides their keys among its servers. */
+  readonly sendsOnlyScripts?: boolean;
   /** Returns the name of a slot's server, or "" if it is unknown. Only in a Cluster. */
   nodeOf?(slot: number): string;
   /**

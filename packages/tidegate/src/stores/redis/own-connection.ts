@@ -110,13 +110,12 @@ export class OwnConnection implements RedisCommands {
   /** A distant server needs more round trips for a connection than one call waits for. */
   async whenReady(ping: () => Promise<void>): Promise<void> {
     for (let left = CONNECTING_MS / CALL_TIMEOUT_MS - 1; ; left -= 1) {
-      const [wasOpen, attempts] = [this.#isOpen, this.#attempts];
+      const wasOpen = this.#isOpen;
       try {
         return await ping();
       } catch (error) {
-        const hasFailed =
-          this.#closed || this.#lastError !== undefined || this.#attempts > attempts;
-        if (wasOpen || hasFailed || left === 0) throw error;
+        const isTimeout = messageOf(error).endsWith(` within ${CALL_TIMEOUT_MS} ms`);
+        if (wasOpen || !isTimeout || left === 0) throw error;
       }
     }
   }

@@ -96,13 +96,16 @@ export class Shards {
    * among its servers, finds them all. Returns false if in doubt, as while a shard is down.
    */
   async #isOneServer(): Promise<boolean> {
+    if (this.#commands.sendsOnlyScripts) return false;
     const id = createSystemId();
     const keys = spreadTags().map((tag) => `${this.#options!.prefix}:{${tag}}:${id}`);
     const send = (...head: string[]) =>
-      this.#commands.send(keys[0]!, [...head, ...keys], CALL_TIMEOUT_MS).catch(() => 0);
+      this.#commands.send(keys[0]!, [...head, ...keys], CALL_TIMEOUT_MS).catch((error) => error);
     const written = send("EVAL", SET_ALL, `${keys.length}`);
     if (!this.#commands.ordered) await written;
-    return Number(await send("DEL")) === keys.length;
+    const deleted = await send("DEL");
+    if (messageOf(deleted).startsWith("no connection")) throw storeUnavailable(deleted, false);
+    return Number(deleted) === keys.length;
   }
 
   /** Whether scripts with such first keys run on different servers. */
