@@ -4,6 +4,8 @@
 import { withResolvers } from "../../platform/es2024.ts";
 import { type Timer, waitAtMost } from "../../ports/timer.ts";
 import type { NodeContext } from "./counts/node-context.ts";
+import type { ActiveKey } from "./counts/register.ts";
+import { TriggeredUpdates } from "./replication/triggered-updates.ts";
 import type { CheckedGossip } from "./gossip-options.ts";
 import type { Joining } from "./membership/joining.ts";
 import type { Peers } from "./membership/peers.ts";
@@ -58,6 +60,7 @@ export class Gossiper {
   readonly #context: NodeContext;
   readonly #options: GossiperOptions;
   readonly #requests: RequestQueue;
+  readonly #updates: TriggeredUpdates;
   /** Buffer of all outgoing messages. Each one is sent before the next is written. */
   readonly #writer = new ByteWriter();
   #cancel: (() => void) | undefined;
@@ -90,6 +93,15 @@ export class Gossiper {
       timeoutMs: intervalMs / fanout,
       maxTimeoutMs: MAX_TIMEOUT_ROUNDS * intervalMs,
     });
+    this.#updates = new TriggeredUpdates(context, {
+      timer: options.timer,
+      publisher: options.publisher,
+      exchange: (max) => {
+        const addresses = this.#chooseRandom(options.peers.near(), max);
+        this.#requests.add(addresses);
+        return addresses.length;
+      },
+    });
   }
 
   /**
@@ -115,11 +127,17 @@ export class Gossiper {
     if (this.#isClosed) return;
     this.#cancel?.();
     this.#requests.stop();
+    this.#updates.stop();
     this.#isLeaving = true;
     await this.#leave();
     this.#isClosed = true;
     this.#options.joining.end();
     await this.#options.transport.close();
+  }
+
+  /** Sends the new units of a key to the nodes of this region, without waiting for the next round. */
+  trigger(key: ActiveKey): void {
+    if (this.#isOpen && !this.#isLeaving) this.#updates.add(key);
   }
 
   #round(): void {

@@ -8,6 +8,7 @@ import { isNever, type Policy } from "../../policy/policy.ts";
 import type { GossipContext } from "../../ports/gossip-context.ts";
 import type { Command, Outcome, Part, PolicyStore, TakeCommand } from "../../ports/store.ts";
 import type { GossipStatus, InternalTelemetry, Warning } from "../../ports/telemetry.ts";
+import { Bursts } from "./allowance/bursts.ts";
 import { KeyPolicies, type LimitLookup } from "./allowance/key-policies.ts";
 import { evictKeys, sumDebts, sweepKeys } from "./allowance/key-scans.ts";
 import { estimateWaitUs, Shares } from "./allowance/shares.ts";
@@ -47,7 +48,8 @@ const RETENTION_US = 30_000_000;
  * A node that shares its limits with others by gossip. It decides each check at once, from a memory store that counts
  * the units of the whole cluster. Its own units also go into a register: a running total for the key, which only this
  * run of the node writes. Nodes exchange registers in each round, and charge their growth to their stores. Counts
- * arrive late, so between rounds a node spends only its allowance, a share of the remaining units.
+ * arrive late, so between rounds a node spends its allowance, a share of the remaining units. If a burst needs more,
+ * the node sends its counts at once.
  *
  * For example, take the nodes A and B, and a key with a limit of 100 a day:
  *
@@ -76,6 +78,7 @@ export class GossipingStore implements PolicyStore {
   readonly #publisher: Publisher;
   readonly #resets: Resets;
   readonly #shares: Shares;
+  readonly #bursts: Bursts;
   readonly #usage: RemoteUsage;
   readonly #peers: Peers;
   readonly #joining: Joining;
@@ -98,6 +101,7 @@ export class GossipingStore implements PolicyStore {
     const usage = new RemoteUsage(context, telemetry);
     this.#usage = usage;
     this.#shares = new Shares(context);
+    this.#bursts = new Bursts(context, (key) => this.#gossiper.trigger(key));
     this.#evict = () => evictKeys(context, this.#shares, telemetry);
     this.#policies = new KeyPolicies(options, usage, this.#shares);
     const replica = new Replica(ownNode, this.#keys, (register, previous) =>
@@ -280,7 +284,7 @@ export class GossipingStore implements PolicyStore {
     return key;
   }
 
-  /** Whether this node's allowance of a key, once updated, covers a cost. Always true for shadow policies. */
+  /** Whether this node may spend a cost, from its allowance or as a burst. Always true for shadow policies. */
   #canSpend(key: ActiveKey, policy: Policy, cost: number): boolean {
     const { cluster, wall, steady } = this.#context;
     const isValid =
@@ -294,7 +298,7 @@ export class GossipingStore implements PolicyStore {
       key.demand.markInUse(now);
       this.#shares.setAllowance(key, policy, cost, now);
     }
-    return key.allowance.left >= cost || policy.shadow;
+    return key.allowance.left >= cost || policy.shadow || this.#bursts.allow(key, policy, cost);
   }
 
   /** Adds units that the store charged outside of `decide`; below 0 for a refund. */

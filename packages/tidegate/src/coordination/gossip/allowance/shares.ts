@@ -72,7 +72,9 @@ export class Shares {
     allowance.round = cluster.round;
     let units = this.#allowanceOf(key, policy, cost, now);
     // Without demand elsewhere, the first request passes even if an equal share is less than its cost.
-    if (this.#isAlone && allowance.recentUnitsLate === 0) units = Math.max(units, cost);
+    // Without the strict rule, bursts.ts allows it, and informs the peers.
+    const isFirst = this.#isAlone && allowance.recentUnitsLate === 0;
+    if (isFirst && isStrict(policy, cluster)) units = Math.max(units, cost);
     allowance.grant(units, now);
     allowance.unitsPerUs =
       (this.#share * (1 - this.#unreachableShare) * availability.refill) / intervalUs;
@@ -251,8 +253,13 @@ export function estimateWaitUs(key: ActiveKey, cost: number, context: NodeContex
   return refillUs > 0 && refillUs < nextRoundUs ? Math.ceil(refillUs) : nextRoundUs;
 }
 
+/** Whether this node must keep to its allowance, because other nodes may be using a key unseen. */
+export function isStrict(policy: Policy, cluster: ClusterView): boolean {
+  return policy.partition === "share" || !cluster.hasJoined;
+}
+
 /** Returns the nodes that share a policy's limits: those of this region if each region has its own part. */
-function groupOf(policy: Policy, cluster: ClusterView): GroupView {
+export function groupOf(policy: Policy, cluster: ClusterView): GroupView {
   return policy.isRegional ? cluster.near : cluster;
 }
 

@@ -56,6 +56,11 @@ export class Demand {
     return this.since === Number.POSITIVE_INFINITY;
   }
 
+  /** Returns `unitsPerSecond` with the requests since the last update. */
+  latest(horizonUs: number): number {
+    return this.unitsPerSecond + (this.requested * 1_000_000) / horizonUs;
+  }
+
   markInUse(now: number): void {
     this.since = Math.min(this.since, now);
   }

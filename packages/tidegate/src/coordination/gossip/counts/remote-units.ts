@@ -15,22 +15,31 @@ import { MAX_COUNT } from "../../../algorithms/window-count.ts";
 import { findLimit, NO_IDS } from "./limit-ids.ts";
 import type { Register, WindowCount } from "./register.ts";
 
+/**
+ * A limit is nearly used up below this part of it, plus the refill of some rounds. A key that lives on its refill seems
+ * to have that much, because the latest spending of the other nodes is missing.
+ */
+const LOW_PART = 0.1;
+const LOW_ROUNDS = 3;
+
 /** The units of a key that a node may spend a share of. */
 export interface Availability {
   /** Units that all limits have left; below 0 in debt. */
   remaining: number;
-  /** Units that all limits regain within the requested span, whatever is taken meanwhile. */
+  /** Units that can be spent before a limit is nearly used up; below 0 after that. */
+  surplus: number;
+  /** Units that all limits regain within a round, whatever is taken meanwhile. */
   refill: number;
   /** Time at which the first window of a limit ends; Infinity if none does. */
   windowsEndAt: number;
 }
 
 export function createAvailability(): Availability {
-  return { remaining: 0, refill: 0, windowsEndAt: 0 };
+  return { remaining: 0, surplus: 0, refill: 0, windowsEndAt: 0 };
 }
 
 /**
- * Brings plain limits to `now` and writes their availability to `into`. `refill` covers the next `spanUs` microseconds.
+ * Brings plain limits to `now` and writes their availability to `into`. `spanUs` is the length of a round.
  */
 export function measureAvailability(
   limits: readonly CompiledLimit[],
@@ -39,6 +48,7 @@ export function measureAvailability(
   into: Availability,
 ): void {
   into.remaining = Number.POSITIVE_INFINITY;
+  into.surplus = Number.POSITIVE_INFINITY;
   into.refill = Number.POSITIVE_INFINITY;
   into.windowsEndAt = Number.POSITIVE_INFINITY;
   for (let index = 0; index < limits.length; index += 1) {
@@ -50,6 +60,7 @@ export function measureAvailability(
     const remaining = Math.max(limit.limit - consumed(limit, state), least);
     const refill = refillOf(limit, state, spanUs);
     into.remaining = Math.min(into.remaining, remaining);
+    into.surplus = Math.min(into.surplus, remaining - LOW_PART * limit.limit - LOW_ROUNDS * refill);
     into.refill = Math.min(into.refill, refill);
     into.windowsEndAt = Math.min(into.windowsEndAt, windowEnd(limit, state));
   }

@@ -69,6 +69,17 @@ export class Publisher {
     for (const key of chosen) this.#write(key, key.counted.policy!, now);
   }
 
+  /** Publishes the new units of some keys between two rounds, and returns whether there were any. */
+  publishEarly(keys: readonly ActiveKey[], now: number): boolean {
+    const changed = keys.filter((key) => {
+      const isEvicted = key.counted.active !== key;
+      return !isEvicted && key.unpublished > 0 && this.#context.policyOf(key.counted) !== undefined;
+    });
+    for (const key of mostChanged(this.#fitMemory(changed), this.#maxKeys))
+      this.#write(key, key.counted.policy!, now);
+    return changed.length > 0;
+  }
+
   /** Leaves out the keys that need a new register, beyond this node's part of the room for them. */
   #fitMemory(changed: ActiveKey[]): ActiveKey[] {
     const { keys, cluster } = this.#context;
@@ -159,7 +170,7 @@ export class Publisher {
     const register = this.#prepareRegister(key, policy, now);
     key.roundsWaited = 0;
     register.units = key.units;
-    register.demand = encodeDemand(key.demand.unitsPerSecond);
+    register.demand = encodeDemand(key.demand.latest(this.#context.horizonUs));
     register.updatedAt = now;
     this.#setLevels(key, register, policy, now);
     this.#own.recordWrite(register, this.#own.version + 1);

@@ -62,6 +62,12 @@ export class RequestQueue {
     this.sendNext();
   }
 
+  /** Adds requests to the present round. */
+  add(addresses: readonly string[]): void {
+    this.#queue = [...new Set([...this.#queue, ...addresses])];
+    this.sendNext();
+  }
+
   /** Records that an answer from an address is due. */
   expectAnswer(address: string): void {
     const { steady, maxTimeoutMs } = this.#options;

@@ -1,0 +1,51 @@
+// Decides a request that exceeds this node's allowance. An allowance follows the demand of earlier rounds, so it is too
+// small for a burst such as a page load. The node may spend more, and then sends a triggered update.
+
+import type { Policy } from "../../../policy/policy.ts";
+import { decodeDemand } from "../counts/demand.ts";
+import type { NodeContext } from "../counts/node-context.ts";
+import type { ActiveKey } from "../counts/register.ts";
+import { createAvailability } from "../counts/remote-units.ts";
+import { groupOf, isStrict } from "./shares.ts";
+
+export class Bursts {
+  readonly #context: NodeContext;
+  readonly #trigger: (key: ActiveKey) => void;
+  readonly #availability = createAvailability();
+
+  /** @param trigger sends the unpublished units of a key to the peers soon, if it has any by then. */
+  constructor(context: NodeContext, trigger: (key: ActiveKey) => void) {
+    this.#context = context;
+    this.#trigger = trigger;
+  }
+
+  /** Returns whether a cost may exceed the allowance, and triggers an update if the key is in a burst. */
+  allow(key: ActiveKey, policy: Policy, cost: number): boolean {
+    const { store, cluster, intervalUs } = this.#context;
+    if (isStrict(policy, cluster)) return false;
+    store.measureAvailability(policy, key.counted, intervalUs, this.#availability);
+    const { remaining, surplus } = this.#availability;
+    // On many nodes, a share is less than one request.
+    const isFirstOfRound = key.allowance.spent === 0 && surplus > 0;
+    const isAllowed =
+      cost <= remaining && (isFirstOfRound || cost <= remaining - this.#heldForPeers(key, policy));
+    const hasSpentSurplus = key.unpublished > 0 && surplus + key.unpublished > 0;
+    if (isAllowed || hasSpentSurplus) this.#trigger(key);
+    return isAllowed;
+  }
+
+  /**
+   * Returns the units that a burst must leave; 0 if no other node uses the key. The first reports of a flood come from
+   * a few nodes, so each peer may be spending as much as all reports together show.
+   */
+  #heldForPeers({ counted }: ActiveKey, policy: Policy): number {
+    const { cluster, region, horizonUs } = this.#context;
+    let unitsPerSecond = 0;
+    for (const { node, demand, updatedAt } of counted.registers) {
+      if (node.isObsolete || node.isUnreachable) continue;
+      if (policy.isRegional && node.region !== region) continue;
+      unitsPerSecond += decodeDemand(demand, (node.asOf - updatedAt) / horizonUs);
+    }
+    return ((groupOf(policy, cluster).reachable - 1) * unitsPerSecond * horizonUs) / 1_000_000;
+  }
+}
