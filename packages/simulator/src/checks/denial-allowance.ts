@@ -17,6 +17,8 @@ const MODEST_FRACTION = 0.25;
 /** Gossip divides a key by the demand of this many intervals, or of `MIN_DEMAND_US`. */
 const DEMAND_INTERVALS = 10;
 const MIN_DEMAND_US = 2_000_000;
+/** The demand that a node reports is rounded, and includes a rest of older requests. */
+const DEMAND_ERROR = 1.5;
 
 /** A part of a request, with its answer. */
 export interface Attempt {
@@ -31,6 +33,8 @@ export interface Attempt {
   readonly atUs: number;
   readonly node: number;
   readonly life: number;
+  /** Whether a gossiping node denied it before it had joined its cluster. */
+  readonly isJoining?: boolean;
   /** The offset of the node's clock; undefined once that clock was set. */
   readonly skewUs: number | undefined;
 }
@@ -157,7 +161,10 @@ function widenForHybrid(
   };
 }
 
-/** A node spends only its share of the units that are left: 1/N of a quiet key, or its part of the demand. */
+/**
+ * A node leaves the others as many units as they were asked for. With `partition: share`, and until it has joined, it
+ * spends only its share: 1/N of a quiet key, or its part of the demand.
+ */
 function widenForGossip(
   subject: Subject,
   exact: DenialAllowance,
@@ -181,7 +188,9 @@ function widenForGossip(
       const { atUs, cost } = denial;
       const own = here.between(atUs - recentUs, atUs) + cost;
       const others = elsewhere.between(atUs - recentUs, atUs);
-      return exact.margin(denial, limit) + own * (nodes - 1 + others);
+      const isStrict = policy.partition === "share" || denial.isJoining;
+      const held = isStrict ? own * (nodes - 1 + others) : DEMAND_ERROR * others;
+      return exact.margin(denial, limit) + held;
     },
   };
 }

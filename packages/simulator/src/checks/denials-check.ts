@@ -36,6 +36,7 @@ export class DenialsCheck {
       source,
       node: node.index,
       life: node.life,
+      isJoining: !allowed && this.#isWithin(request.key) && node.gossip()?.joined === false,
       skewUs: node.steps === 0 ? node.clockUs - nowUs : undefined,
       atUs: isByStore ? decidedUs : nowUs,
     });

@@ -61,6 +61,7 @@ async function judge(promised: Settings, planted: Settings, requests: number, is
 }
 
 const HYBRID = { coordination: "hybrid" } as const;
+const GOSSIP = { coordination: "gossip" } as const;
 const LOCAL = { onStoreFailure: "local" } as const;
 const SHARE = { onStoreFailure: "share" } as const;
 
@@ -70,7 +71,9 @@ for (const [name, promised, planted, isSpread] of [
   ["hybrid lacks one unit for a caller on one node", HYBRID, bucket(99)],
   ["hybrid withholds more than half of the limit", HYBRID, bucket(44), true],
   ["hybrid withholds more than its credit", { ...HYBRID, maxOvershoot: 0.25 }, bucket(65)],
-  ["gossip allows less than an equal share", { coordination: "gossip" }, bucket(19)],
+  ["gossip lacks one unit for a caller on one node", GOSSIP, bucket(99)],
+  ["gossip keeps a burst to an equal share", GOSSIP, { partition: "share" }],
+  ["strict gossip allows less than an equal share", { ...GOSSIP, partition: "share" }, bucket(19)],
   ['"allow" denies', { onStoreFailure: "allow" }, { onStoreFailure: "deny" }],
   ['"local" divides the limit', LOCAL, SHARE],
   ['"local" lacks one unit', LOCAL, bucket(99)],

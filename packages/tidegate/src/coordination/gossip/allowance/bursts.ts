@@ -6,7 +6,7 @@ import { decodeDemand } from "../counts/demand.ts";
 import type { NodeContext } from "../counts/node-context.ts";
 import type { ActiveKey } from "../counts/register.ts";
 import { createAvailability } from "../counts/remote-units.ts";
-import { groupOf, isStrict } from "./shares.ts";
+import { isStrict } from "./shares.ts";
 
 export class Bursts {
   readonly #context: NodeContext;
@@ -29,23 +29,21 @@ export class Bursts {
     const isFirstOfRound = key.allowance.spent === 0 && surplus > 0;
     const isAllowed =
       cost <= remaining && (isFirstOfRound || cost <= remaining - this.#heldForPeers(key, policy));
-    const hasSpentSurplus = key.unpublished > 0 && surplus + key.unpublished > 0;
-    if (isAllowed || hasSpentSurplus) this.#trigger(key);
+    // A key that lives on its refill triggers nothing: it has no surplus, and exceeds its allowance only by rounding.
+    const hadSurplus = surplus + key.unpublished > 0;
+    if (hadSurplus || (isAllowed && cost > key.allowance.left + 1)) this.#trigger(key);
     return isAllowed;
   }
 
-  /**
-   * Returns the units that a burst must leave; 0 if no other node uses the key. The first reports of a flood come from
-   * a few nodes, so each peer may be spending as much as all reports together show.
-   */
+  /** Returns the units that a burst must leave: as many as the other nodes were asked for lately. */
   #heldForPeers({ counted }: ActiveKey, policy: Policy): number {
-    const { cluster, region, horizonUs } = this.#context;
+    const { region, horizonUs } = this.#context;
     let unitsPerSecond = 0;
     for (const { node, demand, updatedAt } of counted.registers) {
       if (node.isObsolete || node.isUnreachable) continue;
       if (policy.isRegional && node.region !== region) continue;
       unitsPerSecond += decodeDemand(demand, (node.asOf - updatedAt) / horizonUs);
     }
-    return ((groupOf(policy, cluster).reachable - 1) * unitsPerSecond * horizonUs) / 1_000_000;
+    return (unitsPerSecond * horizonUs) / 1_000_000;
   }
 }

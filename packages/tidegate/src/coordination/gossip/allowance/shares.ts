@@ -121,7 +121,7 @@ export class Shares {
       freshAsOf - allowance.recentAsOf,
       nearUs,
     );
-    allowance.recentAsOf = freshAsOf;
+    allowance.recentAsOf = Math.min(freshAsOf, this.#context.steady());
     // This time advances only when counts arrive, so spending does not decay while a reachable node sends nothing.
     const lateAsOf = policy.partition === "share" ? group.freshAsOf : group.reachableAsOf;
     const lateUs = factor * Math.max(farLagUs(group, near), lagUs);
@@ -130,7 +130,7 @@ export class Shares {
       lateAsOf - allowance.recentLateAsOf,
       lateUs,
     );
-    allowance.recentLateAsOf = lateAsOf;
+    allowance.recentLateAsOf = Math.min(lateAsOf, this.#context.steady());
   }
 
   /**
@@ -259,7 +259,7 @@ export function isStrict(policy: Policy, cluster: ClusterView): boolean {
 }
 
 /** Returns the nodes that share a policy's limits: those of this region if each region has its own part. */
-export function groupOf(policy: Policy, cluster: ClusterView): GroupView {
+function groupOf(policy: Policy, cluster: ClusterView): GroupView {
   return policy.isRegional ? cluster.near : cluster;
 }
 

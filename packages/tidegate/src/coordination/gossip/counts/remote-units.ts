@@ -28,7 +28,7 @@ export interface Availability {
   remaining: number;
   /** Units that can be spent before a limit is nearly used up; below 0 after that. */
   surplus: number;
-  /** Units that all limits regain within a round, whatever is taken meanwhile. */
+  /** Units that `remaining` regains within a round, whatever is taken meanwhile. */
   refill: number;
   /** Time at which the first window of a limit ends; Infinity if none does. */
   windowsEndAt: number;
@@ -49,7 +49,7 @@ export function measureAvailability(
 ): void {
   into.remaining = Number.POSITIVE_INFINITY;
   into.surplus = Number.POSITIVE_INFINITY;
-  into.refill = Number.POSITIVE_INFINITY;
+  let afterRound = Number.POSITIVE_INFINITY;
   into.windowsEndAt = Number.POSITIVE_INFINITY;
   for (let index = 0; index < limits.length; index += 1) {
     const limit = limits[index]!;
@@ -61,9 +61,10 @@ export function measureAvailability(
     const refill = refillOf(limit, state, spanUs);
     into.remaining = Math.min(into.remaining, remaining);
     into.surplus = Math.min(into.surplus, remaining - LOW_PART * limit.limit - LOW_ROUNDS * refill);
-    into.refill = Math.min(into.refill, refill);
+    afterRound = Math.min(afterRound, remaining + refill);
     into.windowsEndAt = Math.min(into.windowsEndAt, windowEnd(limit, state));
   }
+  into.refill = afterRound - into.remaining;
 }
 
 /** Returns the units that a limit regains within a span in which no window ends. */

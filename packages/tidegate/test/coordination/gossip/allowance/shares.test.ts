@@ -83,9 +83,9 @@ test("until all peers have answered since the first request, a node has at most 
   assert.equal(rig.key.allowance.left, 20, "also if this node has not joined");
 });
 
-test("a cold key allows its first request, for any number of nodes and any cost", () => {
-  const rig = createRig([day]);
-  Object.assign(rig.cluster, { reachable: 500, nodes: 500, fresh: 500, reachableAsOf: 0 });
+test('with "share", a cold key allows its first request, for any number of nodes and any cost', () => {
+  const rig = createRig([day], { partition: "share" });
+  Object.assign(rig.cluster, { reachable: 500, nodes: 500, fresh: 500, allAsOf: 0 });
   rig.key.demand.since = 1;
   sharesOf(rig).setAllowance(rig.key, rig.policy, 7, rig.steady());
   assert.equal(rig.key.allowance.left, 7);
@@ -177,7 +177,7 @@ test("distant nodes with unknown demand count as many nodes as they are", () => 
   cluster.near.freshAsOf = 2_000_000;
   assert.equal(setAllowance(30), 80 / 4 - 0.5 * 20, "also until far nodes have reported the key");
   cluster.reachableAsOf = 20_000_000;
-  assert.equal(setAllowance(30), 30);
+  assert.equal(setAllowance(30), 80 / 4);
 });
 
 test("refilled units belong to a node as they return, and the wait for them is reported", () => {

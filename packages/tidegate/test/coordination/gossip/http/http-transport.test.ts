@@ -15,17 +15,17 @@ import { MAX_IN_FLIGHT } from "../../../../src/coordination/gossip/http/peer-lin
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
 
-test("limiters share a limit over it, also halfway through a change of the secret", async (context) => {
+test("limiters share a burst before the next round, also halfway through a change of the secret", async (context) => {
   const secrets = ["the old secret of this test", "the new secret of this test"];
   const ports = [await freePort(), await freePort()];
   const members = ports.map((port) => `127.0.0.1:${port}`);
   const limiters: Limiter[] = [];
-  for (const listen of members) {
-    const secret = listen === members[0] ? secrets : secrets.toReversed();
-    const transport = await httpTransport({ listen, members });
+  const transports = await Promise.all(members.map((listen) => httpTransport({ listen, members })));
+  for (const transport of transports) {
+    const secret = transport === transports[0] ? secrets : secrets.toReversed();
     const limiter = createLimiter({
       coordination: "gossip",
-      gossip: gossip({ transport, secret, interval: "20ms" }),
+      gossip: gossip({ transport, secret, interval: "1m" }),
       policies: { api: { limits: [tokenBucket({ capacity: 30, refill: "1/h" })] } },
     });
     context.after(() => limiter.close());
@@ -33,9 +33,10 @@ test("limiters share a limit over it, also halfway through a change of the secre
   }
   const request = { policy: "api", key: "k" };
   const [a, b] = limiters as [Limiter, Limiter];
-  await a.ping();
-  assert.equal((await a.check(request)).allowed, true);
-  await eventually(async () => assert.equal((await b.peek(request)).remaining, 29));
+  await Promise.all([a.ping(), b.ping()]);
+  const burst = await Promise.all(Array.from({ length: 25 }, () => a.check(request)));
+  assert.ok(burst.every(({ allowed }) => allowed));
+  await eventually(async () => assert.equal((await b.peek(request)).remaining, 5));
 });
 
 test("messages arrive in both directions, over connections that are kept", async (context) => {

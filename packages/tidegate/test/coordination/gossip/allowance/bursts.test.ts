@@ -1,0 +1,134 @@
+// Bursts: a caller within its limit is served, a flood is stopped early, and the extra messages are bounded.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { createSeededRandom } from "../../../../../simulator/src/world/seeded-random.ts";
+import { calendarWindow, fixedWindow, slidingWindow, tokenBucket } from "../../../../src/index.ts";
+import type { PolicyOptions } from "../../../../src/policy/policy-options.ts";
+import { Cluster } from "../cluster.ts";
+import { ask } from "../load.ts";
+
+const bucket = tokenBucket({ capacity: 100, refill: "100/m" });
+const day = fixedWindow({ limit: 1_000_000, window: "1d" });
+
+async function createCluster(api: PolicyOptions, nodes = 5): Promise<Cluster> {
+  const cluster = new Cluster({ policies: { api }, nodes, random: createSeededRandom(1) });
+  await cluster.pass(1_000);
+  return cluster;
+}
+
+/** Sends requests to the first `nodes` nodes in turn, and returns the allowed units. */
+async function send(
+  cluster: Cluster,
+  key: string,
+  { turns = 1, nodes = 1, each = 1, cost = 1, gapMs = 1 },
+) {
+  let units = 0;
+  for (let turn = 0; turn < turns; turn += 1) {
+    units += await cluster.ask(turn % nodes, "api", key, each, cost);
+    await cluster.pass(gapMs);
+  }
+  return units;
+}
+
+async function countMessages(cluster: Cluster, work: () => Promise<unknown>): Promise<number> {
+  let messages = 0;
+  cluster.sent = () => void messages++;
+  await work();
+  return messages;
+}
+
+for (const [name, limits] of Object.entries({
+  "a bucket": [bucket],
+  "a fixed window": [fixedWindow({ limit: 100, window: "1m" })],
+  "a sliding window": [slidingWindow({ limit: 100, window: "1m" })],
+  "a calendar window": [calendarWindow({ limit: 100, per: "month" })],
+  "the second limit of a policy": [day, bucket],
+})) {
+  test(`${name} serves bursts within the limit`, async () => {
+    const cluster = await createCluster({ limits }, 10);
+    assert.equal(await send(cluster, "at once", { each: 120 }), 100);
+    assert.equal(await send(cluster, "large", { turns: 4, cost: 30 }), 90);
+    assert.equal(
+      await send(cluster, "large, in turns", { turns: 3, nodes: 3, cost: 30, gapMs: 20 }),
+      90,
+    );
+    assert.equal(await send(cluster, "two connections", { turns: 40, nodes: 2 }), 40);
+    await cluster.ask(1, "api", "moved");
+    await cluster.pass(300);
+    assert.equal(await send(cluster, "moved", { turns: 90 }), 90);
+  });
+
+  test(`${name} stops a flood before the next round`, async () => {
+    const cluster = await createCluster({ limits });
+    for (const burst of [{ each: 100 }, { cost: 100 }]) {
+      const hops = { turns: 5, nodes: 5, gapMs: 15, ...burst };
+      assert.equal(await send(cluster, JSON.stringify(burst), hops), 100);
+    }
+    const primer = await send(cluster, "k", { turns: 20, nodes: 5, gapMs: 50 });
+    const units = primer + (await send(cluster, "k", { turns: 1_000, nodes: 5, gapMs: 0.2 }));
+    assert.ok(units >= 95 && units <= 135, `${units} of 100`);
+  });
+}
+
+test("a list of checks gets its burst, and the peers count all its keys", async () => {
+  const cluster = await createCluster({ limits: [bucket] });
+  const list = ["user", "tenant"].map((key) => ({ policy: "api", key, cost: 25 }));
+  for (const expected of [true, true, true, true, false])
+    assert.equal((await cluster.nodes[0]!.limiter.check(list)).allowed, expected);
+  await cluster.pass(3);
+  for (const { limiter } of cluster.nodes)
+    for (const request of list) assert.equal((await limiter.peek(request)).remaining, 0);
+});
+
+test('a flood on all nodes at once gets a burst from each, but only the limit with "share"', async () => {
+  const flood = { turns: 5, nodes: 5, each: 200, gapMs: 0 };
+  assert.equal(await send(await createCluster({ limits: [bucket] }), "k", flood), 500);
+  const strict = await createCluster({ limits: [bucket], partition: "share" });
+  assert.equal(await send(strict, "k", flood), 100);
+});
+
+test("a node that has not joined keeps to an equal share", async () => {
+  const cluster = await createCluster({ limits: [bucket] });
+  cluster.kill(0);
+  cluster.start(0);
+  await cluster.pass(0);
+  assert.equal(await cluster.ask(0, "api", "k", 100), 20);
+});
+
+test("peers that lack the policy take nothing from a burst", async () => {
+  const cluster = await createCluster({ limits: [bucket] });
+  cluster.nodes[0]!.limiter.setPolicy("new", { limits: [bucket] });
+  assert.equal(await cluster.ask(0, "new", "k", 120), 100);
+});
+
+/** Messages of five nodes in a second: up to 11 rounds, with two exchanges of three messages. */
+const ROUND_MESSAGES = 5 * 11 * 2 * 3;
+
+test("a key that lives on its refill triggers no updates", async () => {
+  const fast = tokenBucket({ capacity: 100, refill: "100/s" });
+  for (const nodes of [[0], [0, 1, 2, 3, 4]]) {
+    const cluster = await createCluster({ limits: [day, fast] });
+    const load = {
+      policy: "api",
+      keys: ["k"],
+      perSecond: 300,
+      nodes,
+      random: createSeededRandom(2),
+    };
+    await ask(cluster, load, 2_000);
+    const messages = await countMessages(cluster, () => ask(cluster, load, 1_000));
+    assert.ok(messages <= ROUND_MESSAGES, `${messages} messages`);
+  }
+});
+
+test("thousands of bursting keys are served with a bounded number of messages", async () => {
+  const cluster = await createCluster({ limits: [bucket] });
+  const messages = await countMessages(cluster, async () => {
+    for (let key = 0; key < 2_000; key += 1) {
+      assert.equal(await cluster.ask(key % 5, "api", `${key}`, 2, 30), 60);
+      await cluster.pass(0.5);
+    }
+  });
+  assert.ok(messages <= ROUND_MESSAGES + 5 * (32 + 100) * 3, `${messages} messages`);
+});
