@@ -1,7 +1,7 @@
 // How early each coordination and failure setting may deny a key: "False denials" in docs/measurements/bounds.md.
 
 import type { Source } from "tidegate";
-import { type CompiledLimit, type Policy, partOfLimit } from "tidegate/internal";
+import { type CompiledLimit, type GossipStatus, type Policy, partOfLimit } from "tidegate/internal";
 import type { Subject } from "../measure/subject.ts";
 import { RunningTotal } from "../world/sums.ts";
 import type { SimulatedRequest } from "../world/traffic.ts";
@@ -19,6 +19,8 @@ const DEMAND_INTERVALS = 10;
 const MIN_DEMAND_US = 2_000_000;
 /** The demand that a node reports is rounded, and includes a rest of older requests. */
 const DEMAND_ERROR = 1.5;
+/** If the counts of its peers are older than this, a node leaves them more, in proportion. */
+const HORIZON_MS = 500;
 
 /** A part of a request, with its answer. */
 export interface Attempt {
@@ -33,8 +35,8 @@ export interface Attempt {
   readonly atUs: number;
   readonly node: number;
   readonly life: number;
-  /** Whether a gossiping node denied it before it had joined its cluster. */
-  readonly isJoining?: boolean;
+  /** The state of a gossiping node at a denial. */
+  readonly gossip?: Pick<GossipStatus, "joined" | "lagMs"> | undefined;
   /** The offset of the node's clock; undefined once that clock was set. */
   readonly skewUs: number | undefined;
 }
@@ -188,8 +190,11 @@ function widenForGossip(
       const { atUs, cost } = denial;
       const own = here.between(atUs - recentUs, atUs) + cost;
       const others = elsewhere.between(atUs - recentUs, atUs);
-      const isStrict = policy.partition === "share" || denial.isJoining;
-      const held = isStrict ? own * (nodes - 1 + others) : DEMAND_ERROR * others;
+      const { joined, lagMs } = denial.gossip!;
+      const held =
+        policy.partition === "share" || !joined
+          ? own * (nodes - 1 + others)
+          : DEMAND_ERROR * others * Math.max(lagMs / HORIZON_MS, 1);
       return exact.margin(denial, limit) + held;
     },
   };

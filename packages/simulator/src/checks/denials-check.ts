@@ -36,7 +36,7 @@ export class DenialsCheck {
       source,
       node: node.index,
       life: node.life,
-      isJoining: !allowed && this.#isWithin(request.key) && node.gossip()?.joined === false,
+      gossip: !allowed && this.#isWithin(request.key) ? node.gossip() : undefined,
       skewUs: node.steps === 0 ? node.clockUs - nowUs : undefined,
       atUs: isByStore ? decidedUs : nowUs,
     });

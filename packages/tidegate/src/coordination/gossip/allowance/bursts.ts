@@ -3,7 +3,7 @@
 
 import type { Policy } from "../../../policy/policy.ts";
 import { decodeDemand } from "../counts/demand.ts";
-import type { NodeContext } from "../counts/node-context.ts";
+import { type NodeContext, sharesCount } from "../counts/node-context.ts";
 import type { ActiveKey } from "../counts/register.ts";
 import { createAvailability } from "../counts/remote-units.ts";
 import { isStrict } from "./shares.ts";
@@ -35,15 +35,16 @@ export class Bursts {
     return isAllowed;
   }
 
-  /** Returns the units that a burst must leave: as many as the other nodes were asked for lately. */
+  /** Returns the units that a burst must leave: each peer's demand for a horizon, or since its last counts if longer. */
   #heldForPeers({ counted }: ActiveKey, policy: Policy): number {
-    const { region, horizonUs } = this.#context;
-    let unitsPerSecond = 0;
+    const { steady, horizonUs } = this.#context;
+    const now = steady();
+    let units = 0;
     for (const { node, demand, updatedAt } of counted.registers) {
-      if (node.isObsolete || node.isUnreachable) continue;
-      if (policy.isRegional && node.region !== region) continue;
-      unitsPerSecond += decodeDemand(demand, (node.asOf - updatedAt) / horizonUs);
+      if (node.isObsolete || node.isUnreachable || !sharesCount(this.#context, policy, node)) continue;
+      const unitsPerSecond = decodeDemand(demand, (node.asOf - updatedAt) / horizonUs);
+      units += (unitsPerSecond * Math.max(horizonUs, now - node.asOf)) / 1_000_000;
     }
-    return (unitsPerSecond * horizonUs) / 1_000_000;
+    return units;
   }
 }
