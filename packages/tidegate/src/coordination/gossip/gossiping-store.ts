@@ -11,11 +11,13 @@ import type { GossipStatus, InternalTelemetry, Warning } from "../../ports/telem
 import { Bursts } from "./allowance/bursts.ts";
 import { KeyPolicies, type LimitLookup } from "./allowance/key-policies.ts";
 import { evictKeys, sumDebts, sweepKeys } from "./allowance/key-scans.ts";
+import { reserveShare } from "./allowance/presumed-units.ts";
 import { estimateWaitUs, Shares } from "./allowance/shares.ts";
 import { CountedKeys } from "./counts/counted-keys.ts";
 import type { CountingStore } from "./counts/counting-store.ts";
 import { createClusterView, type NodeContext } from "./counts/node-context.ts";
 import { type ActiveKey, NodeState } from "./counts/register.ts";
+import { HORIZON, RETENTION, spanUs, UNREACHABLE_AFTER } from "./counts/spans.ts";
 import type { CheckedGossip } from "./gossip-options.ts";
 import { Gossiper } from "./gossiper.ts";
 import { Joining } from "./membership/joining.ts";
@@ -41,8 +43,8 @@ export interface GossipingOptions extends Omit<GossipContext, "policies">, Limit
 
 /** Smallest size of a key's counts in a message, in bytes. */
 const BYTES_OF_KEY = 8;
-/** An idle register is kept for at least this time if there are few. */
-const RETENTION_US = 30_000_000;
+/** A round publishes the keys that fill this many messages at most, so that the peers can keep up. */
+const MESSAGES_PER_ROUND = 4;
 
 /**
  * A node that shares its limits with others by gossip. It decides each check at once, from a memory store that counts
@@ -102,8 +104,8 @@ export class GossipingStore implements PolicyStore {
     this.#usage = usage;
     this.#shares = new Shares(context);
     this.#bursts = new Bursts(context, (key) => this.#gossiper.trigger(key));
-    this.#evict = () => evictKeys(context, this.#shares, telemetry);
-    this.#policies = new KeyPolicies(options, usage, this.#shares);
+    this.#evict = () => evictKeys(context, telemetry);
+    this.#policies = new KeyPolicies(context, options, usage);
     const replica = new Replica(ownNode, this.#keys, (register, previous) =>
       usage.add(register, previous, this.#resets.receive(register, previous)),
     );
@@ -112,7 +114,7 @@ export class GossipingStore implements PolicyStore {
     this.#publisher = new Publisher(
       context,
       ownNode,
-      Math.floor((4 * maxMessageBytes) / BYTES_OF_KEY),
+      Math.floor((MESSAGES_PER_ROUND * maxMessageBytes) / BYTES_OF_KEY),
     );
     this.#resets = new Resets(context, replica, this.#publisher);
     const peers = new Peers(
@@ -121,8 +123,8 @@ export class GossipingStore implements PolicyStore {
         cluster: context.cluster,
         members: () => transport.members(),
         changed: (change) => telemetry?.peerChanged?.(change),
-        unreachableAfterUs: unreachableAfter(context.intervalUs),
-        farUnreachableAfterUs: unreachableAfter(1_000 * gossip.regionIntervalMs),
+        unreachableAfterUs: spanUs(UNREACHABLE_AFTER, gossip.intervalMs),
+        farUnreachableAfterUs: spanUs(UNREACHABLE_AFTER, gossip.regionIntervalMs),
       },
       context.steady(),
     );
@@ -149,7 +151,7 @@ export class GossipingStore implements PolicyStore {
       afterMerge: () => usage.endMessage(),
       eachRound: () => {
         this.#keepShares();
-        sweepKeys(context, this.#shares);
+        sweepKeys(context);
         this.#evict();
         compactor.run(peers.addresses(), context.steady());
       },
@@ -346,7 +348,7 @@ export class GossipingStore implements PolicyStore {
     for (const key of this.#keys.active) {
       if (key.demand.isIdle) continue;
       const policy = this.#policies.of(key.counted);
-      if (policy?.partition === "share") this.#shares.updateShares(key, policy);
+      if (policy?.partition === "share") reserveShare(this.#context, key, policy);
     }
   }
 }
@@ -365,13 +367,9 @@ function createContext(options: GossipingOptions, policyOf: NodeContext["policyO
     basePolicyOf: (policy) => options.policyOf(policy),
     wall: () => clock.now(),
     steady: () => clock.steady(),
-    horizonUs: Math.max(4 * intervalUs, 500_000),
-    retentionUs: Math.max(10_000 * gossip.regionIntervalMs, RETENTION_US),
+    horizonUs: spanUs(HORIZON, gossip.intervalMs),
+    retentionUs: spanUs(RETENTION, gossip.regionIntervalMs),
   };
-}
-
-function unreachableAfter(intervalUs: number): number {
-  return Math.max(8 * intervalUs, 1_000_000);
 }
 
 /** Returns the whole units that this node may still spend. */

@@ -118,6 +118,22 @@ test('a window in a partition: "full" allows it at most once per side, "share" o
   }
 });
 
+test('"share": a cost above the share passes once the side has saved up for it', async () => {
+  for (const limit of [
+    tokenBucket({ capacity: 100, refill: "100/s" }),
+    fixedWindow({ limit: 100, window: "1s" }),
+  ]) {
+    const policies = { api: { limits: [limit], partition: "share" as const } };
+    const cluster = new Cluster({ policies, nodes: 2, random: createSeededRandom(1) });
+    await cluster.pass(1_000);
+    cluster.kill(1);
+    await cluster.pass(2_000);
+    assert.equal(await cluster.ask(0, "api", "k", 1, 100), 0, "the other side may spend its half");
+    const { units } = await ask(cluster, { ...loadOf(1, 20), nodes: [0], cost: 100 }, 20_000);
+    assert.ok(units >= 200 && units <= 1_000, `${units} of 1,000`);
+  }
+});
+
 test("a one-way partition allows no more than a full one, and heals", {
   skip: onlyLong,
 }, async () => {

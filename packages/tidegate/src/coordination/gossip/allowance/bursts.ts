@@ -41,7 +41,8 @@ export class Bursts {
     const now = steady();
     let units = 0;
     for (const { node, demand, updatedAt } of counted.registers) {
-      if (node.isObsolete || node.isUnreachable || !sharesCount(this.#context, policy, node)) continue;
+      if (node.isObsolete || node.isUnreachable || !sharesCount(this.#context, policy, node))
+        continue;
       const unitsPerSecond = decodeDemand(demand, (node.asOf - updatedAt) / horizonUs);
       units += (unitsPerSecond * Math.max(horizonUs, now - node.asOf)) / 1_000_000;
     }

@@ -6,9 +6,10 @@ import type { Policy } from "../../../policy/policy.ts";
 import type { PolicyLookup } from "../../../ports/gossip-context.ts";
 import { withoutUnit } from "../../../ports/parts.ts";
 import type { PolicyStore } from "../../../ports/store.ts";
-import type { CountedKey } from "../counts/register.ts";
+import type { NodeContext } from "../counts/node-context.ts";
+import { type CountedKey, NO_GENERATION } from "../counts/register.ts";
 import type { RemoteUsage } from "../replication/remote-usage.ts";
-import type { Shares } from "./shares.ts";
+import { endDivision } from "./presumed-units.ts";
 
 /** Each `policy` is a Policy.name. */
 export interface LimitLookup {
@@ -47,10 +48,10 @@ export function lookUpIn(
 export class KeyPolicies {
   readonly #options: LimitLookup;
   readonly #usage: RemoteUsage;
-  readonly #shares: Shares;
+  readonly #context: NodeContext;
 
-  constructor(options: LimitLookup, usage: RemoteUsage, shares: Shares) {
-    this.#shares = shares;
+  constructor(context: NodeContext, options: LimitLookup, usage: RemoteUsage) {
+    this.#context = context;
     this.#options = options;
     this.#usage = usage;
   }
@@ -62,7 +63,7 @@ export class KeyPolicies {
     key.generation = this.#generationOf(key);
     if (active === undefined) return;
     if (before === undefined || !sameRules(before.limits, policy.limits)) {
-      if (before !== undefined) this.#shares.endDivision(active, before);
+      if (before !== undefined) endDivision(this.#context, active, before);
       // Windows of other limits begin at other times.
       active.windows = [];
       active.givenBack = undefined;
@@ -86,8 +87,8 @@ export class KeyPolicies {
     return policy;
   }
 
-  /** Returns the generation for which a key's policy is valid: -1, for none, if an override may end at any time. */
+  /** Returns the generation for which a key's policy is valid: none if an override may end at any time. */
   #generationOf({ policyName }: CountedKey): number {
-    return this.#options.hasOverrides(policyName) ? -1 : this.#options.generation();
+    return this.#options.hasOverrides(policyName) ? NO_GENERATION : this.#options.generation();
   }
 }

@@ -5,8 +5,8 @@ import { withoutUnit } from "../../../ports/parts.ts";
 import type { GossipDebts, InternalTelemetry } from "../../../ports/telemetry.ts";
 import type { NodeContext } from "../counts/node-context.ts";
 import type { ActiveKey } from "../counts/register.ts";
-import { createAvailability, measureAvailability } from "../counts/remote-units.ts";
-import { type Shares, smallestLimit } from "./shares.ts";
+import { createAvailability, measureAvailability, smallestLimit } from "../counts/remote-units.ts";
+import { endDivision, keepsDivision } from "./presumed-units.ts";
 
 /** Each key is checked for expiry within this time, in microseconds. */
 const SWEEP_US = 60_000_000;
@@ -23,7 +23,7 @@ const EVICTION_SAMPLES = 16;
 const SMALL_LOSS = 0.01;
 
 /** Removes expired keys from the store, and the numbers of active keys that have become idle. */
-export function sweepKeys(context: NodeContext, shares: Shares): void {
+export function sweepKeys(context: NodeContext): void {
   const { store, keys, cluster, intervalUs, policyOf, basePolicyOf } = context;
   const rounds = Math.ceil(SWEEP_US / intervalUs);
   for (const { table } of store.keys.tables())
@@ -36,7 +36,7 @@ export function sweepKeys(context: NodeContext, shares: Shares): void {
     if (policy === undefined) return false;
     // The override of a hashed key cannot be found again before its next request.
     const isOverridden = isHash(name) && policy !== basePolicyOf(policyName);
-    if (!shares.isDivided(key, policy) && key.forgiven === 0 && !isOverridden) return false;
+    if (!keepsDivision(context, key, policy) && key.forgiven === 0 && !isOverridden) return false;
     const isDue = (cluster.round + index) % rounds === 0;
     return !isDue || store.countOf(policyName, name, store.now()) !== undefined;
   });
@@ -46,11 +46,7 @@ export function sweepKeys(context: NodeContext, shares: Shares): void {
  * Evicts active keys until there is room: of a few random ones, the one that loses least. Its count stays in the store,
  * but the peers never get its unpublished units.
  */
-export function evictKeys(
-  context: NodeContext,
-  shares: Shares,
-  telemetry?: InternalTelemetry,
-): void {
+export function evictKeys(context: NodeContext, telemetry?: InternalTelemetry): void {
   const { keys, random, policyOf } = context;
   while (keys.isFull) {
     let victim = 0;
@@ -66,7 +62,7 @@ export function evictKeys(
     }
     const key = keys.active[victim]!;
     const policy = policyOf(key.counted);
-    if (policy !== undefined) shares.endDivision(key, policy);
+    if (policy !== undefined) endDivision(context, key, policy);
     if (key.unpublished !== 0)
       telemetry?.count?.("memory_evictions", withoutUnit(key.counted.policyName));
     keys.evict(victim);

@@ -23,10 +23,16 @@ const STEP = 0.1;
  * The part of a bucket that a run of steps gives back at most, in sum. Published levels are noisy and each node rounds
  * at random, so without a bound the levels of all nodes could drift down together.
  */
-const MOST_GIVEN = 1 / 3;
+const MAX_GIVEN = 1 / 3;
 
 /** A bucket counts as used up if it contains no more than the refill of this many rounds. */
 const REFILL_ROUNDS = 2;
+
+/** A level that is older than this many rounds is left out of the mean. A node with requests publishes more often. */
+const RECENT_ROUNDS = 4;
+
+/** Late counts cause short debts too. So a debt must last for this many times their age before it is forgiven. */
+const FORGIVE_AFTER_LAGS = 10;
 
 export class Levelling {
   readonly #context: NodeContext;
@@ -56,7 +62,7 @@ export class Levelling {
   /**
    * Cancels a debt that has lasted for longer than the bucket takes to fill. A real debt is repaid by then; this one
    * consists of units that the other nodes have forgiven. Returns whether anything changed.
-   * @param lagUs age of the other nodes' counts, in microseconds. No debt is cancelled before ten times this age.
+   * @param lagUs age of the other nodes' counts, in microseconds.
    */
   forgive(key: ActiveKey, policy: Policy, remaining: number, lagUs: number, now: number): boolean {
     if (remaining >= 0) {
@@ -67,7 +73,7 @@ export class Levelling {
     const state = this.#context.store.stateOf(policy, key.counted);
     if (state === undefined) return false;
     return this.#charge(key, policy, (limit, index) => {
-      if (now - key.inDebtSince <= Math.max(limit.windowUs, 10 * lagUs)) return 0;
+      if (now - key.inDebtSince <= Math.max(limit.windowUs, FORGIVE_AFTER_LAGS * lagUs)) return 0;
       return Math.min(limit.limit - consumed(limit, stateOfLimit(policy.limits, state, index)), 0);
     });
   }
@@ -118,7 +124,7 @@ export class Levelling {
   }
 
   #isRecent({ updatedAt }: Register, now: number): boolean {
-    return now - updatedAt <= 4 * this.#context.intervalUs;
+    return now - updatedAt <= RECENT_ROUNDS * this.#context.intervalUs;
   }
 }
 
@@ -135,7 +141,7 @@ function isFreshlyReset({ counted }: ActiveKey, { limit }: CompiledLimit): boole
 function boundStep(key: ActiveKey, { limit }: CompiledLimit, index: number, step: number): number {
   key.givenBack ??= [];
   const given = key.givenBack[index] ?? 0;
-  const units = Math.max(step, Math.min(given - Math.floor(MOST_GIVEN * limit), 0));
+  const units = Math.max(step, Math.min(given - Math.floor(MAX_GIVEN * limit), 0));
   // A charge earns no credit, because it is lost if the bucket fills or its debt reaches the floor.
   key.givenBack[index] = Math.max(given - units, 0);
   return units;

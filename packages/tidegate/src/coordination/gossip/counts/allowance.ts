@@ -1,10 +1,13 @@
 // The units of a key that this node may spend in one gossip round, and its recent spending. allowance/shares.ts
 // calculates both. Times are in microseconds of the steady clock unless stated otherwise.
 
+/** The `round` of an allowance that is not valid in any round. */
+const NO_ROUND = -1;
+
 export class Allowance {
   /** Units that this node may still spend in `round`. */
   left = 0;
-  round = -1;
+  round = NO_ROUND;
   /** When the allowance expires because a window ends, by the store's clock. */
   validUntil = 0;
   /** This node's share of the refill, in units per microsecond. */
@@ -45,7 +48,7 @@ export class Allowance {
   revoke(): void {
     this.left = 0;
     this.#granted = 0;
-    this.round = -1;
+    this.round = NO_ROUND;
   }
 
   forgetSpending(): void {

@@ -1,8 +1,9 @@
 // The demand for a key, in units per second. Each node measures its own. Messages have it in one byte, on a logarithmic
 // scale from 0.001 to 6 billion, exact to 6 %.
 
-const STEPS = 6;
-const LEAST = 1_000;
+const CODES_PER_DOUBLING = 6;
+const THOUSANDTHS = 1_000;
+const MAX_CODE = 255;
 /** Demand is 0 after this many horizons without a request. */
 export const IDLE_HORIZONS = 2;
 /** Time until the next update is due, in horizons: one round and a third. A horizon has at least four rounds. */
@@ -11,14 +12,17 @@ const UNTIL_NEXT = 1 / 3;
 /** Encodes a demand in units per second. The code 0 is no demand. */
 export function encodeDemand(unitsPerSecond: number): number {
   if (unitsPerSecond <= 0) return 0;
-  const code = Math.round(STEPS * Math.log2(1 + unitsPerSecond * LEAST));
-  return Math.min(Math.max(code, 1), 255);
+  const code = Math.round(CODES_PER_DOUBLING * Math.log2(1 + unitsPerSecond * THOUSANDTHS));
+  return Math.min(Math.max(code, 1), MAX_CODE);
 }
 
-const DEMANDS = Float64Array.from({ length: 256 }, (_, code) => (2 ** (code / STEPS) - 1) / LEAST);
+const DEMANDS = Float64Array.from(
+  { length: MAX_CODE + 1 },
+  (_, code) => (2 ** (code / CODES_PER_DOUBLING) - 1) / THOUSANDTHS,
+);
 
 /** The largest demand that has a code. Nodes with more have equal shares. */
-const MAX_DEMAND = DEMANDS[255]!;
+const MAX_DEMAND = DEMANDS[MAX_CODE]!;
 
 /**
  * Returns the demand of a code, in units per second. A node sends no update when requests stop, so its demand decays
@@ -28,7 +32,7 @@ const MAX_DEMAND = DEMANDS[255]!;
 export function decodeDemand(code: number, horizons = 0): number {
   const fading = horizons - UNTIL_NEXT;
   if (fading > IDLE_HORIZONS) return 0;
-  const faded = fading > 0 ? Math.round(fading * STEPS * Math.LOG2E) : 0;
+  const faded = fading > 0 ? Math.round(fading * CODES_PER_DOUBLING * Math.LOG2E) : 0;
   return faded < code ? DEMANDS[code - faded]! : 0;
 }
 

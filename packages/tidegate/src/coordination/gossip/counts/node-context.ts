@@ -67,6 +67,11 @@ export interface ClusterView extends GroupView {
   readonly near: GroupView;
 }
 
+/** Returns the nodes that share a policy's limits: those of this region if each region has its own part. */
+export function groupOf(policy: Policy, cluster: ClusterView): GroupView {
+  return policy.isRegional ? cluster.near : cluster;
+}
+
 /** Creates the state of a node that has no peers yet. */
 export function createClusterView(): ClusterView {
   const alone = {

@@ -1,11 +1,14 @@
 // The part of a key that is reserved for unreachable nodes, with `partition: share`. The key is charged as if they
-// spent it. allowance/shares.ts calculates the numbers.
+// spent it. allowance/presumed-units.ts calculates the numbers.
+
+/** The value of `since` while all nodes are reachable. */
+export const UNDIVIDED = 0;
 
 export class PartitionShare {
   /** Their part of the demand, 0 to 1. */
   share = 0;
-  /** `freshChangedAt` of the cluster when `share` was set; 0 if all nodes are reachable. */
-  since = 0;
+  /** `freshChangedAt` of the cluster when `share` was set. */
+  since = UNDIVIDED;
   /** Units charged because unreachable nodes have presumably spent them. */
   presumed = 0;
   /** Fraction of a unit that is still to be charged. */

@@ -284,6 +284,9 @@ function isCurrent({ loggedAt, id }: Register, version: number): boolean {
   return loggedAt !== 0 && (version === loggedAt || version === id);
 }
 
+/** The `generation` of a key whose policy must be looked up each time. */
+export const NO_GENERATION = -1;
+
 /** A key of one policy that has registers, or gets requests on this node. Other keys stand only in the store. */
 export class CountedKey {
   readonly policyName: string;
@@ -292,8 +295,8 @@ export class CountedKey {
   slot = 0;
   /** The policy with the limits of this key; undefined if gossip does not decide its policy on this node. */
   policy: Policy | undefined;
-  /** Generation of the policies when `policy` was looked up; -1 if it must be looked up each time. */
-  generation = -1;
+  /** Generation of the policies when `policy` was looked up. */
+  generation = NO_GENERATION;
   /** Counts of the other nodes, and earlier registers of this one. */
   registers: readonly Register[] = NONE;
   /** Counts of this node, as last published; undefined before that. */

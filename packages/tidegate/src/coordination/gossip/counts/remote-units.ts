@@ -12,6 +12,7 @@ import {
 } from "../../../algorithms/dispatch.ts";
 import { type State, stateOfLimit } from "../../../algorithms/state.ts";
 import { MAX_COUNT } from "../../../algorithms/window-count.ts";
+import type { Policy } from "../../../policy/policy.ts";
 import { findLimit, NO_IDS } from "./limit-ids.ts";
 import type { Register, WindowCount } from "./register.ts";
 
@@ -73,6 +74,10 @@ function refillOf(limit: CompiledLimit, { numbers, at }: State, spanUs: number):
   // The previous window counts for less and less while the current one goes on.
   if (limit.algorithm === "sliding-window") return (spanUs * numbers[at + 2]!) / limit.windowUs;
   return 0;
+}
+
+export function smallestLimit({ limits }: Policy): number {
+  return limits.reduce((min, { limit }) => Math.min(min, limit), Number.POSITIVE_INFINITY);
 }
 
 /** Whether the limit counts each window by itself. */

@@ -21,7 +21,8 @@ async function start(seed: number, api: PolicyOptions, options: Partial<ClusterO
   return {
     cluster,
     /** Sends `rate` requests a second for each key to each node. */
-    send: (rate: number, ms: number) => ask(cluster, { ...traffic, perSecond: rate * KEYS.length }, ms, ideal),
+    send: (rate: number, ms: number) =>
+      ask(cluster, { ...traffic, perSecond: rate * KEYS.length }, ms, ideal),
     /** Separates the first nodes from the others. */
     cut(count: number) {
       cluster.weather.sides = [cluster.members.slice(0, count), cluster.members.slice(count)];
@@ -29,47 +30,60 @@ async function start(seed: number, api: PolicyOptions, options: Partial<ClusterO
   };
 }
 
+/** Sends one request to each of the first nodes, 15 ms apart, and returns the allowed units. */
+async function sendInTurns(cluster: Cluster, nodes: number, cost: number): Promise<number> {
+  let units = 0;
+  for (let node = 0; node < nodes; node += 1) {
+    units += await cluster.ask(node, "api", "k", 1, cost);
+    await cluster.pass(15);
+  }
+  return units;
+}
+
 const overIdeal = ({ units, ideal }: Allowed) => units / ideal;
-const poorestOverMean = ({ units, byNode }: Allowed) => (Math.min(...byNode) * byNode.length) / units;
+const poorestOverMean = ({ units, byNode }: Allowed) =>
+  (Math.min(...byNode) * byNode.length) / units;
 
 export const SCENARIOS = {
   async "new key"(seed) {
     const { send } = await start(seed, { ...DAY, ...SHARE });
     return overIdeal(await send(1_000, 600));
   },
-  async "many nodes"(seed) {
-    const limits = [tokenBucket({ capacity: 10, refill: "10/s" })];
-    const { send } = await start(seed, { limits }, { nodes: 20 });
-    return overIdeal(await send(2, 4_000));
-  },
   async "short windows"(seed) {
     const limits = [fixedWindow({ limit: 50, window: "1s" })];
     const { send } = await start(seed, { limits, ...SHARE }, { nodes: 12 });
     return overIdeal(await send(40, 3_000));
   },
-  async "page in turns"(seed) {
-    const limits = [tokenBucket({ capacity: 20, refill: "20/m" })];
-    const { cluster } = await start(seed, { limits }, { nodes: 20 });
-    let units = 0;
-    for (let node = 0; node < 18; node += 1) {
-      units += await cluster.ask(node, "api", "k");
-      await cluster.pass(5);
-    }
-    return units / 18;
+  async "page load"(seed) {
+    const { cluster } = await start(seed, DAY);
+    return (await cluster.ask(0, "api", "k", 120)) / 120;
+  },
+  async "moving flood"(seed) {
+    const { cluster } = await start(seed, DAY);
+    return (await sendInTurns(cluster, 5, 300)) / 300;
+  },
+  async "large costs"(seed) {
+    const { cluster } = await start(seed, DAY, { nodes: 10 });
+    return (await sendInTurns(cluster, 3, 90)) / 270;
   },
   async "slow rounds"(seed) {
     const { send } = await start(seed, FAST, { interval: "2s" });
     await send(40, 6_000);
     return overIdeal(await send(40, 16_000));
   },
+  async pulses(seed) {
+    const { cluster } = await start(seed, FAST, { nodes: 4, interval: "1s" });
+    const units: number[] = [];
+    for (let second = 0; second < 15; second += 1) {
+      for (let node = 0; node < 4; node += 1) units.push(await cluster.ask(node, "api", "k", 100));
+      await cluster.pass(1_000);
+    }
+    // The last ten seconds, when the first pulse is repaid.
+    return units.slice(-40).reduce((sum, each) => sum + each) / 1_000;
+  },
   async "quota in regions"(seed) {
     const { send } = await start(seed, DAY, REGIONS);
     return overIdeal(await send(50, 5_000));
-  },
-  async "bucket in regions"(seed) {
-    const { send } = await start(seed, FAST, REGIONS);
-    await send(50, 4_000);
-    return overIdeal(await send(50, 8_000));
   },
   async "silent region"(seed) {
     const { send, cut } = await start(seed, FAST, REGIONS);
@@ -77,7 +91,7 @@ export const SCENARIOS = {
     cut(2);
     return overIdeal(await send(50, 6_000));
   },
-  async "healed"(seed) {
+  async healed(seed) {
     const { send, cut } = await start(seed, FAST);
     await send(40, 1_000);
     cut(1);
@@ -88,7 +102,11 @@ export const SCENARIOS = {
   },
   async "healed regions"(seed) {
     const limits = [tokenBucket({ capacity: 100, refill: "10/s" })];
-    const { send, cut } = await start(seed, { limits }, { ...REGIONS, nodes: 3, interval: "500ms" });
+    const { send, cut } = await start(
+      seed,
+      { limits },
+      { ...REGIONS, nodes: 3, interval: "500ms" },
+    );
     await send(5, 20_000);
     cut(2);
     await send(5, 28_000);

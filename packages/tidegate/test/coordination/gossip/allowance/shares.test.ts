@@ -92,7 +92,7 @@ test('with "share", a cold key allows its first request, for any number of nodes
 });
 
 test("if there are more nodes than units, each allows by chance, and all together the limit", () => {
-  const rig = createRig([fixedWindow({ limit: 20, window: "1d" })]);
+  const rig = createRig([fixedWindow({ limit: 20, window: "1d" })], { partition: "share" });
   rig.key.demand.unitsPerSecond = 100;
   for (let node = 0; node < 99; node += 1) rig.other(100);
   const shares = sharesOf(rig, () => rig.random.next());

@@ -1,0 +1,20 @@
+// Durations that grow with the interval. Each has a minimum, because a short interval does not shorten the pauses of a
+// process or of the network.
+
+interface Span {
+  readonly rounds: number;
+  readonly minMs: number;
+}
+
+/** Demand is averaged over this time. Counts need about as many rounds to reach a hundred nodes. */
+export const HORIZON: Span = { rounds: 4, minMs: 500 };
+
+/** A peer is unreachable if its counts are this old: twice the time that they need in a large cluster. */
+export const UNREACHABLE_AFTER: Span = { rounds: 8, minMs: 1_000 };
+
+/** An idle register is kept for this time if there are few, so that a peer that restarts needs no state transfer. */
+export const RETENTION: Span = { rounds: 10, minMs: 30_000 };
+
+export function spanUs({ rounds, minMs }: Span, intervalMs: number): number {
+  return 1_000 * Math.max(rounds * intervalMs, minMs);
+}
