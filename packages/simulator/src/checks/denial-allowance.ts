@@ -183,6 +183,7 @@ function widenForGossip(
   const here = sumUp(attempts, (other) => (other.node === node && other.allowed ? other.cost : 0));
   const elsewhere = sumUp(attempts, (other) => (other.node === node ? 0 : other.cost));
   const nodes = countSharing(subject, node).max;
+  const nearNodes = regions.filter((region) => region === regions[node]).length;
   return {
     ...exact,
     ageUs: 2 * roundUs,
@@ -194,7 +195,7 @@ function widenForGossip(
       const held =
         policy.partition === "share" || !joined
           ? own * (nodes - 1 + others)
-          : DEMAND_ERROR * others * Math.max(lagMs / HORIZON_MS, 1);
+          : DEMAND_ERROR * others * Math.max(lagMs / HORIZON_MS, 1) * (nodes / nearNodes);
       return exact.margin(denial, limit) + held;
     },
   };

@@ -3,7 +3,7 @@
 
 import type { Policy } from "../../../policy/policy.ts";
 import { decodeDemand } from "../counts/demand.ts";
-import { type NodeContext, sharesCount } from "../counts/node-context.ts";
+import { groupOf, type NodeContext, sharesCount } from "../counts/node-context.ts";
 import type { ActiveKey } from "../counts/register.ts";
 import { createAvailability } from "../counts/remote-units.ts";
 import { isStrict } from "./shares.ts";
@@ -36,16 +36,18 @@ export class Bursts {
   }
 
   /** Returns the units that a burst must leave: each peer's demand for a horizon, or since its last counts if longer. */
-  #heldForPeers({ counted }: ActiveKey, policy: Policy): number {
-    const { steady, horizonUs } = this.#context;
+  #heldForPeers(key: ActiveKey, policy: Policy): number {
+    const { cluster, steady, horizonUs } = this.#context;
     const now = steady();
     let units = 0;
-    for (const { node, demand, updatedAt } of counted.registers) {
+    for (const { node, demand, updatedAt } of key.counted.registers) {
       if (node.isObsolete || node.isUnreachable || !sharesCount(this.#context, policy, node))
         continue;
       const unitsPerSecond = decodeDemand(demand, (node.asOf - updatedAt) / horizonUs);
       units += (unitsPerSecond * Math.max(horizonUs, now - node.asOf)) / 1_000_000;
     }
-    return units;
+    // Other regions get no triggered updates. Until they have reported, assume that they are as busy as this one.
+    const { reachable, reachableAsOf } = groupOf(policy, cluster);
+    return key.demand.since < reachableAsOf ? units : (units * reachable) / cluster.near.reachable;
   }
 }

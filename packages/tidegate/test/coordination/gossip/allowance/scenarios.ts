@@ -85,6 +85,10 @@ export const SCENARIOS = {
     const { send } = await start(seed, DAY, REGIONS);
     return overIdeal(await send(50, 5_000));
   },
+  async "flood in regions"(seed) {
+    const { send } = await start(seed, DAY, { nodes: 9, region: (node) => `region-${node % 3}` });
+    return overIdeal(await send(1_000, 150));
+  },
   async "silent region"(seed) {
     const { send, cut } = await start(seed, FAST, REGIONS);
     await send(50, 4_000);
