@@ -18,7 +18,9 @@ import { falseDenialsBenchmark } from "./false-denials/benchmark.ts";
 import { gossipBenchmark } from "./gossip/benchmark.ts";
 import { partitionBenchmark } from "./gossip/simulated.ts";
 import { hybridBenchmark } from "./hybrid/benchmark.ts";
+import { distanceBenchmark, realDistanceBenchmark } from "./hybrid/distance.ts";
 import { longTailBenchmark } from "./hybrid/long-tail.ts";
+import { manyNodesBenchmark } from "./hybrid/many-nodes.ts";
 import { manyUsersBenchmark } from "./hybrid/many-users.ts";
 import { instructionsBenchmark } from "./instructions/benchmark.ts";
 import { memoryBenchmark } from "./memory/benchmark.ts";
@@ -44,6 +46,8 @@ export const WHOLE_RUN: readonly Benchmark[] = [
   memoryBenchmark,
   middlewareBenchmark,
   manyUsersBenchmark,
+  manyNodesBenchmark,
+  distanceBenchmark,
   hybridBenchmark,
   exactnessBenchmark,
   partitionBenchmark,
@@ -59,6 +63,7 @@ export const WHOLE_RUN: readonly Benchmark[] = [
 /** These run only by name, and write to pages in docs/measurements. */
 export const LONG_SCENARIOS: readonly Benchmark[] = [
   longTailBenchmark,
+  realDistanceBenchmark,
   falseDenialsBenchmark,
   fairShareBenchmark,
   databasesBenchmark,

@@ -62,13 +62,14 @@ policies:
   #   timeout: 50ms
   #   onStoreFailure: local
   #
-  # A policy with coordination hybrid has three more settings, shown with their defaults. It needs a Redis.
+  # A policy with coordination hybrid has four more settings, shown with their defaults. It needs a Redis.
   #
   # search:
   #   coordination: hybrid
   #   syncInterval: 100ms
   #   leaseFraction: 0.25
   #   maxOvershoot: 0
+  #   minCredit: 0
   #   limits:
   #     - { algorithm: token-bucket, capacity: 100, refill: 10/s }
 

@@ -21,15 +21,15 @@ import { createSchedule } from "../traffic/schedule.ts";
 import { cpuUsOf } from "./redis-use.ts";
 
 const NODES = 5;
-const TRAFFIC = { seed: 1, perSecond: 15_000, keys: 1_000_000, zipf: 1 };
+export const TRAFFIC = { seed: 1, perSecond: 15_000, keys: 1_000_000, zipf: 1 };
 /** In the warm-up, the busy users empty their buckets. The measurement spans one whole window. */
 const FULL = { warmUpMs: 16_000, measuredMs: 10_000 };
 const QUICK = { warmUpMs: 4_000, measuredMs: 1_000 };
 
-const BUCKET = [tokenBucket({ capacity: 100, refill: "10/s" })];
+export const BUCKET = [tokenBucket({ capacity: 100, refill: "10/s" })];
 const WINDOW = { limit: 100, window: "10s" };
-const CREDIT = { coordination: "hybrid", maxOvershoot: 0.25 } as const;
-const INCR = "a Lua INCR for each request";
+export const CREDIT = { coordination: "hybrid", maxOvershoot: 0.25 } as const;
+export const INCR = "a Lua INCR for each request";
 const OVERSHOOT = "hybrid, maxOvershoot 0.25";
 const WINDOWS = {
   [`${OVERSHOOT}, sliding window`]: { ...CREDIT, limits: [slidingWindow(WINDOW)] },
@@ -95,6 +95,10 @@ async function openNode(contender: string, url: string): Promise<BenchNode> {
   const api = { ...POLICIES[contender]!, timeout: "1s" };
   if (contender !== INCR)
     return createLimiter<string>({ store: redisStore({ url }), policies: { api } });
+  return openIncrNode(url);
+}
+
+export async function openIncrNode(url: string): Promise<BenchNode> {
   const client = new Redis(url);
   const script =
     "local n = redis.call('INCR', KEYS[1]) if n == 1 then redis.call('EXPIRE', KEYS[1], 10) end return n";

@@ -181,6 +181,12 @@ export const policyEntries = {
       "with `hybrid`: [part of a limit](coordination.md) that nodes allow without Redis, beyond the limit: 0 to 1",
     otherwise: "`0`",
   }),
+  minCredit: optional(checked(option("minCredit"), { type: "integer", minimum: 0, maximum: 1e9 }), {
+    description:
+      "with `maxOvershoot`: [units that a key may owe on each node](coordination.md#many-nodes-or-a-distant-redis), " +
+      "however many nodes there are",
+    otherwise: "`0`",
+  }),
   partition: optional(word(PARTITIONS), {
     description:
       "with `gossip`: the limit of a node [while other nodes are unreachable](#gossip): `full` or `share`",

@@ -67,8 +67,8 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
     policy(`{ priority: 1, limits: [${LIMIT}] }`),
     '1:20: unknown key "priority" of policies.api; expected one of limits, plans, coordination, nearLimit, ' +
       "thresholds, shadow, " +
-      "blockFor, idTtl, overrides, timeout, onStoreFailure, syncInterval, leaseFraction, maxOvershoot, partition, " +
-      "regions, overridesFile",
+      "blockFor, idTtl, overrides, timeout, onStoreFailure, syncInterval, leaseFraction, maxOvershoot, minCredit, " +
+      "partition, regions, overridesFile",
   ],
   [
     "limits misspelt",

@@ -50,7 +50,12 @@ test("the commented lease options of tidegate.example.yaml are the defaults", as
   const { policies } = accepted(await load(`store: redis://h\npolicies:\n${commented}`));
   const { limits, coordination, ...settings } = policies.search!;
   assert.equal(coordination, "hybrid");
-  assert.deepEqual(settings, { syncInterval: "100ms", leaseFraction: 0.25, maxOvershoot: 0 });
+  assert.deepEqual(settings, {
+    syncInterval: "100ms",
+    leaseFraction: 0.25,
+    maxOvershoot: 0,
+    minCredit: 0,
+  });
   for (const [setting, value] of Object.entries(settings)) {
     const row = documentation.split("\n").find((line) => line.startsWith(`| \`${setting}\` |`));
     assert.equal(row?.split(" | ")[1], `\`${value}\``, setting);

@@ -101,6 +101,43 @@ for (const limit of [BUCKET, SLIDING]) {
   });
 }
 
+const MIN_CREDIT = { coordination: "hybrid", maxOvershoot: 0.25, minCredit: 5 } as const;
+
+/** One key on twenty nodes, whose credit adds up to the whole limit. */
+async function runOnTwenty(limit: Limit, traffic: TrafficOptions, duration: string) {
+  const { configurations } = await simulate({
+    name: "twenty nodes",
+    duration,
+    nodes: { count: 20 },
+    traffic: [{ ...traffic, keys: { count: 1 }, from: "10s" }],
+    configurations: { hybrid: { limits: [limit], ...MIN_CREDIT } },
+  });
+  const { verdicts, allowedUnits, idealUnits } = configurations[0]!;
+  assert.deepEqual(
+    verdicts.filter(({ held }) => !held),
+    [],
+  );
+  return { allowedUnits, idealUnits };
+}
+
+for (const limit of [BUCKET, FIXED, SLIDING]) {
+  test(`minCredit raises the burst, and not the lasting rate: ${limit.algorithm}`, async () => {
+    const burst = await runOnTwenty(limit, { rate: 10_000, until: 10_050 }, "11s");
+    assert.ok(burst.allowedUnits > 180 && burst.allowedUnits <= 200, `${burst.allowedUnits}`);
+    const { allowedUnits, idealUnits } = await runOnTwenty(limit, { rate: 40 }, "90s");
+    assert.ok(
+      allowedUnits >= idealUnits && allowedUnits <= 1.25 * idealUnits + 100,
+      `${allowedUnits} of ${idealUnits}`,
+    );
+  });
+}
+
+test("with minCredit, a flood on one of many nodes still gets its limit", async () => {
+  const weights = Array.from({ length: 20 }, (_, node) => Number(node === 0));
+  const { allowedUnits, idealUnits } = await runOnTwenty(SLIDING, { rate: 20, weights }, "90s");
+  assert.ok(allowedUnits > 0.9 * idealUnits, `${allowedUnits} of ${idealUnits}`);
+});
+
 test("a restart adds no more than the new credit", async () => {
   const restart: FaultOptions = { fault: "restart", at: "25s", nodes: NODES.slice(1) };
   const { allowedUnits } = await run(BUCKET, aim(50, 1), [restart]);

@@ -43,6 +43,7 @@ export function drawLeases(seed: number, random: SeededRandom): Scenario {
     timeout: random.pick([5, 50, 50, 500]),
     onStoreFailure: random.pick(["allow", "deny", "local", "share"]),
     maxOvershoot: overshoots ? random.pick(moves ? [0.5, 1] : [0.05, 0.2, 0.5, 1]) : 0,
+    minCredit: overshoots ? random.pick([0, 0, 5, 20]) : 0,
   } satisfies PolicyOptions;
   const perSecond = Math.min(
     ...limits.map(numbersOf).map(({ limit, windowUs }) => (limit * 1e6) / windowUs),

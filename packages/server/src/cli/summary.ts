@@ -106,6 +106,9 @@ function sayOwn(policy: PolicyOptions, isDefault: boolean): string {
     ...(isDefault ? ["default"] : []),
     ...(coordination === undefined ? [] : [coordination]),
     ...(maxOvershoot > 0 ? [`up to ${sayPercent(maxOvershoot)} over`] : []),
+    ...(policy.minCredit
+      ? [`a credit of at least ${sayNumber(policy.minCredit)} on each node`]
+      : []),
     ...(plans.length === 0 ? [] : [`plans: ${sayFirst(plans)}`]),
     ...(shadow ? ["shadow: never denies"] : []),
     ...(blockFor === undefined

@@ -12,7 +12,7 @@ import type { LeaseReturn } from "../world/simulated-store.ts";
 import { sum } from "../world/sums.ts";
 import { GossipBound } from "./gossip-bound.ts";
 import { type Allowed, accountOf, judge, roundedUp } from "./judge.ts";
-import { keepsUnits, leaseUs, leastRemaining, withOvershoot } from "./lease-allowance.ts";
+import { keepsUnits, leaseUs, leastRemaining, maxDebt, withOvershoot } from "./lease-allowance.ts";
 import { excessOf } from "./limit-account.ts";
 import { countSharing, limitInRegion } from "./node-limits.ts";
 
@@ -178,7 +178,8 @@ export class BoundCheck {
   /** Like "central", but nodes can spend a lease until it expires, even if the store has lost its data since. */
   #hybrid({ lostUnits, movedShares = 0 }: Totals): CheckResult {
     const { policy } = this.#subject.configuration;
-    const extra = `${policy.maxOvershoot > 0 ? "maxOvershoot and " : ""}units in unexpired leases`;
+    const options = policy.minCredit > 0 ? "maxOvershoot, minCredit" : "maxOvershoot";
+    const extra = `${policy.maxOvershoot > 0 ? `${options} and ` : ""}units in unexpired leases`;
     return judge(this.#subject, {
       histories: [this.allowed],
       excessOf: (limit, requests) => {
@@ -186,8 +187,10 @@ export class BoundCheck {
         // If the store lost a debit, the units can be spent from the lease and once more from the store.
         const lost = 2 * this.#emptiedUs.length * limit.limit + (lostUnits.get(part) ?? 0);
         const bound = withOvershoot(policy, limit);
-        const moved = bound === limit ? 0 : movedShares * policy.maxOvershoot * limit.limit;
-        const beyond = moved + roundedUp(this.#subject, limit) + lost;
+        const debt = maxDebt(policy, limit, countSharing(this.#subject, requests[0]!.node).max);
+        // The bound includes the credit of maxOvershoot, but neither that of minCredit nor that of new nodes.
+        const credit = (1 + movedShares) * debt - policy.maxOvershoot * limit.limit;
+        const beyond = (bound === limit ? 0 : credit) + roundedUp(this.#subject, limit) + lost;
         const sinceUs = this.#sinceUs.get(part)!;
         return excessOf(bound, requests, { beyond, holdUs: leaseUs(policy), sinceUs });
       },

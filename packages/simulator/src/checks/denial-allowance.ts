@@ -5,7 +5,7 @@ import { type CompiledLimit, type GossipStatus, type Policy, partOfLimit } from 
 import type { Subject } from "../measure/subject.ts";
 import { RunningTotal } from "../world/sums.ts";
 import type { SimulatedRequest } from "../world/traffic.ts";
-import { isCalm, leaseUs } from "./lease-allowance.ts";
+import { isCalm, leaseUs, maxDebt } from "./lease-allowance.ts";
 import { countSharing, limitInRegion } from "./node-limits.ts";
 
 /** A cached denial has its wait in whole milliseconds. */
@@ -150,7 +150,8 @@ function widenForHybrid(
       : units;
   };
   const smallest = Math.min(...exact.limits.map(({ limit }) => limit));
-  const hasCredit = policy.maxOvershoot * smallest >= countSharing(subject, node).max;
+  const sharing = countSharing(subject, node).max;
+  const hasCredit = policy.minCredit > 0 || policy.maxOvershoot * smallest >= sharing;
   const pauseUs = Math.min(2 * lifetimeUs, Math.min(...spansUs) / 4);
   return {
     ...exact,
@@ -158,7 +159,7 @@ function widenForHybrid(
     ageUs: policy.maxOvershoot > 0 ? 2 * Math.max(...spansUs) : pauseUs + CACHE_US,
     margin: (denial, limit) =>
       exact.margin(denial, limit) +
-      policy.maxOvershoot * limit.limit +
+      maxDebt(policy, limit, sharing) +
       (hasCredit ? 0 : leased(denial, limit)),
   };
 }

@@ -23,6 +23,11 @@ export function withOvershoot({ maxOvershoot }: Policy, limit: CompiledLimit): C
   };
 }
 
+/** Returns the units that a key may owe on all nodes together. */
+export function maxDebt(policy: Policy, { limit }: CompiledLimit, nodes: number): number {
+  return Math.max(policy.maxOvershoot * limit, Math.min(policy.minCredit, limit) * nodes);
+}
+
 /** Returns the units of a key that must remain in the store when no node holds a lease. */
 export function leastRemaining(
   { scenario }: Subject,

@@ -192,7 +192,7 @@ const table: Rejected[] = [
     'unknown option "onFailure" of policies.api; expected one of limits, plans, coordination, ' +
       "overrides, nearLimit, thresholds, " +
       "shadow, blockFor, idTtl, timeout, onStoreFailure, syncInterval, leaseFraction, " +
-      "maxOvershoot, partition, regions",
+      "maxOvershoot, minCredit, partition, regions",
   ],
   [
     "limiter option unknown",

@@ -65,11 +65,14 @@ test("the coordination and the maxOvershoot of a policy are printed", async () =
   const bucket = "limits: [{ algorithm: token-bucket, capacity: 10, refill: 1/s }]";
   const text =
     `store: redis://h\npolicies:\n  api: { ${limits} }\n  node: { coordination: local, ${limits} }\n` +
-    `  hot: { coordination: hybrid, maxOvershoot: 0.005, ${bucket} }\n`;
+    `  hot: { coordination: hybrid, maxOvershoot: 0.005, minCredit: 5, ${bucket} }\n`;
   await inDirectory({ "own.yaml": text }, async (directory) => {
     const { stdout } = await runHere(["config", "check", `${directory}/own.yaml`]);
     assert.match(stdout, /api {3}10 per 1m\n +node {2}10 per 1m \(local\)\n/);
-    assert.match(stdout, /hot {3}10 at once, refilled at 1\/s \(hybrid, up to 0\.5 % over\)\n/);
+    assert.match(
+      stdout,
+      /hot {3}10 at once, refilled at 1\/s \(hybrid, up to 0\.5 % over, a credit of at least 5 on each node\)\n/,
+    );
   });
 });
 

@@ -31,6 +31,12 @@ interface Routed<Kind extends Command> {
   readonly circuit: Circuit;
 }
 
+/** Units that a node has allowed already. */
+export interface Payment extends Part {
+  /** Whether the store charges them even beyond the limit. */
+  readonly chargeDenied: boolean;
+}
+
 export class GuardedChanges {
   readonly #options: GuardedChangesOptions;
   readonly #reads = new PatientReads();
@@ -96,14 +102,19 @@ export class GuardedChanges {
     },
   };
 
-  /** Sends a plain check, which neither the denial cache nor the fallback may answer. */
-  pay(part: Part): Promise<Decision> {
+  /** Sends a check, which neither the denial cache nor the fallback may answer. */
+  pay(part: Payment): Promise<Decision> {
     const circuit = this.#options.circuits.of(part.policy, part.key);
     return circuit.queue.add(circuit.background.timeout, this.#payments, part, 1);
   }
 
-  readonly #payments: QueuedKind<Part, Decision> = {
-    send: ({ policy, key, cost }) => this.#options.store.decide(policy, key, cost, true),
+  readonly #payments: QueuedKind<Payment, Decision> = {
+    send: ({ policy, key, cost, chargeDenied }) => {
+      const { store } = this.#options;
+      if (!chargeDenied) return store.decide(policy, key, cost, true);
+      const outcome = store.run({ kind: "take", parts: [{ policy, key, cost }], chargeDenied });
+      return onceThere(outcome, ({ decision }) => decision);
+    },
     namesOf: (part) => [nameOfPart(part)],
     classOf: () => "charge",
     fallback: throwUnavailable,

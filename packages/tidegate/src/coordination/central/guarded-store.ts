@@ -22,7 +22,7 @@ import { Circuits } from "./circuits.ts";
 import { DenialCache } from "./denial-cache.ts";
 import { DividedPolicies } from "./divided-policies.ts";
 import { FailureAnswers, shed, uncountedOutcome } from "./failure-answers.ts";
-import { GuardedChanges } from "./guarded-changes.ts";
+import { GuardedChanges, type Payment } from "./guarded-changes.ts";
 import { LateTakes } from "./late-takes.ts";
 import { joinNode, type ProcessNode } from "./process-node.ts";
 import { NoAnswerError, type TimedCall, withinTimeout } from "./timeout.ts";
@@ -187,7 +187,7 @@ export class GuardedStore implements PolicyStore {
   }
 
   /** Charges units that this node has allowed already. Rejects if the store does not answer in time. */
-  pay(part: Part): Promise<Decision> {
+  pay(part: Payment): Promise<Decision> {
     return this.#changes.pay(part);
   }
 

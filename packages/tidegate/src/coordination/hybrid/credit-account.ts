@@ -6,19 +6,14 @@ import { mapLimits } from "../../algorithms/state.ts";
 import { createDecision, type Decision } from "../../decisions/decision.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Part } from "../../ports/store.ts";
+import { type CreditTerms, USEFUL_CREDIT } from "./credit-terms.ts";
 
 /** A payment is due when the debt exceeds this part of the credit. The rest lasts until the store has answered. */
 const DUE_SHARE = 0.6;
-/** A denied payment is tried again after this time, or after a quarter of the shortest window. */
-const BACKOFF_US = 900_000;
-/** An older denial needs the store's confirmation, because another node may have reset the key. */
-const FRESH_US = 2_000_000;
-
-/** Returns the units that a key may owe on each node. */
-export function creditOf({ maxOvershoot, maxCost }: Policy, nodes: number): number {
-  // 0.29 × 100 is slightly less than 29.
-  return Math.floor((maxOvershoot * maxCost) / nodes + 1e-9);
-}
+/** Under long limits, an answer of the store backs credit for this time. */
+const BACKED_US = 10_000_000;
+/** After a denied payment, nodes are assumed to compete for the key's units for this time. */
+const CONTESTED_US = 2_000_000;
 
 /**
  * Invariant: each allowed unit was paid, was forgiven, or is in use, and no more than the credit is in use. That gives
@@ -26,11 +21,13 @@ export function creditOf({ maxOvershoot, maxCost }: Policy, nodes: number): numb
  */
 export class CreditAccount {
   policy: Policy;
+  terms: CreditTerms;
   readonly key: string;
   /** Credit that is set aside for lists which wait for their other parts. */
   held = 0;
   #credit = 0;
-  #forgivenPerUs = 0;
+  /** Units of this account that the store has allowed. They earn credit. */
+  #paid = 0;
   /** Credit in use at `#at`. It includes payments that got no answer, which only time forgives. */
   #used = 0;
   #at = 0;
@@ -40,33 +37,52 @@ export class CreditAccount {
   /** The store's answer to the last payment. */
   #answer: Decision | undefined;
   #answeredAt = 0;
+  /** The store's answer to the last denied payment. */
+  #refusal: Decision | undefined;
+  #nextPaymentAt = 0;
+  #contestedUntil = Number.NEGATIVE_INFINITY;
   /** The time to retry that the key's last denial has named. Only a further request can postpone it. */
   #deniedUntil = Number.NEGATIVE_INFINITY;
 
-  constructor(policy: Policy, key: string) {
+  constructor(policy: Policy, terms: CreditTerms, key: string) {
     this.policy = policy;
+    this.terms = terms;
     this.key = key;
   }
 
   /**
    * Brings the account to the present, and to the limits of a request. Returns false while it has a debt under other
    * limits: a faster plan must neither pay nor forgive that.
+   * @param uptimeUs of the node.
    */
-  update(policy: Policy, nodes: number, now: number): boolean {
+  update(policy: Policy, terms: CreditTerms, now: number, uptimeUs: number): boolean {
     if (policy.identity !== this.policy.identity) {
       if (!this.isSettled(now)) return false;
       this.forgetAnswer();
+      this.#paid = 0;
     }
     this.#forgive(now);
     this.policy = policy;
-    this.#credit = creditOf(policy, nodes);
-    const slowest = Math.min(...policy.limits.map(({ limit, windowUs }) => limit / windowUs));
-    this.#forgivenPerUs = (policy.maxOvershoot * slowest) / nodes;
+    this.terms = terms;
+    this.#credit = Math.min(Math.floor(this.#earnedCredit(now, uptimeUs)), terms.maxCredit);
     return true;
   }
 
+  /**
+   * A process that ends may take its debts with it, so the next one must not begin with the whole credit. It earns
+   * credit with each unit that the store allows and, under short limits, with time.
+   */
+  #earnedCredit(now: number, uptimeUs: number): number {
+    const { maxOvershoot, minCredit } = this.policy;
+    const { isLong, forgivenPerUs } = this.terms;
+    const earned = Math.max(maxOvershoot * this.#paid, minCredit);
+    if (!isLong) return Math.max(earned, forgivenPerUs * uptimeUs, USEFUL_CREDIT);
+    const answer = now < this.#answeredAt + BACKED_US ? this.#answer : undefined;
+    return Math.min(earned, answer?.remaining ?? 0);
+  }
+
   #forgive(now: number): void {
-    this.#used = Math.max(this.#used - (now - this.#at) * this.#forgivenPerUs, 0);
+    this.#used = Math.max(this.#used - (now - this.#at) * this.terms.forgivenPerUs, 0);
     this.#at = now;
     // A key that is being denied pays in full, so a flood stays near the limit itself.
     if (now >= this.#deniedUntil) this.#debt = Math.min(this.#debt, this.#used);
@@ -75,6 +91,7 @@ export class CreditAccount {
   /** Call it if the store's last answer may be out of date, as after a refund. */
   forgetAnswer(): void {
     this.#answer = undefined;
+    this.#contestedUntil = Number.NEGATIVE_INFINITY;
     this.#deniedUntil = Number.NEGATIVE_INFINITY;
   }
 
@@ -88,10 +105,12 @@ export class CreditAccount {
     return policy.identity === this.policy.identity && cost <= this.#credit;
   }
 
-  /** Keeps the numbers of a request that the store has allowed, for later estimates. */
-  observe(policy: Policy, decision: Decision, now: number): void {
-    if (decision.source !== "store" || isDenial(decision)) return;
-    if (this.isOverdue || policy.identity !== this.policy.identity) return;
+  /** Records the store's decision on a request. The part's cost is the units that the store has taken for good. */
+  observe({ policy, cost }: Part, decision: Decision, now: number): void {
+    if (decision.source !== "store" || policy.identity !== this.policy.identity) return;
+    if (isDenial(decision) && this.terms.isLong) this.forgetAnswer();
+    if (isDenial(decision) || this.isOverdue) return;
+    this.#paid += cost;
     this.#answer = { ...decision, key: this.key };
     this.#answeredAt = now;
   }
@@ -137,15 +156,15 @@ export class CreditAccount {
   }
 
   /**
-   * Returns a denial if the store has denied the last payment. It changes nothing.
+   * Returns a denial if the store has denied the last payment, or may well deny the one in flight. It changes nothing.
    * @param isDown whether the store is unavailable. Nobody can then reset the key, so an old denial holds.
    */
   denial(cost: number, now: number, isDown: boolean): Decision | undefined {
-    if (now >= this.#deniedUntil || cost === 0 || cost > this.#credit) return undefined;
-    if (now >= this.#answeredAt + FRESH_US && !isDown) return undefined;
+    if (!this.#isDenying(cost, now) || cost === 0 || cost > this.#credit) return undefined;
+    if (now >= this.#answeredAt + this.terms.freshUs && !isDown) return undefined;
     const retryAt = Math.max(this.#retryAt(cost), this.#deniedUntil);
     return {
-      ...this.#answer!,
+      ...this.#refusal!,
       remaining: 0,
       retryAfterMs: this.policy.shadow ? 0 : Math.ceil((retryAt - now) / 1_000),
       resetAfterMs: Math.ceil((this.#resetAt - now) / 1_000),
@@ -154,10 +173,20 @@ export class CreditAccount {
     };
   }
 
+  /**
+   * A contested key without credit waits for its payment. Otherwise, a distant node would send all requests of a round
+   * trip to the store, and they would take the units that the payments of other nodes need.
+   */
+  #isDenying(cost: number, now: number): boolean {
+    if (now < this.#deniedUntil) return true;
+    const isContested = now < this.#contestedUntil && now < this.#resetAt;
+    return isContested && this.#paying > 0 && !this.hasRoom(cost, now);
+  }
+
   /** Records that a check got the denial. */
   deny(cost: number): void {
     // The denial may have ended while a list waited for its other parts.
-    if (this.#at >= this.#deniedUntil) return;
+    if (!this.#isDenying(cost, this.#at)) return;
     this.#deniedUntil = Math.max(this.#retryAt(cost), this.#deniedUntil);
   }
 
@@ -167,16 +196,11 @@ export class CreditAccount {
    */
   #retryAt(cost: number): number {
     const storeAt = this.#answeredAt + 1_000 * (this.#answer!.retryAfterMs ?? 0);
-    const nextAnswerAt = this.#nextPaymentAt + 2_000 * this.policy.syncIntervalMs;
+    const nextAnswerAt = this.#nextPaymentAt + 2_000 * this.terms.intervalMs;
     // Held units may come back at any time, so their wait is only a hint.
-    if (this.#answer!.onlyHeld) return Math.min(nextAnswerAt, this.#resetAt);
-    const roomAt = this.#at + (this.#used + cost - this.#credit) / this.#forgivenPerUs + 1;
+    if (this.#refusal!.onlyHeld) return Math.min(nextAnswerAt, this.#resetAt);
+    const roomAt = this.#at + (this.#used + cost - this.#credit) / this.terms.forgivenPerUs + 1;
     return Math.min(Math.max(storeAt, nextAnswerAt, roomAt), this.#resetAt);
-  }
-
-  get #nextPaymentAt(): number {
-    const shortestUs = Math.min(...this.policy.limits.map(({ windowUs }) => windowUs));
-    return this.#answeredAt + Math.min(BACKOFF_US, shortestUs / 4);
   }
 
   isBackingOff(now: number): boolean {
@@ -196,15 +220,32 @@ export class CreditAccount {
   endPayment(units: number, answer: Decision | undefined, now: number): void {
     this.#paying -= units;
     if (answer === undefined) return;
-    const isPaid = !isDenial(answer);
+    if (!isDenial(answer)) this.#confirm(units, answer, now);
+    // The store has charged the units beyond the limit, and now denies the key by itself. They free no credit.
+    else if (this.terms.isLong) this.forgetAnswer();
+    else this.#keepDebt(units, answer, now);
+  }
+
+  #confirm(units: number, answer: Decision, now: number): void {
     // Time may have forgiven a part meanwhile. The payment must not free later units in its place.
     const later = Math.min(this.#debt + this.#paying, this.#used);
-    if (isPaid) this.#used = Math.max(this.#used - units, later);
-    else this.#debt += units;
+    this.#used = Math.max(this.#used - units, later);
+    this.#paid += units;
+    this.#nextPaymentAt = now;
     this.#answer = answer;
     this.#answeredAt = now;
+    this.#deniedUntil = Number.NEGATIVE_INFINITY;
+  }
+
+  #keepDebt(units: number, refusal: Decision, now: number): void {
+    const { backoffUs, longBackoffUs } = this.terms;
+    this.#nextPaymentAt = now + (this.isOverdue ? longBackoffUs : backoffUs);
+    this.#debt += units;
+    this.#answer = this.#refusal = refusal;
+    this.#answeredAt = now;
+    this.#contestedUntil = refusal.onlyHeld ? now : Math.min(now + CONTESTED_US, this.#resetAt);
     const promised = now < this.#deniedUntil ? this.#deniedUntil : Number.POSITIVE_INFINITY;
-    this.#deniedUntil = isPaid ? Number.NEGATIVE_INFINITY : Math.min(promised, this.#retryAt(1));
+    this.#deniedUntil = Math.min(promised, this.#retryAt(1));
   }
 
   /** Whether it allows the same as a new account. */

@@ -2,16 +2,20 @@
 
 import type { Decision } from "../../decisions/decision.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
+import type { Policy } from "../../policy/policy.ts";
 import { nameOfPart } from "../../ports/parts.ts";
 import type { Part, StoreContext } from "../../ports/store.ts";
 import { BACKGROUND, waitAtMost } from "../../ports/timer.ts";
 import type { GuardedStore } from "../central/guarded-store.ts";
 import { CreditAccount } from "./credit-account.ts";
+import { type CreditTerms, termsOf } from "./credit-terms.ts";
 
-/** Size of an account with the store's last answer, besides its name. */
-const ACCOUNT_BYTES = 500;
+/** Size of an account with the store's last answers, besides its name. */
+const ACCOUNT_BYTES = 700;
 /** The due accounts are not searched more often than this. */
 const ALONG_US = 20_000;
+/** Under long limits, even the smallest debt is paid within this time. */
+const FLUSH_MS = 1_000;
 /** A node that closes sends this many payments at once, for this long at most. */
 const CLOSE_BATCH = 400;
 const CLOSE_US = 1_000_000;
@@ -33,11 +37,18 @@ export class CreditAccounts {
   #sweep = this.#accounts.entries();
   #bytes = 0;
   #isClosed = false;
-  /** By `syncInterval`: the accounts that pay at its end. */
+  /** By the length of an interval: the accounts that pay at its end. */
   readonly #due = new Map<number, DueAccounts>();
+  /** The accounts with a debt under long limits. */
+  readonly #unflushed = new Set<CreditAccount>();
+  #cancelFlush: (() => void) | undefined;
 
   constructor(options: CreditOptions) {
     this.#options = options;
+  }
+
+  termsOf(policy: Policy): CreditTerms {
+    return termsOf(policy, this.#options.store.nodesOf(policy));
   }
 
   find(part: Part): CreditAccount | undefined {
@@ -49,7 +60,8 @@ export class CreditAccounts {
     const known = this.find(part);
     if (known !== undefined || this.#isFull) return known;
     const name = ownCopy(nameOfPart(part));
-    const account = new CreditAccount(part.policy, name.slice(-part.key.length));
+    const { policy, key } = part;
+    const account = new CreditAccount(policy, this.termsOf(policy), name.slice(-key.length));
     this.#accounts.set(name, account);
     this.#bytes += bytesOf(name);
     return account;
@@ -73,18 +85,47 @@ export class CreditAccounts {
   delete(name: string): void {
     const account = this.#accounts.get(name);
     if (account === undefined) return;
-    for (const { accounts } of this.#due.values()) accounts.delete(account);
+    this.#unschedule(account);
     this.#accounts.delete(name);
     this.#bytes -= bytesOf(name);
   }
 
-  /** Pays within the `syncInterval`, or after the account's backoff. All payments of an interval share a call. */
+  #unschedule(account: CreditAccount): void {
+    for (const { accounts } of this.#due.values()) accounts.delete(account);
+    this.#unflushed.delete(account);
+  }
+
+  /** Allows a cost on credit, and plans its payment. */
+  spend(account: CreditAccount, cost: number): void {
+    if (account.spend(cost)) this.payLater(account);
+    if (account.terms.isLong) this.#flushLater(account);
+  }
+
+  /** The timer keeps the process alive, so that a job pays before it ends. It does not wait for an outage to end. */
+  #flushLater(account: CreditAccount): void {
+    if (this.#isClosed) return;
+    const { timer } = this.#options;
+    this.#unflushed.add(account);
+    this.#cancelFlush ??= timer.after(FLUSH_MS, () => this.#flush(), {
+      ref: !this.#isUnreachable(account),
+    });
+  }
+
+  #flush(): void {
+    const { clock } = this.#options;
+    this.#cancelFlush = undefined;
+    for (const account of this.#unflushed)
+      if (this.#isUnreachable(account)) this.#flushLater(account);
+      else void this.#pay(account, clock.steady());
+  }
+
+  /** Pays within the account's interval, or after its backoff. All payments of an interval share a call. */
   payLater(account: CreditAccount): void {
-    const { syncIntervalMs } = account.policy;
-    if (this.#isClosed || this.#due.get(syncIntervalMs)?.accounts.add(account)) return;
+    const { intervalMs } = account.terms;
+    if (this.#isClosed || this.#due.get(intervalMs)?.accounts.add(account)) return;
     const { timer, clock } = this.#options;
-    const cancel = timer.after(syncIntervalMs, () => this.#payDue(syncIntervalMs), BACKGROUND);
-    this.#due.set(syncIntervalMs, { accounts: new Set([account]), since: clock.steady(), cancel });
+    const cancel = timer.after(intervalMs, () => this.#payDue(intervalMs), BACKGROUND);
+    this.#due.set(intervalMs, { accounts: new Set([account]), since: clock.steady(), cancel });
   }
 
   #payDue(intervalMs: number): void {
@@ -119,23 +160,29 @@ export class CreditAccounts {
 
   async #pay(account: CreditAccount, now: number): Promise<void> {
     const { store, clock } = this.#options;
-    const { policy, key } = account;
-    this.#due.get(policy.syncIntervalMs)?.accounts.delete(account);
-    const cost = store.circuitOf(policy, key).isUnreachable ? 0 : account.beginPayment(now);
+    const { policy, key, terms } = account;
+    if (this.#isUnreachable(account)) return;
+    this.#unschedule(account);
+    const cost = account.beginPayment(now);
     if (cost === 0) return;
     let answer: Decision | undefined;
     try {
-      answer = await store.pay({ policy, key, cost });
+      answer = await store.pay({ policy, key, cost, chargeDenied: terms.isLong });
     } catch {
       // The circuit breaker reports the failure.
     }
     account.endPayment(cost, answer, clock.steady());
   }
 
+  #isUnreachable({ policy, key }: CreditAccount): boolean {
+    return this.#options.store.circuitOf(policy, key).isUnreachable;
+  }
+
   /** Pays all debts. */
   async close(): Promise<void> {
     const { clock } = this.#options;
     this.#isClosed = true;
+    this.#cancelFlush?.();
     for (const { cancel } of this.#due.values()) cancel();
     const accounts = [...this.#accounts.values()];
     const deadline = clock.steady() + CLOSE_US;

@@ -16,10 +16,11 @@ import {
 } from "../../ports/store.ts";
 import type { InternalTelemetry } from "../../ports/telemetry.ts";
 import { uncountedOutcome } from "../central/failure-answers.ts";
-import { type CreditAccount, creditOf } from "./credit-account.ts";
+import type { CreditAccount } from "./credit-account.ts";
 import { CreditAccounts, type CreditOptions } from "./credit-accounts.ts";
 import { areLeasable } from "./lease-lists.ts";
 import type { LeasingStore } from "./leasing-store.ts";
+import { LostSavings } from "./lost-savings.ts";
 
 /** A part that memory can decide: its account has room, unless there is a denial. */
 interface Covered {
@@ -37,22 +38,28 @@ interface Covered {
  * one check with a cost of 4. If the store allows that, the credit is free again. If not, A denies the key, and tries
  * again while the key keeps sending. If the credit runs out before the answer, the store decides that request.
  *
+ * Under long limits, such as 1,000 a day, a debt would stay hidden for hours. So credit needs a recent answer of the
+ * store, each debt is paid within a second, and the store charges it even beyond the limit. Only the store denies.
+ *
  * Limits without credit go to the LeasingStore below.
  */
 export class CreditStore implements PolicyStore {
   readonly #options: CreditOptions;
   readonly #leases: LeasingStore;
   readonly #accounts: CreditAccounts;
-  /** The policies whose lack of credit was reported. */
-  readonly #warned = new Set<string>();
+  readonly #lostSavings: LostSavings;
+  readonly #startedAt: number;
 
   constructor(leases: LeasingStore, options: CreditOptions) {
     this.#options = options;
     this.#leases = leases;
     this.#accounts = new CreditAccounts(options);
+    this.#lostSavings = new LostSavings(options.telemetry);
+    this.#startedAt = options.clock.steady();
   }
 
   decide(policy: Policy, key: string, cost: number, consume: boolean): Eventual<Decision> {
+    if (!policy.leasable) this.#lostSavings.reportLimits(policy);
     if (policy.maxOvershoot === 0) return this.#leases.decide(policy, key, cost, consume);
     const part = { policy, key, cost };
     if (!consume || cost === 0)
@@ -69,7 +76,7 @@ export class CreditStore implements PolicyStore {
     const { store, clock } = this.#options;
     const paid = this.#accounts.payNow(part, { wantsCredit: true });
     const [decision] = await Promise.all([store.check(part), paid]);
-    this.#accounts.find(part)?.observe(policy, decision, clock.steady());
+    this.#accounts.open(part)?.observe(part, decision, clock.steady());
     return decision.allowed ? decision : (this.decideNow(policy, key, cost) ?? decision);
   }
 
@@ -79,16 +86,14 @@ export class CreditStore implements PolicyStore {
     return covered && this.#apply(covered);
   }
 
-  /** Also warns if the credit is less than a unit. */
+  /** Also warns if the credit is too small. */
   #hasCredit(policy: Policy): boolean {
     // An override or a request may bring other limits.
     if (policy.maxOvershoot === 0 || !takesCredit(policy)) return false;
-    const { store, telemetry } = this.#options;
-    if (creditOf(policy, store.nodesOf(policy)) >= 1) return true;
-    const name = withoutUnit(policy.name);
-    if (!this.#warned.has(name)) telemetry?.onWarning?.(noCredit(policy, store.nodesOf(policy)));
-    this.#warned.add(name);
-    return false;
+    const terms = this.#accounts.termsOf(policy);
+    if (terms.maxCredit < 2 && policy.minCredit === 0)
+      this.#lostSavings.reportCredit(policy, terms);
+    return terms.maxCredit > 0;
   }
 
   /** Returns the parts that memory can decide. It spends nothing. */
@@ -100,7 +105,8 @@ export class CreditStore implements PolicyStore {
     for (const part of parts) {
       const isCertain = store.hasCountedNodes(part.policy, now);
       const account = this.#accounts.open(part);
-      if (!account?.update(part.policy, store.nodesOf(part.policy), now)) continue;
+      const terms = this.#accounts.termsOf(part.policy);
+      if (!account?.update(part.policy, terms, now, now - this.#startedAt)) continue;
       const isDown = store.circuitOf(part.policy, part.key).isUnreachable;
       const denial = account.denial(part.cost, now, isDown);
       if (denial !== undefined || (isCertain && !isDown && account.hasRoom(part.cost, now)))
@@ -111,9 +117,13 @@ export class CreditStore implements PolicyStore {
 
   /** Spends the cost of a part, or records its denial. */
   #apply({ part: { cost }, account, denial }: Covered): Decision {
-    if (denial !== undefined) account.deny(cost);
-    if (denial !== undefined || account.spend(cost)) this.#accounts.payLater(account);
-    return denial ?? account.allowed(cost, this.#options.clock.now());
+    if (denial === undefined) {
+      this.#accounts.spend(account, cost);
+      return account.allowed(cost, this.#options.clock.now());
+    }
+    account.deny(cost);
+    this.#accounts.payLater(account);
+    return denial;
   }
 
   #peekDenial(part: Part): Decision | undefined {
@@ -178,11 +188,17 @@ export class CreditStore implements PolicyStore {
     const wantsCredit = !take.record && !take.permit;
     const paid = take.parts.map((part) => this.#accounts.payNow(part, { wantsCredit }));
     const [outcome] = await Promise.all([this.#leases.askStore(take), ...paid]);
+    const isSpent = wantsCredit && outcome.decision.allowed;
+    this.#accounts.sweep(take.parts.length, this.#options.clock.steady());
     const decisions = take.parts.map((part, index) => {
       const decision = outcome.decisions[index];
-      const account = this.#accounts.find(part);
+      const account = this.#hasCredit(part.policy) ? this.#accounts.open(part) : undefined;
       if (decision === undefined || account === undefined) return decision;
-      account.observe(part.policy, decision, this.#options.clock.steady());
+      account.observe(
+        isSpent ? part : { ...part, cost: 0 },
+        decision,
+        this.#options.clock.steady(),
+      );
       // After a denied payment, this node denies the retry for longer than the store would.
       const denial = wantsCredit && !decision.allowed && this.#peekDenial(part);
       return denial ? this.#apply({ part, account, denial }) : decision;
@@ -192,6 +208,7 @@ export class CreditStore implements PolicyStore {
 
   run(command: Command): Outcome | Promise<Outcome> {
     const parts = partsOf(command);
+    if (command.kind === "take") this.#lostSavings.inspect(command);
     if (parts.every(({ policy }) => policy.maxOvershoot === 0)) return this.#leases.run(command);
     if (command.kind === "block") throw cannotBlock(command.part.policy);
     if (command.kind === "take" && parts.some(({ policy }) => this.#hasCredit(policy)))
@@ -244,12 +261,4 @@ function cannotBlock({ name }: Policy): Error {
     { path: ["policy"], wrong, got: show(withoutUnit(name)), remedy },
     "INVALID_REQUEST",
   );
-}
-
-function noCredit({ name, maxOvershoot, maxCost }: Policy, nodes: number) {
-  const message =
-    `The maxOvershoot of policy ${withoutUnit(name)} has no effect on its limit of ${maxCost}: a node's credit is ` +
-    `maxOvershoot × limit ÷ nodes, and ${maxOvershoot} × ${maxCost} ÷ ${nodes} is less than one unit. Raise ` +
-    "maxOvershoot or the limit until that is about five, or leave maxOvershoot out.";
-  return { code: "TIDEGATE_NO_CREDIT", message };
 }

@@ -10,10 +10,10 @@ import {
 } from "tidegate";
 import { createHybridNodes, type HybridNodes, type HybridNodesOptions } from "./hybrid-nodes.ts";
 
-const limits = [tokenBucket({ capacity: 100, refill: "100/h" })];
+const limits = [fixedWindow({ limit: 100, window: "1m" })];
 const KEY = { policy: "api", key: "k" };
 
-/** Two nodes. Each gives a credit of 10 units, and forgives one in six minutes. */
+/** Two nodes. Each gives a credit of 10 units, and forgives one in six seconds. */
 async function createNodes(
   settings: Partial<PolicyOptions> = {},
   options: HybridNodesOptions = {},
@@ -24,7 +24,8 @@ async function createNodes(
     { count: 2, ...options },
   );
   assert.equal(nodes.limiter.checkNow(KEY), undefined, "the number of nodes is not certain yet");
-  await nodes.timer.advanceMs(3_500);
+  // A node has its whole credit after one window.
+  await nodes.timer.advanceMs(61_000);
   return nodes;
 }
 
@@ -57,7 +58,7 @@ for (const asList of [false, true]) {
     nodes.store.calls.length = 0;
     assert.deepEqual([await nodes.allowed(50), nodes.store.calls], [0, []]);
     const { retryAfterMs } = await nodes.check("k");
-    assert.equal(retryAfterMs, 7 * 36_000 - 100);
+    assert.equal(retryAfterMs, 58_900);
     await nodes.timer.advanceMs(500);
     assert.equal((await nodes.limiter.peek(KEY)).retryAfterMs, retryAfterMs - 500);
     assert.equal(await nodes.allowed(20, "k", 1), 10, "the credit of the other node");
@@ -166,11 +167,11 @@ test("in an outage onStoreFailure decides, a denied key stays denied, and debts 
   await nodes.timer.advanceMs(10_000);
   assert.equal((await nodes.check("quiet")).source, "lease");
   await nodes.close();
-  assert.equal(await nodes.left("quiet"), 96);
+  assert.equal(await nodes.left("quiet"), 98, "time has forgiven two of four");
 });
 
 test("a reset, a refund or a higher limit ends a denial", async () => {
-  const higher = [tokenBucket({ capacity: 200, refill: "200/h" })];
+  const higher = [fixedWindow({ limit: 200, window: "1m" })];
   const changes: ((nodes: HybridNodes) => unknown)[] = [
     ({ limiter }) => limiter.reset(KEY),
     ({ limiters, timer }) => limiters[1]!.reset(KEY).then(() => timer.advanceMs(2_000)),
@@ -199,14 +200,18 @@ test("neither a reload nor another plan frees the credit", async () => {
 
 test("a faster plan neither pays nor forgives the debt of a slower one", async () => {
   const fast = [tokenBucket({ name: "fast", capacity: 100, refill: "100/s" })];
-  const nodes = await createNodes({ plans: { fast } });
+  const nodes = await createNodes({
+    limits: [tokenBucket({ capacity: 100, refill: "100/m" })],
+    plans: { fast },
+  });
   let allowed = 0;
   for (let round = 0; round < 60; round += 1) {
     allowed += await nodes.allowed(3);
     await nodes.limiter.check({ ...KEY, plan: "fast" });
     await nodes.timer.advanceMs(200);
   }
-  assert.ok(allowed >= 100 && allowed <= 110, `${allowed}`);
+  // 100, a refill of 20, the credit, and two forgiven units.
+  assert.ok(allowed >= 120 && allowed <= 132, `${allowed}`);
   await nodes.close();
 });
 
@@ -274,7 +279,7 @@ test("if memory is full, new keys go to the store, and no debt is forgotten", as
   await nodes.allowed(10);
   for (let index = 0; index < 1_000; index += 1) checkNow(`${index}`);
   assert.deepEqual([checkNow("new"), checkNow("k")], [undefined, undefined]);
-  await nodes.timer.advanceMs(361_000);
+  await nodes.timer.advanceMs(6_100);
   assert.equal(checkNow("new")?.allowed, true);
   await nodes.close();
 });
@@ -284,10 +289,10 @@ test("a credit below one unit is reported once, and the limit is exact", async (
   const telemetry = {
     onWarning: ({ message }: { message: string }) => void warnings.push(message),
   };
-  const nodes = await createNodes({ maxOvershoot: 0.01 }, { telemetry });
+  const nodes = await createNodes({ maxOvershoot: 0.03 }, { count: 4, telemetry });
   assert.equal(await nodes.allowed(120), 100);
   assert.equal(warnings.length, 1);
-  assert.match(warnings[0]!, /policy api has no effect.* 0.01 × 100 ÷ 2 is less than one unit/);
+  assert.match(warnings[0]!, /policy api has no effect.* 0.03 × 100 ÷ 4 is less than one unit/);
   await nodes.close();
 });
 

@@ -1,0 +1,58 @@
+// The terms on which a node gives credit. They follow from the policy and the number of nodes.
+
+import type { Policy } from "../../policy/policy.ts";
+
+/** Limits are long if time needs more than this to forgive the overshoot. */
+const LONG_US = 60_000_000;
+/** A denied payment is tried again after this time, or after a quarter of the shortest window. */
+const BACKOFF_US = 900_000;
+/** An older denial needs the store's confirmation, because another node may have reset the key. */
+const FRESH_US = 2_000_000;
+/** With `minCredit`, any number of nodes together call the store as often as this many. */
+const USUAL_NODES = 5;
+/** This credit is enough to keep quiet keys away from the store. */
+export const USEFUL_CREDIT = 5;
+
+export interface CreditTerms {
+  readonly nodes: number;
+  /** The units that a key may owe on each node. */
+  readonly maxCredit: number;
+  readonly forgivenPerUs: number;
+  /** Whether debts would last so long that the store must count them: docs/decisions/0135-long-limits.md. */
+  readonly isLong: boolean;
+  /** The time within which a due payment is sent. */
+  readonly intervalMs: number;
+  /** The time after which a denied payment is tried again. */
+  readonly backoffUs: number;
+  /** The same after a further denial, which shows that other nodes take the units too. */
+  readonly longBackoffUs: number;
+  /** How long a denial holds without the store's confirmation. */
+  readonly freshUs: number;
+}
+
+/** The accounts of a policy share one object. */
+const latest = new WeakMap<Policy, CreditTerms>();
+
+export function termsOf(policy: Policy, nodes: number): CreditTerms {
+  const known = latest.get(policy);
+  if (known?.nodes === nodes) return known;
+  const { limits, maxOvershoot, minCredit, maxCost, syncIntervalMs } = policy;
+  // 0.29 × 100 is slightly less than 29.
+  const share = Math.floor((maxOvershoot * maxCost) / nodes + 1e-9);
+  const slowest = Math.min(...limits.map(({ limit, windowUs }) => limit / windowUs));
+  const shortestUs = Math.min(...limits.map(({ windowUs }) => windowUs));
+  const stretch = minCredit > 0 ? Math.max(nodes / USUAL_NODES, 1) : 1;
+  const backoffUs = Math.min(BACKOFF_US, shortestUs / 4);
+  const terms = {
+    nodes,
+    maxCredit: Math.max(share, Math.min(minCredit, maxCost)),
+    forgivenPerUs: (maxOvershoot * slowest) / nodes,
+    isLong: Math.round(maxCost / slowest) > LONG_US,
+    intervalMs: policy.setsSyncInterval ? syncIntervalMs : Math.round(stretch * syncIntervalMs),
+    backoffUs,
+    longBackoffUs: Math.min(stretch * backoffUs, shortestUs),
+    freshUs: stretch * FRESH_US,
+  };
+  latest.set(policy, terms);
+  return terms;
+}

@@ -1,0 +1,115 @@
+// Credit under limits such as 1,000 a day: docs/decisions/0135-long-limits.md.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { createLimiter, fixedWindow, type Limit, slidingWindow, tokenBucket } from "tidegate";
+import { wrapStore } from "tidegate/internal";
+import { createManualTimer } from "../../support/manual-timer.ts";
+import { createHybridNodes, type HybridNodes, type HybridNodesOptions } from "./hybrid-nodes.ts";
+
+const KEY = { policy: "api", key: "k" };
+const DAY = fixedWindow({ limit: 1_000, window: "1d" });
+
+async function createNodes(limits: Limit[], options: HybridNodesOptions = {}) {
+  const nodes = createHybridNodes(limits, { maxOvershoot: 0.25 }, { count: 2, ...options });
+  await nodes.timer.advanceMs(3_500);
+  return nodes;
+}
+
+/** Runs a process that sends 140 requests and is killed. Returns the number of allowed ones. */
+async function runJob({ store, clock }: HybridNodes, limits: Limit[]): Promise<number> {
+  const timer = createManualTimer(clock);
+  const job = createLimiter({
+    store: wrapStore(store),
+    clock,
+    internal: { timer },
+    policies: { api: { limits, coordination: "hybrid", maxOvershoot: 0.25 } },
+  });
+  await timer.advanceMs(3_500);
+  let allowed = 0;
+  for (let sent = 0; sent < 140; sent += 1)
+    allowed += Number((await job.check({ ...KEY, policy: "api" })).allowed);
+  return allowed;
+}
+
+for (const limits of [
+  [DAY],
+  [slidingWindow({ limit: 1_000, window: "1h" })],
+  [tokenBucket({ capacity: 1_000, refill: "1000/d" })],
+  [tokenBucket({ capacity: 1_000, refill: "1000/s" }), DAY],
+]) {
+  const name = limits.map(({ algorithm }) => algorithm).join(" and ");
+
+  test(`jobs in a row stay within the overshoot, even if each is killed: ${name}`, async () => {
+    const nodes = await createNodes(limits, { count: 1 });
+    let allowed = 0;
+    for (let job = 0; job < 10; job += 1) allowed += await runJob(nodes, limits);
+    assert.ok(allowed > 1_000 && allowed <= 1_250, `${allowed}`);
+    assert.equal(await runJob(nodes, limits), 0);
+    await nodes.close();
+  });
+
+  for (const asList of [false, true])
+    test(`the store and all nodes agree that a key is exhausted: ${name}${asList ? ", a list" : ""}`, async () => {
+      const nodes = await createNodes(limits, { count: 3, asList });
+      for (const node of [0, 1]) await nodes.check("k", 450, node);
+      for (const node of [0, 1]) assert.equal((await nodes.check("k", 70, node)).source, "lease");
+      await nodes.timer.advanceMs(1_000);
+      assert.equal(await nodes.left(), 0, "the second debt exceeds the 30 units that were left");
+      for (const node of [1, 2]) {
+        const { allowed, remaining, retryAfterMs } = await nodes.check("k", 1, node);
+        const peeked = await nodes.limiters[2]!.peek(KEY);
+        assert.deepEqual([allowed, remaining, retryAfterMs], [false, 0, peeked.retryAfterMs]);
+      }
+      await nodes.timer.advanceMs(10_000);
+      assert.equal(await nodes.allowed(5), 0, "the first node's answer is too old");
+      await nodes.close();
+    });
+}
+
+test("under a short limit, a new process has only the credit that its time has earned", async () => {
+  const limits = [fixedWindow({ limit: 1_000, window: "1m" })];
+  const nodes = await createNodes(limits, { count: 1 });
+  await nodes.check("k", 1_000);
+  assert.equal(await runJob(nodes, limits), Math.floor((250 * 3.5) / 60));
+  await nodes.close();
+});
+
+test("a busy key on one node gets exactly its limit, mostly from memory", async () => {
+  const nodes = await createNodes([DAY]);
+  nodes.store.calls.length = 0;
+  assert.equal(await nodes.allowed(1_200), 1_000);
+  assert.ok(nodes.store.calls.length < 60, `${nodes.store.calls.length} calls`);
+  await nodes.close();
+});
+
+test("the smallest debt is paid within a second, or after an outage", async () => {
+  const nodes = await createNodes([DAY]);
+  await nodes.check("k", 100);
+  nodes.limiter.checkNow(KEY);
+  await nodes.timer.advanceMs(1_000);
+  assert.equal(await nodes.left(), 899);
+  nodes.limiter.checkNow(KEY);
+  nodes.store.set("down");
+  await nodes.allowed(6, "other");
+  await nodes.timer.advanceMs(3_000);
+  nodes.store.set("up");
+  await nodes.timer.advanceMs(10_000);
+  assert.equal(await nodes.left(), 898);
+  await nodes.close();
+});
+
+test("units beyond the limit free no credit, so minCredit does not raise each window", async () => {
+  const limits = [fixedWindow({ limit: 100, window: "2m" })];
+  const nodes = createHybridNodes(limits, { maxOvershoot: 0.1, minCredit: 50 }, { count: 2 });
+  await nodes.timer.advanceMs(3_500);
+  const onCredit = [];
+  for (let window = 0; window < 2; window += 1) {
+    await nodes.check("k");
+    await nodes.check("k", 99, 1);
+    onCredit.push(await nodes.allowed(60));
+    await nodes.timer.advanceMs(121_000);
+  }
+  assert.deepEqual(onCredit, [50, 5]);
+  await nodes.close();
+});
