@@ -48,3 +48,25 @@ export function onManualClock(script: string): Script {
   }
   return { text, sha: createHash("sha1").update(text).digest("hex") };
 }
+
+/**
+ * Puts all scripts of a client on a clock, by a further argument. Unlike setRedisClock, that costs Redis no command,
+ * so its work can be measured.
+ */
+export async function sendTimeAlong(
+  client: RedisServer["client"],
+  clock: { now(): number },
+): Promise<void> {
+  const readsTime = /local time = (redis\.)?call\('TIME'\)/;
+  const withTime = (script: string) =>
+    script.replace(readsTime, "$& time[1], time[2] = 0, table.remove(ARGV)");
+  assert.match(SCRIPT.text, readsTime);
+  const sha = String(await client.script("LOAD", withTime(SCRIPT.text)));
+  const send = client.sendCommand.bind(client);
+  client.sendCommand = (command, stream) => {
+    const first = String(command.args[0]);
+    const replaced = first === SCRIPT.sha ? sha : withTime(first);
+    if (replaced !== first) command.args = [replaced, ...command.args.slice(1), `${clock.now()}`];
+    return send(command, stream);
+  };
+}

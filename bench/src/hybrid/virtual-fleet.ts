@@ -1,16 +1,12 @@
-// Limiters and a real Redis on a virtual clock. Each script call carries the time as a further argument.
+// Limiters and a real Redis on a virtual clock.
 
 import { setImmediate as nextTick } from "node:timers/promises";
-import { type Command, Redis } from "ioredis";
+import { Redis } from "ioredis";
 import { createLimiter, type Limiter, type PolicyOptions } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { createLoop, VirtualTime } from "tidegate-simulator";
+import { sendTimeAlong } from "tidegate-test-support/manual-redis";
 import type { RedisServer } from "tidegate-test-support/redis-server";
-import { SCRIPT } from "../../../packages/tidegate/src/stores/redis/script.ts";
-
-const READS_TIME = /local time = (redis\.)?call\('TIME'\)/;
-const withTime = (script: string) =>
-  script.replace(READS_TIME, "$& time[1], time[2] = 0, table.remove(ARGV)");
 
 export class VirtualFleet {
   readonly nodes: Limiter[] = [];
@@ -22,13 +18,11 @@ export class VirtualFleet {
   #pending: Promise<unknown>[] = [];
 
   async addNode(redis: RedisServer, api: PolicyOptions): Promise<void> {
-    if (!READS_TIME.test(SCRIPT.text)) throw new Error("the script reads the time in another way");
     const client = new Redis(redis.url);
     this.#clients.push(client);
-    const sha = String(await client.script("LOAD", withTime(SCRIPT.text)));
+    await sendTimeAlong(client, this.clock);
     const send = client.sendCommand.bind(client);
     client.sendCommand = (command, stream) => {
-      this.#addTime(command, sha);
       this.#pending.push(command.promise);
       return send(command, stream);
     };
@@ -41,14 +35,6 @@ export class VirtualFleet {
     this.nodes.push(
       createLimiter<string>({ store, clock: this.clock, policies: { api }, internal }),
     );
-  }
-
-  #addTime({ args }: Command, sha: string): void {
-    const first = String(args[0]);
-    const replaced = first === SCRIPT.sha ? sha : withTime(first);
-    if (replaced === first) return;
-    args[0] = replaced;
-    args.push(String(this.clock.now()));
   }
 
   /** Advances the clock, and waits until Redis has answered all calls. */

@@ -1,10 +1,12 @@
 // An idle limiter does not keep its process alive, also in an outage; a call in flight does.
 
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
+import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { describe, type TestContext, test } from "node:test";
+import { promisify } from "node:util";
 import { createLimiter, slidingWindow } from "tidegate";
+import { redisStore } from "tidegate/redis";
 import { sqliteStore } from "tidegate/sqlite";
 import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import { patient } from "tidegate-test-support/patient";
@@ -56,6 +58,19 @@ describe("on other stores, and in outages", {
       });
     }
   }
+
+  test("a debt under a long limit is paid before the process ends, even beyond the limit", async (t) => {
+    const redis = await startRedis();
+    t.after(() => redis.stop());
+    const policies = patient({
+      api: { limits: [slidingWindow({ limit: 1_000, window: "36500d" })] },
+    });
+    const limiter = createLimiter({ store: redisStore({ url: redis.url }), policies });
+    t.after(() => limiter.close());
+    const program = ["--conditions=@tidegate/source", `${import.meta.dirname}/indebted-job.ts`];
+    await promisify(execFile)(process.execPath, [...program, redis.url], { timeout: 60_000 });
+    assert.equal((await limiter.peek({ policy: "api", key: "ann" })).remaining, 0);
+  });
 
   test("leased units go back before the process ends", async (t) => {
     const directory = temporaryFolder("idle");

@@ -180,7 +180,12 @@ export class CreditAccount {
   #isDenying(cost: number, now: number): boolean {
     if (now < this.#deniedUntil) return true;
     const isContested = now < this.#contestedUntil && now < this.#resetAt;
-    return isContested && this.#paying > 0 && !this.hasRoom(cost, now);
+    return isContested && this.#paying > 0 && now < this.#roomAt(cost);
+  }
+
+  /** Returns when time will have freed the credit for a cost. */
+  #roomAt(cost: number): number {
+    return this.#at + (this.#used + cost - this.#credit) / this.terms.forgivenPerUs;
   }
 
   /** Records that a check got the denial. */
@@ -199,8 +204,7 @@ export class CreditAccount {
     const nextAnswerAt = this.#nextPaymentAt + 2_000 * this.terms.intervalMs;
     // Held units may come back at any time, so their wait is only a hint.
     if (this.#refusal!.onlyHeld) return Math.min(nextAnswerAt, this.#resetAt);
-    const roomAt = this.#at + (this.#used + cost - this.#credit) / this.terms.forgivenPerUs + 1;
-    return Math.min(Math.max(storeAt, nextAnswerAt, roomAt), this.#resetAt);
+    return Math.min(Math.max(storeAt, nextAnswerAt, this.#roomAt(cost) + 1), this.#resetAt);
   }
 
   isBackingOff(now: number): boolean {
