@@ -1,8 +1,9 @@
 // A job that ends without close(), with a debt of 20 units while 10 are left. Its argument is the URL of a Redis.
 
-import { setTimeout as sleep } from "node:timers/promises";
+import assert from "node:assert/strict";
 import { createLimiter, slidingWindow } from "tidegate";
 import { redisStore } from "tidegate/redis";
+import { eventually } from "tidegate-test-support/eventually";
 
 const store = redisStore({ url: process.argv[2]! });
 const api = { limits: [slidingWindow({ limit: 1_000, window: "36500d" })], timeout: "1s" };
@@ -13,9 +14,9 @@ const job = createLimiter({
 });
 const request = { policy: "api", key: "ann" } as const;
 // A node gives no credit in its first seconds.
-do {
-  await sleep(200);
+await eventually(async () => {
   await job.reset(request);
   await job.check({ ...request, cost: 500 });
-} while (job.checkNow({ ...request, cost: 20 }) === undefined);
+  assert.equal(job.checkNow({ ...request, cost: 20 })?.source, "lease");
+});
 await other.check({ ...request, cost: 490 }, { chargeDenied: true });

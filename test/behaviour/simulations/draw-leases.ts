@@ -100,7 +100,7 @@ export function drawLeases(seed: number, random: SeededRandom): Scenario {
 /** A few units in a long time, so that a share outlasts the node that has used it. */
 function drawSlow(random: SeededRandom): Limit {
   const limit = random.between(15, 40);
-  return tokenBucket({ capacity: limit, refill: `${limit}/m` });
+  return tokenBucket({ capacity: limit, refill: `${limit}/${random.pick(["m", "2m"])}` });
 }
 
 function drawLimits(random: SeededRandom, overshoots: boolean): Limit[] {
