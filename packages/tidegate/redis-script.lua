@@ -1,5 +1,6 @@
 local pack, unpackNumbers, find, call = struct.pack, struct.unpack, string.find, redis.call
-local time = call('TIME')
+local time = redis.pcall('TIME')
+if time.err then error('TIME failed: ' .. time.err) end
 local now = time[1] * 1000000 + time[2]
 local given, list = cjson.decode(ARGV[1]), ARGV[2] and cjson.decode(ARGV[2])
 local values = call('MGET', unpack(KEYS, 1, list and list[1]))
@@ -3869,4 +3870,4 @@ elseif mayPack and filled < 7000 then return pack(string.rep('<d', filled), unpa
 return reply
 
 -- Written by `npm run lua`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script abe9f75dce596d652d86eef075c77784191b9f3d and "user_script:12", see line 12.
+-- If an error of Redis names the script 75f239690fb9efe66ddcecb40308c862d86c3df1 and "user_script:12", see line 12.

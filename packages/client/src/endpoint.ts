@@ -1,7 +1,7 @@
 // One endpoint of the service, behind a circuit breaker.
 
 import type { InternalTelemetry } from "tidegate/internal";
-import { Circuit, systemRandom, type Timing } from "tidegate/internal";
+import { Circuit, outsideRequest, systemRandom, type Timing } from "tidegate/internal";
 import { messageOf } from "tidegate/internal/options";
 import type { ClientSettings } from "./client-options.ts";
 import { type BatchReply, isRejection, type ServiceProblem } from "./protocol.ts";
@@ -70,7 +70,7 @@ export class Endpoint {
    */
   async post(calls: readonly string[], catalogVersion = ""): Promise<BatchReply> {
     const body = `{"calls":[${calls.join()}],"catalogVersion":${JSON.stringify(catalogVersion)}}`;
-    const { status, text } = await this.#request(body);
+    const { status, text } = await outsideRequest(() => this.#request(body));
     const reply = parse(text);
     if (status === 200 && reply?.answers?.length === calls.length) return reply as BatchReply;
     const message = `HTTP ${status}: ${reply?.detail ?? "the response is not from Tidegate"}`;

@@ -9,6 +9,7 @@ import { type Store, wrapStore } from "./ports/handles.ts";
 import type { Random } from "./ports/random.ts";
 import type { Scheduler } from "./ports/scheduler.ts";
 import type { SharedStoreOptions, StoreLink } from "./ports/shared-store.ts";
+import { outsideRequest } from "./runtime/outside-request.ts";
 import { microtaskScheduler, systemScheduler, systemTimer } from "./runtime/system.ts";
 import { createSystemClock, watchPauses } from "./runtime/system-clock.ts";
 import { adaptSend, type RedisSend } from "./stores/redis/any-client.ts";
@@ -17,6 +18,7 @@ import {
   keyPrefixOf,
   type RedisClient,
   type RedisCommands,
+  sendOutsideRequests,
 } from "./stores/redis/client.ts";
 import { InRedis } from "./stores/redis/in-redis.ts";
 import { createKeyNames, type HashTag, withLastResult } from "./stores/redis/key.ts";
@@ -47,6 +49,13 @@ export interface RedisStoreOptions extends SharedStoreOptions {
   readonly url?: string | undefined;
   /** Certificates for a `rediss://` url: an authority of your own, or a certificate of this client. */
   readonly tls?: RedisTls | undefined;
+  /**
+   * Returns the password for a `url`, if it changes, such as a token that expires. It is called for each attempt to
+   * connect, so cache a token that is costly to get. If it throws or takes two seconds, the last password is tried.
+   * @example
+   * const options: RedisStoreOptions = { url: "rediss://app@host", password: () => process.env.REDIS_TOKEN! };
+   */
+  readonly password?: (() => string | Promise<string>) | undefined;
   /** The application's own client, of ioredis, redis or @upstash/redis. The store never closes it. */
   readonly client?: RedisClient | UpstashLike;
   /**
@@ -100,6 +109,7 @@ export function redisStore(options: RedisStoreOptions): Store {
   validateOptions("redisStore", options, [
     "url",
     "tls",
+    "password",
     "client",
     "send",
     "prefix",
@@ -109,7 +119,7 @@ export function redisStore(options: RedisStoreOptions): Store {
     "cacheDenials",
     "internal",
   ]);
-  const { url, tls, send, client, hashTag, prefix: ownPrefix = DEFAULT_KEY_PREFIX } = options;
+  const { url, send, client, hashTag, prefix: ownPrefix = DEFAULT_KEY_PREFIX } = options;
   const given = (["url", "client", "send"] as const).filter((name) => options[name] !== undefined);
   if (given.length !== 1) {
     const sentence = "redisStore must be given one of url, client and send";
@@ -130,9 +140,9 @@ export function redisStore(options: RedisStoreOptions): Store {
       hashTag,
     );
   }
-  if (url === undefined && tls !== undefined) {
+  for (const name of ["tls", "password"] as const) {
     const expected = "left out with a client: it only applies when you pass a url";
-    throw invalid({ path: ["tls"], expected });
+    if (url === undefined && options[name] !== undefined) throw invalid({ path: [name], expected });
   }
   const { replicas, maxBatch = DEFAULT_MAX_BATCH } = options;
   positiveInteger("maxBatch", maxBatch, 1_000);
@@ -183,9 +193,10 @@ function connect(options: RedisStoreOptions & { prefix: string; maxBatch: number
   });
 }
 
-function commandsOf({ url, tls, internal, client, send }: RedisStoreOptions): RedisCommands {
-  if (send !== undefined) return adaptSend(send);
-  if (isUpstash(client)) return adaptUpstash(client);
+function commandsOf(options: RedisStoreOptions): RedisCommands {
+  const { url, internal, client, send } = options;
+  if (send !== undefined) return sendOutsideRequests(adaptSend(send));
+  if (isUpstash(client)) return sendOutsideRequests(adaptUpstash(client));
   if (IS_WORKER) {
     throw invalid({
       path: [client === undefined ? "url" : "client"],
@@ -193,9 +204,9 @@ function commandsOf({ url, tls, internal, client, send }: RedisStoreOptions): Re
       remedy: "pass an @upstash/redis client, or call a Tidegate service with tidegate-client",
     });
   }
-  return client === undefined
-    ? new OwnConnection(url!, tls, internal?.random).unref()
-    : adaptClient(client);
+  if (client !== undefined) return adaptClient(client);
+  const connection = outsideRequest(() => new OwnConnection(url!, options, internal?.random));
+  return sendOutsideRequests(connection.unref());
 }
 
 /** @throws TidegateError INVALID_OPTION if the client may send a WAIT on another connection than the call before it. */

@@ -22,7 +22,7 @@ import {
 import { startWatched } from "tidegate-test-support/sentinel";
 import { onlyLong } from "tidegate-test-support/size";
 import type { SharedTestStore } from "tidegate-test-support/stores";
-import { parseRedisUrl } from "../../../packages/tidegate/src/options/redis-url.ts";
+import { readLogin } from "../../../packages/tidegate/src/stores/redis/connectors.ts";
 import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
 import { followSentinels } from "../../../packages/tidegate/src/stores/redis/sentinels.ts";
 import { createManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
@@ -163,7 +163,7 @@ describe("Sentinels", { skip: withoutRedis }, () => {
     const proxy = await startFaultProxy({ target: server.port });
     const timer = createManualTimer(createManualClock());
     const client = new Redis({ lazyConnect: true });
-    const address = parseRedisUrl(`redis+sentinel://127.0.0.1:${proxy.port}/main`);
+    const address = readLogin(`redis+sentinel://127.0.0.1:${proxy.port}/main`, {});
     const warnings: string[] = [];
     context.after(followSentinels(client, address, timer, ({ message }) => warnings.push(message)));
     context.after(() => Promise.all([proxy.stop(), server.stop()]));

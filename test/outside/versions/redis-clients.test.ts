@@ -60,6 +60,7 @@ for (const version of ["4.7.1", "5.12.5", "6.3.1"]) {
       version < "6" ? {} : { keyPrefix: "app:" },
     );
     outageContract("server", server, { disableOfflineQueue: true });
+    if (version < "5") outageContract("server", server, { legacyMode: true });
     if (version > "5") for (const RESP of [2, 3]) outageContract("server", server, { RESP });
   });
 }

@@ -26,7 +26,7 @@ import type { NodeSettings } from "./node-settings.ts";
 import type { ServiceGossip } from "./peers/service-gossip.ts";
 import { Readiness } from "./readiness.ts";
 import { createCircuitLog } from "./store/circuit-log.ts";
-import { needsStore } from "./store/store-settings.ts";
+import { needsStore, toRedisOptions } from "./store/store-settings.ts";
 import { type StoreWatch, watchStore } from "./store/store-watch.ts";
 import { createMemoryLog } from "./traffic/memory-log.ts";
 
@@ -149,7 +149,7 @@ async function openStore(
       name: url,
     };
   const { redisStore } = await import("tidegate/redis");
-  const store = unwrapStore(redisStore({ ...redis, url }));
+  const store = unwrapStore(redisStore({ ...toRedisOptions(redis), url }));
   return { store, name: redactRedisUrl(url) };
 }
 

@@ -27,6 +27,7 @@ import { openHistory } from "./history/open-history.ts";
 import type { NodeSettings } from "./node-settings.ts";
 import { type NodeSurroundings, openLimiter, type WatchedLimiter } from "./open-limiter.ts";
 import type { NodeStatus } from "./resources.ts";
+import { toRedisOptions } from "./store/store-settings.ts";
 
 export interface NodeReport {
   /** REPORT_FORMAT of its node. */
@@ -241,7 +242,7 @@ async function openCluster(
     const { ThroughRedis } = await import("tidegate-control/redis");
     const { followApplications } = await import("./applications.ts");
     const { redisClaims } = await import("./cluster/redis-claims.ts");
-    const connection = connectRedis(store, redis.tls);
+    const connection = connectRedis(store, toRedisOptions(redis));
     stops.push(followApplications(connection, configuration, { control, timers }));
     const member = { ...node, store: storeName.replace(/\/\/.*@/, "//"), onlyWatches };
     const cluster = new ThroughRedis(connection, redis.prefix, member, timers, readiness.hasOutage);

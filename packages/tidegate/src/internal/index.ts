@@ -70,6 +70,7 @@ export type {
 export { type InternalTelemetry, reportCrossed, validateTelemetry } from "../ports/telemetry.ts";
 export type { Timer } from "../ports/timer.ts";
 export { guardTelemetry } from "../runtime/hooks.ts";
+export { outsideRequest } from "../runtime/outside-request.ts";
 export {
   createSystemId,
   microtaskScheduler,

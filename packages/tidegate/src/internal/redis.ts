@@ -1,8 +1,8 @@
 // The entry point "tidegate/internal/redis": a connection for the service's data beside the counts. No public API.
 
 import type { RedisCommands } from "../stores/redis/client.ts";
+import type { LoginOptions } from "../stores/redis/connectors.ts";
 import { OwnConnection } from "../stores/redis/own-connection.ts";
-import type { RedisTls } from "../stores/redis/redis-tls.ts";
 
 export { addBucket, addKey } from "../stores/redis/add-key.ts";
 export { createKeyNames } from "../stores/redis/key.ts";
@@ -12,6 +12,6 @@ export type { RedisCommands };
  * Opens a connection with the URLs, timeouts and reconnects of redisStore().
  * @throws TidegateError INVALID_OPTION if the URL or a certificate is malformed.
  */
-export function connectRedis(url: string, tls?: RedisTls): RedisCommands {
-  return new OwnConnection(url, tls);
+export function connectRedis(url: string, options: LoginOptions = {}): RedisCommands {
+  return new OwnConnection(url, options);
 }

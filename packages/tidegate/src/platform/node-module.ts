@@ -1,6 +1,7 @@
 // Optional modules of Node. They are not imported, so that the library also loads in other runtimes and in bundles.
 
 interface NodeModules {
+  readonly async_hooks: typeof import("node:async_hooks");
   readonly crypto: typeof import("node:crypto");
   readonly module: typeof import("node:module");
   readonly os: typeof import("node:os");

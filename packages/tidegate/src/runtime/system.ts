@@ -5,6 +5,7 @@ import { nodeModule } from "../platform/node-module.ts";
 import type { Random } from "../ports/random.ts";
 import type { Scheduler } from "../ports/scheduler.ts";
 import type { Timer } from "../ports/timer.ts";
+import { outsideRequest } from "./outside-request.ts";
 
 /** The longest delay of setTimeout. It runs longer ones at once. */
 const LONGEST_MS = 2 ** 31 - 1;
@@ -13,8 +14,11 @@ const LONGEST_MS = 2 ** 31 - 1;
 export const systemTimer: Timer = {
   after(delayMs, work, options) {
     if (delayMs <= LONGEST_MS) {
-      const timer = setTimeout(work, delayMs);
-      if (options?.ref === false) timer.unref?.();
+      const isBackground = options?.ref === false;
+      const timer = isBackground
+        ? outsideRequest(() => setTimeout(work, delayMs))
+        : setTimeout(work, delayMs);
+      if (isBackground) timer.unref?.();
       return () => {
         // Without unref(), Node drops its list of timers with this delay, and the next check must make a new one.
         // With it, the empty list stays until the delay is over, so it is only for delays as short as a timeout.

@@ -5,6 +5,7 @@ import { reasonOf } from "tidegate/internal/options";
 import { unwrapStore } from "tidegate/internal/service";
 import { systemTimers, within } from "tidegate-control/base";
 import { type Configuration, loadConfiguration } from "../../configuration.ts";
+import { toRedisOptions } from "../../node/store/store-settings.ts";
 import { CommandError, type Context, EXIT } from "../context.ts";
 import { reportProblems, reportWarnings } from "../report-problems.ts";
 import { sayAccess, sayPeers, sayRules, sayStore, writeTable } from "../summary.ts";
@@ -53,11 +54,13 @@ async function pingRedis(configuration: Configuration): Promise<void> {
       "Set store or TIDEGATE_STORE to its URL. With Helm, check that the key url of counts.redisSecret is not empty.",
     );
   const { redisStore } = await import("tidegate/redis");
-  const store = unwrapStore(redisStore({ ...configuration.redis, url: configuration.store }));
+  const store = unwrapStore(
+    redisStore({ ...toRedisOptions(configuration.redis), url: configuration.store }),
+  );
   const { remote } = store as Extract<AnyStore, { isShared: true }>;
   remote.attach(undefined);
   try {
-    if (!(await within(PING_MS, systemTimers, Promise.resolve(remote.ping()))))
+    if (!(await within(PING_MS, systemTimers, Promise.resolve(remote.connecting()))))
       throw new Error(`no answer within ${PING_MS} ms`);
   } catch (error) {
     throw new CommandError(

@@ -17,7 +17,7 @@ import {
 } from "../../node/data-settings.ts";
 import { Database, type Owner } from "../../node/database/database.ts";
 import { pathsIn } from "../../node/database/database-paths.ts";
-import { needsStore } from "../../node/store/store-settings.ts";
+import { needsStore, toRedisOptions } from "../../node/store/store-settings.ts";
 import { CommandError, type Context, EXIT } from "../context.ts";
 import { reportProblems, reportWarnings } from "../report-problems.ts";
 import { moveCounts } from "./move-counts.ts";
@@ -46,8 +46,8 @@ export async function migrate({ config, from }: MigrateOptions, context: Context
   const databases = await openDatabases(
     from ? resolve(directory, from) : directoryWithoutRedis(settings, source),
   );
-  const { prefix, tls } = settings.redis;
-  const redis = connectRedis(settings.store, tls);
+  const { prefix } = settings.redis;
+  const redis = connectRedis(settings.store, toRedisOptions(settings.redis));
   const node = { name: "tidegate migrate", report: () => Promise.reject(new Error("no service")) };
   const shared = new ThroughRedis(redis, prefix, node, systemTimers);
   const warn = (warning: string) => reportWarnings([warning], stderr);

@@ -1,5 +1,7 @@
 // The settings of the store: memory or a Redis, and how nodes share their counts.
 
+import { readFileSync } from "node:fs";
+import { resolve } from "node:path";
 import type { CoordinationName, PolicyOptions } from "tidegate";
 import {
   COORDINATIONS,
@@ -19,8 +21,10 @@ import {
   section,
   size,
   whole,
+  whyUnreadable,
   word,
 } from "tidegate-schema";
+import { fileName } from "../../config/file-name.ts";
 import type { Feature, Loading } from "../../config/loading.ts";
 import { checkPemFiles, pemFile, readPemFiles } from "../../config/pem-files.ts";
 import { host } from "../../net/listen-settings.ts";
@@ -63,6 +67,10 @@ const redis = {
   }),
   replicas: optional(whole(1, 16), {
     description: "number of replicas that must confirm each write, 1 to 16",
+  }),
+  passwordFile: optional(fileName("the path of a file", { asWritten: false }), {
+    description:
+      "a file with [a password that changes](redis.md#a-password-that-changes), read for each connection",
   }),
   tls: optional(section(tls, "{ ca: ca.pem }")),
 };
@@ -124,8 +132,15 @@ export const storeFeature = {
       return loading.isSet("expectedNodes") ? {} : { expectedNodes: undefined };
     }
     const files = redis.tls && checkPemFiles("redis.tls", redis.tls, loading);
-    if (files === undefined || loading.problems.length > 0) return {};
-    return { redis: { ...redis, tls: readPemFiles(files) } };
+    const passwordFile = redis.passwordFile && checkPasswordFile(redis.passwordFile, loading);
+    if (loading.problems.length > 0) return {};
+    return {
+      redis: {
+        ...redis,
+        ...(files && { tls: readPemFiles(files) }),
+        ...(passwordFile && { passwordFile }),
+      },
+    };
   },
   check(settings, loading) {
     if (loading.isWrong("store")) return;
@@ -133,6 +148,29 @@ export const storeFeature = {
     else checkRedis(settings, loading);
   },
 } satisfies Feature<WithPolicies>;
+
+const readPassword = (path: string) => readFileSync(path, "utf8").replace(/\r?\n$/, "");
+
+/** Returns the full path. */
+function checkPasswordFile(file: string, loading: Loading): string {
+  const path = resolve(loading.sources.directory, file.trim());
+  const report = (reason: string) =>
+    loading.report("redis.passwordFile", {
+      expected: "a file with the password",
+      got: `${show(path)}: ${reason}`,
+    });
+  try {
+    if (readPassword(path) === "") report("it is empty");
+  } catch (error) {
+    report(whyUnreadable(error));
+  }
+  return path;
+}
+
+/** Converts the section `redis` to the options of a connection. */
+export function toRedisOptions({ passwordFile, ...options }: StoreSettings["redis"]) {
+  return { ...options, password: passwordFile ? () => readPassword(passwordFile) : undefined };
+}
 
 function checkMemory({ coordination, policies, expectedNodes }: WithPolicies, loading: Loading) {
   const variable = loading.variables.get("store");
@@ -187,6 +225,10 @@ function checkRedis(settings: WithPolicies, loading: Loading): void {
   const [first] = loading.setIn("redis.tls");
   if (first && !parseRedisUrl(store).tls)
     loading.report(first, { expected: "left out unless store starts with rediss://" });
+  if (settings.redis.passwordFile && parseRedisUrl(store).password)
+    loading.report("redis.passwordFile", {
+      expected: "left out if the URL in store has a password",
+    });
   loading.requireWith("redis.tls.cert", "redis.tls.key");
   loading.requireWith("redis.tls.key", "redis.tls.cert");
 }

@@ -6,8 +6,9 @@ import { invalid } from "../../options/problem.ts";
 import { type Resolvers, withResolvers } from "../../platform/es2024.ts";
 import type { Warning } from "../../ports/telemetry.ts";
 import { waitAtMost } from "../../ports/timer.ts";
+import { outsideRequest } from "../../runtime/outside-request.ts";
 import { systemTimer } from "../../runtime/system.ts";
-import { rejectLostCalls, sendWithAsking } from "./ioredis-repeats.ts";
+import { rejectLostCalls, sendWithAsking, showsQueues } from "./ioredis-repeats.ts";
 import { slotOf } from "./key.ts";
 import { expireInIoredis, expireInNodeRedis } from "./offline-queues.ts";
 
@@ -113,6 +114,15 @@ export interface ConnectionEvents {
   onWarning(warning: Warning): void;
 }
 
+/** Changes the commands so that they belong to no request: a call has the keys of many. */
+export function sendOutsideRequests<Commands extends RedisCommands>(commands: Commands): Commands {
+  for (const name of ["send", "sendForBytes"] as const) {
+    const send = commands[name]?.bind(commands);
+    if (send !== undefined) commands[name] = (...args) => outsideRequest(() => send(...args));
+  }
+  return commands;
+}
+
 /** Stores share the listeners of a client. Node would warn of more than ten. */
 const adapted = new WeakMap<RedisClient, RedisCommands>();
 
@@ -130,12 +140,19 @@ const MISSES_FAILOVERS = {
     "failoverDetector: true, or pass a url.",
 };
 
+const MAY_REPEAT = {
+  code: "TIDEGATE_REDIS_MAY_REPEAT",
+  message:
+    "Tidegate cannot reach the command queue of this ioredis client: it is a wrapper, or an unknown version. After " +
+    "a lost connection, a check may be charged twice or late. Pass the client itself, or a url.",
+};
+
 /**
  * Adapts a client that the application owns. Tidegate never closes it.
  * @throws TidegateError INVALID_OPTION if the client is not supported.
  */
 export function adaptClient(client: RedisClient): RedisCommands {
-  const commands = adapted.get(client) ?? followClient(client, adapt(client));
+  const commands = adapted.get(client) ?? followClient(client, sendOutsideRequests(adapt(client)));
   adapted.set(client, commands);
   return commands;
 }
@@ -188,6 +205,8 @@ function followClient(client: RedisClient, commands: RedisCommands): RedisComman
         options?: { sentinels?: unknown; failoverDetector?: boolean };
       };
       if (options?.sentinels && !options.failoverDetector) events.onWarning(MISSES_FAILOVERS);
+      if ("call" in client && !(commandClassOf(client) && showsQueues(client as never)))
+        events.onWarning(MAY_REPEAT);
       return () => watchers.delete(events);
     },
   };
@@ -225,15 +244,26 @@ function adapt(client: RedisClient): RedisCommands {
       };
     }
     const single = client as NodeRedisLike;
+    const sender = withPromises(single);
     // A pool sends each command on any of its connections.
     const ordered = !("execute" in client);
     const send: RedisCommands["send"] = (_key, args, waitMs) =>
-      expireInNodeRedis(single, waitMs, (options) => single.sendCommand(args, options));
+      expireInNodeRedis(single, waitMs, (options) => sender.sendCommand(args, options));
     return { cluster: false, ordered, send };
   }
   const expected = "an ioredis, redis or @upstash/redis client";
   const remedy = "for any other client, pass send instead";
   throw invalid({ path: ["client"], expected, got: kindOf(client), remedy });
+}
+
+/** In its legacy mode, a client of redis takes callbacks, and returns nothing. */
+function withPromises(
+  client: NodeRedisLike & { options?: { legacyMode?: boolean }; v4?: NodeRedisLike },
+): NodeRedisLike {
+  if (client.options?.legacyMode) return client.v4!;
+  if (client.constructor?.name !== "RedisLegacyClient") return client;
+  const remedy = "pass the client on which you have called legacy()";
+  throw invalid({ path: ["client"], wrong: "must return promises", got: kindOf(client), remedy });
 }
 
 /**

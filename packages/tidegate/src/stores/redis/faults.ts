@@ -19,6 +19,12 @@ function remedyOf(reason: string, cluster: boolean): string | undefined {
   if (!cluster && /^(MOVED|ASK|CROSSSLOT|CLUSTERDOWN)\b/.test(reason)) {
     return "it is a Redis Cluster node; use a redis+cluster:// URL or a Cluster client";
   }
+  if (/\bSELECT \d+ failed: (?!NOAUTH|NOPERM|LOADING)/.test(reason)) {
+    return "the server has no such database; remove the number from the url, and set a prefix instead";
+  }
+  if (reason.includes("TIME failed")) {
+    return "the server forbids TIME in scripts, but all nodes count by its clock; grant +time, or use another server";
+  }
   if (lacksPermission(reason)) {
     return "the Redis user lacks a permission; `redis-cli ACL LOG` names it, and SECURITY.md lists the required ones";
   }
@@ -38,6 +44,8 @@ function remedyOf(reason: string, cluster: boolean): string | undefined {
   if (/certificate|\b(SSL|TLS)\b|\baltnames\b/.test(reason)) {
     return "TLS failed; check rediss:// and the option tls (redis.tls in the service): ca, name, cert and key";
   }
+  if (isOtherProtocol(reason))
+    return "the server is no Redis; check the port, and whether it needs rediss://";
   if (/^no connection \(the connection is closed\)|\bECONNRESET\b/.test(reason)) {
     return (
       "the server closed the connection; if it always does, it may need rediss://, or be a proxy that rejects a " +
@@ -50,6 +58,11 @@ function remedyOf(reason: string, cluster: boolean): string | undefined {
 /** Redis returns NOPERM for a command, and the other texts, depending on its version, for a command in a script. */
 export function lacksPermission(reason: string): boolean {
   return /\bNOPERM\b|\buser\b.* (can't run|no permissions)/.test(reason);
+}
+
+/** Whether ioredis could not parse an answer. The second text is that of version 5. */
+export function isOtherProtocol(reason: string): boolean {
+  return /Unknown RESP type|as reply type byte/.test(reason);
 }
 
 /** While a slot moves, Redis rejects a call unless all its keys exist on one node. ioredis then goes in a circle. */

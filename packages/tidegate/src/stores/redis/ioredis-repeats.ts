@@ -20,6 +20,16 @@ export function rejectLostCalls(client: Partial<Redis> & Pick<Partial<Cluster>, 
   client.on?.("connect", watch);
 }
 
+/** Whether a client has the private members that this file and offline-queues.ts need. */
+export function showsQueues(client: Partial<Redis> & Pick<Partial<Cluster>, "nodes">): boolean {
+  if (client.isCluster) {
+    const hasPool = typeof Reflect.get(client, "connectionPool")?.getInstanceByKey === "function";
+    return hasPool && (client.nodes?.("all").every(showsQueues) ?? false);
+  }
+  const hasStream = client.status !== "ready" || client.stream !== undefined;
+  return hasStream && typeof client.commandQueue?.shift === "function";
+}
+
 function rejectUnanswered({ commandQueue }: Partial<Redis>): void {
   for (let left = commandQueue?.length ?? 0; left > 0; left -= 1) {
     const item = commandQueue!.shift()!;

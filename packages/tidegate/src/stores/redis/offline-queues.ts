@@ -12,7 +12,7 @@ const expired = (waitMs: number) =>
 /** Call it before ioredis gets a command. One that can be written at once needs no guard, which would slow it down. */
 export function expireInIoredis(client: Redis | Cluster, command: Command, waitMs: number): void {
   const link = client.isCluster ? linkOf(client as Cluster, command) : (client as Redis);
-  if (client.status === "ready" && link?.status === "ready" && link.stream.writable) return;
+  if (client.status === "ready" && link?.status === "ready" && link.stream?.writable) return;
   const cancel = afterSteps(systemTimer, waitMs, () => {
     // An earlier rejection would let the probes of a long outage fill the queue.
     command.toWritable = () => {
@@ -25,7 +25,7 @@ export function expireInIoredis(client: Redis | Cluster, command: Command, waitM
 
 function linkOf(cluster: Cluster, command: Command): Redis | undefined {
   // biome-ignore lint/complexity/useLiteralKeys: the public nodes() would create a list for each command.
-  return cluster["connectionPool"]?.getInstanceByKey(cluster.slots[command.getSlot()!]?.[0]);
+  return cluster["connectionPool"]?.getInstanceByKey?.(cluster.slots[command.getSlot()!]?.[0]);
 }
 
 /**

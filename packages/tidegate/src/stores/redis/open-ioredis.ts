@@ -7,6 +7,7 @@ import type * as Ioredis from "ioredis";
 import { invalid } from "../../options/problem.ts";
 import type { RedisUrl } from "../../options/redis-url.ts";
 import type { Random } from "../../ports/random.ts";
+import { type Login, sentinelConnector, serverConnector } from "./connectors.ts";
 import { isReadOnly } from "./faults.ts";
 
 /** Time limit of one call, from request to reply, in milliseconds. */
@@ -50,10 +51,10 @@ export function reconnectMs(failures: number, random: Random): number {
 
 /**
  * Creates a client. It reconnects by itself, and never repeats a command.
- * @param tls used if the URL asks for TLS.
  * @param delayMs returns the time until the next attempt to connect.
  */
-export function openIoredis(address: RedisUrl, tls: ConnectionOptions, delayMs: () => number) {
+export function openIoredis(login: Login, delayMs: () => number) {
+  const { address, tls } = login;
   const { default: Default, Cluster, Command } = loadIoredis();
   // Early releases of version 5 do not export the class by name.
   const Redis = Default as unknown as typeof Ioredis.Redis;
@@ -62,11 +63,14 @@ export function openIoredis(address: RedisUrl, tls: ConnectionOptions, delayMs: 
     const remedy = "upgrade ioredis, or pass a client";
     throw invalid({ path: ["url"], wrong: "needs ioredis 5 or later", remedy });
   }
-  const { username, password, family, database: db } = address;
+  const { username, family, database: db } = address;
+  const password = (login.password ?? address.password) as string | undefined;
+  const connector = address.kind === "sentinel" ? sentinelConnector : serverConnector;
   const shared = {
     username,
     password,
     family,
+    ...((address.tls || login.password) && { Connector: connector(loadIoredis(), login) }),
     connectTimeout: CONNECT_TIMEOUT_MS,
     maxRetriesPerRequest: 0,
     // Without the permission for CLIENT SETINFO, Redis would log a rejected command for each connection.
@@ -76,8 +80,9 @@ export function openIoredis(address: RedisUrl, tls: ConnectionOptions, delayMs: 
     ...(address.tls ? { tls } : {}),
     disconnectTimeout: CALL_TIMEOUT_MS,
     // After a failover, the host name or the Sentinels lead to the new master. `true` only reconnects; 2 would also
-    // send the call again.
-    reconnectOnError: isReadOnly,
+    // send the call again. A server may also end a login when its token expires.
+    reconnectOnError: (error: Error) =>
+      isReadOnly(error) || (login.password !== undefined && error.message.startsWith("NOAUTH")),
   };
   if (address.kind !== "cluster") {
     return new Redis({ ...shared, ...serverOf(address, tls), db, retryStrategy: delayMs });

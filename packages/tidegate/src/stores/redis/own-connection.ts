@@ -3,18 +3,17 @@
 
 import type { Cluster, Redis } from "ioredis";
 import { messageOf } from "../../errors.ts";
-import { parseRedisUrl } from "../../options/redis-url.ts";
 import { BACKGROUND, waitAtMost } from "../../ports/timer.ts";
 import { systemRandom, systemTimer } from "../../runtime/system.ts";
 import { createSystemClock } from "../../runtime/system-clock.ts";
 import { type ConnectionEvents, corkAll, type RedisCommands } from "./client.ts";
 import { CONNECTING_MS } from "./connecting.ts";
-import { isSlotMoving } from "./faults.ts";
+import { type Login, type LoginOptions, readLogin } from "./connectors.ts";
+import { isOtherProtocol, isSlotMoving } from "./faults.ts";
 import { slotOf } from "./key.ts";
 import { CALL_TIMEOUT_MS, openIoredis, reconnectMs, unrefLink } from "./open-ioredis.ts";
 import { createOwnCallClass, type OwnCall } from "./own-call.ts";
 import { watchSetUp } from "./own-set-up.ts";
-import { type RedisTls, readTls } from "./redis-tls.ts";
 import { followSentinels } from "./sentinels.ts";
 
 /** Time before the timeout at which the error of a moving slot should have arrived. */
@@ -26,6 +25,7 @@ export class OwnConnection implements RedisCommands {
   readonly cluster: boolean;
   readonly ordered = true;
   readonly #client: Redis | Cluster;
+  readonly #login: Login;
   readonly #Call: ReturnType<typeof createOwnCallClass>;
   /** Calls that wait for a connection. ioredis' own queues ignore timeouts, and that of its Cluster has no bound. */
   readonly #waiting = new Set<OwnCall>();
@@ -45,9 +45,10 @@ export class OwnConnection implements RedisCommands {
   readonly #stopSentinels: (() => void) | undefined;
 
   /** @throws TidegateError INVALID_OPTION if the URL or a certificate is malformed, or ioredis is not installed. */
-  constructor(url: string, tls: RedisTls | undefined, random = systemRandom) {
-    const address = parseRedisUrl(url);
-    const client = openIoredis(address, readTls(tls, address), () => {
+  constructor(url: string, options: LoginOptions = {}, random = systemRandom) {
+    this.#login = readLogin(url, options);
+    const { address } = this.#login;
+    const client = openIoredis(this.#login, () => {
       this.#attempts += 1;
       return this.#attempts === 1 ? 0 : reconnectMs(this.#attempts - 1, random);
     });
@@ -74,7 +75,7 @@ export class OwnConnection implements RedisCommands {
     const endSetUp = watchSetUp(client, systemTimer, true);
     client.on("ready", () => void this.#greet(client as Redis, endSetUp));
     if (address.kind !== "sentinel") return;
-    this.#stopSentinels = followSentinels(client as Redis, address, systemTimer, (warning) => {
+    this.#stopSentinels = followSentinels(client as Redis, this.#login, systemTimer, (warning) => {
       this.#events?.onWarning(warning);
     });
   }
@@ -89,11 +90,15 @@ export class OwnConnection implements RedisCommands {
   /** Opens the connection for calls once the server answers PING, which all proxies accept. */
   async #greet(client: Redis, endSetUp: () => void): Promise<void> {
     const { stream } = client;
+    const { database } = this.#login.address;
     try {
-      await client.ping();
+      // If its own SELECT fails, ioredis goes on in database 0.
+      await (database ? client.select(database) : client.ping());
     } catch (error) {
       if (withoutConnection(error)) return;
-      if (!messageOf(error).startsWith("NOPERM")) return void stream.destroy(error as Error);
+      const reason = messageOf(error);
+      if (database) return void stream.destroy(new Error(`SELECT ${database} failed: ${reason}`));
+      if (!reason.startsWith("NOPERM")) return void stream.destroy(error as Error);
     }
     endSetUp();
     const lose = () => {
@@ -182,7 +187,9 @@ export class OwnConnection implements RedisCommands {
       const tookMs = (this.#clock.steady() - sentAt) / 1_000;
       if (isSlotMoving(messageOf(error)) && 2 * tookMs + SPARE_MS < waitMs)
         return this.send(key, args, Math.floor(waitMs - tookMs), replyEncoding, true);
-      throw withoutConnection(error) ? connectionError(this.#lastError ?? error) : error;
+      throw withoutConnection(error) || isOtherProtocol(messageOf(error))
+        ? connectionError(this.#lastError ?? error, this.#login)
+        : error;
     } finally {
       cancel();
     }
@@ -218,7 +225,7 @@ export class OwnConnection implements RedisCommands {
     const waited = this.#waiting.delete(call);
     call.abandon(
       waited && this.#lastError !== undefined
-        ? connectionError(this.#lastError)
+        ? connectionError(this.#lastError, this.#login)
         : new Error(`no ${waited ? "connection" : "answer"} within ${waitedMs} ms`),
     );
   }
@@ -232,7 +239,10 @@ export class OwnConnection implements RedisCommands {
   }
 
   #rejectWaiting(): void {
-    const error = connectionError(this.#lastError ?? new Error("the connection is closed"));
+    const error = connectionError(
+      this.#lastError ?? new Error("the connection is closed"),
+      this.#login,
+    );
     for (const call of this.#waiting) call.reject(error);
     this.#waiting.clear();
   }
@@ -258,10 +268,16 @@ function withoutConnection(error: unknown): boolean {
   );
 }
 
-function connectionError(cause: unknown): Error {
+function connectionError(cause: unknown, { address, password }: Login): Error {
   const { lastNodeError } = cause as { lastNodeError?: unknown };
   const error = lastNodeError ?? cause;
   // A host with several addresses fails with an AggregateError, which has a code but no message.
   const { message, code } = error as { message?: string; code?: string };
-  return new Error(`no connection (${message || code || String(error)})`, { cause });
+  let reason = message || code || String(error);
+  if (password?.failure && reason.includes("WRONGPASS"))
+    reason = `the password could not be read: ${password.failure}`;
+  // A proxy passes a name that it does not know to its default server, which mostly speaks HTTP.
+  if (address.tls && isOtherProtocol(reason))
+    reason = `the TLS name leads to another server: ${reason}`;
+  return new Error(`no connection (${reason})`, { cause });
 }

@@ -2,9 +2,9 @@
 // seconds, and then drops them. Only for connections that Tidegate opens.
 
 import type { Redis, RedisOptions } from "ioredis";
-import type { RedisUrl } from "../../options/redis-url.ts";
 import type { Warning } from "../../ports/telemetry.ts";
 import { BACKGROUND, type Timer } from "../../ports/timer.ts";
+import { type Login, tlsFor } from "./connectors.ts";
 import { loadIoredis, unrefLink } from "./open-ioredis.ts";
 
 /** Delay before a lost Sentinel is tried again. */
@@ -25,10 +25,11 @@ const SILENT: Warning = {
  */
 export function followSentinels(
   client: Redis,
-  { nodes, masterName, family, sentinelUsername, sentinelPassword }: RedisUrl,
+  login: Login,
   timer: Timer,
   warn: (warning: Warning) => void,
 ): () => void {
+  const { nodes, masterName, family, sentinelUsername, sentinelPassword } = login.address;
   let primary: string | undefined;
   client.on("ready", () => {
     const before = primary;
@@ -55,7 +56,6 @@ export function followSentinels(
   const options = {
     username: sentinelUsername,
     password: sentinelPassword,
-    tls: client.options.sentinelTLS,
     family,
     enableReadyCheck: false,
     disableClientInfo: true,
@@ -64,7 +64,8 @@ export function followSentinels(
     retryStrategy: () => RECONNECT_MS,
   } satisfies RedisOptions;
   const sentinels = nodes.map((node) => {
-    const sentinel = new (loadIoredis().Redis)({ ...options, ...node });
+    const tls = login.address.tls ? tlsFor(node.host, login) : undefined;
+    const sentinel = new (loadIoredis().Redis)({ ...options, ...node, tls });
     unrefLink(sentinel);
     sentinel.on("error", () => undefined).on("message", switched);
     return sentinel.on("ready", () => sentinel.subscribe("+switch-master").catch(rejected));

@@ -2,6 +2,7 @@
 
 import type { ClientRequest, IncomingMessage } from "node:http";
 import type { Timer } from "../../../ports/timer.ts";
+import { outsideRequest } from "../../../runtime/outside-request.ts";
 import { systemScheduler } from "../../../runtime/system.ts";
 import { NODE_HEADER, UNLISTED } from "./peer-server.ts";
 
@@ -92,7 +93,7 @@ export class PeerLink {
   }
 
   async #deliver(message: Uint8Array): Promise<void> {
-    const answer = await this.#request(message);
+    const answer = await outsideRequest(() => this.#request(message));
     this.isUnlisted = !(answer instanceof Error) && answer.statusCode === UNLISTED;
     if (answer instanceof Error) {
       this.#fail(answer);

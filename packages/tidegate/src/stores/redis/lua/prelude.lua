@@ -15,7 +15,8 @@ local MAX_NUMBERS = 7000
 -- The index in `given` at which the policies begin.
 local FIRST_POLICY = 3
 
-local time = call('TIME')
+local time = redis.pcall('TIME')
+if time.err then error('TIME failed: ' .. time.err) end
 local now = time[1] * 1000000 + time[2]
 
 local given, list = cjson.decode(ARGV[1]), ARGV[2] and cjson.decode(ARGV[2])

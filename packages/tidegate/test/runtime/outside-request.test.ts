@@ -1,0 +1,19 @@
+import assert from "node:assert/strict";
+import { AsyncLocalStorage } from "node:async_hooks";
+import { createRequire } from "node:module";
+import { test } from "node:test";
+
+test("shared work has no context, even if a request has loaded the library", async () => {
+  const storage = new AsyncLocalStorage<string>();
+  await storage.run("request", async () => {
+    const { outsideRequest } = createRequire(import.meta.url)(
+      "../../src/runtime/outside-request.ts",
+    );
+    const inside = await outsideRequest(() => Promise.resolve().then(() => storage.getStore()));
+    assert.equal(
+      outsideRequest(() => storage.run("own", () => storage.getStore())),
+      "own",
+    );
+    assert.deepEqual([inside, storage.getStore()], [undefined, "request"]);
+  });
+});

@@ -1,0 +1,186 @@
+// Redis as providers sell it. No provider is run: a real Redis is set up as their users describe.
+
+import assert from "node:assert/strict";
+import dns from "node:dns";
+import { once } from "node:events";
+import { readFileSync, writeFileSync } from "node:fs";
+import { type AddressInfo, connect } from "node:net";
+import { join } from "node:path";
+import { before, describe, mock, type TestContext, test } from "node:test";
+import { createServer } from "node:tls";
+import { createClient } from "redis";
+import { createLimiter, tokenBucket } from "tidegate";
+import { type RedisStoreOptions, redisStore } from "tidegate/redis";
+import { eventually } from "tidegate-test-support/eventually";
+import {
+  clusterArgs,
+  type RedisServer,
+  startRedis,
+  withoutRedis,
+} from "tidegate-test-support/redis-server";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { startTidegate } from "tidegate-test-support/tidegate-process";
+
+const NAME = "node.tidegate.test";
+const pem = (name: string) =>
+  readFileSync(`${import.meta.dirname}/../../fixtures/tls/nodes/${name}.pem`, "utf8");
+const tls = { ca: pem("ca") };
+
+async function start(t: TestContext, options?: Parameters<typeof startRedis>[0]) {
+  const server = await startRedis(options);
+  t.after(server.stop);
+  return server;
+}
+
+function open(t: TestContext, options: RedisStoreOptions) {
+  const warnings: string[] = [];
+  const limiter = createLimiter({
+    store: redisStore(options),
+    policies: { api: { limits: [tokenBucket({ capacity: 100, refill: "100/s" })], timeout: "1s" } },
+    telemetry: { onWarning: ({ message }) => void warnings.push(message) },
+  });
+  t.after(() => limiter.close());
+  const source = async () => (await limiter.check({ policy: "api", key: "ann" })).source;
+  return {
+    warnings,
+    counts: () => eventually(async () => assert.equal(await source(), "store")),
+    fails: (reason: RegExp) =>
+      eventually(async () => {
+        assert.equal(await source(), "fail-open");
+        assert.match(warnings.join(), reason);
+      }),
+  };
+}
+
+/** Ends TLS, and passes only connections with the right name on. The others get HTTP, as from Traefik. */
+async function routeByName(t: TestContext, port: number): Promise<number> {
+  const proxy = createServer({ cert: pem("certificate"), key: pem("key") }, (socket) => {
+    socket.on("error", () => {});
+    if (socket.servername !== NAME)
+      socket.once("data", () => socket.end("HTTP/1.1 400 Bad Request\r\n\r\n"));
+    else socket.pipe(connect(port, "127.0.0.1").on("error", () => socket.destroy())).pipe(socket);
+  }).listen(0, "127.0.0.1");
+  t.after(() => proxy.close());
+  await once(proxy, "listening");
+  return (proxy.address() as AddressInfo).port;
+}
+
+/** Starts a primary, and returns its URL for the user "app". All connections pass a proxy that routes by name. */
+async function startHosted(t: TestContext, kind: string) {
+  const server = await start(t, { args: kind === "+cluster" ? await clusterArgs() : [] });
+  const port = await routeByName(t, server.port);
+  const base = `rediss${kind}://app@${NAME}`;
+  if (kind === "+cluster") {
+    await server.client.config("SET", "cluster-announce-port", port);
+    await server.client.config("SET", "cluster-announce-ip", "127.0.0.1");
+    await server.client.call("CLUSTER", "ADDSLOTSRANGE", 0, 16_383);
+  }
+  if (kind !== "+sentinel") return { server, url: `${base}:${port}` };
+  const file = join(temporaryFolder("sentinel"), "sentinel.conf");
+  writeFileSync(file, `sentinel monitor main 127.0.0.1 ${port} 2\n`);
+  const sentinel = await start(t, { first: [file, "--sentinel"] });
+  return { server, url: `${base}:${await routeByName(t, sentinel.port)}/main` };
+}
+
+/** Lets the last token expire, with its connections. */
+async function rotate({ client }: RedisServer, token: string): Promise<void> {
+  await client.call("ACL", "SETUSER", "app", "on", "resetpass", `>${token}`, "~*", "+@all");
+  await client.call("CLIENT", "KILL", "USER", "app");
+}
+
+describe("hosted Redis: names and tokens", { skip: withoutRedis, concurrency: true }, () => {
+  before(() => {
+    const { lookup } = dns;
+    mock.method(dns, "lookup", (host: string, ...rest: [never]) =>
+      lookup(host === NAME ? "127.0.0.1" : host, ...rest),
+    );
+  });
+
+  for (const kind of ["", "+cluster", "+sentinel"]) {
+    test(`rediss${kind}:// sends its host's name, and logs in with each new token`, async (t) => {
+      const { server, url } = await startHosted(t, kind);
+      let token: string | Error = "first";
+      await rotate(server, token);
+      const password = async () => (typeof token === "string" ? token : Promise.reject(token));
+      const { counts, fails } = open(t, { url, tls, password });
+      await counts();
+      token = "second";
+      await rotate(server, token);
+      await counts();
+      token = new Error("the vault is sealed");
+      await rotate(server, "second");
+      await counts();
+      await open(t, { url, tls, password }).fails(
+        /password could not be read: the vault is sealed/,
+      );
+      await rotate(server, "third");
+      await fails(/./);
+      token = "third";
+      await counts();
+    });
+  }
+
+  test("a name that leads to another server is a fault of TLS", async (t) => {
+    await open(t, { url: `rediss://127.0.0.1:${await routeByName(t, 1)}`, tls }).fails(
+      /TLS failed/,
+    );
+  });
+
+  test("the service reads its password file anew, for both of its connections", async (t) => {
+    const server = await start(t);
+    const file = join(temporaryFolder("password"), "token");
+    writeFileSync(file, "first\n");
+    await rotate(server, "first");
+    const service = await startTidegate(`
+      store: redis://app@127.0.0.1:${server.port}
+      redis: { passwordFile: ${JSON.stringify(file)} }
+      policies: { api: { limits: [{ algorithm: fixed-window, limit: 9, window: 1s }] } }`);
+    t.after(service.stop);
+    writeFileSync(file, "second\n");
+    await rotate(server, "second");
+    await eventually(async () => {
+      const clients = String(await server.client.call("CLIENT", "LIST"));
+      assert.equal(clients.match(/cmd=eval\w* user=app/g)?.length, 2);
+    });
+  });
+});
+
+describe("hosted Redis: settings and clients", { skip: withoutRedis }, () => {
+  test("a database that the server lacks is a failed connection", async (t) => {
+    const { url, client } = await start(t, { args: ["--databases", "1"] });
+    await open(t, { url: `${url}/1` }).fails(/no such database/);
+    assert.equal(await client.dbsize(), 0);
+  });
+
+  for (const args of ["--rename-command TIME other", "--user default on nopass ~* +@all -time"]) {
+    test(`a server that forbids TIME is named as the cause: ${args}`, async (t) => {
+      const { url } = await start(t, { args: args.split(" ") });
+      await open(t, { url }).fails(/forbids TIME/);
+    });
+  }
+
+  test("a client that hides the queues of ioredis works, with a warning", async (t) => {
+    const { client } = await start(t);
+    const plain = open(t, { client });
+    const wrapped = open(t, {
+      client: { call: client.call.bind(client), evalsha: client.evalsha.bind(client) },
+    });
+    await Promise.all([plain.counts(), wrapped.counts()]);
+    const isWarned = ({ warnings }: typeof plain) => warnings.join().includes("charged twice");
+    assert.deepEqual([plain, wrapped].map(isWarned), [false, true]);
+  });
+
+  test("wrong options are rejected without their passwords", () => {
+    const password = () => "secret";
+    for (const [options, message] of [
+      [{ client: createClient().legacy() }, /pass the client on which you have called legacy/],
+      [{ client: createClient(), password }, /^password must be left out with a client/],
+      [
+        { url: "redis://:secret@host", password },
+        /^password must be left out if the url has a password$/,
+      ],
+      [{ url: "redis://host", password: "secret" }, /^password must be a function(?!.*secret)/],
+    ] as const)
+      assert.throws(() => redisStore(options as never), { message });
+  });
+});
