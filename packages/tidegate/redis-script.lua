@@ -3214,7 +3214,7 @@ if nextKey or list and list[nextCommand] then
               return not areBuckets
             end
           else
-            F[99] = function(count, used, limit, s, at) -- carryUnits
+            F[99] = function(count, used, limit, s, at, hasThird) -- carryUnits
               if used == 0 or limit.kind == 'cc' then return end
               F[3](limit.kind).advance(limit, s, at) -- kindOf
               local old, numbers = count.limit, { unpack(count.s) }
@@ -3229,7 +3229,7 @@ if nextKey or list and list[nextCommand] then
               if old.kind == 'sl' then return end
               local isAligned = limit.kind ~= 'tb' and limit.kind ~= 'sl' and limit.grid ~= 1
               local coversBucket = isBucket and isAligned and F[89](limit, s, at, 0) >= math.floor(capacity * F[88](old)) -- lifeUsOf, unitUsOf
-              local spare = coversBucket and 0 or math.max(capacity - limit.capacity, 0)
+              local spare = (coversBucket or hasThird) and 0 or math.max(capacity - limit.capacity, 0)
               if isBucket and limit.kind == 'tb' then
                 local level = math.min(used, (numbers[1] - now) / F[88](old)) -- unitUsOf
                 return F[93](limit, s, at, F[88](limit) < F[88](old) and level - spare or level) -- raiseBucket, unitUsOf, unitUsOf
@@ -3430,9 +3430,10 @@ if nextKey or list and list[nextCommand] then
               local arrival = #stored >= 16 and F[6](2, stored, 1) or { 0, 0 } -- readNumbers
               if not before or before ~= own then
                 local hasCaughtUp = before and own and copied == own and F[98](before, F[104](before), arrival, limit, s, at) -- catchUp, usedOf
-                if not hasCaughtUp or (before.limit.id ~= limit.id and #counts or related) > 2 then
-                  if latest and latest ~= copied then F[99](latest, F[104](latest), limit, s, at) end -- carryUnits, usedOf
-                  if before and before ~= copied and before ~= latest then F[99](before, F[104](before), limit, s, at) end -- carryUnits, usedOf
+                local hasThird = (before and before.limit.id ~= limit.id and #counts or related) > (own and 2 or 1)
+                if not hasCaughtUp or hasThird then
+                  if latest and latest ~= copied then F[99](latest, F[104](latest), limit, s, at, hasThird) end -- carryUnits, usedOf
+                  if before and before ~= copied and before ~= latest then F[99](before, F[104](before), limit, s, at, hasThird) end -- carryUnits, usedOf
                 end
                 if not own then F[106](limit, s, at, F[105](merged)) end -- raise, mergedUnits
                 arrival = F[96](limit, s, at) -- arrive
@@ -3870,4 +3871,4 @@ elseif mayPack and filled < 7000 then return pack(string.rep('<d', filled), unpa
 return reply
 
 -- Written by `npm run lua`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script 75f239690fb9efe66ddcecb40308c862d86c3df1 and "user_script:12", see line 12.
+-- If an error of Redis names the script c8bf77e822ec5527594b917276d1c3ff8a177bcb and "user_script:12", see line 12.

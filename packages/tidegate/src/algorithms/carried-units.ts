@@ -34,8 +34,14 @@ const MAX_BATCHES = 32;
  * Only a log has the times of its units, so there are two steps. First, each unit counts from the earliest time at
  * which it can have been taken. That denies nobody falsely, but would forget units that are younger. So the units then
  * count until their old end, as far as the old limit would deny a request too.
+ * @param hasThird whether the limit has a count under a third rule, to which all units must be passed on.
  */
-export function carryUnits(count: LimitCount, limit: CompiledLimit, state: State): void {
+export function carryUnits(
+  count: LimitCount,
+  limit: CompiledLimit,
+  state: State,
+  hasThird: boolean,
+): void {
   const { now } = state;
   const used = usedOf(count, now);
   if (used === 0 || isPermits(limit)) return;
@@ -58,7 +64,7 @@ export function carryUnits(count: LimitCount, limit: CompiledLimit, state: State
   const coversBucket =
     isBucket && isAligned && lifeUsOf(limit, state, 0) >= Math.floor(capacity * unitUsOf(old));
   // The old limit had room for this many units more than the new one.
-  const spare = coversBucket ? 0 : Math.max(capacity - limit.limit, 0);
+  const spare = coversBucket || hasThird ? 0 : Math.max(capacity - limit.limit, 0);
   if (isBucket && "unitsMax" in limit) {
     const level = Math.min(used, (numbers[0]! - now) / unitUsOf(old));
     raiseBucket(limit, state, unitUsOf(limit) < unitUsOf(old) ? level - spare : level);

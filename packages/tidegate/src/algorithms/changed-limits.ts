@@ -64,11 +64,13 @@ export function carryOver(
     }
     if (previous && previous === ownCount) return arrival;
     const related = previous && !sameId.includes(previous) ? counts : sameId;
+    const hasThird = related.length > (ownCount ? 2 : 1);
     const hasCaughtUp =
       previous && ownCount && copied === ownCount && catchUp(previous, arrival, limit, state);
     // With a third definition, it may also lack the units that were taken under that one.
-    if (!hasCaughtUp || related.length > 2)
-      for (const count of sources) if (count && count !== copied) carryUnits(count, limit, state);
+    if (!hasCaughtUp || hasThird)
+      for (const count of sources)
+        if (count && count !== copied) carryUnits(count, limit, state, hasThird);
     if (ownCount === undefined) raise(limit, state, unitsOf(extras.merged, now));
     return arrive(limit, state);
   });

@@ -178,7 +178,7 @@ local function catchUp(replacement, used, arrival, limit, s, at)
 end
 
 -- Raises a state to the `used` units of another count.
-local function carryUnits(count, used, limit, s, at)
+local function carryUnits(count, used, limit, s, at, hasThird)
   if used == 0 or limit.kind == 'cc' then return end
   kindOf(limit.kind).advance(limit, s, at)
   local old, numbers = count.limit, { unpack(count.s) }
@@ -192,7 +192,7 @@ local function carryUnits(count, used, limit, s, at)
 
   local isAligned = limit.kind ~= 'tb' and limit.kind ~= 'sl' and limit.grid ~= 1
   local coversBucket = isBucket and isAligned and lifeUsOf(limit, s, at, 0) >= floor(capacity * unitUsOf(old))
-  local spare = coversBucket and 0 or max(capacity - limit.capacity, 0)
+  local spare = (coversBucket or hasThird) and 0 or max(capacity - limit.capacity, 0)
   if isBucket and limit.kind == 'tb' then
     local level = min(used, (numbers[1] - now) / unitUsOf(old))
     return raiseBucket(limit, s, at, unitUsOf(limit) < unitUsOf(old) and level - spare or level)

@@ -136,9 +136,12 @@ local function carryOver(state, position)
     local arrival = #stored >= 16 and readNumbers(2, stored, 1) or { 0, 0 }
     if not before or before ~= own then
       local hasCaughtUp = before and own and copied == own and catchUp(before, usedOf(before), arrival, limit, s, at)
-      if not hasCaughtUp or (before.limit.id ~= limit.id and #counts or related) > 2 then
-        if latest and latest ~= copied then carryUnits(latest, usedOf(latest), limit, s, at) end
-        if before and before ~= copied and before ~= latest then carryUnits(before, usedOf(before), limit, s, at) end
+      local hasThird = (before and before.limit.id ~= limit.id and #counts or related) > (own and 2 or 1)
+      if not hasCaughtUp or hasThird then
+        if latest and latest ~= copied then carryUnits(latest, usedOf(latest), limit, s, at, hasThird) end
+        if before and before ~= copied and before ~= latest then
+          carryUnits(before, usedOf(before), limit, s, at, hasThird)
+        end
       end
       if not own then raise(limit, s, at, mergedUnits(merged)) end
       arrival = arrive(limit, s, at)
