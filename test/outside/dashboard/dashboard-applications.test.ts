@@ -13,7 +13,7 @@ import { joinDashboard } from "tidegate-dashboard-agent";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { startRedis } from "tidegate-test-support/redis-server";
-import { TIDEGATE_COMMAND } from "tidegate-test-support/tidegate-process";
+import { startDashboard, TIDEGATE_COMMAND } from "tidegate-test-support/tidegate-process";
 import { assertUsable, openDashboard, press, save, see, visit } from "./dashboard-browser.ts";
 
 const PAGE = readFileSync(new URL("../../../docs/dashboard.md", import.meta.url), "utf8");
@@ -123,4 +123,23 @@ test("the banner lists only the callers that can use the dashboard", async (t) =
   const [banner] = await once(child.stdout!, "data");
   assert.match(banner, /Callers +admin: /);
   assert.doesNotMatch(banner, /anonymous/);
+});
+
+test("if Redis is a full cache, the dashboard says why denials are missing", async (t) => {
+  const redis = await startRedis({
+    args: ["--maxmemory", "8mb", "--maxmemory-policy", "allkeys-lru"],
+  });
+  t.after(redis.stop);
+  for (let page = 0; page < 200; page += 1)
+    await redis.client.set(`page:${page}`, "x".repeat(50_000));
+  const job = await joinBlog(t, redis.url);
+  for (let sent = 0; sent < 29; sent += 1) await job.check({ policy: "login", key: "eve" });
+  await job.close();
+  const dashboard = await startDashboard(`{ store: "${redis.url}", redis: { prefix: shop } }`, []);
+  t.after(dashboard.stop);
+  const page = await openDashboard(t, dashboard);
+  for (const path of ["", "key?policy=login&key=eve"]) {
+    await visit(page, path);
+    await see(page, /denials may be missing, because Redis uses over 75 %/);
+  }
 });

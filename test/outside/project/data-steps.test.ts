@@ -109,10 +109,13 @@ test("backups of files and of Redis are restored, and the loss shows", () =>
     await terminal.write("tidegate.yaml", CREDITS);
     await spendAround(block("VACUUM"));
     await service.stop();
-    await service.start(block("cp backup.db"));
-    await service.hasSpent(100);
-    await service.showsLoss();
-    await service.stop();
+    const restore = block("cp backup.db").replaceAll("8080", `${terminal.ports["8080"]}`);
+    for (const before of ["", "rm -r tidegate.data\n"]) {
+      await service.start(before + restore);
+      await service.hasSpent(100);
+      await service.showsLoss();
+      await service.stop();
+    }
 
     await terminal.write("tidegate.yaml", STORE + CREDITS);
     await terminal.start(REDIS, "6379");

@@ -92,12 +92,12 @@ export class SharedLog implements LogReplica {
   }
 
   /** Starts to follow the other copies. */
-  follow(cluster: Cluster): void {
+  follow(cluster: Cluster, pollMs = POLL_MS): void {
     this.#cluster = cluster;
     const { timers } = this.#options;
     this.#stops = [
       timers.every(
-        POLL_MS,
+        pollMs,
         withoutOverlap(() => this.#followPrimary()),
       ),
       timers.every(

@@ -77,6 +77,8 @@ export interface StepStore {
     name: string,
     change: { before: string | null; after: string; part?: string; ttlMs: number },
   ): Promise<boolean>;
+  /** Rejects with the reason if a store that nodes share takes no new steps. */
+  requireRoom?(): Promise<void>;
 }
 
 /** Steps of one length, by their starts. */

@@ -27,12 +27,12 @@ const WATCH_TTL_MS = 30_000;
 /** A node without a heartbeat stays on the list for this long. */
 const NODE_TTL_MS = 60_000;
 
-/** Counts the sorted set that is the last key. Deletes a value of another type, which would make all calls fail. */
-const COUNT = `
-local count = redis.pcall('ZCARD', KEYS[#KEYS])
+/** Counts the sorted set at an index of KEYS. Deletes a value of another type, which would make all calls fail. */
+const countAt = (index: number) => `
+local count = redis.pcall('ZCARD', KEYS[${index}])
 if type(count) == 'table' then
   if not string.find(count.err, 'WRONGTYPE') then return count end
-  redis.call('DEL', KEYS[#KEYS])
+  redis.call('DEL', KEYS[${index}])
   count = 0
 end`;
 
@@ -43,7 +43,7 @@ end`;
  *
  * If either is evicted or damaged, the log is lost. Its remaining changes can still be read, but do not fit its digest.
  */
-const HEAD = `${COUNT}
+const HEAD = `${countAt(2)}
 local text = redis.call('MGET', KEYS[1])[1] or ''
 local head = { string.match(text, '^(%d+)|(%d+)|(%d+)|([^|]*)|([%d:.TZ-]*)|([%d:.TZ-]*)|?(%d*)$') }
 local isLost = tonumber(head[3] or -1) ~= count
@@ -65,7 +65,13 @@ if digest ~= tonumber(ARGV[1]) then
 end
 local runId, uptime = string.match(tostring(redis.pcall('INFO', 'server')), 'run_id:(%x+).-uptime_in_seconds:(%d+)')
 local state = { string.format('%.0f', digest), head[4], head[5], head[6], head[7], runId or '', uptime or '' }
-return { state, redis.call('TIME'), position, entries, rest }`;
+return { state, redis.call('TIME'), position, entries, rest, redis.call('EXISTS', KEYS[3]) }`;
+
+/** Asks the nodes for reports, and returns whether that is asked already. The mark lies beside the log, for READ. */
+const WATCH = `
+local isWatched = redis.call('EXISTS', KEYS[3])
+redis.call('SET', KEYS[3], 1, 'PX', ${WATCH_TTL_MS})
+return isWatched`;
 
 const DISCARD = `${HEAD}
 if digest == tonumber(ARGV[1]) then redis.call('DEL', KEYS[1], KEYS[2]) end
@@ -183,15 +189,13 @@ export class ThroughRedis implements Cluster, LogReplica {
 
   async read(known: number, after: number): Promise<LogPage> {
     const { store = "", onlyWatches } = this.#node;
-    const [[watched], reply] = await Promise.all([
-      this.#get("watched"),
-      this.#onLog<[LogState, string[], number, string[], string]>(READ, [known, after]),
-    ]);
-    const [state, [seconds, us], position, entries, rest] = reply;
+    type Reply = [LogState, string[], number, string[], string, number];
+    const reply = await this.#onLog<Reply>(READ, [known, after]);
+    const [state, [seconds, us], position, entries, rest, watched] = reply;
     const [digest, secret, compactedAt, lastAt, createdMs, runId = "", uptime] = state;
     this.#secret = secret;
     // If this fails, the other nodes show this one as silent.
-    this.#announce(watched !== null).catch(() => undefined);
+    this.#announce(Number(watched) === 1).catch(() => undefined);
     return {
       digest: Number(digest),
       secret,
@@ -225,16 +229,16 @@ export class ThroughRedis implements Cluster, LogReplica {
     await this.#onLog(DISCARD, [digest]);
   }
 
-  /** Runs a script on the two keys of the log. */
+  /** Runs a script on the two keys of the log, and the mark of WATCH. */
   #onLog<Reply>(script: string, args: readonly (string | number)[]): Promise<Reply> {
-    return this.#send("EVAL", script, 2, this.#key("head"), this.#key("log"), ...args);
+    const keys = ["head", "log", "watched"].map((name) => this.#key(name));
+    return this.#send("EVAL", script, keys.length, ...keys, ...args);
   }
 
   async reports(): ReturnType<Cluster["reports"]> {
     const asked = await Promise.all([
-      this.#get("watched"),
+      this.#onLog<number>(WATCH, []),
       this.#send<string[]>("ZRANGE", this.#key("nodes"), 0, -1),
-      this.#send("SET", this.#key("watched"), 1, "PX", WATCH_TTL_MS),
     ]).catch((error: unknown) => {
       if (this.#names.length === 0) throw error;
     });
@@ -242,10 +246,10 @@ export class ThroughRedis implements Cluster, LogReplica {
     const names = this.#names.filter((name) => name !== this.#node.name);
     // Without Redis, the other nodes are unknown, not gone.
     if (asked === undefined) return new Map(names.map((name) => [name, undefined]));
-    const [[watched]] = asked;
+    const [watched] = asked;
     if (names.length === 0) return new Map();
     // If the watch has just begun, the other nodes need a moment for their first report.
-    for (let retries = watched === null ? 4 : 0; ; retries -= 1) {
+    for (let retries = watched === 0 ? 6 : 0; ; retries -= 1) {
       const reports = await this.#get(...names.map((name) => `report:${name}`));
       if (retries === 0 || !reports.includes(null)) {
         return new Map(names.map((name, index) => [name, reports[index] ?? undefined]));
@@ -260,11 +264,12 @@ export class ThroughRedis implements Cluster, LogReplica {
     script: string,
     args: readonly (string | number)[],
   ): Promise<Reply> {
-    return this.#send("EVAL", `${COUNT}\n${script}`, 1, this.#key(name), ...args);
+    return this.#send("EVAL", `${countAt(1)}\n${script}`, 1, this.#key(name), ...args);
   }
 
   readonly steps: StepStore = {
     get: (names) => this.#get(...names.map((name) => `history:${name}`)),
+    requireRoom: () => this.#requireRoom(this.#key("head")),
     swap: async (name, { before, after, part = "", ttlMs }) => {
       const key = this.#key(`history:${name}`);
       const version = before?.slice(0, VERSION_LENGTH).replace(/[^\da-f].*/is, "") ?? "";

@@ -134,6 +134,11 @@ export class Recorder {
     return { steps, failure };
   }
 
+  /** Returns why no node can add steps at the moment. A node that writes nothing itself would not notice. */
+  async findShortage(): Promise<string | undefined> {
+    return this.#options.store.requireRoom?.().then(() => undefined, messageOf);
+  }
+
   /** Like read(), for a peer. */
   async readPacked(page: StepPage): Promise<string[]> {
     const { steps, failure } = await this.read(page);

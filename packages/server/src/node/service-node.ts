@@ -122,7 +122,10 @@ async function openData(settings: Parameters<typeof openNode>[0], around: NodeSu
   await mkdir(folder, { recursive: true, mode: 0o700 }).catch(() => undefined);
   const database = new Database(logger);
   await database.takeTurn(folder);
-  await database.open(folder, `${hostname()} ${host} ${settings.peers?.port ?? ""}`);
+  const isAlone = !around.store && store === "memory" && !settings.peers;
+  await database.open(folder, `${hostname()} ${host} ${settings.peers?.port ?? ""}`, isAlone);
+  // Beside a Redis, the counts may still wait for `tidegate migrate`.
+  if (!data.counts && (isAlone || settings.peers)) await database.eraseCounts();
   const savesCounts = !around.store && (store === "memory" || settings.peers) && data.counts;
   const counts = savesCounts ? new SavedCounts({ ...around, database, maxBytes }) : undefined;
   await counts?.load();

@@ -24,6 +24,8 @@ const SQLITE_BUSY = 5;
 /** The time for an owner to record that it is stopping, and the longest wait for its last counts. */
 const NOTICE_MS = 1_000;
 export const STOP_MS = 30_000;
+/** The wait for a service that is not stopping yet. A deployment may send its signal just after the new start. */
+const HANDOVER_MS = 5_000;
 
 /**
  * Reads the database of another service, up to its last durable write; nothing if that fails. It uses neither locks nor
@@ -57,19 +59,29 @@ export function tryLock(path: string, timeout = 0): LockedFile | undefined {
   }
 }
 
+const ownerOf = (path: string): Owner =>
+  JSON.parse(String(peek(path, "SELECT value FROM meta WHERE name = 'owner'")[0]?.value ?? "{}"));
+
+/** A service that is stopping has closed its ports, but has yet to save its last counts. */
+function waitForLock(path: string, waitMs: number): LockedFile | undefined {
+  return tryLock(path, waitMs) ?? tryLock(path, ownerOf(path).isStopping ? STOP_MS : 0);
+}
+
+/** Locks the database that started last: any other has stale counts. Undefined if another service keeps it. */
+export function lockLatest(folder: string): LockedFile | undefined {
+  const startOf = (path: string) => ownerOf(path).startedAt ?? "";
+  const [latest] = pathsIn(folder).sort((a, b) => startOf(b).localeCompare(startOf(a)));
+  return waitForLock(latest ?? pathOf(folder, 1), HANDOVER_MS);
+}
+
 /** Locks a free database: that of the same name, or else the one that started last, or else a new one. */
 export function lockFree(folder: string, name: string): LockedFile {
-  const ownerOf = (path: string): Owner =>
-    JSON.parse(String(peek(path, "SELECT value FROM meta WHERE name = 'owner'")[0]?.value ?? "{}"));
   const ranked = pathsIn(folder).map((path) => {
     const owner = ownerOf(path);
     return { path, rank: `${Number(owner.name === name)} ${owner.startedAt ?? ""}` };
   });
   for (const [index, { path }] of ranked.sort((a, b) => b.rank.localeCompare(a.rank)).entries()) {
-    // A service that is stopping has closed its ports, but has yet to save its last counts.
-    const locked =
-      tryLock(path, index === 0 ? NOTICE_MS : 0) ??
-      tryLock(path, ownerOf(path).isStopping ? STOP_MS : 0);
+    const locked = waitForLock(path, index === 0 ? NOTICE_MS : 0);
     if (locked) return locked;
   }
   return lockNew(folder);

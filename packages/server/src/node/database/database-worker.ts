@@ -6,7 +6,15 @@ import { DatabaseSync } from "node:sqlite";
 import { pathToFileURL } from "node:url";
 import { parentPort } from "node:worker_threads";
 import { crc32 } from "node:zlib";
-import { type LockedFile, lockFree, lockNew, peek, STOP_MS, tryLock } from "./database-files.ts";
+import {
+  type LockedFile,
+  lockFree,
+  lockLatest,
+  lockNew,
+  peek,
+  STOP_MS,
+  tryLock,
+} from "./database-files.ts";
 import { pathsIn } from "./database-paths.ts";
 import { FileWatch } from "./file-watch.ts";
 
@@ -102,8 +110,10 @@ const CALLS = {
   },
 
   /** Without a `name`, `place` is a database, and not a folder. */
-  open(place: string, name?: string) {
-    const locked = name === undefined ? tryLock(place) : lockFree(place, name);
+  open(place: string, name?: string, isAlone = false) {
+    const lockIn = isAlone ? lockLatest : lockFree;
+    const locked = name === undefined ? tryLock(place) : lockIn(place, name);
+    if (isAlone && !locked) return undefined;
     const isInUse = locked === undefined;
     file = locked ?? { path: place, lock: undefined };
     const { path } = file;
@@ -163,6 +173,12 @@ const CALLS = {
       throw error;
     }
     if (!watch.isIntact()) startAnew(".replaced");
+  },
+
+  eraseCounts(): void {
+    CALLS.write([["DELETE FROM counts"], ["DELETE FROM meta WHERE name = 'times'"]], true);
+    // Free pages and the log keep their content.
+    connect().exec("PRAGMA secure_delete = ON; VACUUM; PRAGMA wal_checkpoint(TRUNCATE)");
   },
 
   copy(ending: string): string {

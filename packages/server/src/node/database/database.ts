@@ -1,6 +1,7 @@
 // The database of SQLite in which a node keeps its counts, its changes and its history. See
 // docs/decisions/0124-the-service-on-sqlite.md.
 
+import { existsSync } from "node:fs";
 import type { Worker } from "node:worker_threads";
 import { TidegateError } from "tidegate";
 import { messageOf } from "tidegate/internal/options";
@@ -84,16 +85,23 @@ export class Database {
   /**
    * Locks a database in a folder. A folder that cannot be written is no error: each write then fails.
    * @param name tells apart the services that share the folder. Without it, `place` is the path of a database.
+   * @param isAlone whether neither Redis nor a peer has its counts and changes, so that a second database is no use.
    * @throws TidegateError INVALID_OPTION if it cannot be read: without it, a node would lift blocks and overrides.
    */
-  async open(place: string, name?: string): Promise<this> {
+  async open(place: string, name?: string, isAlone = false): Promise<this> {
     this.path = place;
-    const { others, isInUse, isNew, loss } = await this.#call("open", place, name).catch(
-      async (cause) => {
-        await this.close();
-        throw this.unreadable(cause);
-      },
-    );
+    const opened = await this.#call("open", place, name, isAlone).catch(async (cause) => {
+      await this.close();
+      throw this.unreadable(cause);
+    });
+    if (opened === undefined) {
+      await this.close();
+      const message =
+        `another service is running with the counts in ${place}. Stop it before you start this one, or give this ` +
+        "one another data.directory. To run both on the same counts, use Redis or gossip";
+      throw new TidegateError("INVALID_OPTION", message, { field: "data.directory" });
+    }
+    const { others, isInUse, isNew, loss } = opened;
     this.others = others;
     this.loss = loss;
     this.isInUse = isInUse;
@@ -147,6 +155,23 @@ export class Database {
   /** Runs a transaction that also outlasts a loss of power. */
   writeDurably(...statements: Statement[]): Promise<void> {
     return this.#call("write", [...statements, ...this.#ownerRow], true);
+  }
+
+  /** Removes the saved counts from the disk, and reports the files that may still have their keys. Never rejects. */
+  async eraseCounts(): Promise<void> {
+    if (!existsSync(this.path)) return;
+    const files = [".backup", ".damaged", ".replaced"]
+      .map((ending) => this.path + ending)
+      .filter(existsSync);
+    for (const other of this.others)
+      if ((await this.peek(other, "SELECT 1 FROM counts LIMIT 1")).length > 0) files.push(other);
+    const reason = await this.#call("eraseCounts").catch(messageOf);
+    if (reason) files.push(this.path);
+    if (files.length > 0)
+      this.#logger?.warn(
+        { files, reason },
+        "data.counts is false, but these files may still have the keys of earlier counts",
+      );
   }
 
   /** Makes a backup beside the database, and returns its path. */

@@ -165,7 +165,10 @@ async function collect(
     }
   }
   for (const name of silent) gaps.add(`Node ${name} does not answer; its history is missing here.`);
-  if (isStored && recorder!.failure !== undefined)
+  const shortage = isStored ? await recorder!.findShortage() : undefined;
+  if (shortage !== undefined)
+    gaps.add(`Recent requests and denials may be missing, because ${shortage}.`);
+  else if (isStored && recorder!.failure !== undefined)
     gaps.add(`This node could not save its recent history, because ${recorder!.failure}.`);
   return steps;
 }

@@ -1,7 +1,7 @@
 // Real processes of the service keep their counts over a restart.
 
 import assert from "node:assert/strict";
-import { cpSync, existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
@@ -115,15 +115,59 @@ test("services in one directory find their own counts, blocks and history again"
   }
 });
 
-test("services with one port and one directory, as in containers, lose no block", async (t) => {
+test("a second service takes over the one database, or refuses to start", {
+  skip: onlyLong,
+}, async (t) => {
   const directory = temporaryFolder("admin");
   const open = () => serve(t, directory, policies(1_000));
+  let running = await open();
+  const second = start(["serve"], { directory });
+  t.after(() => second.child.kill());
+  assert.equal((await second.ended).code, 1);
+  assert.match(second.stderr(), /another service is running .* Stop it before/);
+  for (const key of "ab") {
+    const next = open();
+    await running.take(300);
+    await running.block(key);
+    await running.stop("SIGTERM");
+    running = await next;
+  }
+  assert.deepEqual([await running.take(0), await running.blocked()], [400, "ab"]);
+});
+
+test("gossiping services with one port and one directory, as in containers, lose no block", async (t) => {
+  const directory = temporaryFolder("admin");
+  const open = async () => {
+    const port = await freePort();
+    const peers = `{ port: ${port}, members: ["127.0.0.1:${port}"], secret: ${"s".repeat(32)} }`;
+    const quota = policies(1_000).replace(/ +jobs.*\n/, "");
+    return serve(t, directory, `coordination: gossip\npeers: ${peers}\n${quota}`);
+  };
   const services = [await open(), await open()];
   for (const keys of ["ab", "cd"])
     await Promise.all(services.map((service, at) => service.block(keys[at]!)));
   for (const service of services) await service.stop("SIGKILL");
   const next = await open();
   assert.equal(await next.blocked(), "abcd");
+});
+
+test("data.counts: false removes earlier keys from the disk, and keeps the blocks", {
+  skip: onlyLong,
+}, async (t) => {
+  const directory = temporaryFolder("admin");
+  const file = join(directory, "tidegate.data", FILE);
+  const first = await serve(t, directory, policies(1_000));
+  await first.take(1, { key: "ann@example.com" });
+  await first.block("a");
+  await first.stop("SIGTERM");
+  cpSync(file, `${file}.backup`);
+  const second = await serve(t, directory, `data: { counts: false }\n${policies(1_000)}`);
+  const hasKey = (ending: string) => readFileSync(file + ending).includes("ann@example.com");
+  assert.deepEqual(["", "-wal", ".backup"].map(hasKey), [false, false, true]);
+  await second.block("b");
+  assert.equal(await second.blocked(), "ab");
+  assert.match(second.log(), /tidegate\.db\.backup/);
+  assert.doesNotMatch(second.log(), /deleted, replaced or damaged/);
 });
 
 test("a start reports a directory that is not writable, and files of an earlier version", async (t) => {

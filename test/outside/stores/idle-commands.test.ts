@@ -1,0 +1,60 @@
+// Idle processes send no more commands than docs/redis.md says. A busy machine only lowers the counts.
+
+import assert from "node:assert/strict";
+import { describe, test } from "node:test";
+import { createLimiter, type PolicyOptions, tokenBucket } from "tidegate";
+import { redisStore } from "tidegate/redis";
+import { sleep, systemTimers } from "tidegate-control/base";
+import { joinDashboard } from "tidegate-dashboard-agent";
+import { startRedis } from "tidegate-test-support/redis-server";
+import { onlyRelease } from "tidegate-test-support/size";
+import { startDashboard, startTidegate } from "tidegate-test-support/tidegate-process";
+import { read } from "../../tidy/repository-files.ts";
+
+const MINUTES_A_MONTH = 30 * 24 * 60;
+const limits = [tokenBucket({ capacity: 100, refill: "10/s" })];
+
+async function startLibrary(url: string, settings: Partial<PolicyOptions> = {}, joins = false) {
+  const limiter = createLimiter({
+    store: redisStore({ url }),
+    policies: { api: { limits, ...settings } },
+  });
+  if (joins) await joinDashboard(limiter);
+  return { stop: () => limiter.close() };
+}
+
+/** By the start of a row. */
+const SET_UPS: Record<string, (url: string) => Promise<{ stop(): Promise<void> }>> = {
+  "the library": startLibrary,
+  "with `maxOvershoot`": (url) => startLibrary(url, { coordination: "hybrid", maxOvershoot: 0.25 }),
+  "with `joinDashboard`": (url) => startLibrary(url, {}, true),
+  "the service": (store) => startTidegate(JSON.stringify({ store, policies: { api: { limits } } })),
+  "`tidegate dashboard`": (store) => startDashboard(JSON.stringify({ store }), []),
+};
+
+describe("commands of an idle process", { skip: onlyRelease, concurrency: true }, () => {
+  for (const [name, start] of Object.entries(SET_UPS)) {
+    test(name, async (t) => {
+      const redis = await startRedis();
+      const node = await start(redis.url);
+      t.after(() => node.stop().then(redis.stop));
+      await sleep(15_000, systemTimers);
+      const sources: string[] = [];
+      const monitor = await redis.client.monitor();
+      monitor.on("monitor", (_time, _args, source) => sources.push(source));
+      await sleep(60_000, systemTimers);
+      monitor.disconnect();
+      const stated = new RegExp(`^\\| ${name}.*?\\| (\\d+) \\| (\\d+)`, "m").exec(
+        read("docs/redis.md"),
+      )!;
+      for (const [index, { length }] of [
+        sources.filter((source) => source !== "lua"),
+        sources,
+      ].entries()) {
+        const millions = (length * MINUTES_A_MONTH) / 1e6;
+        t.diagnostic(`${millions.toFixed(1)} million a month`);
+        assert.ok(millions <= 1.1 * Number(stated[index + 1]));
+      }
+    });
+  }
+});
