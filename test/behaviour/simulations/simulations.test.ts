@@ -34,6 +34,10 @@ for (const [seed, name] of [
   });
 }
 
+test("a late answer of a closed limiter does not count against its successor", async () => {
+  assert.equal((await runSeed(2575)).wrong, undefined);
+});
+
 test("the seeds exercised every check", { skip: onlyRelease }, () => {
   for (const coordination of ["local", "central", "hybrid", "gossip"]) {
     for (const check of ["bound", "denials", "fairness", "answers"]) {

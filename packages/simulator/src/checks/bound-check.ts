@@ -56,7 +56,7 @@ export class BoundCheck {
       .map(({ untilUs }) => startUs + untilUs);
   }
 
-  answered({ request, decision, node, parts, endUs, decidedUs }: DecidedRequest): void {
+  answered({ request, decision, node, life, parts, endUs, decidedUs }: DecidedRequest): void {
     const { coordination } = this.#subject.configuration;
     const askedUs = this.#subject.startUs + request.atUs;
     for (const name of parts.map(nameOfPart))
@@ -64,7 +64,7 @@ export class BoundCheck {
     if (coordination === "gossip") {
       for (const name of parts.map(nameOfPart)) {
         const runs = this.#askedRuns.get(name) ?? new Set();
-        this.#askedRuns.set(name, runs.add(`${node.index}:${node.life}`));
+        this.#askedRuns.set(name, runs.add(`${node.index}:${life}`));
       }
     }
     if (!decision.allowed) return;
@@ -80,7 +80,7 @@ export class BoundCheck {
     };
     if (coordination === "local" || decision.source === "fallback") {
       // A node starts anew after a restart, and a clock step can start a new window early.
-      allowed.group = `${node.index}:${node.life}:${node.steps}`;
+      allowed.group = `${node.index}:${life}:${node.steps}`;
       allowed.atUs = node.clockUs;
     } else if (coordination === "central") {
       // If the store comes back empty, counting starts anew.

@@ -27,7 +27,7 @@ export class DenialsCheck {
     this.#isWithin = isWithin;
   }
 
-  answered({ request, decision, node, decidedUs }: DecidedRequest, nowUs: number): void {
+  answered({ request, decision, node, life, decidedUs }: DecidedRequest, nowUs: number): void {
     const { allowed, source } = decision;
     const isByStore = source === "store" || (source === "lease" && allowed);
     this.#add({
@@ -35,7 +35,7 @@ export class DenialsCheck {
       allowed,
       source,
       node: node.index,
-      life: node.life,
+      life,
       gossip: !allowed && this.#isWithin(request.key) ? node.gossip() : undefined,
       skewUs: node.steps === 0 ? node.clockUs - nowUs : undefined,
       atUs: isByStore ? decidedUs : nowUs,

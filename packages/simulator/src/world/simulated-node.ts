@@ -19,6 +19,8 @@ export interface DecidedRequest {
   readonly request: SimulatedRequest;
   readonly decision: Decision;
   readonly node: SimulatedNode;
+  /** The life of the limiter that decided. After a restart, the old one still answers its requests. */
+  readonly life: number;
   /** The units that the request takes from each count, and keeps after its settlement. */
   readonly parts: readonly Part[];
   /** The end of its work. Only for an allowed request in a scenario with a backend. */
@@ -123,8 +125,7 @@ export class SimulatedNode {
   /** Checks a request. A paused node does so when the pause ends. */
   ask(request: SimulatedRequest): void {
     this.#pending.add(request);
-    const life = this.life;
-    this.#run(life, () => this.#check(life, request));
+    this.#run(this.life, () => this.#check(this.life, request));
   }
 
   /** Stops the node at once. Its memory and its pending requests are lost. */
@@ -211,7 +212,7 @@ export class SimulatedNode {
     const parts = this.#partsOf(request);
     const answered = (decision: Decision, decidedUs: number, endUs?: number) => {
       this.#pending.delete(request);
-      witness.answered({ request, decision, node: this, parts, endUs, decidedUs });
+      witness.answered({ request, decision, node: this, life, parts, endUs, decidedUs });
     };
     this.#answer = undefined;
     const answer = backend

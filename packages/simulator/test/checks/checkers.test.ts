@@ -210,6 +210,7 @@ function judge(
     // Denials are of one unit.
     const units = Math.max(cost, 1);
     checkers.answered({
+      life: 0,
       request: {
         atUs: 5_000,
         stream: 0,
