@@ -35,7 +35,7 @@ export class Bursts {
     return isAllowed;
   }
 
-  /** Returns the units that a burst must leave: each peer's demand for a horizon, or since its last counts if longer. */
+  /** Returns the units that a burst leaves: each peer's demand for a horizon, or since its last counts if longer. */
   #heldForPeers(key: ActiveKey, policy: Policy): number {
     const { cluster, steady, horizonUs } = this.#context;
     const now = steady();
