@@ -137,6 +137,17 @@ envoy: { domains: { edge: { descriptors: [${names.map((one) => `{ key: ${one}, p
   assert.equal(unused[2], 0);
 });
 
+test("a denial with units left states its time to retry, not that of a full bucket", async (context) => {
+  const { call } = await serve(
+    context,
+    `policies: { api: { limits: [{ algorithm: token-bucket, capacity: 100, refill: 1/h }] } }
+envoy: { domains: { edge: { descriptors: [{ key: api, policy: api }] } } }`,
+  );
+  await call(requestOf(costing("api=a", 95)));
+  const [status] = (await call(requestOf(costing("api=a", 10)))).statuses;
+  assert.equal(Math.round(status!.durationUntilReset!.seconds! / 3_600), 5);
+});
+
 test("shadow mode never denies, and reports the requests that would be denied", async (context) => {
   const { ask, sum, requests } = await serve(context);
   const wouldDeny = () => sum("shadow_denied_total", "");

@@ -99,8 +99,12 @@ function writeOlder(
   };
 }
 
-/** Returns the reset of the older formats. If nothing is left, clients wait for it, so it is the time to call again. */
+/**
+ * Returns the reset of the older formats and of Envoy's protocol. After a denial, or if nothing is left, clients wait
+ * for it, so it is then the time to call again.
+ */
 export function resetSeconds(decision: Decision, { limits }: PolicyDescription): number {
+  if (!decision.allowed) return wholeSeconds(decision.retryAfterMs ?? MAX_WAIT_MS);
   const unused = Math.ceil(decision.resetAfterMs / 1_000);
   if (decision.remaining > 0) return unused;
   const bound = limits.find(({ name }) => name === decision.limitName);
@@ -116,7 +120,7 @@ export function resetSeconds(decision: Decision, { limits }: PolicyDescription):
  *   "concurrent-requests". Soft limits are sent too, with a mark, because clients should keep to them.
  * - `r` is the number of units left. `t` is the time until there are more, at least 1: until a bucket's next unit or a
  *   window's end. `t` is absent if the whole limit is left, and for permits, which return when their holders finish.
- * - `Retry-After` is the time until this request would be allowed, never less than `t`.
+ * - `Retry-After` is the time until this request would be allowed. In a denial, `t` is the same.
  * - Clients take both as the time to retry. So a denial has neither if no wait helps, and at most MAX_WAIT_MS in each.
  *
  * Shadow policies send no headers, because they deny nothing. A key without a limit has no quota to send; a blocked key
@@ -139,10 +143,9 @@ function writeDraft11(decision: Decision, description: PolicyDescription): RateL
   const { allowed, retryAfterMs } = decision;
   if (allowed) return quota;
   if (retryAfterMs === null) return { ...quota, ...NO_RETRY };
-  const retryAfter = Math.max(wholeSeconds(Math.min(retryAfterMs, MAX_WAIT_MS)), seconds ?? 0);
   return {
     ...quota,
-    "Retry-After": String(retryAfter),
+    "Retry-After": String(wholeSeconds(Math.min(retryAfterMs, MAX_WAIT_MS))),
     ...(retryAfterMs > MAX_WAIT_MS && NO_RETRY),
   };
 }
@@ -197,7 +200,7 @@ function windowSeconds({ algorithm, windowMs }: LimitDescription): number {
   return (days === 28 ? 31 : days === 365 ? 366 : days) * DAY_SECONDS;
 }
 
-/** Returns the whole seconds until the most restrictive limit has more units, or undefined if that is unknown. */
+/** Returns the whole seconds until the most restrictive limit has room again, or undefined if that is unknown. */
 function secondsUntilMore(
   decision: Decision,
   bound: LimitDescription | undefined,
@@ -206,9 +209,8 @@ function secondsUntilMore(
   const unused = remaining > 0 && remaining >= limit;
   if (unused || resetAfterMs <= 0 || retryAfterMs === null) return undefined;
   if (bound !== undefined && isPermits(bound)) return undefined;
-  const waitMs = bound === undefined ? resetAfterMs : untilMoreMs(bound, decision);
-  // A denied request needs at least one more unit, so its time to retry is an upper bound.
-  return wholeSeconds(retryAfterMs ? Math.min(waitMs, retryAfterMs, MAX_WAIT_MS) : waitMs);
+  if (retryAfterMs > 0) return wholeSeconds(Math.min(retryAfterMs, MAX_WAIT_MS));
+  return wholeSeconds(bound === undefined ? resetAfterMs : untilMoreMs(bound, decision));
 }
 
 /** Returns the milliseconds until the limit has one more unit; the longest, if the decision leaves several possible. */

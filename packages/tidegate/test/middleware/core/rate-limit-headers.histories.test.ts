@@ -282,7 +282,9 @@ function checkMore(description: PolicyDescription, decision: Decision, t: unknow
   peek(Number(t) * 1_000_000 + ROUNDING_US, (then) => {
     assert.ok(then > remaining, "more at t");
   });
-  if (EXACT.has(bound.algorithm) || decision.nextUnitAfterMs) {
+  if (decision.retryAfterMs)
+    assert.equal(t, Math.ceil(Math.min(decision.retryAfterMs / 1_000, 20 * 86_400)));
+  else if (EXACT.has(bound.algorithm) || decision.nextUnitAfterMs) {
     peek((Number(t) - 1) * 1_000_000 - ROUNDING_US, (then) => {
       assert.ok(then <= remaining, "no more before t");
     });

@@ -62,7 +62,7 @@ describe("rateLimitHeaders", () => {
       ),
       {
         "RateLimit-Policy": '"api";q=100;w=10',
-        RateLimit: '"api";r=0;t=1',
+        RateLimit: '"api";r=0;t=2',
         "Retry-After": "2",
       },
     );
@@ -237,9 +237,9 @@ describe("rateLimitHeaders", () => {
   // [algorithm, soft, remaining, resetAfterMs, retryAfterMs, t]: the wait of a denial limits the unknown time.
   const bounded: readonly [AlgorithmName, boolean, number, number, number, number][] = [
     ["sliding-log", false, 0, 60_000, 7_000, 7],
-    ["sliding-log", false, 0, 60_000, 90_000, 60],
+    ["sliding-log", false, 0, 60_000, 90_000, 90],
     ["sliding-window", false, 0, 80_000, 77_000, 77],
-    ["sliding-window", false, 1, 80_000, 77_000, 35],
+    ["sliding-window", false, 1, 80_000, 77_000, 77],
     ["sliding-window", true, 0, 80_000, 0, 80],
     ["token-bucket", false, 0, 120_000, 70_000, 70],
   ];
