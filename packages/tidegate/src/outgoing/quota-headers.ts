@@ -46,7 +46,28 @@ export function readQuotas(headers: Headers, nowMs: number, status = 200): State
   const pairs = namesOf(headers, REMAINING)
     .flatMap((name) => readPair({ headers, status }, name, serverNowMs))
     .filter((pair) => isValid(pair) && !isRepeat(pair));
-  return withoutRepeats([...standard, ...pairs]);
+  const quotas = withoutRepeats([...standard, ...pairs]);
+  if (quotas.some(({ remaining }) => remaining === 0)) return quotas;
+  return [...readExhausted(headers), ...quotas];
+}
+
+/** Reads quotas that are used up and state no reset, as Tomcat's. They have room again after their policy's window. */
+function readExhausted(headers: Headers): StatedQuota[] {
+  const policies = itemsOf(headers.get("ratelimit-policy"));
+  const items = itemsOf(headers.get("ratelimit"));
+  const names = items
+    .filter(({ rest }) => parameters(rest, "r")[0] === "0")
+    .map(({ name }) => name);
+  return policies
+    .filter(({ name }) => names.includes(name))
+    .map(({ rest }) => ({ remaining: 0, resetAfterMs: 1_000 * Number(parameters(rest, "w")[0]) }))
+    .filter(({ resetAfterMs }) => resetAfterMs > 0);
+}
+
+/** Splits a list such as `"minute";q=9;w=60, day;q=90`. A quoted name may contain commas and semicolons. */
+function itemsOf(field: string | null): { name: string; rest: string }[] {
+  const items = (field ?? "").replace(/\\./g, "").matchAll(/(?:"([^"]*)"|([^\s,;"]+))([^,]*)/g);
+  return [...items].map(([, quoted, token, rest]) => ({ name: quoted ?? token!, rest: rest! }));
 }
 
 function namesOf(headers: Headers, pattern: RegExp): string[] {

@@ -67,6 +67,22 @@ for (const [name, lines, expected] of [
     "1 for 2000",
   ],
   [
+    "a used-up quota without a reset lasts for the window of its own policy",
+    ['RateLimit: "a,b";r=0, "day";r=7', 'RateLimit-Policy: "day";q=9;w=86400, "a,b";q=2;w=8'],
+    "0 for 8000",
+  ],
+  [
+    "a reset in any header comes before the window",
+    [
+      "RateLimit: a;r=0",
+      "RateLimit-Policy: a;w=60",
+      "RateLimit-Remaining: 0",
+      "RateLimit-Reset: 2",
+    ],
+    "0 for 2000",
+  ],
+  ["a policy without a window gives no reset", ["RateLimit: a;r=0", "RateLimit-Policy: a;q=2"], ""],
+  [
     "repeated headers form pairs",
     ["RateLimit-Remaining: 1, 3", "RateLimit-Reset: 2, 9"],
     "1 for 2000, 3 for 9000",
