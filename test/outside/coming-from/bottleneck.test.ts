@@ -14,11 +14,14 @@ import {
   slidingLog,
   tokenBucket,
 } from "tidegate";
+import { redisStore } from "tidegate/redis";
+import { fc } from "tidegate-test-support/fast-check";
 import { startRedis } from "tidegate-test-support/redis-server";
 import {
   ADA,
   elapsed,
   fakeTime,
+  importWrapper,
   inTurn,
   limiterOf,
   rowsOf,
@@ -27,6 +30,7 @@ import {
   usePackages,
 } from "tidegate-test-support/side-by-side";
 
+const { createBottleneck } = await importWrapper("docs/coming-from/bottleneck.md");
 const require = usePackages("bottleneck@2.19.5");
 const row = rowsOf("docs/coming-from/bottleneck.md");
 const bottleneck = (options: object) => new (require("bottleneck"))(options);
@@ -62,13 +66,36 @@ async function startsOf(t: TestContext, jobs: number, workMs: number, create: ()
   return all;
 }
 
-test("the example starts its jobs at the same times", async (t) => {
-  const expected = [0, 100, 200, 300, 400, 1_000, 1_100, 1_200];
-  const starts = await startsOf(t, 8, 1_000, () => [
-    theirs({ minTime: 100, maxConcurrent: 5 }),
-    ours(limiterOf([paced(), permits(5)])),
-  ]);
-  assert.deepEqual(starts, [expected, expected]);
+test("the wrapper starts its jobs at the same times, under random options", async (t) => {
+  const times = fc.constantFrom(0, 100, 300, 1_000);
+  const drawn = fc.record({ minTime: times, maxConcurrent: fc.integer({ min: 1, max: 5 }) });
+  for (const [options, workMs] of fc.sample(fc.tuple(drawn, times), 10)) {
+    const [old, own] = await startsOf(t, 8, workMs, () => [
+      theirs(options),
+      createBottleneck(options).schedule,
+    ]);
+    assert.deepEqual([own, own!.length], [old, 8], JSON.stringify([options, workMs]));
+    t.mock.timers.reset();
+  }
+  assert.throws(() => createBottleneck({ minTime: 1, reservoir: 0 }), /reservoir/);
+});
+
+test("in an outage, neither the wrapper nor the original starts a job", async (t) => {
+  const redis = await startRedis();
+  const clientOptions = { port: redis.port, maxRetriesPerRequest: 5 };
+  const old = bottleneck({ minTime: 1, datastore: "ioredis", Redis, clientOptions }).on(
+    "error",
+    () => {},
+  );
+  const own = createBottleneck({ minTime: 1, store: redisStore({ url: redis.url }) });
+  t.after(() => old.disconnect(false));
+  const work = t.mock.fn(async () => {});
+  await Promise.all([old.schedule(work), own.schedule(work)]);
+  await redis.stop();
+  const waiting = assert.rejects(own.schedule(work), /closed/);
+  await assert.rejects(old.schedule(work));
+  await Promise.all([own.stop(), waiting]);
+  assert.equal(work.mock.callCount(), 2);
 });
 
 row("`minTime: 100`", async (t) => {

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { after, before, beforeEach, type TestContext, test } from "node:test";
 import { fixedWindow, type Limit, slidingWindow, tokenBucket } from "tidegate";
+import { fc } from "tidegate-test-support/fast-check";
 import { freePort } from "tidegate-test-support/free-port";
 import { type RedisServer, startRedis } from "tidegate-test-support/redis-server";
 import {
@@ -18,6 +19,7 @@ import {
 import { settled } from "../../../packages/tidegate/test/support/manual-timer.ts";
 import { startRestFront, TOKEN } from "../runtimes/rest-front.ts";
 
+const wrapper = await importWrapper("docs/coming-from/upstash-ratelimit.md");
 const require = usePackages("@upstash/ratelimit@2.2.3", "@upstash/redis@1.41.1");
 // The first two need servers of Upstash.
 const row = rowsOf("docs/coming-from/upstash-ratelimit.md", [
@@ -37,20 +39,23 @@ before(async () => {
 beforeEach(() => redis.client.flushall());
 after(() => Promise.all([front.stop(), redis.stop()]));
 
-function upstash([algorithm, ...args]: [string, ...unknown[]], options: object = {}) {
-  const { Ratelimit } = require("@upstash/ratelimit");
-  const url = `http://127.0.0.1:${front.port}`;
-  const client = new (require("@upstash/redis").Redis)({
-    url,
+function clientOf(port: number) {
+  const options = {
+    url: `http://127.0.0.1:${port}`,
     token: TOKEN,
     enableAutoPipelining: false,
-  });
-  return new Ratelimit({
-    redis: client,
-    limiter: Ratelimit[algorithm](...args),
-    timeout: 0,
-    ...options,
-  });
+    retry: false,
+  };
+  return new (require("@upstash/redis").Redis)(options);
+}
+
+function upstash(
+  [algorithm, ...args]: [string, ...unknown[]],
+  options: object = {},
+  { Ratelimit } = require("@upstash/ratelimit"),
+) {
+  const limiter = Ratelimit[algorithm](...args);
+  return new Ratelimit({ redis: clientOf(front.port), limiter, timeout: 0, ...options });
 }
 
 const FIXED: [string, ...unknown[]] = ["fixedWindow", 10, "10 s"];
@@ -104,7 +109,8 @@ row('`slidingWindow(10, "10 s")`', async (t) => {
 
 test("the wrapper allows as many calls as the original: even ones, and under two rules", async (t) => {
   const pass = fakeDate(t);
-  const { createRatelimit } = await importWrapper("docs/coming-from/upstash-ratelimit.md");
+  const createRatelimit = (...rule: unknown[]) =>
+    upstash(["slidingWindow", ...rule], { redis: undefined }, wrapper);
   const original = (...rule: unknown[]) =>
     upstash(["slidingWindow", ...rule], { ephemeralCache: false });
   for (const create of [original, createRatelimit]) {
@@ -118,6 +124,73 @@ test("the wrapper allows as many calls as the original: even ones, and under two
     }
     assert.deepEqual(allowed, { even: 60, both: 10 });
   }
+});
+
+test("on random histories, the wrapper's fixed window is the same, and the others keep the rate", async (t) => {
+  const pass = fakeDate(t);
+  const pauses = fc.array(fc.nat(2_000), { minLength: 150, maxLength: 150 });
+  const cases = fc.sample(
+    fc.tuple(fc.integer({ min: 4, max: 25 }), fc.constantFrom("30 s", "1m"), pauses),
+    9,
+  );
+  for (const [index, [tokens, window, steps]] of cases.entries()) {
+    const algorithm = ["fixedWindow", "slidingWindow", "tokenBucket"][index % 3]!;
+    const rule: [string, ...unknown[]] = [algorithm, tokens, window, tokens + index];
+    const options = { prefix: `random-${index}`, ephemeralCache: false };
+    // Only in memory does Tidegate follow the test's clock.
+    const sides = [
+      upstash(rule, options),
+      upstash(rule, { ...options, redis: undefined }, wrapper),
+    ];
+    let lead = 0;
+    for (const ms of steps) {
+      pass(ms);
+      const [old, own] = await inTurn(sides, async (side) => await side.limit("ada"));
+      for (const field of algorithm === "fixedWindow"
+        ? ["success", "limit", "remaining", "reset"]
+        : ["limit"])
+        assert.equal(own[field], old[field], `${rule}: ${field}`);
+      lead += own.success - old.success;
+      assert.ok(Math.abs(lead) <= tokens, `${rule}: ${lead} calls apart`);
+    }
+  }
+});
+
+test("the wrapper has the calls of the original on Redis, and its answers in an outage", async (t) => {
+  const silent = await startRestFront({ client: { call: () => new Promise(() => {}) } } as never);
+  t.after(() => silent.stop());
+  for (const algorithm of ["fixedWindow", "slidingWindow", "tokenBucket"]) {
+    const rule: [string, ...unknown[]] = [algorithm, 10, "10000 d", 10];
+    for (const side of [undefined, wrapper]) {
+      const limiter = upstash(rule, { prefix: algorithm }, side);
+      const lefts = await inTurn([4, -2, 8, 1], async (rate) => {
+        const { success, remaining } = await limiter.limit("ada", { rate });
+        return success && remaining;
+      });
+      await limiter.resetUsedTokens("ada");
+      assert.deepEqual(
+        [...lefts, (await limiter.getRemaining("ada")).remaining],
+        [6, 8, 0, false, 10],
+      );
+      const { pending: _, ...late } = await upstash(
+        rule,
+        { redis: clientOf(silent.port), timeout: 20 },
+        side,
+      ).limit("ada");
+      assert.deepEqual(late, {
+        success: true,
+        limit: 0,
+        remaining: 0,
+        reset: 0,
+        reason: "timeout",
+      });
+      const down = upstash(rule, { redis: clientOf(await freePort()) }, side);
+      for (const call of [down.limit, down.getRemaining, down.resetUsedTokens])
+        await assert.rejects(call("ada"));
+    }
+  }
+  for (const name of ["analytics", "enableProtection", "dynamicLimits", "timeout"])
+    assert.throws(() => upstash(FIXED, { [name]: 5_000 }, wrapper), new RegExp(name));
 });
 
 row('`tokenBucket(5, "10 s", 20)`', async (t) => {

@@ -1,7 +1,6 @@
 // docs/coming-from/rate-limiter-flexible.md, beside rate-limiter-flexible. Both get the same calls.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { Redis } from "ioredis";
 import flexible from "rate-limiter-flexible";
 import { fixedWindow, type Limiter, leakyBucket, slidingLog, tokenBucket } from "tidegate";
@@ -11,7 +10,6 @@ import {
   ADA,
   fakeDate,
   fakeTime,
-  importWrapper,
   inTurn,
   limiterOf,
   rowsOf,
@@ -66,32 +64,6 @@ row("a window that starts with the first request of a key", async (t) => {
   assert.equal(await both(old, limiter), "no no");
   pass(1);
   assert.equal(await both(old, limiter, 5), "yes yes");
-});
-
-test("the wrapper answers as the original does, and rejects with an Error in an outage", async (t) => {
-  const { createRateLimiter } = await importWrapper("docs/coming-from/rate-limiter-flexible.md");
-  const storeClient = new Redis(await freePort(), { retryStrategy: () => null }).on(
-    "error",
-    () => {},
-  );
-  await assert.rejects(createRateLimiter({ ...FIVE, storeClient }).consume("ada"), Error);
-  const pass = fakeDate(t);
-  const answerOf = (limiter: flexible.RateLimiterMemory) =>
-    limiter.consume("ada").then(
-      (result) => [result.remainingPoints, result.consumedPoints, result.msBeforeNext],
-      (denial) => [denial instanceof Error, denial.msBeforeNext],
-    );
-  for (const blockDuration of [0, 100]) {
-    const options = { ...FIVE, blockDuration, keyPrefix: "a:b/c" };
-    const [old, wrapper] = [new RateLimiterMemory(options), createRateLimiter(options)];
-    for (const name of ["keyPrefix", "points", "duration"] as const)
-      assert.equal(wrapper[name], old[name]);
-    for (let call = 0; call < 60; call += 1) {
-      pass(7_000);
-      if (call === 33) await Promise.all([old.delete("ada"), wrapper.delete("ada")]);
-      assert.deepEqual(await answerOf(wrapper), await answerOf(old), `call ${call}`);
-    }
-  }
 });
 
 row("`keyPrefix`", async () => {

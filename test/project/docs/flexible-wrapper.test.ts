@@ -1,0 +1,124 @@
+// The wrapper of docs/coming-from/rate-limiter-flexible.md beside its original, on random options and histories.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Redis } from "ioredis";
+import flexible from "rate-limiter-flexible";
+import { eventually } from "tidegate-test-support/eventually";
+import { fc } from "tidegate-test-support/fast-check";
+import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { importWrapper, START_MS } from "tidegate-test-support/side-by-side";
+import { sized } from "tidegate-test-support/size";
+
+const { RateLimiterMemory, RateLimiterRedis } = flexible;
+const { createRateLimiter, closeRateLimiters } = await importWrapper(
+  "docs/coming-from/rate-limiter-flexible.md",
+);
+
+const HOUR_MS = 3_600_000;
+const OPTIONS = fc.record({
+  points: fc.nat(6),
+  duration: fc.constantFrom(0, 3_600, 7_200, 20 * 86_400),
+  blockDuration: fc.constantFrom(0, 3_600, 10_800),
+});
+const STEP = fc.record({
+  method: fc.constantFrom("consume", "consume", "consume", "consume", "get", "delete"),
+  key: fc.constantFrom("ada", "ada", 7),
+  cost: fc.constantFrom(1, 1, 2, 5),
+  pauseMs: fc.constantFrom(0, 0, 1, HOUR_MS - 1, HOUR_MS),
+});
+const STEPS = fc.array(STEP, { minLength: 20 });
+type Step = typeof STEP extends fc.Arbitrary<infer Value> ? Value : never;
+
+async function answerOf(
+  limiter: flexible.RateLimiterMemory,
+  { method, key, cost }: Step,
+  unitMs = 1,
+) {
+  const [outcome] = await Promise.allSettled([
+    method === "consume" ? limiter.consume(key, cost) : limiter[method](key),
+  ]);
+  const result = outcome.status === "fulfilled" ? outcome.value : outcome.reason;
+  if (result instanceof Error) return "error";
+  if (!result?.consumedPoints) return result;
+  const isBlocked = limiter.blockDuration > 0 && result.consumedPoints > limiter.points;
+  const count = isBlocked || [result.consumedPoints, result.isFirstInDuration];
+  return [outcome.status, result.remainingPoints, count, Math.round(result.msBeforeNext / unitMs)];
+}
+
+test("in memory, it answers as the original does", async (t) => {
+  t.mock.timers.enable({ apis: ["Date", "setTimeout"], now: START_MS });
+  const property = fc.asyncProperty(OPTIONS, STEPS, async (options, steps) => {
+    const [old, wrapper] = [new RateLimiterMemory(options), createRateLimiter(options)];
+    for (const step of steps) {
+      t.mock.timers.tick(step.pauseMs);
+      assert.deepEqual(await answerOf(wrapper, step), await answerOf(old, step));
+    }
+  });
+  await fc.assert(property, { numRuns: sized(500) });
+});
+
+test("an option that it lacks is rejected", async () => {
+  const options = { points: 1, duration: 1 };
+  for (const name of ["execEvenly", "inMemoryBlockOnConsumed", "blockOnConsumed", "tableName"])
+    assert.throws(() => createRateLimiter({ ...options, [name]: 1 }), new RegExp(name));
+  await assert.rejects(
+    createRateLimiter(options).consume("a", 1, { customDuration: 5 }),
+    /customDuration/,
+  );
+});
+
+test("on Redis", { skip: withoutRedis }, async (t) => {
+  const redis = await startRedis();
+  const storeClient = new Redis(redis.url, { retryStrategy: () => null }).on("error", () => {});
+  t.after(() => Promise.all([closeRateLimiters(), redis.stop()]));
+
+  await t.test("a burst gets only its points, and a new count starts after the block", async () => {
+    const logins = createRateLimiter({
+      storeClient,
+      points: 10,
+      duration: 90 * 86_400,
+      blockDuration: 3_600,
+    });
+    const burst = await Promise.allSettled(Array.from({ length: 50 }, () => logins.consume("eve")));
+    assert.equal(burst.filter(({ status }) => status === "fulfilled").length, 10);
+    assert.equal(Math.round((await logins.get("eve")).msBeforeNext / HOUR_MS), 1);
+    logins.blockDuration = 0.1;
+    await assert.rejects(logins.consume("ada", 11));
+    await eventually(async () => assert.equal(await logins.get("ada"), null));
+    assert.equal((await logins.consume("ada")).remainingPoints, 9);
+  });
+
+  await t.test("it answers as the original does, before and during an outage", async () => {
+    const cases = fc.sample(fc.tuple(OPTIONS, STEPS), 18).map(([drawn, steps], index) => {
+      const options = { ...drawn, keyPrefix: `case-${index}` };
+      const insured = (points: number) => ({
+        ...options,
+        storeClient,
+        insuranceLimiter: new RateLimiterMemory({ duration: drawn.duration, points }),
+      });
+      const [theirs, ours] = [
+        [
+          { ...options, storeClient },
+          { ...options, storeClient },
+        ],
+        [insured(2), insured(2)],
+        [insured(drawn.points), { ...options, url: redis.url }],
+      ][index % 3]!;
+      return {
+        old: new RateLimiterRedis(theirs as never),
+        wrapper: createRateLimiter(ours),
+        steps,
+      };
+    });
+    for (const isDown of [false, true]) {
+      if (isDown) await redis.stop();
+      for (const { old, wrapper, steps } of cases)
+        for (const step of steps)
+          assert.deepEqual(
+            await answerOf(wrapper, step, HOUR_MS),
+            await answerOf(old as never, step, HOUR_MS),
+          );
+    }
+  });
+});
