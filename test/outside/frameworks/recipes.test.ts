@@ -115,7 +115,11 @@ test("graphql.md leads to its output, and charges variables, fragments and the c
     await setUp("docs/recipes/graphql.md", terminal, block);
     await terminal.start(`${NODE} server.ts`, "3000");
     assert.equal(await terminal.run(`${NODE} try.ts`), block("200 null"));
-    const query = `query Cheap { __typename } query Books($n: Int!) { ...books }
+    const introspection = await terminal.run(
+      `node -p 'require("graphql").getIntrospectionQuery()'`,
+    );
+    const query = `${introspection} query Mixed { __schema { description } books(first: 500) { title } }
+      query Cheap { __typename } query Books($n: Int!) { ...books }
       fragment books on Query { books(first: $n) { title } }`;
     const errorOf = async (operationName: string, variables: object | null) => {
       const response = await fetch(`http://127.0.0.1:${terminal.ports[3000]}/graphql`, {
@@ -128,10 +132,12 @@ test("graphql.md leads to its output, and charges variables, fragments and the c
     const never = { code: "RATE_LIMITED", retryAfterMs: null };
     assert.deepEqual((await errorOf("Books", { n: 2e9 })).extensions, never);
     assert.match((await errorOf("Books", { n: "ten" })).message, /Int cannot represent/);
-    // 37 points are left.
+    assert.deepEqual((await errorOf("Mixed", null)).extensions, never);
+    assert.equal(await errorOf("IntrospectionQuery", null), undefined);
+    // 34 points are left.
     assert.equal(await errorOf("Cheap", null), undefined);
-    assert.ok((await errorOf("Books", { n: 36 })).extensions.retryAfterMs > 0);
-    assert.equal(await errorOf("Books", { n: 35 }), undefined);
+    assert.ok((await errorOf("Books", { n: 33 })).extensions.retryAfterMs > 0);
+    assert.equal(await errorOf("Books", { n: 32 }), undefined);
   }));
 
 // These programs run in the folder of the packages.
