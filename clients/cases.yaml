@@ -215,6 +215,23 @@ cases:
     # It has taken no slot in the queue.
     - { check: { policy: queue }, expect: { allowed: true } }
 
+  a job whose turn lies beyond its maxWait is denied at once, and reported:
+    - open: { url: [counted] }
+    - { check: { policy: hourly }, expect: { allowed: true } }
+    - schedule: { job: first, policy: hourly }
+    - { sent: { method: reserve, atLeast: 1 }, eventually: true }
+    # Its turn comes in two hours. It then leaves that turn to the next job.
+    - schedule: { job: late, policy: hourly, maxWaitMs: 5400000 }
+    - { job: { job: late }, eventually: true, expect: { allowed: false, limitName: rate } }
+    - { sent: { method: reserve, having: deniedBy }, expect: { waiter.deniedBy: rate, waiter.turnMs: '/^7\d{6}\b/' } }
+    - schedule: { job: patient, policy: hourly, maxWaitMs: 9000000 }
+    - schedule: { job: last, policy: hourly, maxWaitMs: 5400000 }
+    - { job: { job: last }, eventually: true, expect: { allowed: false } }
+    - { job: { job: patient }, expect: { allowed: null } }
+    - { usage: { policy: hourly }, expect: { limits.0.remaining: 10, limits.1.held: 0 } }
+    - cancel: { job: patient }
+    - cancel: { job: first }
+
   a job takes nothing while it waits for a leaky bucket, and a cancelled job makes room:
     - open: { url: [counted] }
     - { check: { policy: hourly }, expect: { allowed: true } }

@@ -2,9 +2,11 @@ package tidegate
 
 import (
 	"cmp"
+	"reflect"
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 type queueName struct{ policy, key string }
@@ -15,6 +17,13 @@ type queue struct {
 	name   queueName
 	jobs   []*job    // in the order of their arrival
 	denial *Decision // the reason why the first job waits; nil while it calls the service
+
+	forecast     *forecast // follows from denial, and is valid only with it
+	nextForecast time.Time
+	unitMs       float64 // the pace of the last denial
+	pacedUntil   time.Time
+	nextCall     time.Time     // a call that is sent then reaches the store with the next slot
+	trip         time.Duration // of the last call
 }
 
 // queues has the jobs that wait. Each is in the queue of one of its keys: the last that denied it.
@@ -24,14 +33,21 @@ type queues struct {
 	byName   map[queueName]*queue
 }
 
-// lineUp returns whether a job may call the service. If not, it is behind an earlier job, which may have a denial.
+// lineUp returns whether a job may call the service. If not, it is behind an earlier job, and gets a denial if it
+// must give up.
 func (q *queues) lineUp(j *job) (isFirst bool, denial *Decision) {
 	q.mutex.Lock()
 	defer q.mutex.Unlock()
+	if j.late != nil {
+		return false, j.late
+	}
 	for _, request := range j.requests {
 		if ahead := q.byName[nameOf(request)]; ahead != nil && ahead.jobs[0].arrival < j.arrival {
 			q.move(j, ahead.name)
-			return false, ahead.denial
+			if j.late == nil && j.left() == 0 {
+				return false, ahead.denial
+			}
+			return false, j.late
 		}
 	}
 	if j.queue == nil {
@@ -41,12 +57,65 @@ func (q *queues) lineUp(j *job) (isFirst bool, denial *Decision) {
 	return true, nil
 }
 
-// waitFor moves a job to the queue of the request that holds it up.
-func (q *queues) waitFor(j *job, request Request, denial Decision) {
+// waitFor moves a job to the queue of the request that holds it up, and wakes later jobs that cannot wait.
+func (q *queues) waitFor(j *job, request Request, denial Decision, step step, asked time.Time) {
 	q.mutex.Lock()
 	defer q.mutex.Unlock()
 	q.move(j, nameOf(request))
-	j.queue.denial = &denial
+	queue, due := j.queue, asked.Add(denial.RetryAfter)
+	queue.denial, queue.forecast = &denial, nil
+	if step.units == 1 {
+		queue.unitMs, queue.pacedUntil = step.ms, asked.Add(paceValidity)
+	}
+	if denial.OnlyHeld || due.Before(queue.nextForecast) {
+		return
+	}
+	queue.forecast = &forecast{due, j.costInQueue(), step, map[string]float64{j.keys: j.costInQueue()}}
+	queue.nextForecast = asked.Add(forecastPause * time.Duration(len(queue.jobs)))
+	for _, later := range queue.jobs[queue.position(j)+1:] {
+		queue.wakeIfLate(later)
+	}
+}
+
+// shareDenial passes a denial that ends a wait on to the equal requests right behind. They would get it one by one.
+func (q *queues) shareDenial(j *job, denial Decision) {
+	if denial.OnlyHeld || len(j.requests) > 1 {
+		return
+	}
+	q.mutex.Lock()
+	defer q.mutex.Unlock()
+	denial.Crossed = nil
+	for _, later := range j.queue.jobs[j.queue.position(j)+1:] {
+		if later.left() >= denial.RetryAfter || !reflect.DeepEqual(later.requests, j.requests) {
+			return
+		}
+		later.late = &denial
+		later.wakeUp()
+	}
+}
+
+// timeNextCall returns the time until the next call of a queue. A wait counts from the sending of a call.
+func (q *queues) timeNextCall(j *job, answer Decision, asked time.Time) time.Duration {
+	q.mutex.Lock()
+	defer q.mutex.Unlock()
+	queue, wait, trip := j.queue, answer.RetryAfter, time.Since(asked)
+	if answer.Allowed && time.Now().Before(queue.pacedUntil) {
+		wait = duration(j.costInQueue() * queue.unitMs)
+	}
+	// If this call was slow by chance, its round trip would make the next one early.
+	wait -= min(trip, cmp.Or(queue.trip, trip))
+	queue.nextCall, queue.trip = time.Now().Add(wait), trip
+	return wait
+}
+
+// hold returns the time until the timed call, if the answer to an earlier one would come too late for it.
+func (q *queues) hold(j *job) time.Duration {
+	q.mutex.Lock()
+	defer q.mutex.Unlock()
+	if early := time.Until(j.queue.nextCall); j.queue.trip > distantTrip && early < j.queue.trip {
+		return early
+	}
+	return 0
 }
 
 func (q *queues) leave(j *job) {
@@ -61,7 +130,7 @@ func (q *queues) wake(requests []Request) {
 	defer q.mutex.Unlock()
 	for _, request := range requests {
 		if waiting := q.byName[nameOf(request)]; waiting != nil {
-			waiting.wakeFirst()
+			waiting.jobs[0].wakeUp()
 		}
 	}
 }
@@ -75,17 +144,23 @@ func (q *queues) move(j *job, name queueName) {
 	j.queue = cmp.Or(q.byName[name], &queue{name: name})
 	j.queue.jobs = slices.Insert(j.queue.jobs, j.queue.position(j), j)
 	q.byName[name] = j.queue
+	if j.queue.jobs[len(j.queue.jobs)-1] == j {
+		j.queue.wakeIfLate(j)
+	}
 }
 
 func (q *queues) remove(j *job) {
 	if j.queue == nil {
 		return
 	}
+	if j.late == nil {
+		j.queue.forecast = nil // it has counted the units of this job
+	}
 	at := j.queue.position(j)
 	if j.queue.jobs = slices.Delete(j.queue.jobs, at, at+1); len(j.queue.jobs) == 0 {
 		delete(q.byName, j.queue.name)
 	} else if at == 0 {
-		j.queue.wakeFirst()
+		j.queue.jobs[0].wakeUp()
 	}
 	j.queue = nil
 }
@@ -95,9 +170,9 @@ func (q *queue) position(j *job) int {
 	return at
 }
 
-func (q *queue) wakeFirst() {
+func (j *job) wakeUp() {
 	select {
-	case q.jobs[0].wake <- struct{}{}:
+	case j.wake <- struct{}{}:
 	default:
 	}
 }

@@ -34,7 +34,8 @@ type Reservation struct {
 	start   time.Time     // the end of its Delay
 	pause   time.Duration // between two extensions; 0 if it needs none
 	rest    time.Duration // the least pause of a job that waits behind an older one
-	running *sync.Map     // of its client
+	step    step
+	running *sync.Map // of its client
 	settled func()
 	mutex   sync.Mutex
 	holder  holder // nil if nothing is held

@@ -19,6 +19,8 @@ type waiter struct {
 	DeniedMs float64   `json:"deniedMs,omitempty"`
 	LeftMs   float64   `json:"leftMs"`
 	KeepMs   []float64 `json:"keepMs"`
+	DeniedBy *string   `json:"deniedBy,omitempty"`
+	TurnMs   float64   `json:"turnMs,omitempty"`
 }
 
 // job is one call of Schedule.
@@ -26,11 +28,13 @@ type job struct {
 	client   *Client
 	caller   context.Context // Close does not end it
 	requests []Request
+	keys     string
 	since    time.Time
 	maxWait  time.Duration
 	arrival  int64
 	wake     chan struct{}
-	queue    *queue // guarded by the mutex of queues
+	queue    *queue    // guarded by the mutex of queues
+	late     *Decision // likewise; set if its turn lies beyond maxWait
 }
 
 func (j *job) left() time.Duration { return max(0, j.maxWait-time.Since(j.since)) }
@@ -46,7 +50,7 @@ func (c *Client) Schedule(ctx context.Context, maxWait time.Duration, requests .
 	}
 	c.waiting.Add(1)
 	defer c.waiting.Add(-1)
-	j := &job{client: c, caller: ctx, requests: requests, since: time.Now(), maxWait: maxWait}
+	j := &job{client: c, caller: ctx, requests: requests, keys: keysOf(requests), since: time.Now(), maxWait: maxWait}
 	j.arrival, j.wake = c.queues.arrivals.Add(1), make(chan struct{}, 1)
 	defer c.queues.leave(j)
 	ctx, cancel := context.WithCancel(ctx)
@@ -68,14 +72,10 @@ func (j *job) findTurn(ctx context.Context) (*Reservation, error) {
 	var firstDenial time.Time
 	lastDenials := make([]time.Time, len(j.requests))
 	for {
-		if isFirst, denial := j.client.queues.lineUp(j); !isFirst && j.left() > 0 {
-			if err := sleep(ctx, j.left(), j.wake); err != nil {
-				return nil, err
-			}
-			continue
-		} else if !isFirst && denial != nil {
-			// Without a denial, the queue waits only for an answer, and there may be room for this job too.
-			return &Reservation{Decision: *denial}, nil
+		if denial, err := j.comeFirst(ctx); err != nil {
+			return nil, err
+		} else if denial != nil {
+			return j.giveUp(*denial), nil
 		}
 		hint := waiter{ID: j.client.id, WaitedMs: milliseconds(time.Since(j.since)), KeepMs: make([]float64, len(j.requests))}
 		left := j.left()
@@ -93,15 +93,20 @@ func (j *job) findTurn(ctx context.Context) (*Reservation, error) {
 		if !firstDenial.IsZero() {
 			hint.DeniedMs = milliseconds(time.Since(firstDenial))
 		}
+		asked := time.Now()
 		// Close must wait for this answer, to return its permits.
 		turn, err := j.client.decide(j.caller, "reserve", &hint, j.requests...)
+		if err == nil && turn.Allowed {
+			j.client.queues.timeNextCall(j, turn.Decision, asked)
+		}
 		if err != nil || turn.Allowed || turn.RetryAfter == Never {
 			return turn, err
 		}
 		if onlyHeld = turn.OnlyHeld; left == 0 || !onlyHeld && turn.RetryAfter > left {
+			j.client.queues.shareDenial(j, turn.Decision)
 			return turn, nil
 		}
-		j.waitFor(turn.Decision)
+		j.waitFor(turn.Decision, turn.step, asked)
 		if firstDenial.IsZero() {
 			firstDenial = time.Now()
 		}
@@ -110,18 +115,49 @@ func (j *job) findTurn(ctx context.Context) (*Reservation, error) {
 				lastDenials[at] = time.Now()
 			}
 		}
-		pause := max(min(turn.RetryAfter, duration(pauseMs)), turn.rest)
+		due := j.client.queues.timeNextCall(j, turn.Decision, asked)
+		pause := max(min(due, duration(pauseMs)), turn.rest, time.Millisecond)
 		if err := sleep(ctx, min(pause, j.left()), j.wake); err != nil {
 			return nil, err
 		}
 	}
 }
 
+// comeFirst waits until the job may call the service, or returns the denial with which it gives up.
+func (j *job) comeFirst(ctx context.Context) (*Decision, error) {
+	for {
+		left := j.left()
+		isFirst, denial := j.client.queues.lineUp(j)
+		if isFirst {
+			left = min(left, j.client.queues.hold(j))
+		}
+		// Without a denial, the queue waits only for an answer, and there may be room for this job too.
+		if denial != nil || left <= 0 {
+			return denial, nil
+		}
+		if err := sleep(ctx, left, j.wake); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// giveUp ends a job that is behind others, and reports its denial to the service.
+func (j *job) giveUp(denial Decision) *Reservation {
+	request := j.requestInQueue()
+	j.client.queues.leave(j)
+	hint := waiter{ID: j.client.id, KeepMs: []float64{}, DeniedBy: &denial.LimitName}
+	hint.TurnMs = milliseconds(denial.RetryAfter)
+	if answer, err := j.client.decide(j.caller, "reserve", &hint, request); err == nil {
+		answer.abandon() // in an outage, the fallback may have taken units
+	}
+	return &Reservation{Decision: denial}
+}
+
 // waitFor moves the job to the queue of the key that a denial describes, so that it holds up no other key.
-func (j *job) waitFor(denial Decision) {
+func (j *job) waitFor(denial Decision, step step, asked time.Time) {
 	at := slices.IndexFunc(denial.Parts, func(part *Decision) bool {
 		return part != nil && part.Policy == denial.Policy && part.Key == denial.Key
 	})
 	denial.Parts, denial.Crossed = nil, nil
-	j.client.queues.waitFor(j, j.requests[max(at, 0)], denial)
+	j.client.queues.waitFor(j, j.requests[max(at, 0)], denial, step, asked)
 }

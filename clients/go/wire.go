@@ -104,6 +104,7 @@ type result struct {
 	hold
 	RetryAfterMs         *float64
 	RestMs               float64
+	StepUnits, StepUs    float64
 	DelayMs, PermitTTLMs float64
 	Parts                []*result
 }

@@ -102,7 +102,8 @@ async function take(run: Run, step: Step): Promise<Fields> {
     const own = addresses.proxy.bodies.filter((body) => body.includes(`"${driver.name}.`));
     const calls = own
       .flatMap((body) => JSON.parse(body).calls)
-      .filter(({ method }) => method === given.method);
+      .filter(({ method }) => method === given.method)
+      .filter(({ body }) => JSON.stringify(body).includes(String(given.having ?? "")));
     assert.ok(calls.length >= Number(given.atLeast ?? 1), `${calls.length} calls were sent`);
     return calls.at(-1).body;
   }

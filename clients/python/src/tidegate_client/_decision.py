@@ -134,6 +134,8 @@ class Decision:
     """Until it is settled: the Held of the service, or the function that settles it in memory."""
     _rest: float = field(default=0, repr=False)
     """The least pause of a job that waits behind an older one."""
+    _step: tuple[int, float] = field(default=(0, 0), repr=False)
+    """After a denied job, its limit lets at most so many units pass in so many seconds. Zeros if that is unknown."""
     _settling: list[Any] = field(default_factory=list, repr=False)
     """The futures of AsyncClient.settle()."""
 
@@ -156,6 +158,7 @@ def read_decision(answer: Json) -> Decision:
         headers=answer.get("headers", {}),
         problem=answer.get("denial"),
         _rest=result.get("restMs", 0) / 1000,
+        _step=(result.get("stepUnits", 0), result.get("stepUs", 0) / 1e6),
         only_held=result.get("onlyHeld", False),
         crossed=read_crossed(result),
         parts=[part and read_decision({"result": part}) for part in result.get("parts", ())],

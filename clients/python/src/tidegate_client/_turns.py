@@ -5,8 +5,8 @@ import time
 from collections.abc import Callable, Generator
 from dataclasses import dataclass, field, replace
 
-from ._decision import Decision, Json, TidegateError, present
-from ._wait_queues import Waiter, WaitQueues
+from ._decision import Decision, Json, TidegateError, present, requests_in
+from ._wait_queues import Name, Waiter, WaitQueues
 
 MAX_PAUSE_MS = 1000
 POSITION_SECONDS = 2
@@ -32,6 +32,8 @@ class Job:
 
     def find_turn(self) -> Steps:
         """Returns a reservation, or a denial."""
+        self.waiter.requests = requests_in(self.body)
+        self.waiter.until = self.since + self.max_wait
         try:
             self.queues.line_up(self.waiter)
             yield 0
@@ -45,15 +47,8 @@ class Job:
         kept_until = [math.inf if count == 1 else 0.0] * count
         denied_at, only_held = None, False
         while True:
-            while queue := self.queues.line_up(self.waiter):
-                self._raise_if_closed()
-                if not self._left():
-                    self.queues.leave(self.waiter)
-                    if (denial := queue.denial) is not None:
-                        return denial
-                    # The queue waits only for an answer, so the limits may have room for this job too.
-                    break
-                yield min(self._left(), 60)
+            if (denial := (yield from self._come_first())) is not None:
+                return denial
             now = time.monotonic()
             waited_ms, left = (now - self.since) * 1000, self._left()
             keep_ms = min(10 + (math.sqrt(waited_ms) / 2 if only_held else waited_ms / 4), MAX_PAUSE_MS, left * 1000)
@@ -61,14 +56,42 @@ class Job:
             hint |= present(leftMs=left * 1000 if left < math.inf else None)
             decision = self._ask({"waiter": hint | present(deniedMs=denied_at and (now - denied_at) * 1000)})
             only_held = decision.only_held
-            if decision.allowed or decision.retry_after is None or left <= (0 if only_held else decision.retry_after):
+            if decision.allowed:
+                self.queues.time_next_call(self.waiter, decision, now)
                 return decision
-            self._wait_for(decision)
+            if decision.retry_after is None or left <= (0 if only_held else decision.retry_after):
+                self.queues.share_denial(self.waiter, decision, now)
+                return decision
+            self._wait_for(decision, now)
             denied_at = denied_at or time.monotonic()
             for index, part in enumerate(decision.parts):
                 if part is not None and not part.allowed:
                     kept_until[index] = max(kept_until[index], time.monotonic() + POSITION_SECONDS)
-            yield min(max(min(decision.retry_after, keep_ms / 1000), decision._rest), self._left())
+            pause = min(keep_ms / 1000, self.queues.time_next_call(self.waiter, decision, now))
+            yield min(max(pause, decision._rest, 0.001), self._left())
+
+    def _come_first(self) -> Generator[float, None, Decision | None]:
+        """Waits until the job may call the service, or returns the denial with which it gives up."""
+        while queue := self.queues.line_up(self.waiter):
+            self._raise_if_closed()
+            if self.waiter.late is not None or not self._left():
+                denial = queue.denial if self.waiter.late is None else self.waiter.late
+                self.queues.leave(self.waiter)
+                # Without a denial, the queue waits only for an answer, so the limits may have room for this job too.
+                if denial is not None:
+                    self._report(denial, queue.name)
+                return denial
+            yield min(self._left(), 60)
+        while self.waiter.queue and 0 < (hold := self.waiter.queue.hold()) < self._left():
+            yield hold
+        return None
+
+    def _report(self, denial: Decision, name: Name) -> None:
+        request = self.waiter.requests[self.waiter.names.index(name)]
+        hint: Json = {"id": self.client_id, "waitedMs": 0, "keepMs": []}
+        hint |= {"deniedBy": denial.limit_name, "turnMs": (denial.retry_after or 0) * 1000}
+        # In an outage, the fallback may have taken units.
+        self.abandon(self.decide("reserve", request | {"waiter": hint}))
 
     def _ask(self, hint: Json) -> Decision:
         self._raise_if_closed()
@@ -80,11 +103,11 @@ class Job:
             raise
         return turn
 
-    def _wait_for(self, denial: Decision) -> None:
+    def _wait_for(self, denial: Decision, asked: float) -> None:
         """Moves to the queue of the key that the denial describes, so that the job holds up no other key."""
         names = [None if part is None else (part.policy, part.key) for part in denial.parts]
         index = names.index(name) if (name := (denial.policy, denial.key)) in names else 0
-        self.queues.join(self.waiter, self.waiter.names[index]).denial = replace(denial, parts=[], crossed=[])
+        self.queues.wait_for(self.waiter, self.waiter.names[index], replace(denial, parts=[], crossed=[]), asked)
 
     def _left(self) -> float:
         return max(self.since + self.max_wait - time.monotonic(), 0)

@@ -1,15 +1,43 @@
 """The jobs of a process that wait. Each is in the FIFO queue of one of its keys: the last that denied it."""
 
 import itertools
+import math
 import threading
+import time
 from bisect import bisect_left, insort
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
-from ._decision import Decision
+from ._decision import Decision, Json
 
 Name = tuple[str, str]
 """A policy and a key."""
+
+# In seconds. clients/README.md explains them.
+FORECAST_PAUSE = 0.0001
+PACE_VALIDITY = 1
+DISTANT_TRIP = 0.005
+
+
+@dataclass
+class Forecast:
+    """Finds the jobs of a queue whose turn lies beyond their max_wait."""
+
+    first_due: float
+    first_cost: float
+    step: tuple[int, float]
+    ahead: dict[tuple[Name, ...], float]
+    """Units, by the keys of a job."""
+
+    def add(self, waiter: "Waiter", cost: float) -> float:
+        """Returns the earliest start of the next job of the queue, and counts the job if it can wait until then."""
+        keys, (step_units, step_seconds) = tuple(waiter.names), self.step
+        ahead = self.ahead.get(keys, 0)
+        units = max(ahead - max(self.first_cost - cost, 0), 0)
+        turn = self.first_due + step_seconds * (units // max(step_units, 1))
+        if turn <= waiter.until:
+            self.ahead[keys] = ahead + cost
+        return turn
 
 
 @dataclass
@@ -18,12 +46,42 @@ class WaitQueue:
     waiters: list["Waiter"] = field(default_factory=list)
     denial: Decision | None = None
     """The reason why the first job waits; None while it calls the service."""
+    forecast: Forecast | None = None
+    """Follows from the denial, and is valid only with it."""
+    next_forecast: float = 0
+    unit_seconds: float = 0
+    """The pace of the last denial."""
+    paced_until: float = 0
+    next_call: float = 0
+    """A call that is sent then reaches the store with the next slot."""
+    trip: float = math.inf
+    """The round trip of the last call."""
+
+    def hold(self) -> float:
+        """Returns the time until the timed call, if the answer to an earlier one would come too late for it."""
+        early = self.next_call - time.monotonic()
+        return early if self.trip > DISTANT_TRIP and early < self.trip else 0
+
+    def cost_of(self, waiter: "Waiter") -> float:
+        cost = waiter.requests[waiter.names.index(self.name)].get("cost")
+        return cost if isinstance(cost, int) else 1
+
+    def wake_if_late(self, waiter: "Waiter") -> None:
+        if self.denial is None or self.forecast is None or waiter.late is not None:
+            return
+        if (turn := self.forecast.add(waiter, self.cost_of(waiter))) > waiter.until:
+            waiter.late = replace(self.denial, retry_after=max(turn - time.monotonic(), 0.001))
+            waiter.wake()
 
 
 @dataclass(order=True)
 class Waiter:
     names: list[Name] = field(compare=False)
     wake: Callable[[], object] = field(compare=False)
+    requests: list[Json] = field(compare=False, default_factory=list)
+    until: float = field(compare=False, default=math.inf)
+    late: Decision | None = field(compare=False, default=None)
+    """Set if its turn comes after `until`."""
     queue: WaitQueue | None = field(compare=False, default=None)
     arrival: int = field(default_factory=itertools.count().__next__)
 
@@ -38,6 +96,8 @@ class WaitQueues:
     def line_up(self, waiter: Waiter) -> WaitQueue | None:
         """Returns the queue in which the waiter is behind an earlier job, or None if it may call the service."""
         with self._lock:
+            if waiter.late is not None:
+                return waiter.queue
             for name in waiter.names:
                 if (queue := self._queues.get(name)) and queue.waiters[0] < waiter:
                     return self.join(waiter, name)
@@ -50,7 +110,47 @@ class WaitQueues:
                 self.leave(waiter)
                 waiter.queue = self._queues.setdefault(name, WaitQueue(name))
                 insort(waiter.queue.waiters, waiter)
+                if waiter.queue.waiters[-1] is waiter:
+                    waiter.queue.wake_if_late(waiter)
             return waiter.queue
+
+    def wait_for(self, first: Waiter, name: Name, denial: Decision, asked: float) -> None:
+        """Moves a job to the queue that holds it up, and wakes later jobs that cannot wait for their turn."""
+        with self._lock:
+            queue, due = self.join(first, name), asked + (denial.retry_after or 0)
+            queue.denial, queue.forecast = denial, None
+            if denial._step[0] == 1:
+                queue.unit_seconds, queue.paced_until = denial._step[1], asked + PACE_VALIDITY
+            if denial.only_held or due < queue.next_forecast:
+                return
+            cost = queue.cost_of(first)
+            queue.forecast = Forecast(due, cost, denial._step, {tuple(first.names): cost})
+            queue.next_forecast = asked + FORECAST_PAUSE * len(queue.waiters)
+            for waiter in queue.waiters[bisect_left(queue.waiters, first) + 1 :]:
+                queue.wake_if_late(waiter)
+
+    def share_denial(self, first: Waiter, denial: Decision, asked: float) -> None:
+        """Passes a denial that ends a wait on to the equal requests right behind. They would get it one by one."""
+        if not first.queue or denial.only_held or denial.retry_after is None or denial.parts:
+            return
+        with self._lock:
+            for waiter in itertools.islice(first.queue.waiters, bisect_left(first.queue.waiters, first) + 1, None):
+                if waiter.until >= asked + denial.retry_after or waiter.requests != first.requests:
+                    return
+                waiter.late = replace(denial, crossed=[])
+                waiter.wake()
+
+    def time_next_call(self, first: Waiter, answer: Decision, asked: float) -> float:
+        """Returns the time until the next call of a queue. A wait counts from the sending of a call."""
+        if not (queue := first.queue):
+            return 0
+        now, wait = time.monotonic(), answer.retry_after or 0
+        if answer.allowed and now < queue.paced_until:
+            wait = queue.cost_of(first) * queue.unit_seconds
+        # If this call was slow by chance, its round trip would make the next one early.
+        wait -= min(now - asked, queue.trip)
+        queue.next_call, queue.trip = now + wait, now - asked
+        return wait
 
     def leave(self, waiter: Waiter) -> None:
         with self._lock:
@@ -58,6 +158,8 @@ class WaitQueues:
                 return
             position, waiter.queue = bisect_left(queue.waiters, waiter), None
             del queue.waiters[position]
+            if waiter.late is None:
+                queue.forecast = None  # it has counted the units of this job
             if not queue.waiters:
                 del self._queues[queue.name]
             elif position == 0:

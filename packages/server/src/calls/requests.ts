@@ -149,6 +149,14 @@ const waiter = resource(
       v.number("a number"),
       "How much longer it may wait; by default for ever. A denial is reported if it ends the wait",
     ),
+    deniedBy: optionalOf(
+      v.string("a string"),
+      "It has given up behind others that wait for this limit. The call takes nothing, and reports a denial",
+    ),
+    turnMs: optionalOf(
+      v.number("a number"),
+      "With `deniedBy`: the time until its turn would have come",
+    ),
   },
   "The caller waits after a denial, which then starts no `blockFor`. It yields to older waiters of other " +
     "processes, and is denied until its slot in a leaky bucket is due",

@@ -172,6 +172,10 @@ export const reservation = resource(
     restMs: v.optional(
       count("Only for a `waiter` behind an older one: the least pause before its next call"),
     ),
+    stepUnits: v.optional(
+      count("Only for a denied `waiter`: after it, at most this many units pass every `stepUs`"),
+    ),
+    stepUs: v.optional(count("In microseconds. Absent if the limit has no known rate")),
     provisional: v.optional(
       flag("Only with `awaitsPermit`: this denial is not reported, and starts no `blockFor`"),
     ),

@@ -16,7 +16,6 @@ export interface Job {
   readonly waiter: Waiter;
   /** When it was called, and when `maxWait` ends, in microseconds. */
   readonly sinceUs: number;
-  readonly untilUs: number;
   /** Aborts if the reservation is lost. */
   readonly lost: AbortController;
   hasStarted?: true;

@@ -5,21 +5,44 @@
 
 import { LinkedList } from "../algorithms/linked-list.ts";
 import type { Decision } from "../decisions/decision.ts";
+import type { CheckRequest } from "../limiter.ts";
 import { withResolvers } from "../platform/es2024.ts";
 import type { Timer } from "../ports/timer.ts";
+import { Forecast, type Step } from "./forecast.ts";
+
+/** A forecast visits each waiter, so a queue that moves fast gets the next one only after this time for each. */
+const FORECAST_PAUSE_US = 100;
+/** A queue follows the pace of its last denial for this long. The next denial then shows a changed rate. */
+const PACE_VALID_US = 1_000_000;
+/** A shorter round trip costs no slot, because a job may start that early under a fast pace. */
+const DISTANT_US = 5_000;
 
 export interface WaitQueue {
   readonly name: string;
   /** In the order of arrival. An array would take quadratic time for a long queue. */
   readonly waiters: LinkedList<Waiter>;
   /** Why the first one waits; undefined while it asks the limiter. */
-  denial: Decision | undefined;
+  denial?: Decision | undefined;
+  /** Follows from `denial`, and is valid only with it. */
+  forecast?: Forecast | undefined;
+  nextForecastUs: number;
+  /** The time for each unit, from the last denial. */
+  pace?: { readonly unitUs: number; readonly untilUs: number };
+  /** When to send the call that reaches the store with the next slot. */
+  callUs: number;
+  /** The round trip of its last call. */
+  tripUs: number;
 }
 
 export class Waiter {
   /** The names of its keys, by request. */
   readonly names: readonly string[];
   readonly arrival: number;
+  requests: readonly CheckRequest[] = [];
+  /** The end of its `maxWait`. */
+  untilUs = Number.POSITIVE_INFINITY;
+  /** Set if its turn comes after that: the denial of its queue, and its earliest start. */
+  late: { readonly denial: Decision; readonly turnUs: number } | undefined;
   queue: WaitQueue | undefined;
   before: Waiter | undefined;
   after: Waiter | undefined;
@@ -78,14 +101,78 @@ export class WaitQueues {
   join(waiter: Waiter, name: string): WaitQueue {
     if (waiter.queue?.name === name) return waiter.queue;
     this.leave(waiter);
-    const queue = this.#queues.get(name) ?? { name, waiters: new LinkedList(), denial: undefined };
+    const queue = this.#queues.get(name) ?? {
+      name,
+      waiters: new LinkedList(),
+      nextForecastUs: 0,
+      callUs: 0,
+      tripUs: Number.POSITIVE_INFINITY,
+    };
     let before = queue.waiters.last;
     while (before !== undefined && before.arrival > waiter.arrival) before = before.before;
     queue.waiters.insertAfter(before, waiter);
     this.#queues.set(name, queue);
     this.size += 1;
     waiter.queue = queue;
+    if (waiter.after === undefined) wakeIfLate(waiter);
     return queue;
+  }
+
+  /** Records why a waiter waits in its queue, and wakes the later ones that cannot wait for their turn. */
+  recordDenial(first: Waiter, denial: Decision, step: Step, askedUs: number): void {
+    const queue = first.queue!;
+    const dueUs = askedUs + 1_000 * denial.retryAfterMs!;
+    queue.denial = denial;
+    queue.forecast = undefined;
+    if (step.stepUnits === 1)
+      queue.pace = { unitUs: step.stepUs!, untilUs: askedUs + PACE_VALID_US };
+    if (denial.onlyHeld || dueUs < queue.nextForecastUs) return;
+    queue.forecast = new Forecast({ dueUs, cost: costInQueue(first) }, step);
+    queue.forecast.add(first, costInQueue(first));
+    queue.nextForecastUs = askedUs;
+    for (let waiter = first.after; waiter; waiter = waiter.after) {
+      wakeIfLate(waiter);
+      queue.nextForecastUs += FORECAST_PAUSE_US;
+    }
+  }
+
+  /** Passes a denial that ends a wait on to the equal requests right behind. They would get it one by one. */
+  shareDenial(first: Waiter, denial: Decision, askedUs: number): void {
+    if (denial.onlyHeld || denial.retryAfterMs === null || denial.parts) return;
+    const turnUs = askedUs + 1_000 * denial.retryAfterMs;
+    for (let waiter = first.after; waiter && waiter.untilUs < turnUs; waiter = waiter.after) {
+      if (termsOf(waiter) !== termsOf(first)) return;
+      waiter.late = { denial, turnUs };
+      waiter.wake();
+    }
+  }
+
+  /**
+   * Times the next call of a queue. A wait counts from the sending of a call, or each gap would grow by a round trip.
+   * @returns the milliseconds until that call.
+   */
+  timeNextCall(
+    first: Waiter,
+    answer: Decision,
+    { askedUs, nowUs }: { askedUs: number; nowUs: number },
+  ): number {
+    const { queue } = first;
+    if (!queue) return 0;
+    const unitUs = queue.pace && nowUs < queue.pace.untilUs ? queue.pace.unitUs : 0;
+    const waitUs = answer.allowed ? costInQueue(first) * unitUs : 1_000 * answer.retryAfterMs!;
+    // If this call was slow by chance, its round trip would make the next one early.
+    queue.callUs = nowUs + waitUs - Math.min(nowUs - askedUs, queue.tripUs);
+    queue.tripUs = nowUs - askedUs;
+    return (queue.callUs - nowUs) / 1_000;
+  }
+
+  /** Returns the time until the timed call, if the answer to an earlier one would come too late for it; else 0. */
+  holdMs(first: Waiter, nowUs: number): number {
+    const queue = first.queue!;
+    const earlyUs = queue.callUs - nowUs;
+    return queue.tripUs > DISTANT_US && earlyUs > 0 && earlyUs < queue.tripUs
+      ? Math.ceil(earlyUs / 1_000)
+      : 0;
   }
 
   /** Keeps a position in the other queues of a list, each for as long as it has waited there. */
@@ -111,6 +198,8 @@ export class WaitQueues {
     const { queue, before } = waiter;
     if (queue === undefined) return;
     queue.waiters.remove(waiter);
+    // The forecast has counted its units.
+    if (!waiter.late) queue.forecast = undefined;
     waiter.queue = undefined;
     this.size -= 1;
     if (queue.waiters.first === undefined) this.#queues.delete(queue.name);
@@ -121,4 +210,23 @@ export class WaitQueues {
   wake(names: Iterable<string> = this.#queues.keys()): void {
     for (const name of names) this.first(name)?.wake();
   }
+}
+
+function wakeIfLate(waiter: Waiter): void {
+  const { denial, forecast } = waiter.queue!;
+  if (!denial || !forecast || waiter.late) return;
+  const turnUs = forecast.add(waiter, costInQueue(waiter));
+  if (turnUs <= waiter.untilUs) return;
+  waiter.late = { denial, turnUs };
+  waiter.wake();
+}
+
+/** Returns the units that a waiter takes from the limits without a unit. */
+function costInQueue({ requests, names, queue }: Waiter): number {
+  const { cost } = requests[names.indexOf(queue!.name)] ?? { cost: 0 };
+  return typeof cost === "number" ? cost : 1;
+}
+
+function termsOf({ requests }: Waiter): string {
+  return JSON.stringify(requests.map(({ cost, plan, limits }) => [cost, plan, limits]));
 }

@@ -14,6 +14,7 @@ export function waitsOn(
 
 /** Whether a decision goes to the telemetry. A wait must hide neither a threshold, nor an outage or overload. */
 export function isReported(decision: Decision, waiter: WaiterHint | undefined): boolean {
+  if (waiter?.deniedBy !== undefined) return !decision.allowed;
   if (waiter === undefined || !waitsOn(decision, waiter)) return true;
   return decision.crossed !== undefined || (!isCounted(decision) && waiter.deniedMs === undefined);
 }

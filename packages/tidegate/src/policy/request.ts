@@ -75,6 +75,10 @@ export interface WaiterHint {
   readonly deniedMs?: number | undefined;
   /** How much longer it may wait. Default: for ever. */
   readonly leftMs?: number | undefined;
+  /** The request has given up behind others that wait for this limit. The call takes nothing, and reports a denial. */
+  readonly deniedBy?: string | undefined;
+  /** With `deniedBy`: the time until its turn would have come. */
+  readonly turnMs?: number | undefined;
 }
 
 /**

@@ -26,7 +26,7 @@ function create(where: string, all: Limit[], own = [pace("1/s")]) {
   const store =
     where === "memory" ? undefined : createSharedStore(clock, { slots: where === "several slots" });
   const { limiter, timer } = createTestLimiter(
-    { all: { limits: all }, each: { limits: own } },
+    { all: { limits: all, ...(store && { timeout: "1s" }) }, each: { limits: own } },
     { clock, store: store && wrapStore(store) },
   );
   const startUs = clock.now();
@@ -142,4 +142,43 @@ test("a fast pace is reached, at most 5 ms early, with a store that is a millise
     earlyMs.every((ms) => ms >= 0 && ms <= 5),
     earlyMs.join(),
   );
+});
+
+for (const [perSecond, tripMs] of [
+  [4, 20],
+  [10, 20],
+  [10, 80],
+  [20, 22],
+  [7, 20],
+  [30, 20],
+  [40, 20],
+] as const) {
+  test(`a pace of ${perSecond}/s is kept with a store that is ${tripMs} ms away`, async () => {
+    const { store, timer, starts, sleep, run } = create("one slot", [pace(`${perSecond}/s`)]);
+    const send = store!.run;
+    store!.run = (command) =>
+      sleep(tripMs / 2)
+        .then(() => send(command))
+        .finally(() => sleep(tripMs / 2));
+    for (let count = 0; count <= 3 * perSecond; count += 1) run(ALL);
+    await timer.advanceMs(6_000);
+    const spanMs = starts[3 * perSecond]! - starts[0]!;
+    assert.ok(spanMs >= 2_995 && spanMs <= 3_200, starts.join());
+  });
+}
+
+test("equal jobs that cannot wait are denied together, and a smaller one still asks", async () => {
+  const { limiter, store, timer, sleep } = create("one slot", [
+    slidingLog({ limit: 3, window: "1h" }),
+  ]);
+  await limiter.check({ ...ALL, cost: 2 });
+  const send = store!.run;
+  store!.run = (command) => sleep(20).then(() => send(command));
+  const ends: boolean[] = [];
+  for (const cost of [...Array(20).fill(2), 1])
+    limiter
+      .schedule({ ...ALL, cost }, undefined, { maxWait: "1m" })
+      .then(({ allowed }) => ends.push(allowed));
+  await timer.advanceMs(100);
+  assert.deepEqual(ends, [...Array(20).fill(false), true]);
 });

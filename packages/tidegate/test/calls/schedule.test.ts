@@ -237,7 +237,7 @@ test("a short maxWait ends behind a long one, and a turn that is too late is not
   await settled();
   assert.equal((await limiter.peek(queue)).delayMs, 100);
   await timer.advanceMs(1_000);
-  assert.deepEqual(log.sort(), ["a 0", "c denied 250", "d 0", "e denied 0"]);
+  assert.deepEqual(log.sort(), ["a 0", "c denied 0", "d 0", "e denied 0"]);
 });
 
 test("with a maxWait of 0, requests that fit are all allowed", async () => {

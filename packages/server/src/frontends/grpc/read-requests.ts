@@ -37,6 +37,8 @@ const KEEP_MS = varintTag(3);
 const REQUEST_INDEX = varintTag(4);
 const DENIED_MS = varintTag(5);
 const LEFT_MS = varintTag(6);
+const DENIED_BY = bytesTag(7);
+const TURN_MS = varintTag(8);
 
 /** All fields of all requests. An absent field is undefined, except `key`, which is empty. */
 interface RequestFields {
@@ -77,6 +79,8 @@ function readWaiter(reader: WireReader, requests: number): WaiterHint {
   let waitedMs = 0;
   let keepMs = 0;
   let index = 0;
+  let deniedBy: string | undefined;
+  let turnMs: number | undefined;
   let leftMs: number | undefined;
   let deniedMs: number | undefined;
   reader.readNested((field) => {
@@ -86,9 +90,11 @@ function readWaiter(reader: WireReader, requests: number): WaiterHint {
     else if (field === REQUEST_INDEX) index = reader.int64();
     else if (field === DENIED_MS) deniedMs = reader.int64();
     else if (field === LEFT_MS) leftMs = reader.int64();
+    else if (field === DENIED_BY) deniedBy = reader.string("waiter.denied_by");
+    else if (field === TURN_MS) turnMs = reader.int64();
   });
   const byRequest = Array.from({ length: requests }, (_, at) => (at === index ? keepMs : 0));
-  return { id, waitedMs, keepMs: byRequest, deniedMs, leftMs };
+  return { id, waitedMs, keepMs: byRequest, deniedMs, leftMs, deniedBy, turnMs };
 }
 
 export function decodeRefundRequest(bytes: Buffer) {
