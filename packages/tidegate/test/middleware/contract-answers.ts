@@ -37,7 +37,7 @@ export function describeAnswers(serve: Serve, problemType: string): void {
     assert.equal(response.headers.get("content-type"), problemType);
     assert.equal(response.headers.get("cache-control"), "no-store");
     assert.equal(response.headers.get("ratelimit-policy"), '"api";q=3;w=30');
-    assert.equal(response.headers.get("ratelimit"), '"api";r=0;t=9');
+    assert.equal(response.headers.get("ratelimit"), '"api";r=0;t=29');
     assert.equal(response.headers.get("retry-after"), "29");
     const body = await response.text();
     assert.deepEqual(JSON.parse(body), {
