@@ -58,6 +58,7 @@ export {
   flag,
   GROUPED,
   type Keywords,
+  kindOf,
   secret,
   size,
   text,

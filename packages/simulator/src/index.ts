@@ -1,12 +1,14 @@
 // The entry point "tidegate-simulator".
 
 export { type ReadScenario, readScenario } from "./files/read-scenario.ts";
-export { type LoadLog, loadLog, remarksOn } from "./files/replayed-logs.ts";
+export { type LoadLog, loadLog } from "./files/replayed-logs.ts";
 export { listScenarios, loadShippedScenario } from "./files/shipped-scenarios.ts";
+export { describeLog, remarksOn } from "./logs/log-warnings.ts";
 export type { Log, LogFields } from "./logs/read-log.ts";
 export type {
   CheckResult,
   ConfigurationReport,
+  DeniedKey,
   FaultReport,
   LatencyReport,
   MessageReport,
@@ -30,7 +32,8 @@ export {
   validateScenario,
 } from "./scenario/scenario.ts";
 export type { KeysOptions, TrafficOptions } from "./scenario/streams.ts";
-export { simulate } from "./simulate.ts";
+export { type SimulateOptions, simulate } from "./simulate.ts";
+export { simulateLog } from "./simulate-log.ts";
 export {
   type MessageCounts,
   type NetworkPartition,

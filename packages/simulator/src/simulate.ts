@@ -2,9 +2,10 @@
 // limiter that sees every request runs beside them, for comparison.
 
 import type { Random } from "tidegate/internal";
-import { invalid } from "tidegate/internal/options";
+import { invalid, sayNumber } from "tidegate/internal/options";
 import { Checkers } from "./checks/checkers.ts";
 import { EnvoyRun } from "./envoys/envoy-run.ts";
+import { parseInstant } from "./logs/parse-instant.ts";
 import { Meter } from "./measure/meter.ts";
 import type { Subject } from "./measure/subject.ts";
 import type { ConfigurationReport, Report } from "./reports/report.ts";
@@ -14,21 +15,28 @@ import type { Scenario } from "./scenario/scenario.ts";
 import { type CheckedScenario, validateScenario } from "./scenario/scenario.ts";
 import { withChurn } from "./world/churn.ts";
 import { planFaults } from "./world/fault-plan.ts";
+import { IdleTime } from "./world/idle-time.ts";
 import { createSeededRandom } from "./world/seeded-random.ts";
 import { SimulatedBackend } from "./world/simulated-backend.ts";
 import { SimulatedFile } from "./world/simulated-file.ts";
 import { SimulatedNetwork } from "./world/simulated-network.ts";
 import { SimulatedNode } from "./world/simulated-node.ts";
 import { SimulatedStore } from "./world/simulated-store.ts";
-import { addTo } from "./world/sums.ts";
+import { addTo, sum } from "./world/sums.ts";
 import { createRequests, type SimulatedRequest } from "./world/traffic.ts";
 import { VirtualTime } from "./world/virtual-time.ts";
 
-/** Start of the traffic: 2026-01-01 in UTC, so that clock and calendar windows begin as they do in reality. */
+/** Start of traffic without a date: 2026-01-01 in UTC, so that windows begin as they do in reality. */
 const START_US = 1_767_225_600_000_000;
 
 /** Time after the end of the traffic for requests in flight. */
 const REST_US = 5_000_000;
+
+/** Options of `simulate`. */
+export interface SimulateOptions {
+  /** Called many times a second with the name of the running configuration, and its progress from 0 to 1. */
+  readonly onProgress?: ((configuration: string, share: number) => void) | undefined;
+}
 
 /**
  * Simulates a scenario. The same scenario and seed always give the same report.
@@ -44,23 +52,44 @@ const REST_US = 5_000_000;
  * });
  * @experimental
  */
-export async function simulate(scenario: Scenario): Promise<Report> {
+export async function simulate(scenario: Scenario, options: SimulateOptions = {}): Promise<Report> {
+  return runScenario(requireScenario(scenario), { ...options, hasChecks: true });
+}
+
+/** @throws TidegateError INVALID_OPTION for the first invalid option. */
+export function requireScenario(scenario: Scenario): CheckedScenario {
   const result = validateScenario(scenario);
   if ("problems" in result) {
     const { field, message, ...problem } = result.problems[0]!;
     throw invalid(problem);
   }
-  const checked = withChurn(result.checked);
+  return withChurn(result.checked);
+}
+
+export async function runScenario(
+  checked: CheckedScenario,
+  { onProgress, hasChecks }: SimulateOptions & { readonly hasChecks: boolean },
+): Promise<Report> {
+  const { start, isReplay } = checked;
+  const startUs = start ? Math.round(1_000 * parseInstant(start)!) : START_US;
   const configurations: ConfigurationReport[] = [];
   for (const configuration of checked.configurations) {
-    const subject = { scenario: checked, configuration, startUs: START_US };
-    const run = configuration.envoys ? new EnvoyRun(subject) : new Run(subject);
+    const progress = (share: number) => onProgress?.(configuration.name, share);
+    const subject = { scenario: checked, configuration, startUs, progress };
+    const run = configuration.envoys ? new EnvoyRun(subject) : new Run(subject, hasChecks);
     configurations.push(await run.report());
   }
   return {
     scenario: checked.name,
     seed: checked.seed,
     durationMs: checked.durationUs / 1_000,
+    isReplay,
+    ...(start && { start }),
+    notes: checked.traffic.flatMap(({ name, replay }) => {
+      if (!replay?.dropped) return [];
+      const replayed = `${sayNumber(replay.keys.length)} of ${sayNumber(replay.keys.length + replay.dropped)}`;
+      return `Only ${replayed} requests of "${name}" were replayed. To replay all, leave out duration and until.`;
+    }),
     nodes: checked.nodes,
     faults: checked.faults.map(({ fault, atUs, untilUs, nodes, ...details }) => ({
       fault,
@@ -79,6 +108,8 @@ function joiningUs({ gossip }: CheckedConfiguration): number {
   return 1_000 * Math.max(2_000, 5 * gossip.intervalMs, 3 * gossip.regionIntervalMs);
 }
 
+const MESSAGE_COUNTS = ["sent", "sentBytes", "arrived", "arrivedBytes"] as const;
+
 /** The run of one configuration. */
 class Run {
   readonly #scenario: CheckedScenario;
@@ -90,24 +121,32 @@ class Run {
   readonly #nodes: readonly SimulatedNode[];
   readonly #backend: SimulatedBackend | undefined;
   readonly #meter: Meter;
-  readonly #checkers: Checkers;
+  readonly #checkers: Checkers | undefined;
+  readonly #idle: IdleTime;
+  readonly #startUs: number;
 
-  constructor(subject: Subject) {
+  constructor(subject: Subject, hasChecks: boolean) {
+    this.#startUs = subject.startUs;
     const { scenario, configuration } = subject;
     const { seed, network, regions } = scenario;
-    this.#time = new VirtualTime(START_US - joiningUs(configuration));
+    this.#time = new VirtualTime(this.#startUs - joiningUs(configuration));
     this.#scenario = scenario;
     this.#configuration = configuration;
     this.#meter = new Meter(subject, this.#time);
     this.#network = new SimulatedNetwork({ ...network, time: this.#time, seed, regions });
-    this.#checkers = new Checkers(subject, this.#time, this.#meter);
+    this.#checkers = hasChecks ? new Checkers(subject, this.#time, this.#meter) : undefined;
     this.#backend = scenario.backend && new SimulatedBackend(scenario.backend, this.#time, seed);
     const skew = createSeededRandom(seed, 4);
     this.#nodes = regions.map((_, index) => this.#createNode(index, skew));
     const stores = [...this.#stores.values()];
     const victims = { time: this.#time, network: this.#network, stores, nodes: this.#nodes };
-    planFaults(scenario.faults, victims, START_US);
-    this.#checkers.watch(this.#nodes);
+    planFaults(scenario.faults, victims, this.#startUs);
+    this.#checkers?.watch(this.#nodes);
+    const readTotals = () => [
+      sum(stores.map(({ calls }) => calls)),
+      ...MESSAGE_COUNTS.map((name) => this.#network.messages[name]),
+    ];
+    this.#idle = new IdleTime(subject, { ...victims, readTotals });
   }
 
   #createNode(index: number, skew: Random): SimulatedNode {
@@ -131,11 +170,11 @@ class Run {
       witness: {
         answered: (answer) => {
           this.#meter.answered(answer.request, answer.decision);
-          this.#checkers.answered(answer);
+          this.#checkers?.answered(answer);
         },
         lost: (request) => {
           this.#meter.lost(request);
-          this.#checkers.lost(request);
+          this.#checkers?.lost(request);
         },
       },
     });
@@ -143,7 +182,7 @@ class Run {
 
   #createStore(isNear: boolean): SimulatedStore {
     const { seed, faults } = this.#scenario;
-    const failovers = failoversOf(faults, START_US);
+    const failovers = failoversOf(faults, this.#startUs);
     return new SimulatedStore({
       time: this.#time,
       network: this.#network,
@@ -156,19 +195,24 @@ class Run {
   async report(): Promise<ConfigurationReport> {
     const { durationUs, churnUs } = this.#scenario;
     const { messages } = this.#network;
-    await this.#time.runUntil(START_US);
+    await this.#time.runUntil(this.#startUs);
     // Only the messages during the traffic count.
     Object.assign(messages, { sent: 0, sentBytes: 0, arrived: 0, arrivedBytes: 0 });
     await this.#sendTraffic();
     const messagesInTraffic = { ...messages };
-    await this.#time.runUntil(START_US + durationUs + REST_US);
+    const [skippedCalls, ...skippedMessages] = this.#idle.skipped.map(Math.round);
+    for (const [index, name] of MESSAGE_COUNTS.entries())
+      messagesInTraffic[name] += skippedMessages[index]!;
+    await this.#time.runUntil(this.#startUs + durationUs + REST_US);
     const unansweredRequests = this.#nodes.reduce((sum, { pending }) => sum + pending, 0);
     const stores = [...this.#stores.values()];
-    const storeCalls = stores.reduce((sum, { calls }) => sum + calls, 0);
+    const storeCalls = stores.reduce((sum, { calls }) => sum + calls, skippedCalls!);
     const keyUpdates = stores.reduce((sum, store) => sum + store.keyUpdates, 0);
     // After churn, the last counts must reach all nodes.
     const restUs = REST_US + (churnUs > 0 ? joiningUs(this.#configuration) : 0);
-    await this.#time.runUntil(START_US + durationUs + Math.max(this.#checkers.idleUs, restUs));
+    await this.#time.runUntil(
+      this.#startUs + durationUs + Math.max(this.#checkers?.idleUs ?? 0, restUs),
+    );
     const { name, coordination } = this.#configuration;
     const measured = this.#meter.measured();
     const lostUnits = new Map<string, number>();
@@ -189,9 +233,10 @@ class Run {
       storeCalls,
       keyUpdates,
       messages: messagesInTraffic,
-      verdicts: this.#checkers.verdicts(this.#nodes, totals, (policy, key) => {
-        return stores[0]!.remaining(policy, key);
-      }),
+      verdicts:
+        this.#checkers?.verdicts(this.#nodes, totals, (policy, key) => {
+          return stores[0]!.remaining(policy, key);
+        }) ?? [],
     };
   }
 
@@ -200,13 +245,14 @@ class Run {
     const time = this.#time;
     let isUnsettled = true;
     for (const request of createRequests(this.#configuration.traffic, nodes, seed)) {
-      const nowUs = START_US + request.atUs;
+      const nowUs = this.#startUs + request.atUs;
       // Most decisions in memory need no tick of the real event loop. Those ticks would take most of the run time.
-      if (isUnsettled || time.nextUs <= nowUs) await time.runUntil(nowUs);
+      if (this.#idle.isLong(nowUs)) await this.#idle.pass(nowUs);
+      else if (isUnsettled || time.nextUs <= nowUs) await time.runUntil(nowUs);
       else time.nowUs = nowUs;
       isUnsettled = this.#send(request) || backend !== undefined;
     }
-    await time.runUntil(START_US + durationUs);
+    await this.#idle.pass(this.#startUs + durationUs);
   }
 
   /**

@@ -126,7 +126,8 @@ export class Checkers {
     }, 0);
     const idleUs = fillUs + FORGETTING_US + (10 + keys / FORGOTTEN_IN_ROUND) * intervalUs;
     const roundsIn = (spanUs: number) => (scenario.nodes * spanUs) / intervalUs;
-    const most = Math.max(MAX_ROUNDS, 5 * roundsIn(scenario.durationUs));
+    // A replay skips most of its duration.
+    const most = Math.max(MAX_ROUNDS, scenario.isReplay ? 0 : 5 * roundsIn(scenario.durationUs));
     return roundsIn(idleUs) > most ? 0 : idleUs;
   }
 

@@ -10,6 +10,7 @@ import {
   text,
   whyUnreadable,
 } from "tidegate-schema";
+import { remarksOn } from "../logs/log-warnings.ts";
 import { type Log, type LogFields, readLog } from "../logs/read-log.ts";
 import { REQUESTS_EXPECTED, replayedRequest } from "../scenario/replay.ts";
 import { STREAM_EXAMPLE, streamEntries, type TrafficOptions } from "../scenario/streams.ts";
@@ -19,12 +20,6 @@ import { STREAM_EXAMPLE, streamEntries, type TrafficOptions } from "../scenario/
  * @internal
  */
 export type LoadLog = (path: string) => Uint8Array;
-
-/** A log with more requests than this usually has several callers. */
-const MANY = 100;
-/** A few private IP addresses are more likely to be proxies than all the callers. */
-const MOST_PROXIES = 16;
-const PRIVATE = /^(10\.|127\.|192\.168\.|172\.(1[6-9]|2\d|3[01])\.|f[cd]\w\w:)/;
 
 /** Replaces the requests of an invalid log, so that the other options of its stream are still checked. */
 const STAND_IN = [{ atMs: 0, key: "unknown" }];
@@ -41,7 +36,7 @@ const entries = {
 
 /**
  * Returns the schema of a stream in a file.
- * @param note receives a remark if lines were skipped, or if all requests seem to come from proxies.
+ * @param note receives the reasons to doubt a log.
  */
 export function streamWithLog(load: LoadLog, note: (text: string) => void): Schema<TrafficOptions> {
   return convert(
@@ -59,7 +54,7 @@ export function streamWithLog(load: LoadLog, note: (text: string) => void): Sche
         return { ...stream, requests: STAND_IN };
       }
       for (const remark of remarksOn(read, show(log))) note(remark);
-      return { ...stream, requests: read.requests };
+      return { ...(read.start && { start: read.start }), ...stream, requests: read.requests };
     },
   );
 }
@@ -79,21 +74,4 @@ export function loadLog(
     return { wrong: `cannot be read: ${whyUnreadable(error)}` };
   }
   return readLog(bytes, fields);
-}
-
-/**
- * Yields a warning if lines were skipped, or if all requests seem to come from proxies.
- * @internal
- */
-export function* remarksOn(log: Log, name: string): Generator<string> {
-  if (log.unreadable > 0) {
-    const left = `${log.unreadable} of ${log.lines} lines of ${name} are skipped`;
-    yield `${left} because they cannot be read; ${log.firstUnreadable}`;
-  }
-  const keys = [...new Set(log.requests.map(({ key }) => key))];
-  const areProxies = keys.length <= MOST_PROXIES && keys.every((key) => PRIVATE.test(key));
-  if (log.requests.length > MANY && (keys.length === 1 || areProxies)) {
-    const hint = "if that is a proxy, let the server log the IP address of its clients";
-    yield `all requests of ${name} have the key ${keys.map(show).join(" or ")}; ${hint}`;
-  }
 }

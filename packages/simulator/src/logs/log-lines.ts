@@ -5,34 +5,62 @@ import { isIP } from "node:net";
 /** Returns the value of a field by its name; undefined if the line does not have it. */
 export type LineFields = (name: string) => unknown;
 
-/** Splits a line. Returns undefined for a header, and the problem, after "line 1 ", for an unreadable line. */
-export type LineReader = (line: string) => LineFields | undefined | string;
+/** A line that is not replayed. */
+export interface SkippedLine {
+  /** Follows "line 1 ". */
+  readonly problem: string;
+  /** False for the other messages of a server, such as its errors. */
+  readonly isRequest: boolean;
+}
+
+type ReadLine = { readonly format: string; readonly fields: LineFields } | SkippedLine;
+
+/** Splits a line. Returns undefined for a header. */
+export type LineReader = (line: string) => ReadLine | undefined;
 
 const REMEDY = 'convert the log to lines such as {"time":"2026-01-31T12:00:00Z","key":"user:42"}';
 const UNKNOWN_FORMAT =
-  "is neither JSON nor in a format of Apache, nginx, Envoy, Istio, AWS load balancers or CloudFront; " +
+  "is neither JSON nor in a format of Apache, nginx, HAProxy, Envoy, Istio, AWS load balancers or CloudFront; " +
   REMEDY;
 const SEVERAL_ADDRESSES = `begins with several addresses, and each can be the client's; ${REMEDY}`;
+
+const UNKNOWN_PREFIX = `has unknown fields before its time, and no IP address among them; ${REMEDY}`;
+const MESSAGE = { problem: "is a message of the server, and no request", isRequest: false };
+/** The error logs of nginx and Apache. They may quote a request that the access log has too. */
+const ERROR_LINE = /^(\d{4}\/\d\d\/\d\d [\d:]+|\[\w{3} \w{3} [^\]]+\]) \[[\w:]+\]/;
+const REQUEST_LINE = /"[A-Z]+ \S+ HTTP\//;
 
 const quoted = (name: string) => String.raw`"(?<${name}>(?:[^"\\]|\\.)*)"`;
 
 /** Text formats of servers. */
-const FORMATS = [
+const FORMATS = Object.entries({
   // Apache's common, combined and vhost_combined, which nginx, Traefik and others have too.
-  String.raw`^(?<caller>.+?) \[(?<time>[^\]]+)\] ${quoted("request")} (?<status>\d{3}) (?<bytes>\d+|-)` +
-    `(?: ${quoted("referrer")} ${quoted("agent")})?`,
+  "Apache or nginx":
+    String.raw`^(?<caller>.+?) \[(?<time>[^\]]+)\] ${quoted("request")} (?<status>\d{1,3}|-) (?<bytes>\d+|-)` +
+    `(?: ${quoted("referrer")} ${quoted("agent")}(?: ${quoted("forwarded")})?)?`,
   // AWS Application and Classic Load Balancer. An IPv6 address has no brackets before its port.
-  String.raw`^(?:\w+ )?(?<time>\d{4}-\S+Z) \S+ (?<address>\S+):\d+ \S+ \S+ \S+ \S+ (?<status>\d{3}|-) \S+ \d+ ` +
+  "AWS load balancer":
+    String.raw`^(?:\w+ )?(?<time>\d{4}-\S+Z) \S+ (?<address>\S+):\d+ \S+ \S+ \S+ \S+ (?<status>\d{3}|-) \S+ \d+ ` +
     String.raw`(?<bytes>\d+) ${quoted("request")} ${quoted("agent")}`,
   // Envoy, and Istio, which adds fields in the middle and at the end.
-  String.raw`^\[(?<time>[^\]]+)\] ${quoted("request")} (?<status>\d+) .*?\d+ (?<bytes>\d+) \S+ \S+ ` +
+  Envoy:
+    String.raw`^\[(?<time>[^\]]+)\] ${quoted("request")} (?<status>\d+) .*?\d+ (?<bytes>\d+) \S+ \S+ ` +
     `${quoted("forwarded")} ${quoted("agent")} "[^"]*" ${quoted("host")} "[^"]*"` +
     String.raw`(?: \S+ \S+ \S+ (?<remote>\S+))?`,
-].map((format) => new RegExp(format));
+  // Its formats for HTTP and for TCP.
+  HAProxy:
+    String.raw`^(?:<\d+>|\S+: )?(?<address>\S+):\d+ \[(?<time>[^\]]+)\] \S+ \S+/\S+ [-+\d/]+ ` +
+    String.raw`(?:(?<status>-?\d+) )?\+?(?<bytes>\d+) (?:[^"]* ${quoted("request")})?`,
+  // Without its header.
+  CloudFront:
+    String.raw`^(?<time>\d{4}-\d\d-\d\d\t[\d:]+)\t\S+\t(?<bytes>\d+)\t(?<address>\S+)\t(?<method>[A-Z]+)\t` +
+    String.raw`(?<host>\S+)\t(?<path>\S+)\t(?<status>\d+)`,
+}).map(([name, pattern]) => [name, new RegExp(pattern)] as const);
 
-/** Names of the time and the client's IP address in JSON, CSV and W3C logs. The first that has a value is read. */
+/** Names of the time and the client's IP address in JSON, CSV and W3C logs, in any case. The first with a value counts. */
 const TIMES = [
-  "StartUTC",
+  "startutc",
+  "edgestarttimestamp",
   "time",
   "timestamp",
   "@timestamp",
@@ -41,55 +69,72 @@ const TIMES = [
   "msec",
   "time_iso8601",
   "time_local",
+  "datetime",
+  "date",
 ];
+/** Times in milliseconds, also if they count from the start of the recording. */
+const MILLISECONDS = ["ms", "atms", "time_ms", "timestamp_ms"];
+const KEYS = ["key", "caller"];
 const ADDRESSES = [
   "address",
   "request.client_ip",
   "request.remote_ip",
   "request.remote_addr",
-  "ClientHost",
+  "clienthost",
+  "clientip",
   "client_ip",
   "remote_addr",
   "remote_ip",
   "c-ip",
   "x_forwarded_for",
   "downstream_remote_address",
+  "ip",
 ];
+const FORWARDED = ["forwarded", "x_forwarded_for", "http_x_forwarded_for", "x-forwarded-for"];
 
 /**
  * Creates the reader for one log. Do not share it: it takes the names of columns from the log.
  * @param time the name of the column with the time, if it is unusual.
  */
 export function createLineReader(time = "time"): LineReader {
-  let columns: readonly string[] | undefined;
-  let split = splitCsv;
+  let table: { format: string; columns: readonly string[]; split: typeof splitW3c } | undefined;
+  const times = [time.toLowerCase(), ...TIMES, ...MILLISECONDS];
   return (line) => {
     if (line.startsWith("#")) {
       // The W3C format of CloudFront and IIS.
-      const names = /^#Fields: *(.*)$/.exec(line)?.[1];
-      if (names !== undefined) {
-        columns = names.trim().split(/\s+/);
-        split = splitW3c;
-      }
+      const columns = /^#fields: *(.*)$/.exec(line.toLowerCase())?.[1]?.trim().split(/\s+/);
+      if (columns !== undefined) table = { format: "W3C", columns, split: splitW3c };
       return undefined;
     }
-    if (columns === undefined) {
-      const fields = line.startsWith("{") ? readJson(line) : readServerLine(line);
-      if (fields !== undefined) return fields;
-      const names = splitCsv(line)?.map((name) => name.trim());
-      if (!names?.some((name) => name === time || TIMES.includes(name))) return UNKNOWN_FORMAT;
-      columns = names;
+    if (table === undefined) {
+      const read = line.startsWith("{") ? readJson(line) : readServerLine(line);
+      if (read !== undefined) return read;
+      const separator = ["\t", ",", ";"].find((character) => line.includes(character)) ?? ",";
+      const split = (text: string) => splitCsv(text, separator);
+      const columns = split(line.toLowerCase())?.map((name) => name.trim());
+      if (!columns?.some((name) => times.includes(name)))
+        return {
+          problem: UNKNOWN_FORMAT,
+          isRequest: line.startsWith('{"') || REQUEST_LINE.test(line),
+        };
+      table = { format: separator === "\t" ? "tab-separated" : "CSV", columns, split };
       return undefined;
     }
-    const names = columns;
+    const { format, columns, split } = table;
     const values = split(line);
-    if (values?.length !== names.length)
-      return `does not have the ${names.length} columns of the header`;
-    return withStandardNames((name) => values[names.indexOf(name)]);
+    if (values?.length !== columns.length)
+      return {
+        problem: `does not have the ${columns.length} columns of the header`,
+        isRequest: true,
+      };
+    return { format, fields: withStandardNames((name) => values[columns.indexOf(name)]) };
   };
 }
 
-/** Adds the fields "time" and "address" to those of a line. */
+/**
+ * Adds the fields "time", "ms", "key", "address" and "forwarded" to those of a line.
+ * @param read takes a name in lower case.
+ */
 function withStandardNames(read: LineFields): LineFields {
   const firstOf = (names: readonly string[]) => {
     for (const name of names) {
@@ -100,8 +145,11 @@ function withStandardNames(read: LineFields): LineFields {
   };
   return (name) => {
     if (name === "address") return lastOf(firstOf(ADDRESSES));
-    const value = name === "time" ? firstOf(TIMES) : read(name);
-    if (name !== "time") return isPresent(value) ? value : undefined;
+    if (name === "forwarded") return lastOf(firstOf(FORWARDED));
+    if (name === "key") return firstOf(KEYS);
+    if (name === "ms") return firstOf(MILLISECONDS);
+    if (name !== "time") return firstOf([name.toLowerCase()]);
+    const value = firstOf(TIMES);
     const isClock = typeof value === "string" && /^\d\d:\d\d:\d\d/.test(value);
     return isClock ? `${read("date")}T${value}` : value;
   };
@@ -117,29 +165,28 @@ function lastOf(value: unknown): unknown {
 }
 
 /** Reads a line in a text format. The path has no query, which is rarely the same. */
-function readServerLine(line: string): LineFields | undefined | string {
-  for (const format of FORMATS) {
-    const found = format.exec(line)?.groups;
+function readServerLine(line: string): ReadLine | undefined {
+  if (ERROR_LINE.test(line)) return MESSAGE;
+  for (const [format, pattern] of FORMATS) {
+    const found = pattern.exec(line)?.groups;
     if (found === undefined) continue;
-    const { caller, request, forwarded, remote, ...others } = found;
-    const [method, target] = request!.split(" ");
+    const { caller, request = "", remote, ...others } = found;
+    const [method, target] = request.split(" ");
     const client = caller === undefined ? {} : readCaller(caller);
-    if (client === undefined) return SEVERAL_ADDRESSES;
-    const address = lastOf(isPresent(forwarded) ? forwarded : (remote ?? others.address));
-    const fields = { address, ...others, ...client, method, path: target?.split("?", 1)[0] };
-    return (name) => {
-      const value = Object.hasOwn(fields, name) ? fields[name as keyof typeof fields] : undefined;
-      return isPresent(value) ? value : undefined;
-    };
+    if (typeof client === "string") return { problem: client, isRequest: true };
+    const address = isPresent(others.forwarded) ? others.forwarded : remote;
+    const time = others.time!.replace("\t", " ");
+    const values = { address, method, path: target?.split("?", 1)[0], ...others, time, ...client };
+    return { format, fields: withStandardNames((name) => ownField(values, name)) };
   }
   return undefined;
 }
 
 /**
  * Reads the text before the time: "192.0.2.1 - jane", or "example.org:80 192.0.2.1 - jane" in vhost_combined.
- * Returns undefined for several addresses, as in "10.0.0.1 [192.0.2.1] - -", because each can be the client's.
+ * Returns a problem for several addresses, as in "10.0.0.1 [192.0.2.1] - -", because each can be the client's.
  */
-function readCaller(text: string): Record<string, string | undefined> | undefined {
+function readCaller(text: string): Record<string, string | undefined> | string {
   const words = text.split(" ");
   const [first = "", second = ""] = words;
   const hasHost =
@@ -151,38 +198,52 @@ function readCaller(text: string): Record<string, string | undefined> | undefine
   const addresses = parts.filter(
     (part) => isIP(part) !== 0 || isIP(part.replace(/:\d+$/, "")) !== 0,
   );
-  if (new Set(addresses).size > 1 || fields[0]!.includes(",")) return undefined;
-  const [address, identity, ...user] = fields;
+  if (new Set(addresses).size > 1 || fields[0]!.includes(",")) return SEVERAL_ADDRESSES;
+  // After an unknown prefix, the address is still followed by the identity and the user.
+  const start = fields.slice(0, -2).indexOf(addresses[0]!);
+  if (start < 0 && fields.length > 3 && fields[1] !== "-") return UNKNOWN_PREFIX;
+  const [address, identity, ...user] = fields.slice(Math.max(start, 0));
   return { host: hasHost ? first : undefined, address, identity, user: user.join(" ") };
 }
 
+function ownField(from: unknown, name: string): unknown {
+  return typeof from === "object" && from !== null && Object.hasOwn(from, name)
+    ? Reflect.get(from, name)
+    : undefined;
+}
+
 /** Reads a line with a JSON object. A dot separates the names of nested fields: "user.id". */
-function readJson(line: string): LineFields | undefined {
-  let value: unknown;
+function readJson(line: string): ReadLine | undefined {
+  const values = new Map<string, unknown>();
+  const add = (object: object, prefix: string) => {
+    for (const [name, value] of Object.entries(object)) {
+      const path = prefix + name.toLowerCase();
+      // Caddy logs each header as a list.
+      if (Array.isArray(value)) values.set(path, value.at(-1));
+      else if (typeof value === "object" && value !== null) add(value, `${path}.`);
+      else values.set(path, value);
+    }
+  };
   try {
-    value = JSON.parse(line);
+    add(JSON.parse(line), "");
   } catch {
     return undefined;
   }
-  const fieldOf = (from: unknown, name: string): unknown => {
-    return typeof from === "object" && from !== null && Object.hasOwn(from, name)
-      ? (from as Record<string, unknown>)[name]
-      : undefined;
-  };
-  return withStandardNames((name) => {
-    return fieldOf(value, name) ?? name.split(".").reduce(fieldOf, value);
-  });
+  // Caddy's other loggers repeat the requests of its access log, or have an address of their own.
+  if (/^(admin|tls|http)\b(?!\.log\.access)/.test(String(values.get("logger"))) && values.has("ts"))
+    return MESSAGE;
+  return { format: "JSON", fields: withStandardNames((name) => values.get(name)) };
 }
 
 /** CloudFront separates values by tabs, IIS by spaces. */
-function splitW3c(line: string): string[] {
+function splitW3c(line: string): string[] | undefined {
   return line.split(line.includes("\t") ? "\t" : " ");
 }
 
 /** Splits a line as in RFC 4180, but without line breaks in quotes. Returns undefined if a quote is not closed. */
-function splitCsv(line: string): string[] | undefined {
+function splitCsv(line: string, separator: string): string[] | undefined {
   const values: string[] = [];
-  const value = /(?:"((?:[^"]|"")*)"|([^",]*))(,|$)/y;
+  const value = new RegExp(`(?:"((?:[^"]|"")*)"|(?!")([^${separator}]*))(${separator}|$)`, "y");
   for (;;) {
     const found = value.exec(line);
     if (found === null) return undefined;

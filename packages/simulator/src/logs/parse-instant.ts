@@ -2,7 +2,7 @@
 
 const MONTHS = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
 const ISO = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(?::(\d\d(?:[.,]\d{1,9})?))?\s?(Z|[+-]\d\d:?\d\d)?$/i;
-const COMMON = /^(\d\d)\/([A-Z][a-z]{2})\/(\d{4}):(\d\d:\d\d):(\d\d) ([+-]\d{4})$/;
+const COMMON = /^(\d\d)\/([A-Z][a-z]{2})\/(\d{4}):(\d\d:\d\d):(\d\d(?:\.\d+)?)(?: ([+-]\d{4}))?$/;
 const NUMBER = /^\d{1,19}(\.\d+)?$/;
 
 /** The formats that `parseInstant` accepts, for error messages. */
@@ -26,14 +26,26 @@ export function parseInstant(value: unknown): number | undefined {
   }
   const common = COMMON.exec(text);
   if (common === null) return undefined;
-  const [, day, name, year, time, seconds, offset] = common;
+  const [, day, name, year, time, seconds, offset = "Z"] = common;
   const month = `${MONTHS.indexOf(name!) + 1}`.padStart(2, "0");
   return fromMinute(`${year}-${month}-${day}T${time}${offset}`, seconds!);
 }
 
+/** Returns the offset of a timestamp from UTC, such as "+01:00"; "Z" if it has none. */
+export function readOffset(value: unknown): string {
+  const [, hours, minutes] = /([+-]\d\d):?(\d\d)$/.exec(String(value)) ?? [];
+  return hours === undefined ? "Z" : `${hours}:${minutes}`;
+}
+
+/** Formats an instant as in ISO 8601, with an offset from readOffset(). */
+export function formatInstant(ms: number, offset: string): string {
+  const offsetMs = -parseInstant(`1970-01-01T00:00${offset}`)!;
+  return new Date(ms + offsetMs).toISOString().replace("Z", offset);
+}
+
 /** Derives the unit from the size of the number: correct for seconds until 5138, and for smaller units since 1973. */
 function fromNumber(value: number): number | undefined {
-  if (!Number.isFinite(value) || value < 0) return undefined;
+  if (!Number.isFinite(value) || value < 0 || value >= 1e19) return undefined;
   if (value < 1e11) return value * 1_000;
   if (value < 1e14) return value;
   return value < 1e17 ? value / 1e3 : value / 1e6;

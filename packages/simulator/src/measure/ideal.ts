@@ -15,12 +15,14 @@ export function createIdeal(
   time: VirtualTime,
   decided: (request: SimulatedRequest, allowed: boolean) => void,
 ): (request: SimulatedRequest) => void {
-  const { limits, plans = {}, overrides } = configuration.options;
+  const { limits, plans = {}, overrides, blockFor } = configuration.options;
   const clock = { now: () => time.nowUs };
   const random = createSeededRandom(scenario.seed, 2);
   const loop = createLoop(time, (callback) => callback());
   const limiter = createLimiter({
-    policies: { [POLICY]: { limits, plans, ...(overrides && { overrides }) } },
+    policies: {
+      [POLICY]: { limits, plans, ...(overrides && { overrides }), ...(blockFor && { blockFor }) },
+    },
     store: wrapStore(new InMemory({ clock, random })),
     clock,
     internal: { timer: loop, scheduler: loop },

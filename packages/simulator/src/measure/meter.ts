@@ -30,6 +30,10 @@ interface KeyUnits {
   isWithin: boolean;
   /** Number of requests that the configuration has denied. */
   denials: number;
+  requests: number;
+  /** Times of the first and the last denial. */
+  firstMs: number;
+  lastMs: number;
 }
 
 /** The part of the report that the meter fills in. */
@@ -43,7 +47,11 @@ export type Measured = Omit<
 export type Units = Pick<StreamReport, "units" | "allowedUnits" | "idealUnits">;
 
 /** Interval lengths for the timeline. The shortest that gives at most `MAX_INTERVALS` intervals is used. */
-const INTERVALS_MS = [100, 200, 500, 1_000, 2_000, 5_000, 10_000, 20_000, 60_000];
+const INTERVALS_MS = [100, 200, 500, 1_000, 2_000, 5_000, 10_000, 20_000, 60_000, 300_000, 600_000];
+const HOUR_MS = 3_600_000;
+const MAX_LISTED_KEYS = 100;
+/** Requests and events between two reports of progress. */
+const PROGRESS_STEPS = 1_000;
 const MAX_INTERVALS = 240;
 
 /** Counts requests and decisions for the report. */
@@ -57,7 +65,9 @@ export class Meter {
   readonly #sources = new Map<Source, number>();
   readonly #traffic;
   readonly #intervals: Series;
-  readonly #seconds: Series;
+  /** Units by the second in which their request has arrived. */
+  readonly #seconds = { allowed: new Map<number, number>(), ideal: new Map<number, number>() };
+  #steps = 0;
   #requests = 0;
   #lost = 0;
 
@@ -77,16 +87,26 @@ export class Meter {
       idealUnits: 0,
     }));
     const intervalMs =
-      INTERVALS_MS.find((length) => durationUs / 1_000 / length <= MAX_INTERVALS) ?? 60_000;
+      INTERVALS_MS.find((length) => durationUs / 1_000 / length <= MAX_INTERVALS) ??
+      HOUR_MS * Math.ceil(durationUs / 1_000 / HOUR_MS / MAX_INTERVALS);
     this.#intervals = new Series(intervalMs, durationUs, traffic.length);
-    this.#seconds = new Series(1_000, durationUs);
+    time.onEvent = () => this.#reportProgress();
+  }
+
+  #reportProgress(): void {
+    if (this.#steps++ % PROGRESS_STEPS !== 0) return;
+    const { progress, startUs, scenario } = this.#subject;
+    progress?.(Math.min(Math.max(this.#time.nowUs - startUs, 0) / scenario.durationUs, 1));
   }
 
   /** Counts a new request, and decides it in the ideal limiter. */
   arrived(request: SimulatedRequest): void {
     const { atUs, key, units, stream } = request;
     this.#requests += 1;
-    this.#countOf(key).waiting += units;
+    this.#reportProgress();
+    const count = this.#countOf(key);
+    count.requests += 1;
+    count.waiting += units;
     this.#traffic[stream]!.units += units;
     this.#intervals.add("units", atUs, units);
     this.#shares.arrived(request);
@@ -97,7 +117,7 @@ export class Meter {
     this.#countOf(key).ideal += units;
     this.#traffic[stream]!.idealUnits += units;
     this.#intervals.add("idealUnits", atUs, units);
-    this.#seconds.add("idealUnits", atUs, units);
+    addTo(this.#seconds.ideal, Math.floor(atUs / 1e6), units);
   }
 
   /** Counts the decision on a request. */
@@ -115,10 +135,13 @@ export class Meter {
       this.#traffic[stream]!.allowedUnits += units;
       this.#intervals.add("allowedUnits", nowUs, units);
       this.#intervals.add(stream, nowUs, units);
-      this.#seconds.add("allowedUnits", nowUs, units);
+      addTo(this.#seconds.allowed, Math.floor(atUs / 1e6), units);
       return;
     }
+    if (count.denials === 0) count.firstMs = atUs / 1_000;
+    count.lastMs = atUs / 1_000;
     count.denials += 1;
+    this.#intervals.add("deniedRequests", atUs, 1);
     // Requests without an answer may still be allowed, so they do not add to the deficit.
     count.missed = Math.max(count.missed, count.ideal - count.allowed - count.waiting);
   }
@@ -149,11 +172,17 @@ export class Meter {
     return {
       limits: sayLimits(this.#subject.configuration.options),
       requests: this.#requests,
+      keys: this.#keys.size,
+      denied: this.#denied(),
       units,
       allowedUnits,
       idealUnits,
       allowedOverIdeal: idealUnits === 0 ? null : allowedUnits / idealUnits,
-      worstSecond: worstSecond(this.#seconds.timeline),
+      worstSecond: worstSecond(this.#seconds),
+      worstKeyOver: [...this.#keys.values()].reduce(
+        (max, { allowed, ideal }) => Math.max(max, (allowed - ideal) / Math.max(ideal, 1)),
+        0,
+      ),
       deniedEarlyUnits: sum(Array.from(this.#keys.values(), ({ missed }) => missed)),
       falseDenials: {
         requests: sum(within.map(({ denials }) => denials)),
@@ -170,10 +199,39 @@ export class Meter {
     };
   }
 
+  #denied(): Measured["denied"] {
+    const denied = [...this.#keys]
+      .filter(([, { denials }]) => denials > 0)
+      .sort((a, b) => b[1].denials - a[1].denials);
+    return {
+      requests: sum(denied.map(([, { denials }]) => denials)),
+      keys: denied.length,
+      mostDenied: denied
+        .slice(0, MAX_LISTED_KEYS)
+        .map(([key, { denials, requests, firstMs, lastMs }]) => ({
+          key,
+          denials,
+          requests,
+          firstMs,
+          lastMs,
+        })),
+    };
+  }
+
   #countOf(key: string): KeyUnits {
     let count = this.#keys.get(key);
     if (count === undefined) {
-      count = { ideal: 0, allowed: 0, waiting: 0, missed: 0, isWithin: true, denials: 0 };
+      count = {
+        ideal: 0,
+        allowed: 0,
+        waiting: 0,
+        missed: 0,
+        isWithin: true,
+        denials: 0,
+        requests: 0,
+        firstMs: 0,
+        lastMs: 0,
+      };
       this.#keys.set(key, count);
     }
     return count;
@@ -184,13 +242,14 @@ export class Meter {
 class Series {
   readonly timeline;
 
-  constructor(intervalMs: number, durationUs: number, streams = 0) {
+  constructor(intervalMs: number, durationUs: number, streams: number) {
     const zeros = () => new Array<number>(Math.ceil(durationUs / 1_000 / intervalMs)).fill(0);
     this.timeline = {
       intervalMs,
       units: zeros(),
       allowedUnits: zeros(),
       idealUnits: zeros(),
+      deniedRequests: zeros(),
       streams: Array.from({ length: streams }, zeros),
     };
   }
@@ -207,14 +266,18 @@ class Series {
   }
 }
 
-/** The timeline must have intervals of one second. */
-function worstSecond({ allowedUnits: allowed, idealUnits: ideal }: Timeline): WorstSecond {
-  const over = ideal.map((units, second) => (allowed[second]! - units) / Math.max(units, 1));
-  const second = over.indexOf(Math.max(...over));
-  return {
-    second,
-    allowedUnits: allowed[second]!,
-    idealUnits: ideal[second]!,
-    over: over[second]!,
-  };
+function worstSecond({
+  allowed,
+  ideal,
+}: Record<"allowed" | "ideal", Map<number, number>>): WorstSecond {
+  const seconds = [0, ...allowed.keys()].map((second) => {
+    const [allowedUnits = 0, idealUnits = 0] = [allowed.get(second), ideal.get(second)];
+    return {
+      second,
+      allowedUnits,
+      idealUnits,
+      over: (allowedUnits - idealUnits) / Math.max(idealUnits, 1),
+    };
+  });
+  return seconds.reduce((worst, next) => (next.over > worst.over ? next : worst));
 }

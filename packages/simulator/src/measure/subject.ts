@@ -8,4 +8,6 @@ export interface Subject {
   readonly scenario: CheckedScenario;
   readonly configuration: CheckedConfiguration;
   readonly startUs: number;
+  /** Receives the share of the traffic that has passed. */
+  readonly progress?: ((share: number) => void) | undefined;
 }

@@ -22,3 +22,9 @@ export function sayLimits({ limits, plans = {}, overrides = [] }: PolicyOptions)
     ...(overrides.length === 0 ? [] : [sayCount(overrides.length, "override")]),
   ];
 }
+
+export function sayShare(part: number, whole: number): string {
+  if (part === 0 || whole === 0) return "0 %";
+  const percent = (100 * part) / whole;
+  return percent < 0.01 ? "< 0.01 %" : `${Number(percent.toPrecision(3))} %`;
+}

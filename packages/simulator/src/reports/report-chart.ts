@@ -1,7 +1,9 @@
 // Draws the chart of one configuration: requested, allowed and ideal units over time, and the faults.
 
+import { DAY_MS } from "../scenario/blocks.ts";
 import { escapeHtml } from "./escape-html.ts";
 import { linesOf, markFault, NAMES_HEIGHT, type Plot, placeNames, round } from "./fault-marks.ts";
+import { localMs, sayLength, sayTime } from "./log-times.ts";
 import type { ConfigurationReport, Report } from "./report.ts";
 
 const LEFT = 62;
@@ -16,7 +18,7 @@ const ASKED_SHOWN = 1.5;
 /** Returns the highest rate to show, in units per second. All charts of a report have this scale. */
 export function highestRate({ configurations, durationMs }: Report): number {
   const lines = configurations.map(({ timeline }) => linesOfTime(timeline, durationMs));
-  const answered = Math.max(...lines.flatMap(({ allowed, ideal }) => [...allowed, ...ideal]), 1);
+  const answered = Math.max(...lines.flatMap(({ allowed, ideal }) => [...allowed, ...ideal])) || 1;
   const asked = Math.max(...lines.flatMap((line) => line.asked));
   return asked <= answered * ASKED_SHOWN ? Math.max(asked, answered) : answered;
 }
@@ -45,7 +47,7 @@ export function drawChart(
   const height = top + PLOT_HEIGHT + BOTTOM;
   const highest = most * 1.05;
   const y = (rate: number) => round(top + PLOT_HEIGHT * (1 - rate / highest));
-  const label = `${name}: allowed and ideal units per second over ${durationMs / 1_000} seconds`;
+  const label = `${name}: allowed and ideal units per second over ${sayLength(durationMs)}`;
   const room = `x="${LEFT}" y="${top}" width="${right - LEFT}" height="${PLOT_HEIGHT}"`;
   const lines = linesOfTime(timeline, durationMs);
   const plot = { left: LEFT, right, top, height: PLOT_HEIGHT, x };
@@ -55,14 +57,13 @@ export function drawChart(
     ...names.map((named) => markFault(named, plot)),
     `<text x="${LEFT - 8}" y="${top - 8}" text-anchor="end">units/s</text>`,
     ...createTicks(most, 4).map((rate) => drawLevel(rate, y(rate), right)),
-    ...createTicks(durationMs / 1_000, Math.min(width / 70, 10)).map((seconds) => {
-      const at = `x="${x(seconds * 1_000)}" y="${height - 8}"`;
-      return `<text ${at} text-anchor="middle">${seconds} s</text>`;
-    }),
+    ...createTimeTicks(report, Math.min(width / 70, 10)).map(
+      ([ms, text]) => `<text x="${x(ms)}" y="${height - 8}" text-anchor="middle">${text}</text>`,
+    ),
     `<g clip-path="url(#${id})">`,
     ...drawLines(lines, x, y),
     drawBeyond(lines, highest, plot),
-    ...drawFigures(lines, plot),
+    ...drawFigures(lines, plot, report),
     "</g></svg>",
   ].join("\n");
 }
@@ -150,16 +151,21 @@ function drawBeyond(
 }
 
 /** Draws an invisible area over each interval, with its rates as a tooltip. */
-function drawFigures({ asked, allowed, ideal, beginMs }: ChartLines, { top, x }: Plot): string[] {
+function drawFigures(
+  { asked, allowed, ideal, beginMs }: ChartLines,
+  { top, x }: Plot,
+  report: Report,
+): string[] {
   return allowed.map((rate, at) => {
     const from = x(beginMs(at));
     const place = `x="${from}" y="${top}" width="${round(x(beginMs(at + 1)) - from)}"`;
     const figures = [
       `requested ${sayRate(asked[at]!)}/s`,
-      `allowed ${sayRate(ideal[at]!)}/s`,
+      `ideal ${sayRate(ideal[at]!)}/s`,
       `allowed ${sayRate(rate)}/s`,
     ];
-    const told = `${beginMs(at) / 1_000} s: ${figures.join(", ")}`;
+    const time = report.isReplay ? sayTime(report, beginMs(at)) : `${beginMs(at) / 1_000} s`;
+    const told = `${time}: ${figures.join(", ")}`;
     return `<rect class="hover" ${place} height="${PLOT_HEIGHT}"><title>${told}</title></rect>`;
   });
 }
@@ -167,6 +173,33 @@ function drawFigures({ asked, allowed, ideal, beginMs }: ChartLines, { top, x }:
 function drawLevel(rate: number, y: number, right: number): string {
   const line = `<path class="grid" d="M${LEFT} ${y}H${right}"/>`;
   return `${line}<text x="${LEFT - 8}" y="${y + 4}" text-anchor="end">${sayRate(rate)}</text>`;
+}
+
+/** Steps of a clock, in seconds. */
+const CLOCK_STEPS = [1, 5, 15, 30, 60, 300, 900, 1_800, 3_600, 7_200, 10_800, 21_600, 43_200];
+
+/** Returns up to `count` round times with their labels. In a replay, midnight has the date. */
+function createTimeTicks(report: Report, count: number): [ms: number, label: string][] {
+  const { durationMs, isReplay } = report;
+  if (!isReplay)
+    return createTicks(durationMs / 1_000, count).map((seconds) => [
+      1_000 * seconds,
+      `${seconds} s`,
+    ]);
+  const minMs = durationMs / count;
+  const stepMs =
+    CLOCK_STEPS.map((seconds) => 1_000 * seconds).find((ms) => ms >= minMs) ??
+    DAY_MS * Math.ceil(minMs / DAY_MS);
+  const ticks: [number, string][] = [];
+  for (
+    let ms = (stepMs - (localMs(report, 0) % stepMs)) % stepMs;
+    ms < durationMs - minMs / 4;
+    ms += stepMs
+  ) {
+    const [date, time] = sayTime(report, ms).split(/ (?=\d\d:)/) as [string, string];
+    ticks.push([ms, time === "00:00:00" ? date : time.slice(0, stepMs < 60_000 ? 8 : 5)]);
+  }
+  return ticks;
 }
 
 /** Returns about `count` round numbers, from 0 up to `most` at the highest. */

@@ -1,8 +1,10 @@
 // Writes a report as one self-contained HTML page, without scripts or external resources.
 
+import { listDenied, sayDenied, sayPeak } from "./denied-callers.ts";
 import { escapeHtml } from "./escape-html.ts";
 import { sayFault, sayWhen } from "./fault-marks.ts";
-import type { Report } from "./report.ts";
+import { sayLength } from "./log-times.ts";
+import type { ConfigurationReport, Report } from "./report.ts";
 import { classOfStream, drawChart, highestRate } from "./report-chart.ts";
 import { createRows } from "./report-rows.ts";
 import { summarize, summarizeConfiguration } from "./report-summary.ts";
@@ -24,6 +26,8 @@ h1::first-letter { text-transform: uppercase; }
 .summary { font-size: 18px; margin-top: 12px; }
 .soft { color: var(--soft); }
 .foot { margin-top: 24px; }
+details { margin-top: 12px; }
+details div { max-height: 380px; overflow: auto; }
 .scroll { overflow-x: auto; }
 table { border-collapse: collapse; width: 100%; font-variant-numeric: tabular-nums; }
 th, td { padding: 5px 10px; border-bottom: 1px solid var(--rule); text-align: right; white-space: nowrap; }
@@ -105,7 +109,8 @@ export function writePage(report: Report): string {
 </head>
 <body>
 <h1>${title}</h1>
-<p class="summary">${escapeHtml(summarize(report))}</p>
+<p class="summary">${escapeHtml(report.log ? sayDenied(configurations[0]!) : summarize(report))}</p>
+${[report.log ?? [], report.notes].map(writeLines).join("")}
 <p class="soft">Simulated by tidegate with seed ${seed}.
 ${shownFaults.length === 0 ? "No faults." : `Faults: ${shownFaults.join("; ")}.`}</p>
 <ul class="key">${key.join("")}</ul>
@@ -114,23 +119,39 @@ ${configurations
     const chart = WIDTHS.map((width) =>
       drawChart(report, configuration, { id: `plot-${index}-${width}`, width, most }),
     ).join("");
-    const limits = `<p>${configuration.limits.map(escapeHtml).join("<br>")}</p>`;
-    const summary = `<p class="soft">${summarizeConfiguration(configuration)}</p>`;
-    return `<h2>${escapeHtml(configuration.name)}</h2>\n${limits}\n${summary}\n<figure>${chart}</figure>`;
+    const isExact = report.log !== undefined && index === 0;
+    const summary = isExact ? "" : `<p class="soft">${summarizeConfiguration(configuration)}</p>`;
+    const limits = writeLines(configuration.limits);
+    const denied = report.isReplay ? writeDenied(report, configuration, index === 0) : "";
+    return `<h2>${escapeHtml(configuration.name)}</h2>\n${limits}\n${summary}\n<figure>${chart}</figure>${denied}`;
   })
   .join("\n")}
 <h2>Numbers</h2>
 <div class="scroll">${writeTable(report)}</div>
-<h2>Checks</h2>
-<ul class="verdicts">
-${writeVerdicts(report)}
-</ul>
-<p class="soft foot">Units per second, in intervals of ${configurations[0]!.timeline.intervalMs} ms.
+${report.log ? "" : `<h2>Checks</h2>\n<ul class="verdicts">\n${writeVerdicts(report)}\n</ul>`}
+<p class="soft foot">Units per second, in intervals of ${sayLength(configurations[0]!.timeline.intervalMs)}.
 All configurations receive the same requests.
 The same scenario and seed produce the same page. docs/simulation.md explains each row of the table.</p>
 </body>
 </html>
 `;
+}
+
+function writeLines(lines: readonly string[]): string {
+  return lines.length === 0 ? "" : `<p>${lines.map(escapeHtml).join("<br>")}</p>`;
+}
+
+function writeDenied(report: Report, configuration: ConfigurationReport, isOpen: boolean): string {
+  const rows = listDenied(report, configuration, Number.POSITIVE_INFINITY).map((row, line) => {
+    const cells = row
+      .map(escapeHtml)
+      .map((cell, at) => (line && at ? `<td>${cell}</td>` : `<th>${cell}</th>`));
+    return `<tr>${cells.join("")}</tr>`;
+  });
+  const title = [sayDenied(configuration), ...sayPeak(report, configuration)].join(". ");
+  if (rows.length === 0) return `<p class="foot">${title}</p>`;
+  const table = `<table><thead>${rows[0]}</thead>${rows.slice(1).join("\n")}</table>`;
+  return `<details${isOpen ? " open" : ""}><summary>${title}</summary><div tabindex="0">${table}</div></details>`;
 }
 
 function writeVerdicts({ configurations }: Report): string {

@@ -3,6 +3,8 @@
 import type { Source } from "tidegate";
 import { sayNumber } from "tidegate/internal/options";
 import { sum } from "../world/sums.ts";
+import { sayShare } from "./counts.ts";
+import { sayTime } from "./log-times.ts";
 import type {
   CheckResult,
   ConfigurationReport,
@@ -28,8 +30,22 @@ const CHECKS = [
   "answers",
 ] as const;
 
+/** The rows for a log without a scenario, in the words of that command. */
+const LOG_LABELS: Readonly<Record<string, string>> = {
+  "Denied requests": "Denied requests",
+  "Keys denied": "Callers denied",
+  "Allowed ÷ ideal": "Allowed ÷ exact",
+  "Worst key over ideal": "Largest overshoot of a caller",
+  "False denials": "False denials",
+  "Keys falsely denied": "Callers falsely denied",
+  "Store calls per request": "Redis calls per request",
+  "Key updates per request": "Key updates per request",
+  "Messages per node per second": "Messages per node per second",
+};
+
 /** Returns the rows of a report. Rows that do not apply to it are left out. */
-export function createRows({ configurations, nodes, durationMs }: Report): ReportRow[] {
+export function createRows(report: Report): ReportRow[] {
+  const { configurations, nodes, durationMs } = report;
   const rows: ReportRow[] = [];
   /** Adds a row, unless all its values are `empty`. */
   const add = (label: string, say: (run: ConfigurationReport) => string, empty?: string) => {
@@ -38,8 +54,12 @@ export function createRows({ configurations, nodes, durationMs }: Report): Repor
   };
   add("Coordination", (run) => run.coordination);
   add("Requests", (run) => sayNumber(run.requests));
+  add("Denied requests", (run) => sayNumber(run.denied.requests));
+  add("Keys denied", (run) => `${sayNumber(run.denied.keys)} of ${sayNumber(run.keys)}`);
   add("Allowed ÷ ideal", (run) => run.allowedOverIdeal?.toFixed(3) ?? "–");
-  add("Worst second over ideal", (run) => sayWorst(run.worstSecond));
+  add("Worst second over ideal", (run) => sayWorst(run.worstSecond, report));
+  if (report.isReplay)
+    add("Worst key over ideal", (run) => `${sayRounded(100 * run.worstKeyOver)} %`);
   add("Denied too early", (run) => sayShare(run.deniedEarlyUnits, run.units));
   add("False denials", (run) => sayNumber(run.falseDenials.requests));
   add("Keys falsely denied", ({ falseDenials: { keys, keysWithinLimit } }) => {
@@ -78,7 +98,10 @@ export function createRows({ configurations, nodes, durationMs }: Report): Repor
       (run) => sayVerdict(run.verdicts.find((verdict) => verdict.check === check)),
       "–",
     );
-  return rows;
+  if (report.log === undefined) return rows;
+  return rows
+    .filter(({ label }) => label in LOG_LABELS)
+    .map((row) => ({ ...row, label: LOG_LABELS[row.label]! }));
 }
 
 function sayVerdict(verdict: CheckResult | undefined): string {
@@ -99,19 +122,14 @@ function sayRounded(number: number): string {
   return Number(number.toPrecision(3)).toLocaleString("en-US");
 }
 
-function sayShare(part: number, whole: number): string {
-  if (part === 0 || whole === 0) return "0 %";
-  const percent = (100 * part) / whole;
-  return percent < 0.01 ? "< 0.01 %" : `${Number(percent.toPrecision(3))} %`;
-}
-
 function sayRatio(part: number, whole: number): string {
   if (whole === 0) return "–";
   return part === 0 ? "0" : (part / whole).toFixed(3);
 }
 
-function sayWorst({ over, second }: WorstSecond): string {
-  return `${over > 0 ? "+" : ""}${sayRounded(100 * over)} % at ${second} s`;
+function sayWorst({ over, second }: WorstSecond, report: Report): string {
+  const time = report.isReplay ? sayTime(report, 1_000 * second) : `${second} s`;
+  return `${over > 0 ? "+" : ""}${sayRounded(100 * over)} % at ${time}`;
 }
 
 function sayMs(milliseconds: number): string {

@@ -1,10 +1,11 @@
 import { sayCount } from "./counts.ts";
+import { sayLength } from "./log-times.ts";
 import type { ConfigurationReport, Report } from "./report.ts";
 
 /** Returns one sentence with the setup and the conclusion. A failed check is the conclusion, if there is one. */
 export function summarize({ nodes, durationMs, faults, configurations }: Report): string {
   const requests = counted(configurations[0]!.requests, "request");
-  const setup = `${requests} to ${counted(nodes, "node")} in ${durationMs / 1_000} s`;
+  const setup = `${requests} to ${counted(nodes, "node")} in ${sayLength(durationMs)}`;
   return `With ${setup} and ${counted(faults.length, "fault")}, ${conclude(configurations)}.`;
 }
 

@@ -2,11 +2,14 @@
 // too narrow, the columns are split into several tables.
 
 import { sayCount } from "./counts.ts";
+import { listDenied, sayDenied, sayPeak } from "./denied-callers.ts";
 import { sayFault, sayWhen } from "./fault-marks.ts";
+import { sayPeriod } from "./log-times.ts";
 import type { Report } from "./report.ts";
 import { createRows, sayFailures } from "./report-rows.ts";
 
 const MARGIN = "  ";
+const LISTED_CALLERS = 10;
 
 /**
  * Returns the report as text.
@@ -16,18 +19,42 @@ const MARGIN = "  ";
  */
 export function sayReport(report: Report, columns: number = Number.POSITIVE_INFINITY): string {
   const { scenario, nodes, durationMs, seed, faults } = report;
-  const about = `${sayCount(nodes, "node")}, ${durationMs / 1_000} s of traffic, seed ${seed}`;
-  const said = faults.map((fault) => `  ${sayWhen(fault)}: ${sayFault(fault)}`);
+  const length = report.isReplay
+    ? sayPeriod(report, durationMs)
+    : `${durationMs / 1_000} s of traffic`;
+  const about = [
+    scenario,
+    `${sayCount(nodes, "node")}, ${length}, seed ${seed}`,
+    ...faults.map((fault) => `${sayWhen(fault)}: ${sayFault(fault)}`),
+    "",
+  ];
+  const [first, ...others] = report.configurations;
+  const denials = (report.log ? [first!] : report.configurations).flatMap((configuration) => [
+    ...(report.log ? configuration.limits : [configuration.name]),
+    sayDenied(configuration),
+    ...sayPeak(report, configuration),
+    "",
+    ...alignColumns(listDenied(report, configuration, LISTED_CALLERS)),
+  ]);
+  const head = [...(report.log ? [] : about), ...(report.isReplay ? denials : [])];
+  const indent = (line: string) => (MARGIN + line).trimEnd();
   return [
     "",
-    `  ${scenario}`,
-    `  ${about}`,
-    ...said,
-    "",
-    ...sayTables(report, columns),
+    ...head.map(indent),
+    ...(report.log && others.length === 0 ? [] : sayTables(report, columns)),
+    ...report.notes.map(indent),
     ...sayFailures(report).map((failure) => `  FAILED ${failure}`),
     "",
   ].join("\n");
+}
+
+/** Returns the lines of a table, and an empty one after them. */
+function alignColumns(rows: readonly string[][]): string[] {
+  const widthOf = (column: number) => Math.max(...rows.map((row) => row[column]!.length));
+  const lines = rows.map((row) =>
+    row.map((cell, column) => cell.padEnd(widthOf(column))).join("   "),
+  );
+  return rows.length === 0 ? [] : [...lines, ""];
 }
 
 /** Returns the lines of the tables, with an empty line after each. */

@@ -10,6 +10,14 @@ export interface Report {
   readonly seed: number;
   /** Length of the traffic. */
   readonly durationMs: number;
+  /** Whether all requests are recorded ones. */
+  readonly isReplay: boolean;
+  /** The date at which a recording begins, in ISO 8601 with its offset from UTC. */
+  readonly start?: string;
+  /** If a log was replayed without a scenario: lines about it. The first configuration is then one exact limiter. */
+  readonly log?: readonly string[];
+  /** Sentences that qualify the results, for example about requests that were not replayed. */
+  readonly notes: readonly string[];
   readonly nodes: number;
   readonly faults: readonly FaultReport[];
   readonly configurations: readonly ConfigurationReport[];
@@ -32,6 +40,17 @@ export interface ConfigurationReport {
   /** Its limits in words: a line for those of the policy, for each plan, and for the number of overrides. */
   readonly limits: readonly string[];
   readonly requests: number;
+  /** Number of different keys. */
+  readonly keys: number;
+  /** All denials, also those that the ideal has too. */
+  readonly denied: {
+    /** The denied requests. */
+    readonly requests: number;
+    /** The keys with such a request. */
+    readonly keys: number;
+    /** Up to 100 of these keys, by their denials. */
+    readonly mostDenied: readonly DeniedKey[];
+  };
   /** Units requested. */
   readonly units: number;
   readonly allowedUnits: number;
@@ -41,6 +60,8 @@ export interface ConfigurationReport {
   readonly allowedOverIdeal: number | null;
   /** The second with the largest overshoot relative to the ideal. */
   readonly worstSecond: WorstSecond;
+  /** The largest overshoot of a key in the whole traffic. For example, 0.5 is 50 % more than the ideal allows it. */
+  readonly worstKeyOver: number;
   /**
    * Units denied too early: the largest deficit of each key against the ideal at a denial, summed over all keys.
    * Example: a key is denied after 7 units, and the ideal has allowed 10 by then; its deficit is 3.
@@ -61,7 +82,7 @@ export interface ConfigurationReport {
   readonly unansweredRequests: number;
   /** Calls from the nodes to the store. One call can carry several operations. */
   readonly storeCalls: number;
-  /** Operations in those calls, such as a decision on one key. */
+  /** Operations on keys in those calls, such as a decision. Probes and announcements are none. */
   readonly keyUpdates: number;
   /** Gossip between the nodes during the traffic. */
   readonly messages: MessageReport;
@@ -74,6 +95,17 @@ export interface ConfigurationReport {
   readonly timeline: Timeline;
   /** Results of the checks on the coordination's guarantees. */
   readonly verdicts: readonly CheckResult[];
+}
+
+/** A key with denied requests. */
+export interface DeniedKey {
+  readonly key: string;
+  readonly denials: number;
+  readonly requests: number;
+  /** Time of its first denial, from the start of the traffic. */
+  readonly firstMs: number;
+  /** Time of its last denial. */
+  readonly lastMs: number;
 }
 
 /** The result of one check. */
@@ -152,6 +184,7 @@ export interface Timeline {
   readonly units: readonly number[];
   readonly allowedUnits: readonly number[];
   readonly idealUnits: readonly number[];
+  readonly deniedRequests: readonly number[];
   /** `allowedUnits` of each stream. */
   readonly streams: readonly (readonly number[])[];
 }

@@ -54,12 +54,14 @@ export interface Replay {
   readonly keys: Uint32Array;
   readonly costs: Float64Array;
   readonly names: readonly string[];
+  /** Number of requests after the end of the stream. */
+  readonly dropped: number;
 }
 
 /** Checks requests up to the first invalid one, and sorts them. Those after the end of the stream are dropped. */
 export function prepareReplay(
   requests: Iterable<ReplayedRequest>,
-  { speed, fromUs, untilUs }: Readonly<Record<"speed" | "fromUs" | "untilUs", number>>,
+  { fromUs, untilUs, factor }: Readonly<Record<"fromUs" | "untilUs" | "factor", number>>,
   report: ReportProblem,
 ): Replay {
   const taken: { readonly atUs: number; readonly key: number; readonly cost: number }[] = [];
@@ -74,10 +76,11 @@ export function prepareReplay(
       validateTime(atMs);
       validateKey(key);
       validateCost(cost);
-      const atUs = fromUs + Math.round((atMs * 1_000) / speed);
+      validateCost(cost * factor);
+      const atUs = fromUs + Math.round(atMs * 1_000);
       if (atUs >= untilUs) continue;
       if (!names.has(key)) names.set(key, names.size);
-      taken.push({ atUs, key: names.get(key)!, cost });
+      taken.push({ atUs, key: names.get(key)!, cost: cost * factor });
     }
   };
   attempt(takeAll, (problem) => report(below([count - 1], problem)));
@@ -93,5 +96,6 @@ export function prepareReplay(
     keys: Uint32Array.from(taken, ({ key }) => key),
     costs: Float64Array.from(taken, ({ cost }) => cost),
     names: [...names.keys()],
+    dropped: count - taken.length,
   };
 }

@@ -58,8 +58,8 @@ export const scenarioEntries = {
   name: orElse(nameOf(120), ""),
   /** Seed of all random numbers, 0 to 2^32 - 1. The same scenario and seed give the same report. Default 1. */
   seed: optional(whole(0, 2 ** 32 - 1)),
-  /** Length of the traffic, at most 1 day. */
-  duration: orElse(durationIn(DURATION), DURATION.mostMs),
+  /** Length of the traffic, at most 1 day. Default with recorded requests: until the last of them. */
+  duration: optional(durationIn(DURATION)),
   /** The nodes that receive the requests. */
   nodes: orElse(nodes, {}),
   /** Latency and loss between the nodes and the store. */
@@ -93,7 +93,7 @@ export interface CheckedScenario extends Readonly<ReturnType<typeof completeScen
 
 /** Checks the parts of a scenario against each other, and fills in their defaults. */
 export function completeScenario(scenario: Scenario, findings: Findings) {
-  const durationUs = toUs(findings.isWrong(["duration"]) ? DURATION.mostMs : scenario.duration);
+  const durationUs = chooseDuration(scenario, findings);
   const regions = assignRegions(scenario.nodes, findings);
   const hasBackend = scenario.backend !== undefined || findings.isWrong(["backend"]);
   const frame = { ...findings, durationUs, regions, hasBackend };
@@ -121,6 +121,9 @@ export function completeScenario(scenario: Scenario, findings: Findings) {
     seed: scenario.seed ?? 1,
     churnUs: toUs(churn ?? 0),
     durationUs,
+    /** Whether all requests are recorded ones. */
+    isReplay: traffic.every(({ replay }) => replay !== undefined),
+    start: traffic.find(({ start }) => start)?.start,
     /** Number of nodes. */
     nodes: regions?.length ?? 0,
     /** Region of each node; "" if the scenario has no regions. */
@@ -136,6 +139,21 @@ export function completeScenario(scenario: Scenario, findings: Findings) {
     ),
     faults: completeFaults(faults, frame),
   };
+}
+
+/** Returns microseconds. */
+function chooseDuration({ duration, traffic }: Scenario, { report, isWrong }: Findings): number {
+  if (isWrong(["duration"])) return toUs(DURATION.mostMs);
+  if (duration !== undefined) return toUs(duration);
+  let endUs = 0;
+  for (const { requests = [], from = 0, until = 0 } of traffic) {
+    const [fromUs, untilUs] = [toUs(from), toUs(until)];
+    for (const request of requests)
+      endUs = Math.max(endUs, untilUs || fromUs + 1_000 * (request?.atMs || 0) + 1);
+  }
+  if (endUs === 0)
+    report({ path: ["duration"], expected: "set unless a stream replays requests, such as 30s" });
+  return endUs > 0 ? 1e6 * Math.ceil(endUs / 1e6) : toUs(DURATION.mostMs);
 }
 
 const checkedScenario = convert(

@@ -6,6 +6,7 @@ import {
   below,
   checked,
   decimal,
+  kindOf,
   list,
   named,
   optional,
@@ -17,6 +18,7 @@ import {
   whole,
   word,
 } from "tidegate-schema";
+import { formatInstant, parseInstant, readOffset } from "../logs/parse-instant.ts";
 import { anyNumber, either, instant, nameOf, type ScenarioFrame, span, toUs } from "./blocks.ts";
 import { prepareReplay, REQUESTS_EXPECTED, type ReplayedRequest, requestKey } from "./replay.ts";
 
@@ -57,10 +59,15 @@ function validateRequests(field: string, value: unknown): Iterable<ReplayedReque
   throw optionError(field, REQUESTS_EXPECTED, value);
 }
 
+function validateStart(field: string, value: unknown): string {
+  if (typeof value === "string" && parseInstant(value)! > 0) return value;
+  throw optionError(field, 'a date such as "2026-01-31T12:00:00+01:00"', value);
+}
+
 function costFrom(least: number): Schema<Cost> {
   const units = whole(least, 1_000 * MILLION);
   const byUnit = named(nameOf(64), units, "{ tokens: 500 }");
-  return either((input) => typeof input === "object", byUnit, units);
+  return either((input) => kindOf(input) === "a map", byUnit, units);
 }
 
 export const streamEntries = {
@@ -90,11 +97,11 @@ export const streamEntries = {
   from: optional(instant),
   /** End of the stream, from the start of the scenario. Default: the end of the scenario. */
   until: optional(span),
-  /** Speed of the replay: 10 replays ten minutes in one. Only with `requests`. Default 1. */
-  speed: optional(decimal(0.001, MILLION)),
+  /** The date of the first of the `requests`, such as "2026-01-31T12:00:00+01:00". Default: that of a log, or none. */
+  start: optional(checked(validateStart, { type: "string" })),
   /**
-   * Recorded requests to replay, in any order, instead of `rate`, `arrivals`, `burst`, `keys` and `cost`. An array, or
-   * another iterable that can be iterated more than once.
+   * Recorded requests to replay, in any order, instead of `rate`, `arrivals`, `burst` and `keys`. An array, or another
+   * iterable that can be iterated more than once. `cost` multiplies their costs.
    */
   requests: optional(checked(validateRequests, { type: "array" })),
 };
@@ -107,7 +114,7 @@ export interface CheckedTraffic extends Readonly<ReturnType<typeof completeStrea
 
 /** Checks the stream with this index against the rest of the scenario, and fills in its defaults. */
 export function completeStream(options: TrafficOptions, index: number, frame: ScenarioFrame) {
-  const { burst, requests, speed = 1, cost = 1, used, plan } = options;
+  const { burst, requests, start, cost = 1, used, plan } = options;
   const fromUs = toUs(options.from ?? 0);
   const untilUs = options.until === undefined ? frame.durationUs : toUs(options.until);
   const path = ["traffic", index];
@@ -132,10 +139,14 @@ export function completeStream(options: TrafficOptions, index: number, frame: Sc
     /** The units of a request in the report. */
     units: unitsOf(cost, used),
     plan,
+    /** The date at which the scenario begins, by this stream. */
+    start: start && formatInstant(parseInstant(start)! - fromUs / 1_000, readOffset(start)),
     replay:
       requests &&
-      prepareReplay(requests, { speed, fromUs, untilUs }, (problem) =>
-        frame.report(below([...path, "requests"], problem)),
+      prepareReplay(
+        requests,
+        { fromUs, untilUs, factor: typeof cost === "number" ? cost : 1 },
+        (problem) => frame.report(below([...path, "requests"], problem)),
       ),
     fromUs,
     untilUs,
@@ -158,13 +169,14 @@ function checkCombination(
   const reject = (name: keyof TrafficOptions, expected: string) =>
     report({ path: [...path, name], expected, got: show(options[name]) });
   if (has("requests")) {
-    for (const name of ["rate", "arrivals", "burst", "keys", "cost", "used"] as const)
+    for (const name of ["rate", "arrivals", "burst", "keys", "used"] as const)
       if (has(name)) reject(name, "left out if the stream replays requests");
+    if (typeof options.cost === "object") reject("cost", "a number if the stream replays requests");
   } else {
     if (!has("rate") && !has("burst"))
       reject("rate", "a number of requests per second, unless burst is set");
     if (!has("keys")) reject("keys", `a map such as ${KEYS_EXAMPLE}`);
-    if (has("speed")) reject("speed", "left out unless the stream replays requests");
+    if (has("start")) reject("start", "left out unless the stream replays requests");
   }
   if (has("used") && !hasBackend) reject("used", "left out unless the scenario has a backend");
   const { cost = 1, used = cost } = options;

@@ -53,7 +53,7 @@ export interface LeaseReturn extends Part {
 export class SimulatedStore {
   /** Number of calls. A call carries the operations that a node starts at the same instant. */
   calls = 0;
-  /** Number of operations in those calls. */
+  /** Number of operations on keys in those calls. Probes and announcements are none. */
   keyUpdates = 0;
   /** By part, units that the store had debited and that failovers lost. */
   readonly lostUnits = new Map<string, number>();
@@ -193,11 +193,13 @@ export function connect(
     use() {},
     executedUs: () => connection.executedUs,
     decide: (policy, key, cost, consume) => {
+      store.keyUpdates += 1;
       const decide = ({ memory }: SimulatedStoreState) => memory.decide(policy, key, cost, consume);
       const taken = ({ allowed }: Decision) => (allowed && consume ? [{ policy, key, cost }] : []);
       return connection.callScript(() => fromStore(store.do(decide, taken)));
     },
     run: (command) => {
+      store.keyUpdates += 1;
       if (command.kind === "lease")
         for (const { takenAt } of command.ask.backs)
           store.returns.push({ ...command.part, node, takenUs: takenAt, sentUs: store.time.nowUs });
@@ -258,7 +260,6 @@ class SimulatedConnection {
     const joins = last?.atUs === time.nowUs && last.operations.length < MAX_BATCH;
     const message = joins ? last : this.#send();
     this.#message = message;
-    this.#store.keyUpdates += 1;
     return new Promise((resolve, reject) => {
       message.operations.push(() => {
         const value = decide();

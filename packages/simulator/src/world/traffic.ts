@@ -28,7 +28,9 @@ export function requestOf({
   traffic,
 }: SimulatedRequest): CheckRequest & { cost: Cost } {
   const { cost, replay, plan } = traffic;
-  return { policy: POLICY, key, cost: replay === undefined ? cost : units, plan };
+  if (replay === undefined) return { policy: POLICY, key, cost, plan };
+  const [unit] = Object.keys(cost);
+  return { policy: POLICY, key, cost: unit === undefined ? units : { [unit]: units }, plan };
 }
 
 /** Merges the requests of all streams. */

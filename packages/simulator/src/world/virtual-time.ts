@@ -5,7 +5,7 @@ import type { Scheduler, Timer } from "tidegate/internal";
 import { settled } from "../runtime/settled.ts";
 
 interface Event {
-  readonly atUs: number;
+  atUs: number;
   readonly order: number;
   readonly callback: () => void;
   cancelled: boolean;
@@ -17,6 +17,8 @@ interface Event {
  */
 export class VirtualTime {
   nowUs: number;
+  /** Called before each event. */
+  onEvent: (() => void) | undefined;
   readonly #events: Event[] = [];
   #order = 0;
 
@@ -52,10 +54,20 @@ export class VirtualTime {
       const event = this.#pop();
       if (event.cancelled) continue;
       this.nowUs = event.atUs;
+      this.onEvent?.();
       event.callback();
       await settled();
     }
     this.nowUs = Math.max(this.nowUs, endUs);
+  }
+
+  /** Sets the clock forward, and delays the events before that time by as much. */
+  suspendUntil(endUs: number): void {
+    for (const event of this.#events.splice(0)) {
+      if (event.atUs < endUs) event.atUs += endUs - this.nowUs;
+      if (!event.cancelled) this.#push(event);
+    }
+    this.nowUs = endUs;
   }
 
   #push(event: Event): void {

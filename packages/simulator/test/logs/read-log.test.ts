@@ -31,7 +31,7 @@ test("access log: requests of one second are spread, offsets apply, empty lines 
     [500, "192.0.2.2", 1],
     [2_000, "2001:db8::/64", 1],
   ]);
-  assert.deepEqual([log.lines, log.unreadable], [3, 0]);
+  assert.deepEqual([log.lines, log.skipped], [3, 0]);
 });
 
 const REQUEST = '"GET /a?b=1 HTTP/1.1"';
@@ -223,8 +223,8 @@ test("a gzip file is unpacked, and text that is not UTF-8 is read", () => {
 test("a few unreadable lines are skipped; too many are an error that names the first", () => {
   const good = (count: number) => '{"time":1,"key":"a"}\n'.repeat(count);
   const log = read(`${good(100)}nonsense\n${good(100)}`);
-  assert.deepEqual([log.lines, log.unreadable, log.requests.length], [201, 1, 200]);
-  assert.match(log.firstUnreadable!, /^line 101 is neither JSON nor in a format of Apache/);
+  assert.deepEqual([log.lines, log.skipped, log.requests.length], [201, 1, 200]);
+  assert.match(log.firstSkipped!, /^line 101 is neither JSON nor in a format of Apache/);
   const wrongs: readonly (readonly [string, RegExp])[] = [
     [
       `${good(50)}nonsense\n`,

@@ -83,6 +83,7 @@ export {
   FAILURE_ANSWERS,
   hasFallback,
   PARTITIONS,
+  POLICY_OPTIONS,
 } from "../policy/policy-options.ts";
 export {
   MAX_ID_LENGTH,

@@ -2,6 +2,7 @@
 
 import { createLimiter, type Limit, manualClock } from "tidegate";
 import type { Log } from "tidegate-simulator";
+import type { ReportProgress } from "../progress.ts";
 
 /** The effect of one limit on a log. */
 export interface Rung {
@@ -63,8 +64,11 @@ export function stepsOf(callers: ReadonlySet<LoggedCaller>): number[] {
 export async function replayLadder(
   log: Log,
   callers: readonly LoggedCaller[],
-  steps: readonly number[],
-  limitOf: (units: number) => Limit,
+  {
+    steps,
+    limitOf,
+    report,
+  }: { steps: readonly number[]; limitOf: (units: number) => Limit; report: ReportProgress },
 ): Promise<Rung[]> {
   const rungs: Rung[] = [];
   const hit = new Set<LoggedCaller>();
@@ -76,6 +80,7 @@ export async function replayLadder(
     let deniedRequests = 0;
     for (let index = 0; index < callers.length; index += 1) {
       const caller = callers[index]!;
+      if (index % 10_000 === 0) report(`a limit of ${units}`, index / callers.length);
       // No algorithm denies a caller whose whole traffic fits. That is most callers, so they need no memory.
       if (caller.units <= units) continue;
       const { atMs, cost = 1 } = log.requests[index]!;

@@ -1,13 +1,13 @@
 // `tidegate recommend LOG`: lists the callers that several limits would deny, and prints a command to try one.
 
-import { readFileSync } from "node:fs";
-import { resolve } from "node:path";
 import type { Limit } from "tidegate";
-import { messageOf, parseDuration, show, validateName } from "tidegate/internal/options";
-import { type LogFields, loadLog, remarksOn } from "tidegate-simulator";
+import { messageOf, parseDuration, validateName } from "tidegate/internal/options";
+import type { LogFields } from "tidegate-simulator";
 import { printable, sayDuration, sayNumber, sayPercent } from "../../base/words.ts";
 import { quote } from "../admin/admin-report.ts";
 import { CommandError, type Context, EXIT } from "../context.ts";
+import { openLog } from "../open-log.ts";
+import { withProgress } from "../progress.ts";
 import { callersOf, type Rung, replayLadder, stepsOf } from "./ladder.ts";
 
 interface RecommendFlags extends LogFields {
@@ -32,31 +32,34 @@ export async function recommend(file: string, flags: RecommendFlags, context: Co
   return EXIT.ok;
 }
 
-async function evaluate(file: string, flags: RecommendFlags, { directory, stderr }: Context) {
+async function evaluate(file: string, flags: RecommendFlags, context: Context) {
   const { algorithm, window, policy } = flags;
   const windowMs = parseDuration("--window", window);
   validateName("--policy", policy);
-  const log = loadLog(() => readFileSync(resolve(directory, file)), flags);
-  if ("wrong" in log) throw new Error(`the log ${show(file)} ${printable(log.wrong)}`);
+  const { stderr } = context;
+  const { log } = await openLog(file, flags, context);
   const durationMs = log.requests.at(-1)!.atMs;
-  for (const remark of remarksOn(log, show(file))) stderr.write(`warning: ${printable(remark)}\n`);
+  if (log.hasWholeSeconds && windowMs < 1_000)
+    stderr.write(
+      `warning: the log has whole seconds, so the limits for --window ${window} are guesses\n`,
+    );
   if (durationMs < windowMs)
     stderr.write(
       `warning: the log is shorter than --window ${window}, so the limits are too low\n`,
     );
-  if (flags.cost !== undefined && log.requests.every(({ cost }) => cost === 1))
-    stderr.write(
-      `warning: every request in ${show(file)} costs 1; check the field ${show(flags.cost)}\n`,
-    );
   const byRequest = callersOf(log, windowMs);
   const callers = new Set(byRequest);
-  const ladder = await replayLadder(log, byRequest, flags.ladder ?? stepsOf(callers), (units) => {
+  const limitOf = (units: number) => {
     const options =
       algorithm === "token-bucket"
         ? { capacity: units, refill: `${units}/${window}` }
         : { limit: units, window };
     return { algorithm, ...options } as Limit;
-  });
+  };
+  const steps = flags.ladder ?? stepsOf(callers);
+  const ladder = await withProgress(stderr, (report) =>
+    replayLadder(log, byRequest, { steps, limitOf, report }),
+  );
   const chosen = ladder.findLast((rung) => 100 * rung.deniedCallers <= flags.deny * callers.size);
   return {
     requests: log.requests.length,
@@ -65,7 +68,17 @@ async function evaluate(file: string, flags: RecommendFlags, { directory, stderr
     ladder,
     recommended: chosen?.units ?? null,
     command: chosen ? commandOf(policy, chosen) : null,
+    simulateCommand: chosen ? writeSimulateCommand(file, flags, chosen) : null,
   };
+}
+
+function writeSimulateCommand(file: string, flags: LogFields, { limit }: Rung): string {
+  const inShell = (word: string) =>
+    /^[\w./:@-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+  const fields = (["key", "cost", "time"] as const).map((name) =>
+    flags[name] ? ` --${name} ${inShell(flags[name])}` : "",
+  );
+  return `tidegate simulate ${inShell(file)} --limit "${writeLimit(limit)}"${fields.join("")}`;
 }
 
 function commandOf(policy: string, { limit }: Rung): string {
@@ -74,7 +87,7 @@ function commandOf(policy: string, { limit }: Rung): string {
 }
 
 function writeLadder(result: Recommendation, { algorithm, window, deny }: RecommendFlags): string {
-  const { requests, callers, durationMs, ladder, recommended, command } = result;
+  const { requests, callers, durationMs, ladder, recommended, command, simulateCommand } = result;
   const share = (part: number, all: number) => `${sayPercent(part / all)} (${sayNumber(part)})`;
   const rows = [
     [`  per ${window}`, "callers denied", "requests denied", "hit first at this limit"],
@@ -97,7 +110,8 @@ function writeLadder(result: Recommendation, { algorithm, window, deny }: Recomm
       ? `None of these limits denies ${bound}. Pass higher ones in --ladder, or raise --deny.`
       : `${sayNumber(recommended)} per ${window} is the lowest of these limits that denies ${bound}.\n` +
         `Look at its share of requests: busy callers may be your best customers.\n` +
-        `To try it on live traffic, create a shadow policy and check it along with the current one:\n\n  ${command}`;
+        `To try it on live traffic, create a shadow policy and check it along with the current one:\n\n` +
+        `  ${command}\n\nTo see who is denied, and when:\n\n  ${simulateCommand}`;
   const head = `${sayNumber(requests)} requests of ${sayNumber(callers)} callers in ${sayDuration(durationMs)}`;
   const table = lines.map((line) => line.trimEnd()).join("\n");
   return `${head}, against a ${algorithm} for each caller:\n\n${table}\n\n${advice}\n`;

@@ -7,28 +7,35 @@ import { didYouMean, messageOf } from "tidegate/internal/options";
 import { whyUnreadable } from "tidegate-schema";
 import {
   listScenarios,
+  loadLog,
   loadShippedScenario,
+  type ReadScenario,
   type Report,
   readScenario,
   simulate as runScenario,
-  type Scenario,
   sayReport,
   writePage,
 } from "tidegate-simulator";
-import { type Context, EXIT } from "../context.ts";
+import { printable } from "../../base/words.ts";
+import { CommandError, type Context, EXIT } from "../context.ts";
+import { withProgress } from "../progress.ts";
 import { reportProblems } from "../report-problems.ts";
+import { type LogFlags, replayLog } from "./replay-log.ts";
 
 /** Options of `tidegate simulate`. */
-export interface SimulateFlags {
+export interface SimulateFlags extends LogFlags {
   /** A file, or the name of a scenario that is part of the package. */
   readonly scenario?: string | undefined;
   readonly list?: boolean;
-  /** Replaces the seed of the scenario. */
-  readonly seed?: number;
   /** The paths of the report in these formats. */
   readonly json?: string;
   readonly html?: string;
 }
+
+const LOG_FLAGS = ["config", "nodes", "coordination", "sticky", "key", "cost", "time"] as const;
+const LOG_REMEDY =
+  'To replay a log, add a limit such as --limit "token-bucket capacity=100 refill=100/m", or --policy with a name ' +
+  "from tidegate.yaml.";
 
 const WRITERS = {
   json: (report: Report) => `${JSON.stringify(report, undefined, 2)}\n`,
@@ -45,11 +52,11 @@ export async function simulate(options: SimulateFlags, context: Context): Promis
     stdout.write(sayList());
     return EXIT.ok;
   }
-  const scenario = load(options.scenario!, context);
-  if (scenario === undefined) return EXIT.unusable;
-  const seeded = options.seed === undefined ? scenario : { ...scenario, seed: options.seed };
-  const report = await runScenario(seeded);
-  stdout.write(sayReport(report, stdout.columns));
+  const run = options.limit || options.policy ? replayLog : runFile;
+  const result = await run(options.scenario!, options, context);
+  if (result === undefined) return EXIT.unusable;
+  stdout.write(sayReport(result.report, stdout.columns).replace(/[^\n]+/g, printable));
+  const report = { ...result.report, notes: [...result.warnings, ...result.report.notes] };
   let code = exitCode(report);
   for (const format of ["json", "html"] as const) {
     const path = options[format];
@@ -63,6 +70,20 @@ export async function simulate(options: SimulateFlags, context: Context): Promis
     }
   }
   return code;
+}
+
+async function runFile(name: string, options: SimulateFlags, context: Context) {
+  const flag = LOG_FLAGS.find((flag) => options[flag] !== undefined);
+  if (flag !== undefined)
+    throw new CommandError(`--${flag} applies only to an access log`, LOG_REMEDY);
+  const read = load(name, context);
+  if (read === undefined) return undefined;
+  const { scenario, notes } = read;
+  const seeded = options.seed === undefined ? scenario : { ...scenario, seed: options.seed };
+  const report = await withProgress(context.stderr, (onProgress) =>
+    runScenario(seeded, { onProgress }),
+  );
+  return { report, warnings: notes };
 }
 
 /** Returns the exit code for a report that was written. */
@@ -82,7 +103,7 @@ function sayList(): string {
 }
 
 /** Loads a scenario. Prints the problems, and returns undefined, if it is missing or invalid. */
-function load(named: string, context: Context): Scenario | undefined {
+function load(named: string, context: Context): ReadScenario | undefined {
   const { directory, stderr } = context;
   const names = listScenarios();
   const isShipped = names.includes(named);
@@ -99,9 +120,11 @@ function load(named: string, context: Context): Scenario | undefined {
   const folder = isShipped ? directory : dirname(resolve(directory, named));
   const read = readScenario(named, bytes, (log) => readFileSync(resolve(folder, log)));
   if ("scenario" in read) {
-    for (const note of read.notes) stderr.write(`${note}\n`);
-    return read.scenario;
+    for (const note of read.notes) stderr.write(`${printable(note)}\n`);
+    return read;
   }
+  if (/\.(log|gz|[ct]sv|jsonl)\b/.test(named) || !("wrong" in loadLog(() => bytes)))
+    throw new CommandError(`${JSON.stringify(named)} is a log, and no scenario`, LOG_REMEDY);
   reportProblems(read, context, "docs/scenarios.md explains every key.");
   return undefined;
 }

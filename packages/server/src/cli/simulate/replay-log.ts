@@ -1,0 +1,77 @@
+// `tidegate simulate LOG --limit LIMIT`: who would be denied, without a scenario file.
+
+import { type CoordinationName, type PolicyOptions, TidegateError } from "tidegate";
+import { compilePolicy, messageOf, unknownName } from "tidegate/internal/options";
+import { describeLog, type LogFields, simulateLog } from "tidegate-simulator";
+import { parseLimit } from "../admin/limit-option.ts";
+import { CommandError, type Context } from "../context.ts";
+import { openLog } from "../open-log.ts";
+import { withProgress } from "../progress.ts";
+import { reportProblems } from "../report-problems.ts";
+
+export interface LogFlags extends LogFields {
+  readonly limit?: readonly string[];
+  readonly policy?: string;
+  readonly config?: string;
+  readonly nodes?: number;
+  readonly coordination?: readonly CoordinationName[];
+  readonly sticky?: boolean;
+  readonly seed?: number;
+}
+
+/**
+ * Prints a description of the log, and replays it.
+ * @throws CommandError if the log or an option is wrong.
+ */
+export async function replayLog(file: string, flags: LogFlags, context: Context) {
+  if (flags.nodes === undefined && (flags.sticky || flags.coordination))
+    throw new CommandError(`${flags.sticky ? "--sticky" : "--coordination"} needs --nodes`);
+  const policy = flags.limit ? parseLimits(flags.limit) : await findPolicy(flags, context);
+  const { log, warnings } = await openLog(file, flags, context);
+  context.stdout.write(
+    `\n${describeLog(log)
+      .map((line) => `  ${line}\n`)
+      .join("")}`,
+  );
+  const report = await withProgress(context.stderr, (onProgress) =>
+    simulateLog(log, {
+      ...flags,
+      name: file,
+      policy,
+      coordinations: flags.coordination,
+      onProgress,
+    }),
+  ).catch((error) => {
+    throw error instanceof TidegateError ? new CommandError(error.message) : error;
+  });
+  return { report, warnings };
+}
+
+function parseLimits(texts: readonly string[]): PolicyOptions {
+  try {
+    const policy = { limits: texts.map(parseLimit) };
+    compilePolicy("log", policy, { coordination: "local", region: "" });
+    return policy;
+  } catch (error) {
+    throw new CommandError(
+      `--limit: ${messageOf(error).replace(/^policies\.log\.(limits\[\d+\]\.)?/, "")}`,
+    );
+  }
+}
+
+async function findPolicy({ policy, config }: LogFlags, context: Context): Promise<PolicyOptions> {
+  const { loadConfiguration } = await import("../../configuration.ts");
+  const loaded = await loadConfiguration({ ...context, file: config });
+  if ("problems" in loaded) {
+    reportProblems(loaded, context);
+    throw new CommandError("--policy needs a valid configuration");
+  }
+  if (!loaded.file)
+    throw new CommandError(
+      "there is no tidegate.yaml",
+      "Name a file in --config, or pass --limit.",
+    );
+  const { policies } = loaded.configuration;
+  if (Object.hasOwn(policies, policy!)) return policies[policy!]!;
+  throw new CommandError(unknownName("policy", policy!, loaded.file, Object.keys(policies)));
+}

@@ -1,0 +1,191 @@
+// Replays a log against one policy, without a scenario file: first exactly, and then on several nodes.
+
+import type { CoordinationName, Limit, PolicyOptions } from "tidegate";
+import {
+  COORDINATIONS,
+  compilePolicy,
+  invalid,
+  messageOf,
+  POLICY_OPTIONS,
+} from "tidegate/internal/options";
+import { describeLog } from "./logs/log-warnings.ts";
+import { type Log, spreadSeconds } from "./logs/read-log.ts";
+import { sayCount } from "./reports/counts.ts";
+import type { Report } from "./reports/report.ts";
+import type { ConfigurationOptions } from "./scenario/configurations.ts";
+import { requireScenario, runScenario, type SimulateOptions } from "./simulate.ts";
+
+/** @internal */
+export interface LogQuestion extends SimulateOptions {
+  /** Title of the report. */
+  readonly name: string;
+  readonly policy: PolicyOptions;
+  /** The field of the log with the costs, if it has one. */
+  readonly cost?: string | undefined;
+  /** With a number of nodes, these coordinations are compared. Default: all. */
+  readonly nodes?: number | undefined;
+  readonly coordinations?: readonly CoordinationName[] | undefined;
+  /** Whether each caller stays on one node. */
+  readonly sticky?: boolean | undefined;
+  readonly seed?: number | undefined;
+}
+
+/** For a policy without one. */
+const USUAL_OVERSHOOT = 0.25;
+
+/**
+ * Returns a report whose first configuration is one exact limiter.
+ * @throws TidegateError INVALID_OPTION if the policy cannot be replayed.
+ * @internal
+ */
+export async function simulateLog(log: Log, question: LogQuestion): Promise<Report> {
+  const { name, nodes, sticky, seed = 1, onProgress } = question;
+  const notes: string[] = [];
+  const policy = fitPolicy(question.policy, notes);
+  const unit = chooseUnit(policy.limits, question.cost, notes);
+  const run = (
+    count: number,
+    configurations: Record<string, PolicyOptions>,
+    requests = log.requests,
+  ) => {
+    const stream = {
+      requests,
+      ...(log.start && { start: log.start }),
+      spread: sticky ? "by-key" : "random",
+    } as const;
+    const scenario = requireScenario({
+      name: name.slice(-120),
+      seed,
+      nodes: { count },
+      traffic: [stream],
+      configurations: Object.fromEntries(
+        Object.entries(configurations).map(([label, { blockFor, ...options }]) => [
+          label,
+          options as ConfigurationOptions,
+        ]),
+      ),
+    });
+    // Scenarios have neither blocks nor units for a replay, because their checks cannot judge those.
+    const completed = scenario.configurations.map((configuration) => ({
+      ...configuration,
+      options: configurations[configuration.name]!,
+      traffic: configuration.traffic.map((traffic) => ({
+        ...traffic,
+        cost: unit ? { [unit]: 1 } : 1,
+      })),
+    }));
+    return runScenario(
+      { ...scenario, configurations: completed },
+      { onProgress, hasChecks: false },
+    );
+  };
+  const exact = { exact: optionsFor("local", policy) };
+  const report = await run(1, exact);
+  const deniedIn = ({ configurations }: Report) => configurations[0]!.denied;
+  if (log.hasWholeSeconds && deniedIn(report).requests > 0) {
+    const { requests, keys } = deniedIn(await run(1, exact, spreadSeconds(log.requests, 1_000)));
+    if (requests !== deniedIn(report).requests)
+      notes.push(
+        "The log has whole seconds, so a caller's requests in one second count as a burst. Spread evenly, " +
+          `${sayCount(requests, "request")} of ${sayCount(keys, "caller")} would be denied.`,
+      );
+  }
+  const compared = nodes ? listCoordinations(policy, question.coordinations, notes) : {};
+  const others =
+    Object.keys(compared).length > 0 ? (await run(nodes!, compared)).configurations : [];
+  if (others.length > 0)
+    notes.push(
+      `On ${sayCount(nodes!, "node")}, ${sticky ? "each caller stays on one" : "each request goes to a random one"}.`,
+    );
+  return {
+    ...report,
+    nodes: nodes ?? 1,
+    log: describeLog(log),
+    notes,
+    configurations: [...report.configurations, ...others],
+  };
+}
+
+/** Leaves out the settings that a log cannot answer, and notes those that change the result. */
+function fitPolicy(
+  { shadow, thresholds, regions, ...policy }: PolicyOptions,
+  notes: string[],
+): PolicyOptions {
+  if (regions) notes.push("The log is replayed against the whole limit, not the part of a region.");
+  if (policy.plans)
+    notes.push("Callers have a plan only if an override of the file gives them one.");
+  let hasPermits = false;
+  const withoutPermits = (limits: readonly Limit[]) => {
+    const others = limits.filter(({ algorithm }) => algorithm !== "concurrency");
+    hasPermits ||= others.length < limits.length;
+    return others;
+  };
+  const limits = withoutPermits(policy.limits);
+  const plans = Object.entries(policy.plans ?? {}).map(([plan, list]) => [
+    plan,
+    withoutPermits(list),
+  ]);
+  const overrides = (policy.overrides ?? []).flatMap((override) => {
+    if (override.limits === undefined) return override;
+    const own = withoutPermits(override.limits);
+    return own.length === 0 ? [] : { ...override, limits: own };
+  });
+  const reason = "a replay lacks the duration of each request";
+  if (limits.length === 0)
+    throw invalid({ path: ["limits"], wrong: "must have a rate limit", remark: reason });
+  if (hasPermits) notes.push(`Concurrency limits are left out, because ${reason}.`);
+  return { ...policy, limits, plans: Object.fromEntries(plans), overrides };
+}
+
+/** Returns the unit of the log's costs. Limits without a unit then count requests. */
+function chooseUnit(
+  limits: readonly Limit[],
+  field: string | undefined,
+  notes: string[],
+): string | undefined {
+  const units = [...new Set(limits.flatMap(({ unit }) => unit ?? []))];
+  const unit = field && (units.length === 1 ? units[0] : units.find((name) => name === field));
+  if (field && !unit && units.length > 0)
+    throw invalid({
+      path: ["--cost"],
+      expected: `a field that is named ${units.join(" or ")}`,
+      got: field,
+    });
+  const unknown = units.filter((name) => name !== unit);
+  if (unknown.length > 0)
+    notes.push(
+      `The limits on ${unknown.join(" and ")} lack their true costs. Name that field of the log in --cost.`,
+    );
+  return unit;
+}
+
+/** Returns the policy without the settings of other coordinations. */
+function optionsFor(coordination: CoordinationName, policy: PolicyOptions): PolicyOptions {
+  const entries = Object.entries(policy).filter(
+    ([name]) =>
+      name === "blockFor" || POLICY_OPTIONS[name as keyof PolicyOptions].includes(coordination),
+  );
+  return { ...Object.fromEntries(entries), limits: policy.limits, coordination };
+}
+
+function listCoordinations(
+  { maxOvershoot, minCredit, ...policy }: PolicyOptions,
+  coordinations: readonly CoordinationName[] = COORDINATIONS,
+  notes: string[],
+): Record<string, PolicyOptions> {
+  const credit = { maxOvershoot: maxOvershoot || USUAL_OVERSHOOT, ...(minCredit && { minCredit }) };
+  const list: Record<string, PolicyOptions> = {};
+  for (const coordination of coordinations) {
+    for (const more of coordination === "hybrid" ? [{}, credit] : [{}]) {
+      const label = more === credit ? `overshoot ${credit.maxOvershoot}` : coordination;
+      const options = { ...optionsFor(coordination, policy), ...more };
+      try {
+        compilePolicy("log", options, { coordination, region: "" });
+        list[label] = options;
+      } catch (error) {
+        notes.push(`"${label}" is left out: ${messageOf(error).replace("policies.log.", "")}`);
+      }
+    }
+  }
+  return list;
+}
