@@ -32,6 +32,8 @@ export interface LogQuestion extends SimulateOptions {
 
 /** For a policy without one. */
 const USUAL_OVERSHOOT = 0.25;
+/** A smaller uncertainty of the denials gets no note. */
+const NOTABLE_SHARE = 0.02;
 
 /**
  * Returns a report whose first configuration is one exact limiter.
@@ -84,7 +86,7 @@ export async function simulateLog(log: Log, question: LogQuestion): Promise<Repo
   const deniedIn = ({ configurations }: Report) => configurations[0]!.denied;
   if (log.hasWholeSeconds && deniedIn(report).requests > 0) {
     const { requests, keys } = deniedIn(await run(1, exact, spreadSeconds(log.requests, 1_000)));
-    if (requests !== deniedIn(report).requests)
+    if (Math.abs(requests / deniedIn(report).requests - 1) > NOTABLE_SHARE)
       notes.push(
         "The log has whole seconds, so a caller's requests in one second count as a burst. Spread evenly, " +
           `${sayCount(requests, "request")} of ${sayCount(keys, "caller")} would be denied.`,
@@ -96,6 +98,10 @@ export async function simulateLog(log: Log, question: LogQuestion): Promise<Repo
   if (others.length > 0)
     notes.push(
       `On ${sayCount(nodes!, "node")}, ${sticky ? "each caller stays on one" : "each request goes to a random one"}.`,
+    );
+  if (others.some(({ storeCalls, keyUpdates }) => storeCalls > 2 * keyUpdates))
+    notes.push(
+      "To be counted for an overshoot or a share, each node calls Redis once a second, also while it is idle.",
     );
   return {
     ...report,

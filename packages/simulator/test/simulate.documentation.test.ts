@@ -12,7 +12,9 @@ const documentation = ["simulation.md", "scenarios.md"]
   .map((page) => readFileSync(new URL(`../../../docs/${page}`, import.meta.url), "utf8"))
   .join("");
 const blockOf = (kind: string) => {
-  return new RegExp(`^\`\`\`${kind}[^\n]*\n(.*?)^\`\`\`$`, "ms").exec(documentation)![1]!;
+  return new RegExp(`^\`\`\`${kind} test=packages/simulator[^\n]*\n(.*?)^\`\`\`$`, "ms").exec(
+    documentation,
+  )![1]!;
 };
 
 test("the example of the docs prints the table below it", async () => {

@@ -252,28 +252,22 @@ test("bursts arrive at once and repeat, and streams start and end", async () => 
   assert.equal(between(report, "units", [1, 2]), 0);
 });
 
-test("requests are replayed in order of time, at a given speed, with their costs, up to the end", async () => {
+test("requests are replayed in order of time, with their costs, up to the end", async () => {
   const requests = [
-    { atMs: 9_000, key: "b", cost: 20 },
+    { atMs: 4_500, key: "b", cost: 20 },
     { atMs: 0, key: "a" },
-    { atMs: 3_000, key: "b", cost: 40 },
+    { atMs: 1_500, key: "b", cost: 40 },
     { atMs: 11_000, key: "a" },
   ];
-  const replayed = (speed: number) => {
-    const traffic = [{ requests, speed, from: "1s", spread: "by-key" }] as const;
-    return only({ central: { limits } }, [], { traffic });
-  };
-  const twice = await replayed(2);
-  assert.deepEqual([twice.requests, twice.units, twice.allowedUnits], [3, 61, 61]);
+  const traffic = [{ requests, from: "1s", spread: "by-key" }] as const;
+  const replayed = await only({ central: { limits } }, [], { traffic });
+  assert.deepEqual([replayed.requests, replayed.units, replayed.allowedUnits], [3, 61, 61]);
   assert.deepEqual(
-    [between(twice, "units", [1, 2]), between(twice, "units", [2, 3])],
+    [between(replayed, "units", [1, 2]), between(replayed, "units", [2, 3])],
     [1, 40],
     "it begins with the stream",
   );
-  assert.equal(between(twice, "units", [5, 6]), 20);
-  // All at once they are more than the bucket of 50 allows.
-  const atOnce = await replayed(1_000_000);
-  assert.deepEqual([atOnce.requests, atOnce.allowedUnits], [4, 42]);
+  assert.equal(between(replayed, "units", [5, 6]), 20);
 });
 
 const GOSSIP = { limits, coordination: "gossip" } as const;

@@ -86,7 +86,7 @@ export function readLog(
     );
   }
   const { entries, lines, unreadable, skipped, firstSkipped, format, doubts } = scan;
-  if (entries.length === 0)
+  if (entries.length + unreadable === 0)
     return { wrong: `has no requests${firstSkipped ? `; ${firstSkipped}` : ""}` };
   if (unreadable > MAX_UNREADABLE * (unreadable + entries.length))
     return {

@@ -152,7 +152,10 @@ function chooseDuration({ duration, traffic }: Scenario, { report, isWrong }: Fi
       endUs = Math.max(endUs, untilUs || fromUs + 1_000 * (request?.atMs || 0) + 1);
   }
   if (endUs === 0)
-    report({ path: ["duration"], expected: "set unless a stream replays requests, such as 30s" });
+    report({
+      path: ["duration"],
+      wrong: "is missing: write a duration such as 30s, or replay a log",
+    });
   return endUs > 0 ? 1e6 * Math.ceil(endUs / 1e6) : toUs(DURATION.mostMs);
 }
 

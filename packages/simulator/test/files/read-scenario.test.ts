@@ -96,24 +96,21 @@ for (const [from, to, said] of wrong) {
   });
 }
 
-const REPLAY = RIGHT.replace("{ rate: 10, keys: [a, b], from: 0s }", "{ log: a.csv, speed: 2 }");
+const REPLAY = RIGHT.replace("{ rate: 10, keys: [a, b], from: 0s }", "{ log: a.csv, cost: 2 }");
 
 test("a log is replaced with its requests, with a note about unreadable lines", () => {
   const good = "1.25,a\n2.25,b\n".repeat(100);
   const load = (path: string) => {
     assert.equal(path, "a.csv");
-    return new TextEncoder().encode(`time,key\n${good}later,c\n`);
+    return new TextEncoder().encode(`ms,key\n${good}later,c\n`);
   };
   const read = readScenario("s.yaml", new TextEncoder().encode(REPLAY), load);
   assert.ok("scenario" in read, JSON.stringify(read));
   const [stream] = read.scenario.traffic;
-  assert.deepEqual(Object.keys(stream!), ["speed", "requests"]);
+  assert.deepEqual(Object.keys(stream!), ["cost", "requests"]);
   assert.equal([...stream!.requests!].length, 200);
   assert.equal(read.notes.length, 1);
-  assert.match(
-    read.notes[0]!,
-    /^1 of 201 lines of "a.csv" are skipped because .*; line 202 has no time/,
-  );
+  assert.match(read.notes[0]!, /^1 of 201 lines of "a.csv" are skipped; line 202 has no time/);
 });
 
 const wrongLogs: readonly (readonly [written: string, said: RegExp])[] = [
@@ -138,11 +135,14 @@ const wrongLogs: readonly (readonly [written: string, said: RegExp])[] = [
   ["log: a.csv, rate: 5", /^s.yaml:5:25: traffic\[0\].rate must be left out if the stream replays/],
   [
     "log: a.csv, other: b",
-    /^s.yaml:5:19: unknown key "other" of traffic\[0\]; expected one of .*, speed, requests, log, fields$/,
+    /^s.yaml:5:19: unknown key "other" of traffic\[0\]; expected one of .*, start, requests, log, fields$/,
   ],
   ["log: a.csv, requests: []", /^s.yaml:5:29: traffic\[0\].requests must be left out with a log$/],
   ["rate: 5, keys: [a], fields: {}", /^s.yaml:5:35: .*fields must be left out without a log$/],
-  ["rate: 5, keys: [a], speed: 2", /^s.yaml:5:34: traffic\[0\].speed must be left out/],
+  [
+    "rate: 5, keys: [a], start: 2026-01-31T12:00Z",
+    /^s.yaml:5:34: traffic\[0\].start must be left out/,
+  ],
 ];
 for (const [written, said] of wrongLogs) {
   test(`rejects a log with ${written}`, () => {
@@ -150,7 +150,7 @@ for (const [written, said] of wrongLogs) {
       if (path === "no.csv") throw Object.assign(new Error("none"), { code: "ENOENT" });
       return new TextEncoder().encode(path === "bad.csv" ? "time,key\n1" : "time,key\n1,a");
     };
-    const text = REPLAY.replace("log: a.csv, speed: 2", written);
+    const text = REPLAY.replace("log: a.csv, cost: 2", written);
     const read = readScenario("s.yaml", new TextEncoder().encode(text), load);
     assert.ok("problems" in read);
     assert.equal(read.problems.length, 1, read.problems.map(formatProblem).join("\n"));

@@ -24,12 +24,12 @@ const tuples = (log: ReturnType<typeof read>) => {
   return log.requests.map(({ atMs, key, cost }) => [atMs, key, cost]);
 };
 
-test("access log: requests of one second are spread, offsets apply, empty lines are skipped", () => {
+test("access log: callers of one second are spread, offsets apply, empty lines are skipped", () => {
   const log = read(COMBINED);
   assert.deepEqual(tuples(log), [
     [0, "192.0.2.1", 1],
-    [500, "192.0.2.2", 1],
-    [2_000, "2001:db8::/64", 1],
+    [605, "192.0.2.2", 1],
+    [2_231, "2001:db8::/64", 1],
   ]);
   assert.deepEqual([log.lines, log.skipped], [3, 0]);
 });
@@ -98,6 +98,24 @@ const servers: readonly (readonly [name: string, log: string])[] = [
     `[2026-01-31T12:00:00.736Z] ${REQUEST} 200 - via_upstream - "-" 0 605 4 3 "-" "curl/8" "200e" "httpbin:8000" ` +
       '"198.51.100.1:80" inbound|80|| 127.0.0.6:52027 198.51.100.1:80 192.0.2.1:35086 outbound_.8000 default',
   ],
+  ["Traefik without a status", `192.0.2.1 - - ${AT} ${REQUEST} - - "-" "-" 1 "-" "-" 0ms`],
+  [
+    "HAProxy",
+    `haproxy[1]: 192.0.2.1:333 [31/Jan/2026:12:00:00.655] in~ web/a 1/0/3/6/10 200 5 - - ---- 0/0 ${REQUEST}`,
+  ],
+  [
+    "HAProxy for TCP",
+    "192.0.2.1:333 [31/Jan/2026:12:00:00.655] in db/a 0/0/5007 212 -- 0/0/0/0/3 0/0",
+  ],
+  [
+    "Cloudflare",
+    '{"ClientIP":"192.0.2.1","EdgeStartTimestamp":1769860800500000000,"OriginIP":"198.51.100.1"}',
+  ],
+  [
+    "CloudFront without a header",
+    "2026-01-31\t12:00:00\tKIX56\t5\t192.0.2.1\tGET\texample.org\t/a\t200",
+  ],
+  ["a table with tabs", 'Timestamp\tClient_IP\tAgent\n2026-01-31 12:00:00\t192.0.2.1\ta, "b"'],
   ["nginx with the address twice", `192.0.2.1 - [192.0.2.1] - - ${AT} ${REQUEST} 200 5`],
   [
     "Istio JSON",
@@ -106,7 +124,7 @@ const servers: readonly (readonly [name: string, log: string])[] = [
 ];
 for (const [name, text] of servers) {
   test(`reads the client in a log of ${name}`, () => {
-    assert.deepEqual(tuples(read(text)), [[0, "192.0.2.1", 1]]);
+    assert.deepEqual([...read(text).callers], [["192.0.2.1", 1]]);
   });
 }
 
@@ -116,7 +134,7 @@ test("reads IPv6 clients as the middleware counts them", () => {
     const full = "2001:db8:1:2:3:4:5:6";
     const withPort = name.startsWith("AWS") ? `${full}:` : `[${full}]:`;
     const log = read(text.replaceAll("192.0.2.1:", withPort).replaceAll("192.0.2.1", full));
-    assert.deepEqual(tuples(log), [[0, "2001:db8:1:2::/64", 1]], name);
+    assert.deepEqual([...log.callers], [["2001:db8:1:2::/64", 1]], name);
   }
 });
 
@@ -134,8 +152,7 @@ test("rejects other formats with a remedy, not with a wrong caller", () => {
     ].map((rest) => `10.0.0.1 ${rest} ${AT} ${REQUEST} 200 5`),
     `203.0.113.9,192.0.2.1 - - ${AT} ${REQUEST} 200 5`,
     `unknown, 192.0.2.1 - - ${AT} ${REQUEST} 200 5`,
-    // HAProxy, Amazon S3, syslog.
-    `haproxy[1]: 192.0.2.1:333 [31/Jan/2026:12:00:00.655] http-in static/srv1 1/0/3/6/10 200 5 - - ---- ${REQUEST}`,
+    // Amazon S3, and sshd.
     `79a5 bucket ${AT} 192.0.2.1 - 3E57 REST.GET - ${REQUEST} 200 - 5 - 7 - "-" "curl/8" -`,
     "Jan 31 12:00:00 host sshd[1]: Connection from 192.0.2.1 port 5, time 3",
   ];
@@ -161,8 +178,11 @@ test("warns if all requests come from a few private addresses, as behind two pro
     parse(stream, { log: "a.log" });
     return notes.join();
   };
-  assert.match(notesFor("10.0.0", 2), /have the key "10.0.0.0" or "10.0.0.1"; if that is a proxy/);
-  assert.equal(notesFor("10.0.0", 17) + notesFor("198.51.100", 2), "");
+  assert.match(notesFor("10.0.0", 2), /come from 10.0.0.0 or 10.0.0.1; if that is a proxy/);
+  assert.match(notesFor("198.51.100", 2), /if that is a proxy/);
+  assert.match(notesFor("172.70.1", 50), /100 % .* Cloudflare's proxies/);
+  assert.match(notesFor("198.51.100", 200), /a key of its own/);
+  assert.equal(notesFor("10.0.0", 20) + notesFor("198.51.100", 5), "");
 });
 
 test("access log: other fields can be key and cost; the path has no query", () => {
@@ -227,14 +247,11 @@ test("a few unreadable lines are skipped; too many are an error that names the f
   assert.match(log.firstSkipped!, /^line 101 is neither JSON nor in a format of Apache/);
   const wrongs: readonly (readonly [string, RegExp])[] = [
     [
-      `${good(50)}nonsense\n`,
+      `${good(50)}{"time":1,"ke\n`,
       /^has 1 of 51 lines that cannot be read, more than 1 %; line 51 is ne/,
     ],
     ['\n{"time":"soon","key":"a"}', /line 2 has no time in "time" such as .*, got "soon"$/],
-    [
-      '{"time":1}',
-      /line 1 has no key of 1 to 65536 characters in "key" or "address", got nothing$/,
-    ],
+    ['{"time":1}', /line 1 has no key of 1 to 65536 characters in "key", got nothing$/],
     [`{"time":1,"key":"${"x".repeat(65_537)}"}`, /line 1 has no key/],
     ['{"time":1,"key":"a","cost":1.5}', /line 1 has no whole number of units in "cost", got 1.5$/],
     ['{"time":1,"key":"a","cost":"1e999"}', /line 1 has no whole number of units/],
@@ -243,7 +260,7 @@ test("a few unreadable lines are skipped; too many are an error that names the f
     ["", /^has no requests$/],
   ];
   for (const [text, expected] of wrongs) {
-    const wrong = readLog(new TextEncoder().encode(text), { cost: "cost" });
+    const wrong = readLog(new TextEncoder().encode(text), { cost: "cost", key: "key" });
     assert.match("wrong" in wrong ? wrong.wrong : "nothing", expected);
   }
   for (const text of ['time,key\n1,"a', "time,key\n1", "time,key\n1,a,b"]) {
@@ -253,6 +270,56 @@ test("a few unreadable lines are skipped; too many are an error that names the f
       /line 2 does not have the 2 columns of the header$/,
     );
   }
+});
+
+const PREFIXES = [
+  "web-1  | ",
+  "\x1b[36mshop_web_2  |\x1b[0m 2026-01-31T12:00:00.123456789Z ",
+  "Jan  3 12:00:00 198.51.100.7 nginx: ",
+  "2026-01-31T12:00:00.123456+00:00 web1 nginx[7]: ",
+  "<190>1 2026-01-31T12:00:00Z web1 nginx 7 - - ",
+  "2026-01-31T12:00:00.123456789Z stdout F ",
+  "[pod/web-5d8/nginx] ",
+];
+
+test("the prefix of a runtime or of syslog never becomes the caller", () => {
+  for (const [name, line] of servers.filter(([, text]) => !text.includes("\n"))) {
+    const divided = `2026-01-31T12:00:00.1Z stdout P ${line.slice(0, 9)}\n${PREFIXES[5]}${line.slice(9)}`;
+    for (const text of [
+      ...PREFIXES.map((prefix) => prefix + line),
+      divided,
+      JSON.stringify({ log: `${line}\n` }),
+    ])
+      assert.deepEqual([...read(text).callers], [["192.0.2.1", 1]], `${name}: ${text}`);
+  }
+  const [, line] = servers[0]!;
+  assert.deepEqual([...read(`any other prefix ${line}`).callers], [["192.0.2.1", 1]]);
+  assert.equal(read(`${PREFIXES[2]}message repeated 3 times: [ ${line}]`).requests.length, 3);
+  assert.deepEqual(read(`web-1 | ${line}\nweb-2 | ${line}\ndb-1 | ready`).doubts, []);
+  assert.match(read(`web-1 | ${line}\nproxy-1 | ${line}`).doubts.join(), /web and proxy.* twice/);
+});
+
+test("the other messages of a server are skipped, however many they are", () => {
+  const others = [
+    `2026/01/31 12:00:00 [error] 7#7: *1 open() failed, client: 192.0.2.1, request: ${REQUEST}`,
+    "/docker-entrypoint.sh: ready for start up",
+    '{"ts":1769860800.5,"logger":"admin","msg":"started","address":"localhost:2019"}',
+    '{"ts":1769860800.5,"logger":"http.log.error","request":{"client_ip":"192.0.2.1"}}',
+    '{"ts":1769860800.5,"msg":"serving"}',
+  ];
+  const { requests, skipped, start } = read(`${others.join("\n")}\n${COMBINED}`);
+  assert.deepEqual([requests.length, skipped, start], [3, 5, "2026-01-31T12:00:00.000+01:00"]);
+});
+
+test("a guess about callers, times or costs is reported", () => {
+  const elapsed = read("ms,caller\n0,a\n1500,a");
+  assert.deepEqual(
+    [elapsed.requests[1]!.atMs, elapsed.start, elapsed.doubts],
+    [1_500, undefined, []],
+  );
+  assert.match(read("time,key\n0,a").doubts.join(), /read as seconds/);
+  assert.match(read("ms,user\n0,a").doubts.join(), /names no callers/);
+  assert.match(read("ms,key,cost\n0,a,7").doubts.join(), /has a field "cost"/);
 });
 
 const NOON_MS = 1_769_860_800_000;

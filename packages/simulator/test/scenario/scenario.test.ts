@@ -99,14 +99,14 @@ const wrong: readonly (readonly [Record<string, unknown>, string, RegExp])[] = [
     /must be left out if the stream replays requests, got \["a"\]$/,
   ],
   [
-    { traffic: [{ requests: [{ atMs: 0, key: "a" }], speed: 0 }] },
-    "traffic[0].speed",
-    /must be a number from 0.001 to 1000000, got 0$/,
+    { traffic: [{ requests: [{ atMs: 0, key: "a" }], start: "soon" }] },
+    "traffic[0].start",
+    /must be a date such as/,
   ],
   [
-    { traffic: [{ rate: 1, keys: ["a"], speed: 2 }] },
-    "traffic[0].speed",
-    /unless the stream replays requests, got 2$/,
+    { traffic: [{ rate: 1, keys: ["a"], start: "2026-01-31T12:00Z" }] },
+    "traffic[0].start",
+    /unless the stream replays requests, got "2026/,
   ],
   [{ configurations: {} }, "configurations", /must be a map with 1 to 8 configurations/],
   [

@@ -96,14 +96,14 @@ test("finds a log by its path relative to the scenario", async () => {
   assert.match(stdout, /Requests +200 +200\n/);
   assert.match(
     stderr,
-    /^1 of 201 lines of "access.log" are skipped .*; line 201 is neither JSON .*\nall requests .* the key "192.0.2.1"/,
+    /^1 of 201 lines of "access.log" are skipped; line 201 is neither JSON .*\n100 % .* from 192.0.2.1/,
   );
 });
 
 test("without a scenario, the error names the argument", async () => {
   const { code, stderr } = await runHere(["simulate"]);
   assert.equal(code, 2);
-  assert.match(stderr, /error: pass a scenario, or --list/);
+  assert.match(stderr, /error: pass a log, a scenario, or --list/);
 });
 
 test("if one file cannot be written, the others are", async () => {

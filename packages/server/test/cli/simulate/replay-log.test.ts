@@ -1,0 +1,142 @@
+import assert from "node:assert/strict";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { systemTimers } from "tidegate-control/base";
+import { codeBlocks } from "tidegate-test-support/code-blocks";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { withProgress } from "../../../src/cli/progress.ts";
+import { runHere } from "../support.ts";
+
+function lines(count: number, address: string, second: number): string {
+  const time = new Date(1_000 * second).toISOString().slice(14, 19);
+  return `${address} - - [31/Jan/2026:12:${time} +0100] "GET / HTTP/1.1" 200 7\n`.repeat(count);
+}
+
+const directory = temporaryFolder("admin");
+/** Each minute, a visitor loads a page of 30 requests. A bot sends ten requests a second for half a minute. */
+const log = Array.from(
+  { length: 30 },
+  (_, n) => lines(30, `192.0.2.${n}`, 60 * n) + lines(10, "203.0.113.9", 600 + n),
+);
+writeFileSync(join(directory, "access.log"), log.join(""));
+writeFileSync(
+  join(directory, "tidegate.yaml"),
+  `policies:
+  login:
+    shadow: true
+    blockFor: 1h
+    limits: [{ algorithm: fixed-window, limit: 20, window: 5s }, { algorithm: concurrency, limit: 1, ttl: 1m }]
+    overrides: [{ key: 192.0.2.0/24, unlimited: true }]
+  bytes:
+    limits:
+      - { algorithm: fixed-window, limit: 30, window: 1s }
+      - { algorithm: fixed-window, limit: 700, window: 1h, unit: kb }`,
+);
+const run = (line: string) =>
+  runHere(
+    line.match(/"[^"]*"|\S+/g)!.map((word) => word.replaceAll('"', "")),
+    {},
+    directory,
+  );
+
+for (const page of ["README.md", "docs/simulation.md"]) {
+  test(`the command in ${page} prints its result`, async () => {
+    const [command, output] = codeBlocks(page).filter(({ flags }) =>
+      flags.test?.includes("replay-log"),
+    );
+    const { stdout, stderr, code } = await run(/simulate .*/.exec(command!.code)![0]);
+    assert.ok(stdout.includes(output!.code), stdout);
+    assert.deepEqual([stderr, code], ["", 0]);
+  });
+}
+
+test("a policy of the file applies with its overrides, blocks and units", async () => {
+  const { stdout } = await run("simulate access.log --policy login --nodes 2");
+  assert.match(stdout, /Denied: 280 of 1,200 requests .* from 1 of 31/);
+  assert.match(stdout, /Concurrency limits are left out.*"gossip" is left out: .*blockFor/s);
+  assert.match(
+    (await run("simulate access.log --policy bytes --cost bytes")).stdout,
+    /Denied: 200 of/,
+  );
+  assert.match(
+    (await run("simulate access.log --policy bytes")).stdout,
+    /kb lack their true costs/,
+  );
+});
+
+test("with nodes, the coordinations are compared, and the page has the log's times and callers", async () => {
+  const line = 'simulate access.log --limit "fixed-window limit=100 window=1m" --nodes 5';
+  const { stdout } = await run(`${line} --html a.html`);
+  assert.match(
+    stdout,
+    /exact +local +central +hybrid +overshoot 0.25 +gossip\n +Denied requests +200 +0 +200 /,
+  );
+  assert.match(stdout, /Largest overshoot of a caller +0 % +200 % +0 %/);
+  assert.match(
+    readFileSync(join(directory, "a.html"), "utf8"),
+    />12:10<\/text>.*<th>203\.0\.113\.9<\/th>/s,
+  );
+  assert.match(
+    (await run(`${line} --sticky --coordination local`)).stdout,
+    /Denied requests +200 +200\n/,
+  );
+});
+
+test("recommend leaves room for a page in one logged second, and ends with this command", async () => {
+  const { stdout } = await run("recommend access.log --window 1s --ladder 20,30 --key address");
+  const [, line] = /tidegate (simulate .*capacity=30 .* --key address)\n$/.exec(stdout)!;
+  assert.match((await run(line!)).stdout, /Denied: 0 of/);
+  assert.match(
+    (await run(line!.replaceAll("30", "20"))).stdout,
+    /Denied: 300 of.*Spread evenly, 0 requests/s,
+  );
+});
+
+test("a scenario replays all of its log, or says how much it has left out", async () => {
+  const simulate = async (more: string) => {
+    const configurations =
+      "{ a: { limits: [{ algorithm: fixed-window, limit: 150, window: 1m }] } }";
+    writeFileSync(
+      join(directory, "a.yaml"),
+      `{ name: a, nodes: { count: 1 }, configurations: ${configurations}, ${more} }`,
+    );
+    return (await run("simulate a.yaml")).stdout;
+  };
+  assert.match(await simulate("traffic: [{ log: access.log, cost: 5 }]"), /Denied: 270 of 1,200/);
+  assert.match(
+    await simulate("duration: 10s, traffic: [{ log: access.log }]"),
+    /Only 30 of 1,200 requests/,
+  );
+  const burst = "{ burst: { every: 1s, requests: 40 }, keys: [a], cost: 5, from: 0 }";
+  assert.match(await simulate(`duration: 1s, traffic: [${burst}]`), /Denied requests +10\n/);
+});
+
+test("wrong input gets a remedy", async () => {
+  for (const [line, message] of [
+    ["access.log", /is a log.*--limit/s],
+    ["attacker --nodes 3", /--nodes applies only to an access log/],
+    ["access.log --policy logn", /logn.*login/],
+    ["access.log --policy login --sticky", /--sticky needs --nodes/],
+    ['access.log --limit "token-bucket capacity=5"', /--limit: refill must/],
+    ['access.log --limit "concurrency limit=5 ttl=1m"', /must have a rate limit/],
+  ] as const) {
+    const { code, stderr } = await run(`simulate ${line}`);
+    assert.equal(code, 2, line);
+    assert.match(stderr, message);
+  }
+});
+
+test("progress appears after two seconds, and only on a terminal", async (t) => {
+  let nowMs = 0;
+  t.mock.method(systemTimers, "now", () => nowMs);
+  for (const isTTY of [true, false]) {
+    const texts: string[] = [];
+    await withProgress({ isTTY, write: (text) => texts.push(text) }, (report) => {
+      report("gossip", 0.25);
+      nowMs += 2_000;
+      report("gossip", 0.5);
+    });
+    assert.deepEqual(texts, isTTY ? ["\r\x1b[K  gossip: 50 %", "\r\x1b[K"] : []);
+  }
+});
