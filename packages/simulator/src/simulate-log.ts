@@ -17,7 +17,7 @@ import { requireScenario, runScenario, type SimulateOptions } from "./simulate.t
 
 /** @internal */
 export interface LogQuestion extends SimulateOptions {
-  /** Title of the report. */
+  /** Name of the log. */
   readonly name: string;
   readonly policy: PolicyOptions;
   /** The field of the log with the costs, if it has one. */
@@ -56,7 +56,7 @@ export async function simulateLog(log: Log, question: LogQuestion): Promise<Repo
       spread: sticky ? "by-key" : "random",
     } as const;
     const scenario = requireScenario({
-      name: name.slice(-120),
+      name: `Replay of ${name.slice(-100)}`,
       seed,
       nodes: { count },
       traffic: [stream],

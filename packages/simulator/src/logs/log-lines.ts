@@ -57,7 +57,7 @@ const FORMATS = Object.entries({
     String.raw`(?<host>\S+)\t(?<path>\S+)\t(?<status>\d+)`,
 }).map(([name, pattern]) => [name, new RegExp(pattern)] as const);
 
-/** Names of the time and the client's IP address in JSON, CSV and W3C logs, in any case. The first with a value counts. */
+/** Names of the time and the client's IP address in JSON, CSV and W3C logs. The first with a value counts. */
 const TIMES = [
   "startutc",
   "edgestarttimestamp",

@@ -72,7 +72,7 @@ export class Meter {
   #lost = 0;
 
   constructor(subject: Subject, time: VirtualTime) {
-    const { durationUs, traffic } = subject.scenario;
+    const { durationUs, traffic, isReplay } = subject.scenario;
     this.#subject = subject;
     this.#time = time;
     this.#ideal = createIdeal(subject, time, (request, allowed) => {
@@ -86,9 +86,12 @@ export class Meter {
       allowedUnits: 0,
       idealUnits: 0,
     }));
+    // Most logs have whole seconds.
+    const minMs = isReplay ? 1_000 : 0;
     const intervalMs =
-      INTERVALS_MS.find((length) => durationUs / 1_000 / length <= MAX_INTERVALS) ??
-      HOUR_MS * Math.ceil(durationUs / 1_000 / HOUR_MS / MAX_INTERVALS);
+      INTERVALS_MS.find(
+        (length) => length >= minMs && durationUs / 1_000 / length <= MAX_INTERVALS,
+      ) ?? HOUR_MS * Math.ceil(durationUs / 1_000 / HOUR_MS / MAX_INTERVALS);
     this.#intervals = new Series(intervalMs, durationUs, traffic.length);
     time.onEvent = () => this.#reportProgress();
   }

@@ -61,6 +61,7 @@ export function drawChart(
       ([ms, text]) => `<text x="${x(ms)}" y="${height - 8}" text-anchor="middle">${text}</text>`,
     ),
     `<g clip-path="url(#${id})">`,
+    ...(report.isReplay ? [drawDenied(lines, x, y)] : []),
     ...drawLines(lines, x, y),
     drawBeyond(lines, highest, plot),
     ...drawFigures(lines, plot, report),
@@ -133,6 +134,19 @@ function drawLines(
     line("ideal", steps(ideal)),
     line("allowed", steps(allowed)),
   ];
+}
+
+/** Fills the area between the requested and the allowed rate. */
+function drawDenied(
+  { asked, allowed, beginMs }: ChartLines,
+  x: (ms: number) => number,
+  y: (rate: number) => number,
+): string {
+  const areas = asked.map((rate, at) => {
+    const [left, right] = [x(beginMs(at)), x(beginMs(at + 1))];
+    return rate > allowed[at]! ? `M${left} ${y(rate)}H${right}V${y(allowed[at]!)}H${left}Z` : "";
+  });
+  return `<path class="denied" d="${areas.join("")}"/>`;
 }
 
 /** Writes the highest requested rate as text if it does not fit into the chart; otherwise returns "". */

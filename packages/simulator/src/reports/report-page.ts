@@ -49,6 +49,7 @@ svg text { fill: var(--soft); font-size: 12px; }
 .s0 { stroke: #1b9e77; } .s1 { stroke: #d95f02; } .s2 { stroke: #9467bd; }
 .s3 { stroke: #17becf; } .s4 { stroke: #a6761d; } .s5 { stroke: #e377c2; }
 .over { fill: var(--over); opacity: 0.28; }
+.denied { fill: var(--fault); opacity: 0.7; }
 .under { fill: var(--under); opacity: 0.35; }
 .fault { fill: var(--fault); opacity: 0.13; }
 svg .fault-name { fill: var(--fault); }
@@ -94,9 +95,12 @@ export function writePage(report: Report): string {
     `allowed: ${escapeHtml(name)}`,
   ]);
   const samples = KEY.filter(([, words]) => words !== "a fault" || faults.length > 0);
-  const key = [...samples, ...(streams.length > 1 ? streams : [])].map(([sample, words]) => {
-    return `<li><svg viewBox="0 0 26 12" aria-hidden="true">${sample}</svg>${words}</li>`;
-  });
+  const denials = report.isReplay ? [[AREA("denied"), "denied"]] : [];
+  const key = [...samples, ...denials, ...(streams.length > 1 ? streams : [])].map(
+    ([sample, words]) => {
+      return `<li><svg viewBox="0 0 26 12" aria-hidden="true">${sample}</svg>${words}</li>`;
+    },
+  );
   const policy = "default-src 'none'; style-src 'unsafe-inline'";
   return `<!doctype html>
 <html lang="en">

@@ -1,5 +1,6 @@
 // `tidegate simulate LOG --limit LIMIT`: who would be denied, without a scenario file.
 
+import { basename } from "node:path";
 import { type CoordinationName, type PolicyOptions, TidegateError } from "tidegate";
 import { compilePolicy, messageOf, unknownName } from "tidegate/internal/options";
 import { describeLog, type LogFields, simulateLog } from "tidegate-simulator";
@@ -36,7 +37,7 @@ export async function replayLog(file: string, flags: LogFlags, context: Context)
   const report = await withProgress(context.stderr, (onProgress) =>
     simulateLog(log, {
       ...flags,
-      name: file,
+      name: basename(file),
       policy,
       coordinations: flags.coordination,
       onProgress,
