@@ -38,6 +38,10 @@ test("a late answer of a closed limiter does not count against its successor", a
   assert.equal((await runSeed(2575)).wrong, undefined);
 });
 
+test("requests that are charged in the background can explain a denial", async () => {
+  assert.equal((await runSeed(1670)).wrong, undefined);
+});
+
 test("the seeds exercised every check", { skip: onlyRelease }, () => {
   for (const coordination of ["local", "central", "hybrid", "gossip"]) {
     for (const check of ["bound", "denials", "fairness", "answers"]) {

@@ -77,6 +77,17 @@ test("regions with a Redis each share a limit, also while one is down", {
   const burst = await Promise.all([eu, us].map((region) => send(region, "bot", 70)));
   for (const region of [eu, us, asia]) await counts(region, "bot", burst[0]! + burst[1]!);
 
+  // A request that only shadow mode allows is counted nowhere.
+  const trial = startRegion(urls[0]!, urls);
+  trial.home.setPolicy("api", {
+    limits: [tokenBucket({ capacity: 100, refill: "100/d" })],
+    timeout: "1s",
+    shadow: true,
+  });
+  t.after(trial.close);
+  assert.equal(await send(trial, "dee", 120), 120);
+  await counts(us, "dee", 100);
+
   await servers[2]!.stop();
   assert.equal(await send(asia, "bob", 30), 30);
   assert.equal(await send(eu, "bob", 30), 30);

@@ -112,8 +112,11 @@ export class DenialsCheck {
     const { key, plan, cost: estimate } = requestOf(request);
     const { policies = [] } = this.#subject.configuration.limitsOf(key, plan, atUs) ?? {};
     const hasWaited = atUs > this.#subject.startUs + request.atUs;
+    // If the store is only slow, "hybrid" charges it in the background for the requests that it allows alone.
+    const mayBeSent =
+      hasWaited || (answer.allowed && this.#subject.configuration.coordination === "hybrid");
     const isUnanswered =
-      hasWaited && !["store", "cache", "lease", "local", "gossip"].includes(source);
+      mayBeSent && !["store", "cache", "lease", "local", "gossip"].includes(source);
     return policies.map((policy) => {
       const cost = costOf(policy, estimate);
       const used = unitsOf(policy, request.traffic.used ?? estimate) ?? cost;

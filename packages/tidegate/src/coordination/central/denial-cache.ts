@@ -22,6 +22,8 @@ interface CachedDenial {
   readonly askedAt: number;
   /** When the limit allows the cost, unless a refund or reset comes first. Infinity: never. */
   readonly until: number;
+  /** When the store was last asked in the background whether it still holds. */
+  recheckedAt?: number;
 }
 
 /** Denials by policy name and key. */
@@ -111,6 +113,15 @@ export class DenialCache {
       resetAfterMs: Math.max(decision.resetAfterMs - ageMs, 0),
       source: "cache",
     };
+  }
+
+  /** Returns the cost of a key's denial if it is time to ask the store again. The caller must then do so. */
+  beginRecheck(policy: Policy, key: string, now: number): number | undefined {
+    const denial = this.#get(policy.name, key);
+    if (denial === undefined || now < (denial.recheckedAt ?? denial.askedAt) + FRESH_US)
+      return undefined;
+    denial.recheckedAt = now;
+    return denial.cost;
   }
 
   /** Drops the denial of a key that has changed, as by a refund, and ignores answers to calls made before `now`. */

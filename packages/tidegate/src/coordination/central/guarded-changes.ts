@@ -129,13 +129,32 @@ export class GuardedChanges {
   }
 
   readonly #charges: QueuedKind<Part, Outcome> = {
-    send: (part) => this.#options.store.run({ kind: "take", parts: [part], chargeDenied: true }),
+    // No denial stops a flood in shadow mode, so its debt would only grow.
+    send: (part) =>
+      this.#options.store.run({ kind: "take", parts: [part], chargeDenied: !part.policy.shadow }),
     namesOf: (part) => [nameOfPart(part)],
     classOf: () => "charge",
     fallback: throwUnavailable,
     arrived: ({ policy, key, cost }, { decision }, startedAt) => {
       this.#options.denials.add(policy, key, cost, decision, startedAt);
       reportCrossed(this.#options.telemetry, decision);
+    },
+  };
+
+  /** Asks in the background whether a cached denial still holds: another node may have reset the key. */
+  recheck({ policy, key }: Part, { queue, background }: Circuit): void {
+    const cost = this.#options.denials.beginRecheck(policy, key, this.#options.clock.now());
+    if (cost === undefined) return;
+    queue.add(background.timeout, this.#rechecks, { policy, key, cost }, 1).catch(() => undefined);
+  }
+
+  readonly #rechecks: QueuedKind<Part, Decision> = {
+    send: ({ policy, key, cost }) => this.#options.store.decide(policy, key, cost, false),
+    namesOf: (part) => [nameOfPart(part)],
+    fallback: throwUnavailable,
+    arrived: ({ policy, key, cost }, decision, startedAt) => {
+      if (decision.allowed) this.#options.denials.drop(policy, key, startedAt);
+      else this.#options.denials.add(policy, key, cost, decision, startedAt);
     },
   };
 

@@ -223,9 +223,11 @@ export class GuardedStore implements PolicyStore {
       return this.#answers.take(command, circuit.untilProbeMs);
     // The store answers, only too late for this request. So it can still count it, and limit the next ones.
     const outcome = this.#takeKnown({ command, circuit }, true)!;
-    for (const part of outcome.decision.allowed ? parts : []) {
+    for (const [index, part] of parts.entries()) {
       const own = this.#circuits.of(part.policy, part.key);
-      if (part.cost > 0 && !own.isUnreachable) this.#changes.charge(part, own);
+      if (own.isUnreachable) continue;
+      if (outcome.decisions[index]?.source === "cache") this.#changes.recheck(part, own);
+      else if (outcome.decision.allowed && part.cost > 0) this.#changes.charge(part, own);
     }
     return outcome;
   }

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type Decision, type PolicyOptions, tokenBucket } from "tidegate";
+import { type Decision, fixedWindow, type PolicyOptions, tokenBucket } from "tidegate";
 import { createHybridNodes } from "./hybrid-nodes.ts";
 
 const limits = [tokenBucket({ capacity: 40, refill: "10/s" })];
@@ -50,6 +50,55 @@ for (const asList of [false, true]) {
     });
   }
 }
+
+const KEY = { policy: "api", key: "k" };
+
+/** The first node is too far from the store, and has used up a day's limit. The second one is near. */
+async function exhaustFromAfar({ asList = false, shadow = false }) {
+  const nodes = createHybridNodes(
+    [fixedWindow({ limit: 20, window: "1d" })],
+    { maxOvershoot: 0.25, timeout: 50, shadow },
+    { count: 2, telemetry: { onWarning() {} } },
+  );
+  const { limiter, store, timer } = nodes;
+  const sendFor = async (durationMs: number, cost = 1) => {
+    store.delay = (answer) => timer.after(ROUND_TRIP_MS, answer);
+    const request = { ...KEY, cost };
+    const answers = [];
+    for (let ms = 0; ms < durationMs; ms += 100) {
+      answers.push(limiter.check(asList ? [{ ...KEY, key: `${ms}` }, request] : request));
+      await timer.advanceMs(100);
+    }
+    store.delay = undefined;
+    return (await Promise.all(answers)).filter(({ allowed }) => allowed).length;
+  };
+  const close = async () => {
+    await timer.advanceMs(1_000);
+    await nodes.close();
+  };
+  await sendFor(4_000);
+  return { store, near: nodes.limiters[1]!, sendFor, close };
+}
+
+for (const asList of [false, true])
+  test(`a reset on another node ends a distant node's denial${asList ? " of a list" : ""}`, async () => {
+    const { store, near, sendFor, close } = await exhaustFromAfar({ asList });
+    store.calls.length = 0;
+    assert.equal(await sendFor(2_000, 5), 0);
+    assert.equal(await sendFor(700), 0, "a larger cost does not replace the denial");
+    assert.equal(store.calls.filter((call) => call.startsWith("peek")).length, 3);
+    await near.reset(KEY);
+    await sendFor(1_200);
+    assert.equal(await sendFor(500), 5);
+    await close();
+  });
+
+test("in shadow mode, a distant node puts no key into debt", async () => {
+  const { near, close } = await exhaustFromAfar({ shadow: true });
+  await near.refund({ ...KEY, cost: 5 });
+  assert.equal((await near.peek({ ...KEY, cost: 0 })).remaining, 5);
+  await close();
+});
 
 test("if the store freezes, the checks that wait for one lease open the circuit", async () => {
   const nodes = createHybridNodes(limits, {}, { telemetry: { onWarning() {} } });
