@@ -26,6 +26,12 @@ const TRY_AGAIN_MS = 5;
  * @throws TidegateError INVALID_OPTION if that fails.
  */
 export function loadIoredis(): typeof Ioredis {
+  const ioredis = requireIoredis();
+  // Early releases of version 5 do not export the class by name.
+  return { ...ioredis, Redis: ioredis.default as unknown as typeof Ioredis.Redis };
+}
+
+function requireIoredis(): typeof Ioredis {
   try {
     return nodeModule.createRequire(import.meta.url)("ioredis");
   } catch (cause) {
@@ -55,9 +61,7 @@ export function reconnectMs(failures: number, random: Random): number {
  */
 export function openIoredis(login: Login, delayMs: () => number) {
   const { address, tls } = login;
-  const { default: Default, Cluster, Command } = loadIoredis();
-  // Early releases of version 5 do not export the class by name.
-  const Redis = Default as unknown as typeof Ioredis.Redis;
+  const { Redis, Cluster, Command } = loadIoredis();
   // Version 4 does not pass a command its connection, so OwnCall could not close one that hangs.
   if (Command.prototype.toWritable.length === 0) {
     const remedy = "upgrade ioredis, or pass a client";
