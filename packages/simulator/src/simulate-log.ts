@@ -120,6 +120,10 @@ function fitPolicy(
   if (regions) notes.push("The log is replayed against the whole limit, not the part of a region.");
   if (policy.plans)
     notes.push("Callers have a plan only if an override of the file gives them one.");
+  if (policy.limits.some(({ algorithm }) => algorithm === "leaky-bucket"))
+    notes.push(
+      "A leaky bucket also delays requests. Those count as allowed, however long they wait.",
+    );
   let hasPermits = false;
   const withoutPermits = (limits: readonly Limit[]) => {
     const others = limits.filter(({ algorithm }) => algorithm !== "concurrency");

@@ -1,4 +1,4 @@
-// Removes the text that container runtimes and syslog put around a line of a server's log.
+// Removes the text that container runtimes, syslog and grep put around a line of a server's log.
 
 import { stripVTControlCharacters } from "node:util";
 
@@ -7,6 +7,8 @@ const TAG = String.raw`(?<source>[\w./-]+)(?:\[\d+\])?:`;
 
 /** A line can have several, in this order. */
 const PREFIXES = [
+  // The name of a file, but not a virtual host with its port.
+  ["grep", String.raw`[\w./-]*[._]log\b[\w.-]*:(?!\d* )`],
   ["syslog", String.raw`<\d+>1 \S+ \S+ (?<source>\S+) \S+ \S+ (?:-|\[.*?\]) `],
   ["syslog", String.raw`(?:<\d+>)?(?:[A-Z][a-z]{2} +\d+ [\d:.]+|${ISO_TIME}) (?:\S+ )?${TAG} +`],
   ["Docker Compose", String.raw`(?<source>[\w.-]+?)(?:[-_]\d+)? +\| `],

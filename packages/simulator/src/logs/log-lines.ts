@@ -160,7 +160,7 @@ function isPresent(value: unknown): boolean {
 }
 
 /** Returns the last address of an X-Forwarded-For field: the one that the server itself has added. */
-function lastOf(value: unknown): unknown {
+export function lastOf(value: unknown): unknown {
   return typeof value === "string" ? value.slice(value.lastIndexOf(",") + 1).trim() : value;
 }
 
@@ -232,6 +232,8 @@ function readJson(line: string): ReadLine | undefined {
   // Caddy's other loggers repeat the requests of its access log, or have an address of their own.
   if (/^(admin|tls|http)\b(?!\.log\.access)/.test(String(values.get("logger"))) && values.has("ts"))
     return MESSAGE;
+  // The loggers of Go name their own line of code.
+  if (/\.go:\d+/.test(String(values.get("caller")))) values.delete("caller");
   return { format: "JSON", fields: withStandardNames((name) => values.get(name)) };
 }
 

@@ -13,7 +13,7 @@ import {
 import type { ReplayedRequest } from "../scenario/replay.ts";
 import { addTo } from "../world/sums.ts";
 import { LinePrefixes } from "./line-prefixes.ts";
-import { createLineReader, type LineFields, type SkippedLine } from "./log-lines.ts";
+import { createLineReader, type LineFields, lastOf, type SkippedLine } from "./log-lines.ts";
 import { formatInstant, INSTANTS, parseInstant, readOffset } from "./parse-instant.ts";
 
 /**
@@ -92,11 +92,11 @@ export function readLog(
     return {
       wrong: `has ${unreadable} of ${lines} lines that cannot be read, more than 1 %; ${firstSkipped}`,
     };
-  if (fields.cost !== undefined && entries.every(({ cost }) => cost === 1))
-    doubts.add(`has only requests that cost 1; check the field ${show(fields.cost)}`);
   entries.sort((one, other) => one.atMs - other.atMs);
   const startMs = Math.floor(entries[0]!.atMs);
   const hasWholeSeconds = entries.every(({ atMs }) => atMs % 1_000 === 0);
+  if (entries.at(-1)!.atMs > startMs && entries.every(({ atMs }) => atMs % 60_000 === 0))
+    doubts.add("has only whole minutes, so a caller's requests in one minute count as a burst");
   const requests = entries.map(({ atMs, key, cost }) => ({ atMs: atMs - startMs, key, cost }));
   const callers = new Map<string, number>();
   for (const { key } of entries) addTo(callers, key, 1);
@@ -196,9 +196,10 @@ function readRequest(
 ): LoggedRequest | SkippedLine {
   const field = key ?? (read("key") === undefined ? "address" : "key");
   const value = read(field) ?? commonKey;
-  const isAddress = (field === "address" || field === "forwarded") && typeof value === "string";
   // Replayed clients are counted as the middleware counts them.
-  const named = isAddress ? (addressKey(value, DEFAULT_IPV6_PREFIX) ?? value) : value;
+  const address =
+    field === "key" ? undefined : addressKey(String(lastOf(value)), DEFAULT_IPV6_PREFIX);
+  const named = address ?? value;
   const text = typeof named === "number" ? String(named) : named;
   if (typeof text !== "string" || text.length > MAX_KEY_LENGTH) {
     const fields = key === undefined ? '"key" or "address"' : show(key);
@@ -208,6 +209,12 @@ function readRequest(
   }
   const atMs = readTime(read, time, doubts);
   if (typeof atMs !== "number") return atMs;
+  if (field === "address" && address === undefined && value !== commonKey)
+    doubts.add(
+      "has names in place of IP addresses; if those are not your callers, choose another key",
+    );
+  if (cost !== undefined && read(cost) === undefined)
+    doubts.add(`has requests without the field ${show(cost)}, which cost 1 each`);
   if (cost === undefined && Number(read("cost") ?? 1) !== 1)
     doubts.add('has a field "cost", but each request costs 1 unless you choose that field');
   const given = cost === undefined ? 1 : (read(cost) ?? 1);

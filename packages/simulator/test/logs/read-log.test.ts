@@ -320,6 +320,25 @@ test("a guess about callers, times or costs is reported", () => {
   assert.match(read("time,key\n0,a").doubts.join(), /read as seconds/);
   assert.match(read("ms,user\n0,a").doubts.join(), /names no callers/);
   assert.match(read("ms,key,cost\n0,a,7").doubts.join(), /has a field "cost"/);
+  assert.match(read("ms,key,n\n0,a,7\n1,a,", { cost: "n" }).doubts.join(), /without the field "n"/);
+  assert.match(read("ms,key\n0,a\n60000,a").doubts.join(), /whole minutes/);
+  assert.match(read(`unix: - - ${AT} ${REQUEST} 200 5`).doubts.join(), /names in place of IP/);
+});
+
+test("neither a file of grep, nor a virtual host, nor a line of Go is the caller", () => {
+  const line = `192.0.2.1 - - ${AT} ${REQUEST} 200 5`;
+  for (const text of [
+    `/var/log/nginx/access.log.2.gz:${line}`,
+    `my.log.example:443 ${line}`,
+    '{"ts":1769860800.5,"caller":"web/main.go:90","ip":"192.0.2.1"}',
+  ])
+    assert.equal(read(text).requests[0]!.key, "192.0.2.1");
+});
+
+test("IP addresses in a chosen field are counted as the middleware counts them", () => {
+  const text = 'ms,peer\n0,192.0.2.1:4000\n1,"10.0.0.1, 192.0.2.1"\n2,2001:db8::1\n3,"a, b"';
+  const { callers } = read(text, { key: "peer" });
+  assert.deepEqual([...callers.keys()], ["192.0.2.1", "2001:db8::/64", "a, b"]);
 });
 
 const NOON_MS = 1_769_860_800_000;

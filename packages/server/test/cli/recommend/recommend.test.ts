@@ -72,7 +72,7 @@ test("wrong input is named", async () => {
     ["missing.log", /the log "missing.log" cannot be read/],
     ["other.log", /line 1 is neither JSON/],
     ["access.log --key user", /has no key .* in "user"/],
-    ["access.log --cost tokens", /"access.log" has only requests that cost 1.* "tokens"/, 0],
+    ["access.log --cost tokens", /"access.log" has requests without the field "tokens"/, 0],
     ["access.log --window soon", /--window must be/],
     ["access.log --window 1d", /shorter than --window 1d/, 0],
     ["access.log --ladder 5,x", /--ladder.*whole number/],

@@ -65,6 +65,11 @@ test("a policy of the file applies with its overrides, blocks and units", async 
   );
 });
 
+test("the delays of a leaky bucket get a note", async () => {
+  const { stdout } = await run('simulate access.log --limit "leaky-bucket rate=1/s queue=500"');
+  assert.match(stdout, /Denied: 0 of.*also delays requests/s);
+});
+
 test("with nodes, the coordinations are compared, and the page has the log's times and callers", async () => {
   const line = 'simulate access.log --limit "fixed-window limit=100 window=1m" --nodes 5';
   const { stdout } = await run(`${line} --html a.html`);
