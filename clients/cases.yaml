@@ -215,6 +215,29 @@ cases:
     # It has taken no slot in the queue.
     - { check: { policy: queue }, expect: { allowed: true } }
 
+  a forecast from before a reset denies no new job:
+    - { check: { policy: api, cost: 2 }, expect: { allowed: true } }
+    - schedule: { job: first, policy: api }
+    - schedule: { job: late, policy: api, maxWaitMs: 60000 }
+    - { job: { job: late }, eventually: true, expect: { allowed: false } }
+    - reset: { policy: api }
+    - schedule: { job: next, policy: api, maxWaitMs: 60000 }
+    - { job: { job: next }, eventually: true, expect: { allowed: true } }
+    - finish: { job: first }
+    - finish: { job: next }
+
+  the rate of the first job does not apply to another plan:
+    - open: { url: [counted] }
+    - { check: { policy: api, cost: 2 }, expect: { allowed: true } }
+    - schedule: { job: first, policy: api }
+    - { sent: { method: reserve, atLeast: 1 }, eventually: true }
+    - schedule: { job: pro, policy: api, plan: pro, maxWaitMs: 72000000 }
+    - schedule: { job: late, policy: api, maxWaitMs: 72000000 }
+    - { job: { job: late }, eventually: true, expect: { allowed: false } }
+    - { job: { job: pro }, expect: { allowed: null } }
+    - cancel: { job: pro }
+    - cancel: { job: first }
+
   a job whose turn lies beyond its maxWait is denied at once, and reported:
     - open: { url: [counted] }
     - { check: { policy: hourly }, expect: { allowed: true } }

@@ -73,7 +73,7 @@ func (q *queues) waitFor(j *job, request Request, denial Decision, step step, as
 	queue.forecast = &forecast{due, j.costInQueue(), step, map[string]float64{j.keys: j.costInQueue()}}
 	queue.nextForecast = asked.Add(forecastPause * time.Duration(len(queue.jobs)))
 	for _, later := range queue.jobs[queue.position(j)+1:] {
-		queue.wakeIfLate(later)
+		queue.wakeIfLate(later, false)
 	}
 }
 
@@ -145,7 +145,8 @@ func (q *queues) move(j *job, name queueName) {
 	j.queue.jobs = slices.Insert(j.queue.jobs, j.queue.position(j), j)
 	q.byName[name] = j.queue
 	if j.queue.jobs[len(j.queue.jobs)-1] == j {
-		j.queue.wakeIfLate(j)
+		// A reset, a refund or a raised limit may have come since the forecast.
+		j.queue.wakeIfLate(j, time.Now().After(j.queue.nextForecast) && j.left() > j.queue.trip)
 	}
 }
 

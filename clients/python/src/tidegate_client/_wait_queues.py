@@ -66,10 +66,21 @@ class WaitQueue:
         cost = waiter.requests[waiter.names.index(self.name)].get("cost")
         return cost if isinstance(cost, int) else 1
 
-    def wake_if_late(self, waiter: "Waiter") -> None:
+    def limits_of(self, waiter: "Waiter") -> object:
+        request = waiter.requests[waiter.names.index(self.name)]
+        return request.get("plan"), request.get("limits")
+
+    def wake_if_late(self, waiter: "Waiter", *, can_renew: bool = False) -> None:
+        """With can_renew, it wakes the first job instead, whose answer gives a new forecast."""
         if self.denial is None or self.forecast is None or waiter.late is not None:
             return
-        if (turn := self.forecast.add(waiter, self.cost_of(waiter))) > waiter.until:
+        # The rate is known only for the limits of the first job.
+        cost = self.cost_of(waiter) if self.limits_of(waiter) == self.limits_of(self.waiters[0]) else 0
+        if (turn := self.forecast.add(waiter, cost)) <= waiter.until:
+            return
+        if can_renew:
+            self.waiters[0].wake()
+        else:
             waiter.late = replace(self.denial, retry_after=max(turn - time.monotonic(), 0.001))
             waiter.wake()
 
@@ -111,7 +122,9 @@ class WaitQueues:
                 waiter.queue = self._queues.setdefault(name, WaitQueue(name))
                 insort(waiter.queue.waiters, waiter)
                 if waiter.queue.waiters[-1] is waiter:
-                    waiter.queue.wake_if_late(waiter)
+                    # A reset, a refund or a raised limit may have come since the forecast.
+                    can_renew = waiter.queue.next_forecast <= time.monotonic() < waiter.until - waiter.queue.trip
+                    waiter.queue.wake_if_late(waiter, can_renew=can_renew)
             return waiter.queue
 
     def wait_for(self, first: Waiter, name: Name, denial: Decision, asked: float) -> None:

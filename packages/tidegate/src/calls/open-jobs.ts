@@ -14,8 +14,6 @@ export interface Job {
   readonly requests: Requests;
   readonly options: ScheduleOptions;
   readonly waiter: Waiter;
-  /** When it was called, and when `maxWait` ends, in microseconds. */
-  readonly sinceUs: number;
   /** Aborts if the reservation is lost. */
   readonly lost: AbortController;
   hasStarted?: true;

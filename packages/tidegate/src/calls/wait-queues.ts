@@ -39,7 +39,8 @@ export class Waiter {
   readonly names: readonly string[];
   readonly arrival: number;
   requests: readonly CheckRequest[] = [];
-  /** The end of its `maxWait`. */
+  /** The start and the end of its `maxWait`. */
+  sinceUs = 0;
   untilUs = Number.POSITIVE_INFINITY;
   /** Set if its turn comes after that: the denial of its queue, and its earliest start. */
   late: { readonly denial: Decision; readonly turnUs: number } | undefined;
@@ -114,7 +115,12 @@ export class WaitQueues {
     this.#queues.set(name, queue);
     this.size += 1;
     waiter.queue = queue;
-    if (waiter.after === undefined) wakeIfLate(waiter);
+    if (waiter.after === undefined) {
+      // A reset, a refund or a raised limit may have come since the forecast.
+      const canRenew =
+        waiter.sinceUs >= queue.nextForecastUs && waiter.untilUs - waiter.sinceUs > queue.tripUs;
+      wakeIfLate(waiter, canRenew);
+    }
     return queue;
   }
 
@@ -212,19 +218,30 @@ export class WaitQueues {
   }
 }
 
-function wakeIfLate(waiter: Waiter): void {
-  const { denial, forecast } = waiter.queue!;
+/** @param canRenew wakes the first waiter instead, whose answer gives a new forecast. */
+function wakeIfLate(waiter: Waiter, canRenew = false): void {
+  const { denial, forecast, waiters } = waiter.queue!;
   if (!denial || !forecast || waiter.late) return;
-  const turnUs = forecast.add(waiter, costInQueue(waiter));
+  // The rate is known only for the limits of the first waiter.
+  const cost = limitsInQueue(waiter) === limitsInQueue(waiters.first!) ? costInQueue(waiter) : 0;
+  const turnUs = forecast.add(waiter, cost);
   if (turnUs <= waiter.untilUs) return;
-  waiter.late = { denial, turnUs };
-  waiter.wake();
+  if (canRenew) waiters.first!.wake();
+  else {
+    waiter.late = { denial, turnUs };
+    waiter.wake();
+  }
 }
 
 /** Returns the units that a waiter takes from the limits without a unit. */
 function costInQueue({ requests, names, queue }: Waiter): number {
   const { cost } = requests[names.indexOf(queue!.name)] ?? { cost: 0 };
   return typeof cost === "number" ? cost : 1;
+}
+
+function limitsInQueue({ requests, names, queue }: Waiter): string | undefined {
+  const { plan, limits } = requests[names.indexOf(queue!.name)] ?? {};
+  return limits ? JSON.stringify(limits) : plan;
 }
 
 function termsOf({ requests }: Waiter): string {

@@ -88,6 +88,28 @@ test("aborted jobs, and lists that wait for another key, make no job late", asyn
   assert.equal((await job).allowed, true);
 });
 
+for (const call of ["reset", "refund"] as const) {
+  test(`a forecast from before a ${call} denies no new job`, async () => {
+    const { limiter, timer, run } = create(tokenBucket({ capacity: 5, refill: "1/h" }));
+    await limiter.check({ ...API, cost: 5 });
+    const first = run(API);
+    await timer.advanceMs(10);
+    await (call === "reset" ? limiter.reset(API) : limiter.refund({ ...API, cost: 5 }));
+    const next = run(API, 1_000);
+    await timer.advanceMs(20_000);
+    assert.deepEqual([(await first).allowed, (await next).allowed], [true, true]);
+  });
+}
+
+test("the rate of the first job does not apply to jobs with other limits", async () => {
+  const { limiter, timer, run } = create(tokenBucket({ capacity: 1, refill: "1/s" }));
+  await limiter.check(API);
+  const limits = [tokenBucket({ capacity: 100, refill: "100/s" })];
+  const jobs = [run(API), ...Array.from({ length: 9 }, () => run({ ...API, limits }, 3_000))];
+  await timer.advanceMs(3_000);
+  assert.equal((await Promise.all(jobs)).filter(({ allowed }) => allowed).length, 10);
+});
+
 test("jobs that give up behind a permit are reported", async () => {
   const { limiter, timer, told, run } = create(concurrency({ limit: 1, ttl: "1m" }));
   await limiter.reserve(API);
