@@ -55,7 +55,11 @@ export class Levelling {
       const mean = this.#meanLevel(own, policy, index, now);
       const distance = ((mean - own.levelOf(index)) * limit.limit) / 100;
       const step = Math.floor(STEP * distance + this.#context.random.next());
-      return step === 0 ? 0 : boundStep(key, limit, index, step);
+      const units = step === 0 ? 0 : boundStep(key, limit, index, step);
+      if (policy.partition !== "share") return units;
+      // These levels differ by presumed units. A step that changed the count itself would outlast the partition.
+      key.partition.presumedDue += units;
+      return 0;
     });
   }
 

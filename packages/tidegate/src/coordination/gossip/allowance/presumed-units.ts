@@ -51,7 +51,7 @@ export function reserveShare(context: NodeContext, key: ActiveKey, policy: Polic
   } else {
     // Nodes become unreachable one after another. Later ones also had a share of the units divided so far.
     const added = Math.max(reserved - partition.share, 0);
-    partition.presumedFraction += added * Math.min(partition.divided, smallestLimit(policy));
+    partition.presumedDue += added * Math.min(partition.divided, smallestLimit(policy));
   }
   partition.share = reserved;
   partition.since = freshChangedAt;
@@ -70,14 +70,14 @@ export function presumeUnits(
     0,
   );
   partition.divided += gained;
-  partition.presumedFraction += partition.share * gained;
-  const units = Math.floor(partition.presumedFraction);
+  partition.presumedDue += partition.share * gained;
+  const units = Math.floor(partition.presumedDue);
   if (units > 0) {
     charge.present.fill(units);
     store.addRemoteUnits(policy, counted, charge);
     store.measureAvailability(policy, counted, intervalUs, availability);
     partition.presumed += units;
-    partition.presumedFraction -= units;
+    partition.presumedDue -= units;
   }
   partition.expectedRemaining = availability.remaining;
 }

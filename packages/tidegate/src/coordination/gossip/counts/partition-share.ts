@@ -11,8 +11,8 @@ export class PartitionShare {
   since = UNDIVIDED;
   /** Units charged because unreachable nodes have presumably spent them. */
   presumed = 0;
-  /** Fraction of a unit that is still to be charged. */
-  presumedFraction = 0;
+  /** Presumed units that are still to be charged. Below 0 if levelling found that this node has presumed too many. */
+  presumedDue = 0;
   /** Units divided with the unreachable nodes so far. */
   divided = 0;
   /** Units that the key would have left if none came back. Any surplus is divided with the unreachable nodes. */
@@ -28,7 +28,7 @@ export class PartitionShare {
   /** Forgets all divided units. The share stays, because the partition may go on. */
   reset(): void {
     this.presumed = 0;
-    this.presumedFraction = 0;
+    this.presumedDue = 0;
     this.divided = 0;
     this.expectedRemaining = 0;
   }

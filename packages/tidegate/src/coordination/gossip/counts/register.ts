@@ -358,6 +358,7 @@ export class ActiveKey {
   /** Drops the estimates that a reset makes obsolete. The demand stays, and so does the share of unreachable nodes. */
   reset(): void {
     this.partition.presumed = 0;
+    this.partition.presumedDue = 0;
     for (const window of this.windows) window.presumedBefore = 0;
     this.allowance.reset();
     this.forgiven = 0;
