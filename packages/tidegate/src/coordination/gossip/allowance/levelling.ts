@@ -31,6 +31,9 @@ const REFILL_ROUNDS = 2;
 /** A level that is older than this many rounds is left out of the mean. A node with requests publishes more often. */
 const RECENT_ROUNDS = 4;
 
+/** A level this much lower than the refill explains is from before a burst. It is left out of the mean too. */
+const BURST_PERCENT = 10;
+
 /** Late counts cause short debts too. So a debt must last for this many times their age before it is forgiven. */
 const FORGIVE_AFTER_LAGS = 10;
 
@@ -105,16 +108,19 @@ export class Levelling {
    * Levels from other regions are too old to use. Returns this node's level if none is used up.
    */
   #meanLevel(ownRegister: Register, policy: Policy, index: number, now: number): number {
-    const usedUp = this.#usedUpLevel(policy.limits[index]!);
+    const limit = policy.limits[index]!;
+    const usedUp = this.#levelAfter(limit, REFILL_ROUNDS);
+    const lowest = this.#levelAfter(limit, REFILL_ROUNDS + RECENT_ROUNDS) - BURST_PERCENT;
     const { region } = this.#context;
     let sum = ownRegister.levelOf(index);
+    if (sum < lowest) return sum;
     let highest = sum;
     let count = 1;
     for (const register of ownRegister.key.registers) {
       const { node } = register;
       if (node.isStale || node.region !== region || !this.#isRecent(register, now)) continue;
       const level = register.findLevel(policy, index);
-      if (level === undefined) continue;
+      if (level === undefined || level < lowest) continue;
       sum += level;
       highest = Math.max(highest, level);
       count += 1;
@@ -122,9 +128,9 @@ export class Levelling {
     return highest > usedUp ? sum / count : ownRegister.levelOf(index);
   }
 
-  /** Returns the level above which a bucket is used up, in percent. Rounded up, as published levels are. */
-  #usedUpLevel({ windowUs }: CompiledLimit): number {
-    return Math.ceil(100 * (1 - (REFILL_ROUNDS * this.#context.intervalUs) / windowUs));
+  /** Returns the level of an empty bucket after some rounds of refill, in percent. Rounded up, like published ones. */
+  #levelAfter({ windowUs }: CompiledLimit, rounds: number): number {
+    return Math.ceil(100 * (1 - (rounds * this.#context.intervalUs) / windowUs));
   }
 
   #isRecent({ updatedAt }: Register, now: number): boolean {

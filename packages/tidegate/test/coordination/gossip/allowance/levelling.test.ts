@@ -28,3 +28,18 @@ test('after a partition under "share", every node counts exactly the allowed uni
   for (const [key, units] of left)
     assert.deepEqual(await remaining(cluster, key), [units, units, units, units]);
 });
+
+test("levels from before a burst give none of its units back", async () => {
+  const policies = { api: { limits: [tokenBucket({ capacity: 100, refill: "1/d" })] } };
+  const cluster = new Cluster({ policies, nodes: 5, random: createSeededRandom(1) });
+  await cluster.pass(2_500);
+  for (const node of [1, 2, 3, 4]) await cluster.ask(node, "api", "k");
+  await cluster.pass(130);
+  await cluster.ask(1, "api", "k", 10);
+  await cluster.ask(0, "api", "k", 100);
+  await cluster.pass(100);
+  for (let time = 0; time < 40; time += 1) {
+    assert.equal(await cluster.ask(0, "api", "k"), 0);
+    await cluster.pass(30);
+  }
+});

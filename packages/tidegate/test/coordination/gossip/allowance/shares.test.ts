@@ -200,12 +200,12 @@ test("refilled units belong to a node as they return, and the wait for them is r
 test("nodes converge to the mean of their bucket levels; windows and silent nodes are excluded", () => {
   const rig = createRig([bucket, day]);
   const levelling = new Levelling({ ...rig.context, random: { next: () => 0 } });
-  const own = rig.other(1, { levels: new Uint8Array([20, 50]) });
+  const own = rig.other(1, { levels: new Uint8Array([60, 50]) });
   rig.key.own = own;
   rig.key.counted.registers = [];
   const level = () => levelling.level(rig.key, rig.policy, rig.steady());
   assert.equal(level(), false);
-  rig.other(1, { levels: new Uint8Array([100, 100]) });
+  rig.other(1, { levels: new Uint8Array([140, 100]) });
   assert.equal(level(), true);
   assert.equal(rig.store.decide(rig.policy, "k", 0, false).remaining, 96, "a tenth of 40");
   const stale = rig.other(1, { levels: new Uint8Array([255, 255]) });
