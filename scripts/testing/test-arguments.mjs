@@ -1,6 +1,8 @@
 // Turns the arguments of `npm test -- ...` into those of Node's test runner: options first, then files.
 
-import { isAbsolute, posix } from "node:path";
+import { statSync } from "node:fs";
+import { isAbsolute, posix, resolve } from "node:path";
+import { root } from "../setup/packages.mjs";
 
 /** The options of Node for each test file. */
 export const FILE_OPTIONS = [
@@ -37,5 +39,11 @@ export function testRunnerArguments(given, all, folder = "") {
     } else if (argument.startsWith("-")) options.push(argument);
     else files.push(isAbsolute(argument) ? argument : posix.join(folder, argument));
   }
-  return [...options, ...(files.length === 0 ? all : files)];
+  return [...options, ...(files.length === 0 ? all : files.map(expandFolder))];
+}
+
+/** Node would run a folder as if it were a module. */
+function expandFolder(path) {
+  const stats = statSync(resolve(root, path), { throwIfNoEntry: false });
+  return stats?.isDirectory() ? posix.join(path, "**/*.test.ts") : path;
 }

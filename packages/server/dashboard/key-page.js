@@ -120,6 +120,7 @@ function KeyHistory({ explanation: { policy, key, limits, definitions } }) {
         label: isBucket ? `Limit “${name}” with its refill` : `Limit “${name}” now`,
         tone: "bad",
         values: Math.round(limit * (isBucket ? 1 + windows : Math.ceil(windows))),
+        refill: isBucket ? Math.round(limit * windows) : 0,
       };
     })
     .sort((first, second) => first.values - second.values);
@@ -128,12 +129,16 @@ function KeyHistory({ explanation: { policy, key, limits, definitions } }) {
     tone: "accent",
     values: history.key.points.map(({ units }) => units),
   };
+  // A key that keeps sending has an empty bucket, and gets only the refill.
+  const sustained = lowest?.refill
+    ? [{ label: "Sustained rate", tone: "warn", values: lowest.refill }]
+    : [];
   return html`${range}<div class="columns">
     <${Card} title="Requests" aside=${perStep}>
       <${Chart} title="Requests" history=${history} lines=${outcomeLines([history.key])} />
     <//>
     <${Card} title="Units and limit" aside=${perStep}>
-      <${Chart} title="Units" history=${history} lines=${lowest ? [taken, lowest] : [taken]} />
+      <${Chart} title="Units" history=${history} lines=${lowest ? [taken, lowest, ...sustained] : [taken]} />
     <//>
     ${!past.isLive && html`<${Events} past=${past} />`}
   </div>`;
@@ -196,7 +201,7 @@ function Source({ explanation }) {
   };
   return html`<${Card} title="About this answer">
     <p>${withLocalTimes(freshness)}</p>
-    <${Facts} of=${{ Node: node, Revision: revision, File: explanation.code ? undefined : fileHash }} />
+    <${Facts} of=${{ Node: node, Revision: revision, "Hash of the policies": explanation.code ? undefined : fileHash }} />
     <form class="line bottom" onSubmit=${withFields(submit)}>
       <label class="grow">Cost of the request
         <input name="cost" required defaultValue=${JSON.stringify(cost)} title='A number, or JSON: {"tokens": 1200}' />

@@ -8,7 +8,15 @@ import { useService } from "./service.js";
 
 /** @import { NodeStatus } from "../src/node/resources.ts" */
 
-const COLUMNS = ["Node", "State", "Started", "Version", "Revision", "Policies", "Store"];
+const COLUMNS = [
+  "Node",
+  "State",
+  "Started",
+  "Version",
+  "Revision",
+  "Hash of the policies",
+  "Store",
+];
 const NOT_JOINED =
   "A process that has not called joinDashboard() is not listed, and follows no change.";
 

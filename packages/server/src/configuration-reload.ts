@@ -75,8 +75,12 @@ export function createReloads(
     if (amended === undefined) return undefined;
     applied = next;
     accepted = next;
-    const restarts = fixed
-      .filter((name) => !isDeepStrictEqual(valueAt(running, name), valueAt(next, name)))
+    const changed = fixed.filter(
+      (name) => !isDeepStrictEqual(valueAt(running, name), valueAt(next, name)),
+    );
+    const restarts = changed
+      // The default directory follows from the store.
+      .filter((name) => name !== "data.directory" || !changed.includes("store"))
       .map((name) => `${name} was changed in the file; restart to apply it`);
     problems.set("file", []);
     problems.set("restart", restarts);

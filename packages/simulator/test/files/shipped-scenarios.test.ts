@@ -109,7 +109,8 @@ test("failover: the units of the lost half second are allowed again", {
 test("notifications: leases call the store rarely and allow no more", {
   skip: onlyLong,
 }, async () => {
-  const { central, hybrid, local } = await run("notifications");
+  const { central, hybrid, local, "hybrid, 25 % overshoot": credit } = await run("notifications");
+  assert.ok(credit!.storeCalls < hybrid!.storeCalls && credit!.allowedOverIdeal! <= 1.25);
   assert.ok(Math.abs(central!.allowedOverIdeal! - 1) < 0.01);
   assert.ok(hybrid!.allowedOverIdeal! < 1.005 && hybrid!.allowedOverIdeal! > 0.97);
   assert.ok(local!.allowedOverIdeal! > 1.5);
