@@ -43,3 +43,14 @@ jobs:
       - run: .ci/run
       - if: inputs.release
         run: npm run test:release
+  # This job has never been run, so it blocks nothing yet.
+  macos:
+    runs-on: macos-latest
+    timeout-minutes: 30
+    continue-on-error: true
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - run: brew install redis
+      - run: npm test

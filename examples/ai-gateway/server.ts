@@ -1,6 +1,6 @@
 // Starts the gateway; docs/recipes/llm-gateway.md has the steps. From the repository's root:
 //
-//   node --conditions=@tidegate/source examples/ai-gateway/server.ts [PORT] [FILE]
+//   npm run example -- ai-gateway [PORT] [FILE]
 //
 // Without a file, a stand-in model answers. The variables are REDIS_URL and HOST.
 

@@ -1,6 +1,6 @@
 // A chat whose messages are limited per user: 5 at once, and then one every 3 seconds. From the repository's root:
 //
-//   node --conditions=@tidegate/source examples/chat/server.ts [PORT]
+//   npm run example -- chat [PORT]
 //
 // Open the address in two tabs. Tabs with the same name share one limit.
 

@@ -1,6 +1,6 @@
 // Starts the small SaaS on a Redis. From the repository's root:
 //
-//   node --conditions=@tidegate/source examples/saas/server.ts [PORT] [REDIS_URL]
+//   npm run example -- saas [PORT] [REDIS_URL]
 
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";

@@ -29,7 +29,7 @@ function start(context: TestContext, name: string, ...args: readonly string[]): 
 
 /** Runs an example to its end, and returns its lines of output. */
 async function run(context: TestContext, name: string): Promise<readonly string[]> {
-  const { child, said } = start(context, `src/${name}`);
+  const { child, said } = start(context, `${name}/main`);
   const [code] = await once(child, "close");
   const { stdout, stderr } = said();
   assert.deepEqual([code, stderr], [0, ""]);
@@ -39,13 +39,13 @@ async function run(context: TestContext, name: string): Promise<readonly string[
 test("cluster: four processes share one exact limit through a Unix socket", {
   skip: onlyLong,
 }, async (context) => {
-  assert.deepEqual(await run(context, "cluster"), [
+  assert.deepEqual(await run(context, "cluster-workers"), [
     "4 workers made 400 requests; 150 were allowed",
   ]);
 });
 
 test("gossip: three limiters in one process share their counts", async (context) => {
-  assert.deepEqual(await run(context, "gossip"), [
+  assert.deepEqual(await run(context, "custom-transport"), [
     "a received three requests; 27 units are left on every node",
     "b received three requests; 24 units are left on every node",
     "c received three requests; 21 units are left on every node",
@@ -73,7 +73,7 @@ test("simulation: prints a line for each configuration, and no broken promise", 
 });
 
 test("express: responds with the tightest limit, and denies the fourth login", async (context) => {
-  const { said } = start(context, "src/express", "0");
+  const { said } = start(context, "express/main", "0");
   const url = await eventually(() => {
     const found = /curl -i (http:\/\/127\.0\.0\.1:\d+)\/\n/.exec(said().stdout);
     assert.ok(found !== null, said().stderr);

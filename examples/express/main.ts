@@ -1,6 +1,6 @@
 // An Express application with several kinds of limits: by client IP address for every path, by account too for /login,
 // a queue for /mail, and few concurrent requests for /export.
-// Run: node --conditions=@tidegate/source examples/src/express.ts [port]
+// Run: npm run example -- express [port]
 
 import express from "express";
 import { concurrency, createLimiter, fixedWindow, leakyBucket, tokenBucket } from "tidegate";

@@ -1,6 +1,6 @@
 // Three limiters in one process that share a limit by gossip, over a custom transport. Nodes on a real network use
 // httpTransport() instead: see docs/gossip.md.
-// Run: node --conditions=@tidegate/source examples/src/gossip.ts
+// Run: npm run example -- custom-transport
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { createLimiter, type Limiter, tokenBucket } from "tidegate";

@@ -1,7 +1,7 @@
 // The workers of node:cluster share one exact limit without Redis. The primary runs the service, and the workers call
 // it through a Unix socket.
 //
-//   node --conditions=@tidegate/source examples/src/cluster.ts
+//   npm run example -- cluster-workers
 
 import cluster from "node:cluster";
 import { once } from "node:events";

@@ -1,6 +1,6 @@
 // Calculates how many requests a limit allows during an outage. Runs the real limiters in virtual time; your tests can
 // do the same. `tidegate simulate` does it from YAML.
-// Run: node --conditions=@tidegate/source examples/src/simulation.ts
+// Run: npm run example -- simulation
 
 import { tokenBucket } from "tidegate";
 import { type ConfigurationOptions, simulate } from "tidegate-simulator";

@@ -1,0 +1,62 @@
+// Three regions share one distant Redis, and lose it. They answer from memory before, during and after the outage.
+
+import { once } from "node:events";
+import { type AddressInfo, connect, createServer, type Socket } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
+import { tokenBucket } from "tidegate";
+import { startOwnRedis } from "../demo/failing-redis.ts";
+import { createKeys, describeAllowed, describeSources, startNode } from "../nodes/start-node.ts";
+
+const ROUND_TRIPS_MS = { Virginia: 2, "São Paulo": 120, Tokyo: 250 };
+const policy = {
+  coordination: "hybrid",
+  maxOvershoot: 0.25,
+  onStoreFailure: "local",
+  limits: [tokenBucket({ capacity: 100, refill: "10/s" })],
+} as const;
+
+/** Returns the URL of a proxy that delays all data. */
+async function delay(url: string, roundTripMs: number): Promise<string> {
+  const forward = (from: Socket, to: Socket) =>
+    from
+      .on("data", (data) => setTimeout(() => to.write(data), roundTripMs / 2))
+      .on("close", () => to.destroy())
+      .on("error", () => {});
+  const proxy = createServer((node) => {
+    const server = connect(Number(new URL(url).port), "127.0.0.1");
+    forward(node, server);
+    forward(server, node);
+  }).listen(0, "127.0.0.1");
+  await once(proxy, "listening");
+  return `redis://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+}
+
+console.log(
+  'Each user may send 100 requests, and 10 a second. "lease" and "fallback" are answers from memory.',
+);
+const redis = await startOwnRedis();
+const regions = await Promise.all(
+  Object.entries(ROUND_TRIPS_MS).map(async ([name, ms]) => ({
+    name: `${name}, ${ms} ms:`.padEnd(19),
+    node: await startNode({ policy, redis: await delay(redis.url, ms) }),
+  })),
+);
+
+async function serve(phase: string, waitMs: number): Promise<void> {
+  console.log(`\n${phase}`);
+  await sleep(waitMs);
+  const lines = regions.map(async ({ name, node }) => {
+    const [users, flood] = await Promise.all([
+      node.send({ keys: createKeys(phase + name, 50), perSecond: 50, seconds: 2 }),
+      node.send({ keys: [phase + name], perSecond: 250, seconds: 2 }),
+    ]);
+    return `  ${name} users ${describeAllowed(users)} (${describeSources(users)}); a flood ${describeAllowed(flood)}`;
+  });
+  console.log((await Promise.all(lines)).join("\n"));
+}
+
+// The nodes give credit once they have counted each other.
+await serve("Redis runs.", 5_000);
+await serve(await redis.kill(), 0);
+await serve(await redis.revive(), 7_000);
+process.exit();

@@ -1,0 +1,43 @@
+// A notification service decides from memory, and reconciles with Redis now and then.
+
+import { setTimeout as sleep } from "node:timers/promises";
+import { Redis } from "ioredis";
+import { tokenBucket } from "tidegate";
+import { startOwnRedis } from "../demo/failing-redis.ts";
+import {
+  createKeys,
+  describeAllowed,
+  describeTimes,
+  sendToEach,
+  startNode,
+} from "../nodes/start-node.ts";
+
+const policy = {
+  coordination: "hybrid",
+  maxOvershoot: 0.25,
+  limits: [tokenBucket({ capacity: 100, refill: "10/s" })],
+} as const;
+
+console.log(
+  "Five nodes send notifications for ten seconds. Each user may get 100 at once, and 10 a second.",
+);
+const { url } = await startOwnRedis();
+const nodes = await Promise.all([1, 2, 3, 4, 5].map(() => startNode({ policy, redis: url })));
+// The nodes give credit once they have counted each other.
+await sleep(4_000);
+const redis = new Redis(url);
+await redis.config("RESETSTAT");
+
+const [users, runaway] = await Promise.all([
+  sendToEach(nodes, { keys: createKeys("user", 5_000), perSecond: 1_000, seconds: 10 }),
+  sendToEach(nodes, { keys: ["runaway"], perSecond: 50, seconds: 10 }),
+]);
+const scripts = (await redis.info("commandstats")).matchAll(/cmdstat_eval\w*:calls=(\d+)/g);
+const calls = [...scripts].reduce((sum, [, count]) => sum + Number(count), 0);
+
+console.log(`
+5,000 users:     ${describeAllowed(users)}
+A runaway job:   ${describeAllowed(runaway)}
+Time of a check: ${describeTimes(users)}
+Calls to Redis:  ${calls}, instead of ${users.length + runaway.length} with one INCR for each request`);
+process.exit();
