@@ -21,8 +21,8 @@ export interface Traffic {
 const { policy, redis, peers }: NodeSettings = JSON.parse(process.argv[2]!);
 let unreachable: readonly string[] = [];
 
-function openGossip({ secret, ...options }: NonNullable<typeof peers>) {
-  const transport = httpTransport({ host: "127.0.0.1", ...options });
+async function openGossip({ secret, port, members }: NonNullable<typeof peers>) {
+  const transport = await httpTransport({ listen: `127.0.0.1:${port}`, members });
   const send = transport.send.bind(transport);
   transport.send = (to, message) => unreachable.includes(to) || send(to, message);
   return gossip({ transport, secret });
@@ -31,7 +31,7 @@ function openGossip({ secret, ...options }: NonNullable<typeof peers>) {
 const limiter = createLimiter({
   policies: { api: policy },
   store: redis ? redisStore({ url: redis }) : undefined,
-  gossip: peers && openGossip(peers),
+  gossip: peers && (await openGossip(peers)),
   // The stories print the source of each decision instead.
   telemetry: { onWarning() {} },
 });

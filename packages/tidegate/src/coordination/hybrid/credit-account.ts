@@ -75,8 +75,8 @@ export class CreditAccount {
   #earnedCredit(now: number, uptimeUs: number): number {
     const { maxOvershoot, minCredit } = this.policy;
     const { isLong, forgivenPerUs } = this.terms;
-    const earned = Math.max(maxOvershoot * this.#paid, minCredit);
-    if (!isLong) return Math.max(earned, forgivenPerUs * uptimeUs, USEFUL_CREDIT);
+    const earned = maxOvershoot * this.#paid;
+    if (!isLong) return Math.max(earned, forgivenPerUs * uptimeUs, USEFUL_CREDIT, minCredit);
     const answer = now < this.#answeredAt + BACKED_US ? this.#answer : undefined;
     return Math.min(earned, answer?.remaining ?? 0);
   }

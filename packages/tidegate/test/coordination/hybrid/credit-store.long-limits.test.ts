@@ -17,13 +17,17 @@ async function createNodes(limits: Limit[], options: HybridNodesOptions = {}) {
 }
 
 /** Runs a process that sends 140 requests and is killed. Returns the number of allowed ones. */
-async function runJob({ store, clock }: HybridNodes, limits: Limit[]): Promise<number> {
+async function runJob(
+  { store, clock }: HybridNodes,
+  limits: Limit[],
+  minCredit = 0,
+): Promise<number> {
   const timer = createManualTimer(clock);
   const job = createLimiter({
     store: wrapStore(store),
     clock,
     internal: { timer },
-    policies: { api: { limits, coordination: "hybrid", maxOvershoot: 0.25 } },
+    policies: { api: { limits, coordination: "hybrid", maxOvershoot: 0.25, minCredit } },
   });
   await timer.advanceMs(3_500);
   let allowed = 0;
@@ -40,14 +44,15 @@ for (const limits of [
 ]) {
   const name = limits.map(({ algorithm }) => algorithm).join(" and ");
 
-  test(`jobs in a row stay within the overshoot, even if each is killed: ${name}`, async () => {
-    const nodes = await createNodes(limits, { count: 1 });
-    let allowed = 0;
-    for (let job = 0; job < 10; job += 1) allowed += await runJob(nodes, limits);
-    assert.ok(allowed > 1_000 && allowed <= 1_250, `${allowed}`);
-    assert.equal(await runJob(nodes, limits), 0);
-    await nodes.close();
-  });
+  for (const minCredit of [0, 200])
+    test(`killed jobs in a row stay within the overshoot: ${name}, minCredit ${minCredit}`, async () => {
+      const nodes = await createNodes(limits, { count: 1 });
+      let allowed = 0;
+      for (let job = 0; job < 10; job += 1) allowed += await runJob(nodes, limits, minCredit);
+      assert.ok(allowed > 1_000 && allowed <= 1_250, `${allowed}`);
+      assert.equal(await runJob(nodes, limits, minCredit), 0);
+      await nodes.close();
+    });
 
   for (const asList of [false, true])
     test(`the store and all nodes agree that a key is exhausted: ${name}${asList ? ", a list" : ""}`, async () => {
@@ -104,12 +109,13 @@ test("units beyond the limit free no credit, so minCredit does not raise each wi
   const nodes = createHybridNodes(limits, { maxOvershoot: 0.1, minCredit: 50 }, { count: 2 });
   await nodes.timer.advanceMs(3_500);
   const onCredit = [];
-  for (let window = 0; window < 2; window += 1) {
-    await nodes.check("k");
-    await nodes.check("k", 99, 1);
+  for (let window = 0; window < 4; window += 1) {
+    await nodes.check("k", 90);
+    await nodes.check("k", 10, 1);
     onCredit.push(await nodes.allowed(60));
     await nodes.timer.advanceMs(121_000);
   }
-  assert.deepEqual(onCredit, [50, 5]);
+  // The first window earns nine of the ten units that seem left. Then each window forgives five.
+  assert.deepEqual(onCredit, [9, 6, 5, 5]);
   await nodes.close();
 });
