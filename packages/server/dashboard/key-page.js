@@ -199,9 +199,10 @@ function Source({ explanation }) {
   const submit = (fields) => {
     location.hash = linkTo("key", { policy, key, cost: String(fields.get("cost")) });
   };
+  const hash = explanation.code ? undefined : fileHash;
   return html`<${Card} title="About this answer">
     <p>${withLocalTimes(freshness)}</p>
-    <${Facts} of=${{ Node: node, Revision: revision, "Hash of the policies": explanation.code ? undefined : fileHash }} />
+    <${Facts} of=${{ Node: node, Revision: revision, "Hash of the policies": hash }} />
     <form class="line bottom" onSubmit=${withFields(submit)}>
       <label class="grow">Cost of the request
         <input name="cost" required defaultValue=${JSON.stringify(cost)} title='A number, or JSON: {"tokens": 1200}' />
