@@ -124,7 +124,7 @@ export class Remote {
         url,
         late: receiveLate,
       });
-      if (isRejection(answer.problem)) throw errorOf(answer.problem!);
+      if (isRejection(answer.problem)) throw toTidegateError(answer.problem!);
     } catch (error) {
       const isDown = isUnavailable(error) && error !== OVERLOADED;
       if (local && isDown && this.mirror.isLocal(requests[0]!.policy)) return local();
@@ -140,7 +140,7 @@ export class Remote {
         await Promise.all(requests.map((request) => this.#findDenial(request, error))),
       );
     }
-    if (answer.problem !== undefined) throw errorOf(answer.problem);
+    if (answer.problem !== undefined) throw toTidegateError(answer.problem);
     this.mirror.remember(requests, answer);
     if (fallback !== undefined) this.mirror.observe(answer, askedAt);
     if (this.telemetry.onThreshold !== undefined)
@@ -232,7 +232,7 @@ export class Remote {
   }
 }
 
-function errorOf({ status, detail, field }: ServiceProblem): TidegateError {
+function toTidegateError({ status, detail, field }: ServiceProblem): TidegateError {
   const code =
     status >= 500 ? "STORE_UNAVAILABLE" : status === 404 ? "UNKNOWN_POLICY" : "INVALID_REQUEST";
   return new TidegateError(code, detail, { field });

@@ -2,9 +2,9 @@
 
 import type { CheckRequest, Held, KeyRequest, Requests } from "tidegate";
 import {
-  listOf,
   rejectOtherFields,
   requestsOf,
+  toRequestList,
   validateCost,
   validateId,
   validateKey,
@@ -38,7 +38,7 @@ export function checkBody(request: CheckRequest): CheckRequest {
 
 export function requestsBody(requests: Requests): RequestsBody {
   if (!Array.isArray(requests)) return checkBody(requests as CheckRequest);
-  return { requests: bodiesOf(listOf(requests), checkBody) };
+  return { requests: bodiesOf(toRequestList(requests), checkBody) };
 }
 
 /** For checkEach. */

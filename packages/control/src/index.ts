@@ -49,7 +49,7 @@ export {
   type ProposedPolicy,
 } from "./changes/policy-rules.ts";
 export { Problems, TOPICS } from "./changes/problems.ts";
-export { pagesOf, SharedLog } from "./changes/shared-log.ts";
+export { SharedLog, splitIntoPages } from "./changes/shared-log.ts";
 export {
   fingerprintOf,
   HISTORY_DEFAULTS,
@@ -90,7 +90,12 @@ export { REPORT_FORMAT, writeReport } from "./node-report.ts";
 export { OTHER_POLICIES } from "./traffic/busiest-policies.ts";
 export { ROTATE_EVERY_MS } from "./traffic/distinct-keys.ts";
 export { GossipCounts } from "./traffic/gossip-counts.ts";
-export { allLimitsOf, factsOf, isStored, type PolicyFacts } from "./traffic/policy-facts.ts";
+export {
+  allLimitsOf,
+  collectPolicyFacts,
+  isStored,
+  type PolicyFacts,
+} from "./traffic/policy-facts.ts";
 export { PolicyCounts, ServiceTelemetry } from "./traffic/service-telemetry.ts";
 export { SOURCES } from "./traffic/sources.ts";
 export type { StoreHealth } from "./traffic/store-circuits.ts";

@@ -60,7 +60,7 @@ export class ApplicationNode {
     const { prefix, hasHashTag } = link;
     const telemetry = this.#telemetry;
     const redis = new WatchedRedis(link.connect() as RedisCommands);
-    const logger = loggerOf(context.telemetry!.onWarning!);
+    const logger = createWarningLogger(context.telemetry!.onWarning!);
     this.#limiter = limiter;
     this.#parts = parts;
     this.#redis = redis;
@@ -208,7 +208,7 @@ const JOINED_TWICE =
 /** The connection and the timers of a node keep no process alive, but an application awaits its start. */
 const keepProcessAlive = () => timers.after(60 * MINUTE_MS, () => {});
 
-function loggerOf(onWarning: (warning: Warning) => void): Logger {
+function createWarningLogger(onWarning: (warning: Warning) => void): Logger {
   const warn = ({ reason }: { reason?: unknown }, message: string) =>
     onWarning({
       code: "TIDEGATE_DASHBOARD",

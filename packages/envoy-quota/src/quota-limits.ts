@@ -22,16 +22,16 @@ export function quotaLimits({
   overrides,
 }: CompiledPolicy): (key: string, nowUs: number) => QuotaLimit {
   if (limits.base.settings.shadow) return () => UNLIMITED;
-  const standard = bucketOf(limits);
+  const standard = toQuotaLimit(limits);
   return (key, nowUs) => {
     const override = overrides.find(key, nowUs);
     if (override === undefined) return standard;
-    if (override.effect !== undefined) return bucketOf(override.effect.limits);
+    if (override.effect !== undefined) return toQuotaLimit(override.effect.limits);
     return override.options.blocked ? BLOCKED : UNLIMITED;
   };
 }
 
-function bucketOf({ policies }: LimitSet): QuotaLimit {
+function toQuotaLimit({ policies }: LimitSet): QuotaLimit {
   const rates = policies
     .flatMap(({ limits }) => limits)
     .filter((limit) => !limit.soft && !hasTrait([limit], "holdsPermits"));

@@ -195,7 +195,11 @@ export class EnvoyStream {
     const seconds = Math.min(usage.seconds + 1, Math.max(usage.seconds, measured));
     const bucket = known ?? this.#add(usage, seconds, nowMs);
     if (bucket === undefined) {
-      const fixed = partOf(usage.key?.limit() ?? UNLIMITED, this.#owner.equalShare(), LIFETIME_MS);
+      const fixed = buildAssignment(
+        usage.key?.limit() ?? UNLIMITED,
+        this.#owner.equalShare(),
+        LIFETIME_MS,
+      );
       this.#outbox.set(usage.bucket, requests === 0 ? undefined : fixed);
       return;
     }
@@ -251,7 +255,7 @@ export class EnvoyStream {
     // Only a report extends the lifetime, so the share of an Envoy that has vanished ends in time.
     const leftMs = bucket.reportedMs + LIFETIME_MS - nowMs;
     bucket.peakShare = Math.max(bucket.peakShare, bucket.share);
-    this.#outbox.set(bucket.name, partOf(bucket.divided.limit, bucket.share, leftMs));
+    this.#outbox.set(bucket.name, buildAssignment(bucket.divided.limit, bucket.share, leftMs));
     this.#unconfirmed.add(bucket);
     if (!bucket.isDue) this.#pushedMs = nowMs;
     bucket.isDue = false;
@@ -290,7 +294,7 @@ function isIdle({ usedMs, divided: { limit } }: ReportedBucket, nowMs: number): 
   return nowMs - usedMs > Math.max(REPORT_MS - 1_000, refillMs);
 }
 
-function partOf(
+function buildAssignment(
   { capacity, perSecond }: QuotaLimit,
   share: number,
   lifetimeMs: number,

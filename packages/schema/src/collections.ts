@@ -11,7 +11,7 @@ import {
   type Schema,
   withRun,
 } from "./parse.ts";
-import { kindOf, word } from "./values.ts";
+import { describeKind, word } from "./values.ts";
 
 /** The schemas of a section, by key. */
 export type Entries = Readonly<Record<string, Schema>>;
@@ -137,8 +137,8 @@ export function named<T>(
 
 function readMap(input: unknown, example: string, report: ReportProblem) {
   if (input === null) return {};
-  if (kindOf(input) === "a map") return input as Readonly<Record<string, unknown>>;
-  report({ path: [], expected: `a map such as ${example}`, got: kindOf(input) });
+  if (describeKind(input) === "a map") return input as Readonly<Record<string, unknown>>;
+  report({ path: [], expected: `a map such as ${example}`, got: describeKind(input) });
   return undefined;
 }
 
@@ -160,7 +160,7 @@ export function list<T>(
     (input, report) => {
       const items = input === null ? [] : input;
       if (!Array.isArray(items) || items.length < least || items.length > most) {
-        const got = Array.isArray(items) ? `${items.length} of them` : kindOf(input);
+        const got = Array.isArray(items) ? `${items.length} of them` : describeKind(input);
         report({ path: [], expected, got });
         return undefined;
       }

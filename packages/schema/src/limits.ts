@@ -23,7 +23,7 @@ export function asWritten<T>(read: Check<unknown>): Check<T> {
   };
 }
 
-function schemaOf({ kind, read, choices, least, most, example }: AlgorithmOption): Schema {
+function buildOptionSchema({ kind, read, choices, least, most, example }: AlgorithmOption): Schema {
   const check = asWritten(read);
   const examples = [example];
   switch (kind) {
@@ -45,7 +45,7 @@ function schemaOf({ kind, read, choices, least, most, example }: AlgorithmOption
 const sections = Object.entries(ALGORITHMS).map(([name, { options }]) => {
   const entries = Object.entries<AlgorithmOption>(options).map(([key, option]) => {
     const { required, description } = option;
-    const schema = schemaOf(option);
+    const schema = buildOptionSchema(option);
     return [key, required ? described(schema, description) : optional(schema, { description })];
   });
   return [

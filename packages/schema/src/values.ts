@@ -29,7 +29,7 @@ export class Unquoted {
 }
 
 /** Names a value without showing its content, such as "a map". */
-export function kindOf(input: unknown): string {
+export function describeKind(input: unknown): string {
   if (input instanceof Unquoted) return String(input.value);
   if (input === null || input === undefined) return "nothing";
   if (typeof input === "object") return Array.isArray(input) ? "a list" : "a map";
@@ -44,7 +44,7 @@ export function checked<T>(check: Check<T>, keywords: Keywords): Schema<T> {
       input instanceof Unquoted ? (keywords.asWritten ? input.source : input.value) : input;
     if (isNumber && typeof value === "string" && GROUPED.test(value))
       value = Number(value.replaceAll("_", ""));
-    const shown = typeof value === "object" && { got: kindOf(value) };
+    const shown = typeof value === "object" && { got: describeKind(value) };
     return attempt(
       () => check("value", value),
       (problem) => report({ ...problem, ...shown, path: [] }),
@@ -103,8 +103,8 @@ export function withUnit<T>(check: Check<T>, keywords?: Keywords): Schema<T> {
   const schema = checked(check, { type: "string", pattern: "\\d.*[A-Za-z]", ...keywords });
   return withRun(schema, (input, report) => {
     const value = parsePart(schema, input, report);
-    if (value !== undefined && typeof input !== "string" && kindOf(input) !== "0")
-      report({ path: [], expected, got: kindOf(input), isValidInCode: true });
+    if (value !== undefined && typeof input !== "string" && describeKind(input) !== "0")
+      report({ path: [], expected, got: describeKind(input), isValidInCode: true });
     return value;
   });
 }
@@ -135,6 +135,8 @@ export function secret<T>(schema: Schema<T>): Schema<T> {
   return withRun(schema, (input, report) => {
     const written = input instanceof Unquoted ? input.source : input;
     const got = typeof written === "string" ? `${written.length} characters` : undefined;
-    return parsePart(schema, input, (problem) => report({ ...problem, got: got ?? kindOf(input) }));
+    return parsePart(schema, input, (problem) =>
+      report({ ...problem, got: got ?? describeKind(input) }),
+    );
   });
 }

@@ -11,7 +11,7 @@ import { valueAt } from "./config/settings.ts";
 import { SETTLE_MS } from "./config/watch-files.ts";
 import { type Configuration, configurationSchema, SETTINGS } from "./configuration.ts";
 import type { Amendment } from "./frontends/frontend.ts";
-import { NAMED_FRONTENDS, policyRulesOf } from "./frontends/frontends.ts";
+import { createPolicyRules, NAMED_FRONTENDS } from "./frontends/frontends.ts";
 import type { ServiceNode } from "./node/service-node.ts";
 import type { Surroundings } from "./telemetry/surroundings.ts";
 
@@ -108,7 +108,7 @@ function createApply(
     await nextTick(timers);
     const isSame = isDeepStrictEqual({ ...inForce, policies: {} }, { ...next, policies: {} });
     await nextTick(timers);
-    const rules = policyRulesOf(next, running);
+    const rules = createPolicyRules(next, running);
     await nextTick(timers);
     const names = await policies.setFile(next, rules);
     const changed = { policies: names.slice(0, MAX_NAMES), count: names.length };

@@ -18,7 +18,7 @@ import { merge } from "./base/merge.ts";
 import { CONFIG_VARIABLE, findSlips } from "./config/environment.ts";
 import { findFile, type LoadOptions, MAX_FILE_BYTES } from "./config/find-file.ts";
 import { type Feature, Loading } from "./config/loading.ts";
-import { settingsOf, valueAt } from "./config/settings.ts";
+import { listSettings, valueAt } from "./config/settings.ts";
 import { FRONTEND_FEATURES, frontendSchema } from "./frontends/frontends.ts";
 import { listenSchema } from "./net/listen-settings.ts";
 import { dataSchema } from "./node/data-settings.ts";
@@ -67,7 +67,7 @@ export const configurationSchema = section(
 export type Configuration = OutputOf<typeof configurationSchema>;
 
 /** The single settings, each with its variable. */
-export const SETTINGS = settingsOf(configurationSchema);
+export const SETTINGS = listSettings(configurationSchema);
 
 /** All environment variables. */
 export const VARIABLES = [

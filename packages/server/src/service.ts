@@ -9,7 +9,7 @@ import { watchCertificates } from "./access/certificates.ts";
 import type { Configuration } from "./configuration.ts";
 import { createReloads, type Reloaded, type Reloads } from "./configuration-reload.ts";
 import type { Frontend, FrontendContext, OpenFrontend } from "./frontends/frontend.ts";
-import { type FrontendName, NAMED_FRONTENDS, policyRulesOf } from "./frontends/frontends.ts";
+import { createPolicyRules, type FrontendName, NAMED_FRONTENDS } from "./frontends/frontends.ts";
 import { ConnectionBudget } from "./net/connection-budget.ts";
 import type { Address } from "./net/listen-error.ts";
 import { openNode } from "./node/service-node.ts";
@@ -94,7 +94,7 @@ export async function startWithFrontends(
   async function open() {
     const tracing = await openTracing(configuration, timers, logger);
     closers.push(() => tracing?.close());
-    const node = await openNode(configuration, policyRulesOf(configuration), nodeAround);
+    const node = await openNode(configuration, createPolicyRules(configuration), nodeAround);
     closers.push(node.close);
     const { limiter, readiness, gossip } = node;
     const { secure, stop } = watchCertificates(configuration, gossip?.transport, around);

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { findMisfit } from "../../control/src/changes/policy-rules.ts";
 import { forwardAuthKey } from "../src/frontends/forward-auth/forward-auth-key.ts";
-import { policyRulesOf } from "../src/frontends/frontends.ts";
+import { createPolicyRules } from "../src/frontends/frontends.ts";
 import type { KeyPart } from "../src/frontends/key-forms.ts";
 import { accepted, load, POLICIES, rejected } from "./config/support.ts";
 import { adminOf, bucket } from "./frontends/admin/support.ts";
@@ -53,7 +53,7 @@ for (const [frontends, fitting, others] of [
 test("every key that a forward auth endpoint builds fits its form", async () => {
   const key: KeyPart[] = ["header:x-user", "ip", "method", "path"];
   const configuration = accepted(await load(POLICIES + forwardAuth(JSON.stringify(key))));
-  const forms = policyRulesOf(configuration).keyForms.get("api");
+  const forms = createPolicyRules(configuration).keyForms.get("api");
   for (const user of ["", "Ann|%*", "x".repeat(9_000)])
     for (const address of ["192.0.2.1:80", "2001:DB8::1", "::1", "nonsense"])
       for (const uri of ["/", "/A//b/?c", "/a%7Cb%25", "/a%3Fb%23", "/%C3%84%20"]) {

@@ -10,7 +10,7 @@ import { Meter } from "./measure/meter.ts";
 import type { Subject } from "./measure/subject.ts";
 import type { ConfigurationReport, Report } from "./reports/report.ts";
 import type { CheckedConfiguration } from "./scenario/configurations.ts";
-import { failoversOf } from "./scenario/faults.ts";
+import { listFailovers } from "./scenario/faults.ts";
 import type { Scenario } from "./scenario/scenario.ts";
 import { type CheckedScenario, validateScenario } from "./scenario/scenario.ts";
 import { withChurn } from "./world/churn.ts";
@@ -182,7 +182,7 @@ class Run {
 
   #createStore(isNear: boolean): SimulatedStore {
     const { seed, faults } = this.#scenario;
-    const failovers = failoversOf(faults, this.#startUs);
+    const failovers = listFailovers(faults, this.#startUs);
     return new SimulatedStore({
       time: this.#time,
       network: this.#network,

@@ -13,7 +13,7 @@ import {
 import { sized } from "tidegate-test-support/size";
 import { createPolicy } from "../../tidegate/src/policy/policy.ts";
 import { type Bound, judge } from "../src/checks/judge.ts";
-import { excessOf } from "../src/checks/limit-account.ts";
+import { findExcess } from "../src/checks/limit-account.ts";
 import type { Subject } from "../src/measure/subject.ts";
 import { sum } from "../src/world/sums.ts";
 
@@ -121,7 +121,7 @@ test("the bound counts permits while they are held, and all keys of a fair share
     }));
     const bound: Bound = {
       histories: [history],
-      excessOf: (limit, requests) => excessOf(limit, requests, { beyond: 0 }),
+      excessOf: (limit, requests) => findExcess(limit, requests, { beyond: 0 }),
       scope: "",
     };
     return judge({ startUs: 0 } as Subject, bound).held;

@@ -39,7 +39,7 @@ const MESSAGES = {
  * const limiter = createLimiter({ store, policies });
  */
 export function postgresStore(options: PostgresStoreOptions): Store {
-  const database = new InPostgres(configOf(options), validateTable(options.table));
+  const database = new InPostgres(buildPoolConfig(options), validateTable(options.table));
   // The application's own queries can make its database unavailable. With "allow", a flood would keep it that way.
   const defaults = { timeout: database.timeoutMs, onStoreFailure: "local" } as const;
   const store = shareStore(new InRows(database), {
@@ -61,7 +61,7 @@ export function postgresSchema(table?: string): string {
   return `${new PostgresTable(validateTable(table)).definition().join(";\n")};`;
 }
 
-function configOf(options: PostgresStoreOptions): object {
+function buildPoolConfig(options: PostgresStoreOptions): object {
   for (const [name, value] of Object.entries({ options, ...options })) {
     if (typeof Object(value).query !== "function") continue;
     const wrong = "cannot be a pool or a client: the store opens its own connection";

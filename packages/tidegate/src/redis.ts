@@ -157,7 +157,7 @@ export function redisStore(options: RedisStoreOptions): Store {
   const link: StoreLink = {
     prefix,
     hasHashTag: hashTag !== undefined,
-    connect: () => commandsOf(options),
+    connect: () => createCommands(options),
     listen(telemetry) {
       store.attach(telemetry);
       return () => store.detach(telemetry);
@@ -173,7 +173,7 @@ export function redisStore(options: RedisStoreOptions): Store {
 
 function connect(options: RedisStoreOptions & { prefix: string; maxBatch: number }): InRedis {
   const { internal, hashTag, prefix, replicas, maxBatch } = options;
-  const commands = commandsOf(options);
+  const commands = createCommands(options);
   const replicated = replicas === undefined ? undefined : waitForReplicas(commands, replicas);
   const afterTick = internal?.scheduler ?? (IS_WORKER ? microtaskScheduler : systemScheduler);
   const nameOf = createKeyNames(prefix, hashTag);
@@ -193,7 +193,7 @@ function connect(options: RedisStoreOptions & { prefix: string; maxBatch: number
   });
 }
 
-function commandsOf(options: RedisStoreOptions): RedisCommands {
+function createCommands(options: RedisStoreOptions): RedisCommands {
   const { url, internal, client, send } = options;
   if (send !== undefined) return sendOutsideRequests(adaptSend(send));
   if (isUpstash(client)) return sendOutsideRequests(adaptUpstash(client));

@@ -21,7 +21,7 @@ const DEFAULT_HOOKS: InternalTelemetry = {
 };
 
 /** Returns the open limiter of this name with the new policies and hooks, or else creates one. */
-export function singletonOf(
+export function getOrCreateSingleton(
   name: string,
   first: LimiterOptions,
   create: (telemetry: InternalTelemetry) => Limiter,

@@ -8,10 +8,10 @@ export { createQueue } from "./queue.ts";
 export { drawBytes } from "./random.ts";
 export {
   backgroundTimers,
+  calculateInSlices,
   createPause,
   createSlicer,
   inSlices,
-  lastOf,
   mapSteps,
   nextTick,
   type Steps,

@@ -116,7 +116,10 @@ export function atOnce<Result>(steps: Steps<Result>): Result {
 }
 
 /** Like inSlices(), for a calculation that yields its result so far. */
-export async function lastOf<T>(steps: Iterable<T>, timers: TickTimers): Promise<T | undefined> {
+export async function calculateInSlices<T>(
+  steps: Iterable<T>,
+  timers: TickTimers,
+): Promise<T | undefined> {
   const pauseIfDue = createSlicer(timers);
   let last: T | undefined;
   for (last of steps) await pauseIfDue();

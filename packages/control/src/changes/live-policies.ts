@@ -13,7 +13,7 @@ import {
 import { createQueue } from "../base/queue.ts";
 import { atOnce, inSlices, type Steps, type Timers } from "../base/timers.ts";
 import type { SharedClock } from "../cluster/shared-clock.ts";
-import { factsOf } from "../traffic/policy-facts.ts";
+import { collectPolicyFacts } from "../traffic/policy-facts.ts";
 import type { ServiceTelemetry } from "../traffic/service-telemetry.ts";
 import type { Change, ChangeLog, ChangeTarget } from "./change-log.ts";
 import type { OverrideDefinition } from "./definitions.ts";
@@ -392,7 +392,7 @@ export class LivePolicies {
   }
 
   #updateTelemetry({ name, policy, file }: PolicyBuild): void {
-    const facts = factsOf(policy!.definition, policy!.coordination);
+    const facts = collectPolicyFacts(policy!.definition, policy!.coordination);
     const soft = facts.soft || policy!.hasSoftOverride;
     this.#options.telemetry.setPolicy(name, { ...facts, soft, isPublished: !!file?.published });
   }

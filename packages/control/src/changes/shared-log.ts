@@ -297,9 +297,9 @@ export class SharedLog implements LogReplica {
     if (digest !== page.digest) return page;
     // A change that one side lacks was deleted if it is older than that side's compaction. Otherwise it is missing.
     await this.#own.adopt(page, ({ id, at }) => at <= page.compactedAt && !theirIds.has(id));
-    for (const deleted of pagesOf(onlyTheirs.filter(({ at }) => at <= log.compactedAt)))
+    for (const deleted of splitIntoPages(onlyTheirs.filter(({ at }) => at <= log.compactedAt)))
       await replica.write({ added: [], removed: deleted });
-    for (const missing of pagesOf(log.changes.filter(({ id }) => !theirIds.has(id))))
+    for (const missing of splitIntoPages(log.changes.filter(({ id }) => !theirIds.has(id))))
       await replica.write({ added: missing, removed: [] });
     return page;
   }
@@ -323,7 +323,7 @@ export class SharedLog implements LogReplica {
     const { log } = this;
     const { historyBytes = HISTORY_BYTES, gracePolls = GRACE_POLLS, sharedClock } = this.#options;
     if (log.bytes < Math.max(this.#compactAtBytes, historyBytes)) return;
-    const history = await this.#run(historyOf(log, sharedClock.nowMs()));
+    const history = await this.#run(measureHistory(log, sharedClock.nowMs()));
     const untilMs = findCut(history, historyBytes);
     // Changes in force count for the size of the log too. Measure again only after it has grown.
     this.#compactAtBytes = untilMs === undefined ? log.bytes + historyBytes / 16 : 0;
@@ -355,7 +355,7 @@ function reject(outcome: string): (error: unknown) => never {
 }
 
 /** Returns the bytes of the changes that are no longer in force, by the millisecond since which they are history. */
-function* historyOf(log: ChangeLog, nowMs: number): Steps<Map<number, number>> {
+function* measureHistory(log: ChangeLog, nowMs: number): Steps<Map<number, number>> {
   const history = new Map<number, number>();
   for (const change of log.changes) {
     const ms = log.overAt(change);
@@ -376,7 +376,7 @@ function findCut(history: ReadonlyMap<number, number>, maxBytes: number): number
   return undefined;
 }
 
-export function* pagesOf(changes: readonly Change[]): Generator<LogEntry[]> {
+export function* splitIntoPages(changes: readonly Change[]): Generator<LogEntry[]> {
   for (let index = 0; index < changes.length; ) {
     const page: LogEntry[] = [];
     for (let bytes = 0; index < changes.length && bytes < PAGE_BYTES; index += 1) {

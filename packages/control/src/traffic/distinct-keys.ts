@@ -31,7 +31,7 @@ export class DistinctKeys {
 
   /** Returns the estimate as a whole number. */
   estimate(): number {
-    return estimateOf(unionOf(this.#generations));
+    return estimateDistinctKeys(mergeSketches(this.#generations));
   }
 }
 
@@ -44,7 +44,7 @@ export function addToSketch(registers: Uint8Array, hash: number): void {
 }
 
 /** Returns the sketch of the keys that are in any of these. They have the same size, or are empty. */
-export function unionOf(sketches: readonly Uint8Array[]): Uint8Array {
+export function mergeSketches(sketches: readonly Uint8Array[]): Uint8Array {
   const union = new Uint8Array(sketches.find(({ length }) => length > 0)?.length ?? 0);
   for (const registers of sketches) {
     for (let index = 0; index < registers.length; index += 1)
@@ -53,7 +53,7 @@ export function unionOf(sketches: readonly Uint8Array[]): Uint8Array {
   return union;
 }
 
-export function estimateOf(registers: Uint8Array): number {
+export function estimateDistinctKeys(registers: Uint8Array): number {
   const { length } = registers;
   let sum = 0;
   let zeros = 0;

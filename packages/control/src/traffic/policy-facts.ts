@@ -23,7 +23,10 @@ const USUAL_SOURCES = {
   gossip: "local",
 } as const;
 
-export function factsOf(policy: PolicyOptions, coordination: CoordinationName): PolicyFacts {
+export function collectPolicyFacts(
+  policy: PolicyOptions,
+  coordination: CoordinationName,
+): PolicyFacts {
   const { shadow = false, onStoreFailure = "allow", maxOvershoot = 0 } = policy;
   return {
     source: USUAL_SOURCES[coordination],

@@ -23,7 +23,7 @@ import { mapSteps, type Steps, systemTimers } from "../base/timers.ts";
 import { BusiestPolicies, OTHER_POLICIES } from "./busiest-policies.ts";
 import { DistinctKeys, hashOf } from "./distinct-keys.ts";
 import type { GossipCounts } from "./gossip-counts.ts";
-import { factsOf, isStored, type PolicyFacts } from "./policy-facts.ts";
+import { collectPolicyFacts, isStored, type PolicyFacts } from "./policy-facts.ts";
 import { SOURCE_INDEX, SOURCES } from "./sources.ts";
 import { StoreCircuits } from "./store-circuits.ts";
 import { MAX_KEYS, type PolicyTally } from "./tally.ts";
@@ -105,7 +105,7 @@ export class ServiceTelemetry implements InternalTelemetry {
   readonly circuits: StoreCircuits;
   readonly #listeners: NodeListeners;
   /** Counts events of policies that are not configured. Never exported, because labels come from the configuration. */
-  readonly #unknown = watch("", factsOf({ limits: [] }, "local"));
+  readonly #unknown = watch("", collectPolicyFacts({ limits: [] }, "local"));
   readonly #busiest = new BusiestPolicies();
   /** Counts for the policies without series of their own. Undefined until there is one. */
   #others: PolicyCounts | undefined;

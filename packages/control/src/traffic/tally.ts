@@ -1,7 +1,7 @@
 // The traffic of a policy in some period, for the status and the history. Tallies can be added in any order.
 
 import { groupBy } from "tidegate/internal/options";
-import { estimateOf, unionOf } from "./distinct-keys.ts";
+import { estimateDistinctKeys, mergeSketches } from "./distinct-keys.ts";
 
 /** The most keys of a tally in the history, by denials and by units. */
 export const TALLY_KEYS = { denied: 600, used: 10 };
@@ -94,7 +94,7 @@ export function addTallies(all: readonly PolicyTally[]): PolicyTally {
     degraded: sumOf(all, (tally) => tally.degraded),
     shadowDenied: sumOf(all, (tally) => tally.shadowDenied ?? 0),
     deniedBy: [...deniedBy],
-    sketch: sketchToText(unionOf(all.map(({ sketch }) => sketchFromText(sketch)))),
+    sketch: sketchToText(mergeSketches(all.map(({ sketch }) => sketchFromText(sketch)))),
     keys: groupsOf(keys, (keyTally) => keyTally.key).map((same) => same.reduce(addKeys)),
   };
 }
@@ -148,7 +148,7 @@ export function highestKeys({ keys }: PolicyTally, count: KeyCountName, most = 2
 /** Returns the figures that the status and the history both show. */
 export function totalsOf(tally: PolicyTally) {
   const { allowed, denied, degraded, shadowDenied = 0 } = tally;
-  const distinctKeys = tally.sketch === "" ? 0 : estimateOf(sketchFromText(tally.sketch));
+  const distinctKeys = tally.sketch === "" ? 0 : estimateDistinctKeys(sketchFromText(tally.sketch));
   const deniedBy = Object.fromEntries(tally.deniedBy);
   return { allowed, denied, degraded, shadowDenied, deniedBy, distinctKeys };
 }

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MetricRegistry } from "../../../server/src/telemetry/metric-registry.ts";
 import { timersWithTicksOf } from "../../../server/test/long-ticks.ts";
-import { inSlices, lastOf, type Steps } from "../../src/base/timers.ts";
+import { calculateInSlices, inSlices, type Steps } from "../../src/base/timers.ts";
 
 function* work(timers: { nowMs: number }, ms: number): Steps {
   for (let step = 0; step < ms; step += 1) {
@@ -11,7 +11,7 @@ function* work(timers: { nowMs: number }, ms: number): Steps {
   }
 }
 
-for (const run of [inSlices, lastOf]) {
+for (const run of [inSlices, calculateInSlices]) {
   for (const [tickMs, ticks] of [
     [1, 500],
     [200, 21],

@@ -11,7 +11,7 @@ import type { StepStore } from "../../src/cluster/cluster.ts";
 import { ThroughRedis } from "../../src/cluster/through-redis.ts";
 import { Recorder } from "../../src/history/recorder.ts";
 import { nameOf, TIERS, unpack } from "../../src/history/step.ts";
-import { factsOf } from "../../src/traffic/policy-facts.ts";
+import { collectPolicyFacts } from "../../src/traffic/policy-facts.ts";
 import { ServiceTelemetry } from "../../src/traffic/service-telemetry.ts";
 import { at, createClock, startRecording } from "./support.ts";
 
@@ -20,7 +20,7 @@ const NAMES = TIERS.map(({ stepMs }) => nameOf(stepMs, Date.parse(at("03:00"))))
 /** Returns a function that records ten seconds with these denials. */
 function recordIn(store: StepStore, node = "a") {
   const { timers, jump } = createClock(at("03:00"));
-  const telemetry = new ServiceTelemetry({ api: factsOf({ limits: [] }, "local") });
+  const telemetry = new ServiceTelemetry({ api: collectPolicyFacts({ limits: [] }, "local") });
   const readiness = { check: () => ({ store: "reachable" as const, circuits: [] }) };
   const recorder = new Recorder({
     node,

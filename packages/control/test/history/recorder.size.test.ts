@@ -12,7 +12,7 @@ import { HISTORY_DEFAULTS } from "../../src/cluster/applications.ts";
 import { ThroughRedis } from "../../src/cluster/through-redis.ts";
 import { Recorder } from "../../src/history/recorder.ts";
 import { nameOf, TIERS, unpack } from "../../src/history/step.ts";
-import { factsOf } from "../../src/traffic/policy-facts.ts";
+import { collectPolicyFacts } from "../../src/traffic/policy-facts.ts";
 import { ServiceTelemetry } from "../../src/traffic/service-telemetry.ts";
 import { at, createClock } from "./support.ts";
 
@@ -43,7 +43,7 @@ test("a week of 100 busy policies is within the bound", {
   const { timers, jump } = createClock(at("03:00"));
   const cluster = new ThroughRedis(connectRedis(redis.url), "t", { name: "a" } as never, timers);
   context.after(() => cluster.close().then(redis.stop));
-  const facts = factsOf({ limits: [] }, "local");
+  const facts = collectPolicyFacts({ limits: [] }, "local");
   const telemetry = new ServiceTelemetry(Object.fromEntries(POLICIES.map((name) => [name, facts])));
   const settings = HISTORY_DEFAULTS;
   const readiness = { check: () => HEALTHY };

@@ -9,7 +9,7 @@ import { hashToken } from "../../../server/src/access/token.ts";
 import { writeTop } from "../../../server/src/cli/admin/top-report.ts";
 import { createConfiguration } from "../../../server/src/configuration.ts";
 import { Database } from "../../../server/src/node/database/database.ts";
-import { eventsOf } from "../../../server/src/node/history/events.ts";
+import { findEvents } from "../../../server/src/node/history/events.ts";
 import { stepsInDatabase, stepsInMemory } from "../../../server/src/node/history/own-steps.ts";
 import type { History } from "../../../server/src/node/history-resources.ts";
 import { adminOf, bucket } from "../../../server/test/frontends/admin/support.ts";
@@ -24,12 +24,12 @@ import { HISTORY_DEFAULTS } from "../../src/cluster/applications.ts";
 import type { StepStore } from "../../src/cluster/cluster.ts";
 import { Recorder } from "../../src/history/recorder.ts";
 import { EMPTY, MAX_STEP_BYTES, nameOf, pack, TIERS, unpack } from "../../src/history/step.ts";
-import { factsOf } from "../../src/traffic/policy-facts.ts";
+import { collectPolicyFacts } from "../../src/traffic/policy-facts.ts";
 import { ServiceTelemetry } from "../../src/traffic/service-telemetry.ts";
 import { TALLY_KEYS, totalsOf } from "../../src/traffic/tally.ts";
 import { at, createClock, startRecording } from "./support.ts";
 
-const facts = factsOf({ limits: [] }, "local");
+const facts = collectPolicyFacts({ limits: [] }, "local");
 
 async function withFile(context: TestContext, own: object = {}) {
   const parent = temporaryFolder("admin");
@@ -313,14 +313,14 @@ test("a step keeps its size with many policies and long random keys", async () =
 test("an old outage does not last, even if the range lacks its end", () => {
   const outage = { kind: "outage" as const, node: "a", atMs: 0, seenMs: 60_000, isOver: false };
   const untilAt = (nowMs: number) =>
-    eventsOf([outage], { fromMs: 0, knownMs: 60_000, nowMs }).events[0]!.until;
+    findEvents([outage], { fromMs: 0, knownMs: 60_000, nowMs }).events[0]!.until;
   assert.deepEqual([untilAt(70_000), untilAt(900_000)], [undefined, "1970-01-01T00:01:00.000Z"]);
 });
 
 test("a node that stops writing went silent", () => {
   const life = { kind: "node" as const, node: "a", atMs: 0, seenMs: 60_000, isOver: false };
   const silentAt = (knownMs: number) =>
-    eventsOf([life], { fromMs: 0, knownMs, nowMs: 900_000 }).silent;
+    findEvents([life], { fromMs: 0, knownMs, nowMs: 900_000 }).silent;
   assert.deepEqual([silentAt(120_000), silentAt(300_000)], [[], ["a"]]);
 });
 
@@ -337,7 +337,7 @@ test("a deployment is one event for each application", () => {
     life(`shop@new:${pid}`, 100 * pid - 5),
   ]);
   spans.push(life("blog@a:1", 150), life("shop@new:4", 800));
-  const { events } = eventsOf(spans, { fromMs: 60_000, knownMs: 900_000, nowMs: 900_000 });
+  const { events } = findEvents(spans, { fromMs: 60_000, knownMs: 900_000, nowMs: 900_000 });
   assert.deepEqual(
     events.map(({ text }) => text),
     [

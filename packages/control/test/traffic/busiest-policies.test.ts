@@ -8,10 +8,10 @@ import { MetricRegistry } from "../../../server/src/telemetry/metric-registry.ts
 import { decisionWith } from "../../../server/test/service-support.ts";
 import { readSeries } from "../../../server/test/telemetry/read-series.ts";
 import { MAX_OWN_SERIES } from "../../src/traffic/busiest-policies.ts";
-import { factsOf } from "../../src/traffic/policy-facts.ts";
+import { collectPolicyFacts } from "../../src/traffic/policy-facts.ts";
 import { ServiceTelemetry } from "../../src/traffic/service-telemetry.ts";
 
-const FACTS = factsOf({ limits: [] }, "hybrid");
+const FACTS = collectPolicyFacts({ limits: [] }, "hybrid");
 const NAMES = Array.from({ length: 5 * MAX_OWN_SERIES }, (_, index) => `p${index}`);
 const LAST = NAMES.at(-1)!;
 const hitsOf = (policy: string) => `rate_limiter_hits_total{policy="${policy}"}`;

@@ -61,7 +61,7 @@ export class ProblemError extends Error {
 }
 
 /** Converts an error for the caller. Internal errors and store failures also go to `unexpected`, with their details. */
-export function problemOf(error: unknown, unexpected: (error: unknown) => void): ProblemError {
+export function toProblemError(error: unknown, unexpected: (error: unknown) => void): ProblemError {
   if (error instanceof ProblemError) return error;
   if (error instanceof NotStoredError) return new ProblemError(error.kind, error.message);
   const { code, message = "", field } = error instanceof TidegateError ? error : {};

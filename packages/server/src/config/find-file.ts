@@ -5,7 +5,7 @@ import { resolve } from "node:path";
 import { show } from "tidegate/internal/options";
 import { type FileProblem, whyUnreadable } from "tidegate-schema";
 import { CONFIG_VARIABLE, type Environment } from "./environment.ts";
-import { readVersionOf } from "./watch-files.ts";
+import { readFileVersion } from "./watch-files.ts";
 
 /** The file to read if none is named. */
 export const DEFAULT_FILE = "tidegate.yaml";
@@ -38,7 +38,7 @@ export function findFile({ file, environment, directory }: LoadOptions): FoundFi
   const named = file ?? (environment[CONFIG_VARIABLE]?.trim() || undefined);
   const name = named ?? DEFAULT_FILE;
   const path = resolve(directory, name);
-  const version: FoundFile["version"] = [path, readVersionOf(path)];
+  const version: FoundFile["version"] = [path, readFileVersion(path)];
   try {
     return { name, version, bytes: readFileSync(path) };
   } catch (error) {

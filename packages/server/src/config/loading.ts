@@ -16,12 +16,12 @@ import { type Environment, readVariable } from "./environment.ts";
 import {
   entriesOf,
   keysOf,
+  listSettings,
   type Setting,
   type SettingPath,
-  settingsOf,
   valueAt,
 } from "./settings.ts";
-import { readVersionOf, type Versions } from "./watch-files.ts";
+import { readFileVersion, type Versions } from "./watch-files.ts";
 
 /** The part of the configuration that belongs to one feature. `Settings` also has the keys of others that it reads. */
 export interface Feature<Settings> {
@@ -78,7 +78,7 @@ export class Loading<Settings = unknown> {
     this.sources = sources;
     this.problems = [...(file?.problems ?? [])];
     this.#schema = schema;
-    this.#singles = settingsOf(schema);
+    this.#singles = listSettings(schema);
     // A file without data has its own problems already.
     const parsed = data === undefined ? undefined : parse(schema, data);
     const all = parsed?.problems ?? [];
@@ -122,7 +122,7 @@ export class Loading<Settings = unknown> {
   /** Call it before a file is read. Returns its full path. */
   watch(name: string): string {
     const path = resolve(this.sources.directory, name);
-    if (!this.watched.has(path)) this.watched.set(path, readVersionOf(path));
+    if (!this.watched.has(path)) this.watched.set(path, readFileVersion(path));
     return path;
   }
 

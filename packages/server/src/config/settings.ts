@@ -15,13 +15,13 @@ export interface Setting {
 }
 
 /** Returns the single settings of a section, in their order. */
-export function settingsOf(section: Schema, prefix = ""): Setting[] {
+export function listSettings(section: Schema, prefix = ""): Setting[] {
   return Object.entries(entriesOf(section)).flatMap(([key, schema]) => {
     const name = prefix + key;
     const usual = `TIDEGATE_${name.replace(/\.|(?=[A-Z])/g, "_").toUpperCase()}`;
     const { reloads, variable = usual } = notesOf(schema);
     if (reloads) return [];
-    const inner = settingsOf(schema, `${name}.`);
+    const inner = listSettings(schema, `${name}.`);
     return inner.length > 0 ? inner : { name, variable, schema };
   });
 }

@@ -48,7 +48,7 @@ export function watchFiles(
 
 const MISSING = "missing";
 
-export function readVersionOf(path: string): string {
+export function readFileVersion(path: string): string {
   try {
     return versionOf(statSync(path, { bigint: true }));
   } catch {

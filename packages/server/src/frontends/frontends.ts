@@ -47,7 +47,7 @@ export const frontendSchema: FrontendSchema = Object.assign(
   ...frontends.map(({ schema }) => schema),
 );
 
-function problemsOf(policy: ProposedPolicy, settings: FrontendSettings, running = settings) {
+function findProblems(policy: ProposedPolicy, settings: FrontendSettings, running = settings) {
   const problems = frontends.flatMap(
     (frontend) => frontend.validatePolicy?.(policy, settings, running) ?? [],
   );
@@ -55,11 +55,11 @@ function problemsOf(policy: ProposedPolicy, settings: FrontendSettings, running 
 }
 
 /** Returns the demands of all frontends on policies and keys. */
-export function policyRulesOf(settings: FrontendSettings, running = settings): PolicyRules {
+export function createPolicyRules(settings: FrontendSettings, running = settings): PolicyRules {
   const forms = frontends.flatMap((frontend) => frontend.keyForms?.(settings) ?? []);
   return {
     validate(policy) {
-      const [problem] = problemsOf(policy, settings, running);
+      const [problem] = findProblems(policy, settings, running);
       if (problem !== undefined) throw invalid(problem);
     },
     keyForms: Map.groupBy(forms, ({ policy }) => policy),
@@ -69,10 +69,10 @@ export function policyRulesOf(settings: FrontendSettings, running = settings): P
 /** Applies those demands to the policies of the file. */
 const policiesFitFrontends: Feature<FrontendSettings> = {
   check(settings, loading) {
-    const { keyForms } = policyRulesOf(settings);
+    const { keyForms } = createPolicyRules(settings);
     for (const [name, options] of Object.entries(settings.policies)) {
       const policy = { name, options, coordination: coordinationOf(settings, options) };
-      const problems = problemsOf(policy, settings);
+      const problems = findProblems(policy, settings);
       for (const problem of problems)
         if (loading.isSet(problem.path)) loading.report(problem.path, problem);
       // The rules of `envoy.files` have no place in this file.

@@ -52,7 +52,7 @@ export function followApplications(
     // A reload may have removed a policy of the file that hid a published one.
     const { inForce } = policies;
     if (state === applied.state && inForce === applied.inForce) return;
-    const published = policiesOf(versions);
+    const published = mergePolicies(versions);
     // For a dashboard without a file, an unknown policy may be that of a service.
     const isAlone = isShown && policies.fileHash === NO_POLICIES;
     const isForeign = (name: string) => published.has(name) || isAlone;
@@ -81,7 +81,7 @@ export function followApplications(
 const isRunning = ({ silentMs }: PublishedVersion) => silentMs <= SILENCE_MS;
 
 /** A policy stays after its last process, which may be a job that runs again. The newest version must be first. */
-function policiesOf(versions: readonly PublishedVersion[]): Map<string, PublishedPolicy> {
+function mergePolicies(versions: readonly PublishedVersion[]): Map<string, PublishedPolicy> {
   const published = new Map<string, PublishedPolicy>();
   for (const name of new Set(versions.flatMap(({ policies }) => Object.keys(policies)))) {
     const all = versions.filter(({ policies }) => Object.hasOwn(policies, name));

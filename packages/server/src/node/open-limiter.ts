@@ -12,7 +12,7 @@ import type { AnyStore, Timer } from "tidegate/internal";
 import { reasonOf, redactRedisUrl } from "tidegate/internal/options";
 import { unwrapStore, wrapStore } from "tidegate/internal/service";
 import {
-  factsOf,
+  collectPolicyFacts,
   ROTATE_EVERY_MS,
   ServiceTelemetry,
   SharedClock,
@@ -91,7 +91,10 @@ export async function openLimiter(
   budget.shedCounts = overload.shedCounts;
   const defaultCoordination = configuration.coordination ?? (isShared ? "central" : "local");
   const facts = Object.entries(configuration.policies).map(([policy, options]) => {
-    return [policy, factsOf(options, options.coordination ?? defaultCoordination)] as const;
+    return [
+      policy,
+      collectPolicyFacts(options, options.coordination ?? defaultCoordination),
+    ] as const;
   });
   const listeners = { circuits, gossip, overload, logger, loggedCause: () => storeWatch.reason };
   const telemetry = new ServiceTelemetry(Object.fromEntries(facts), listeners);

@@ -12,7 +12,7 @@ import { readCsvRows } from "../config/overrides-csv.ts";
 const MAX_PROBLEMS = 100;
 
 /** Returns the overrides of the policy `name`, followed by the valid rows of `file`. */
-export function withRowsOf(
+export function appendOverrideRows(
   file: string,
   name: string,
   { overrides = [], plans = {} }: PolicyOptions,

@@ -99,8 +99,11 @@ export const policyFeature = {
     for (const [name, policy] of Object.entries(policies)) {
       const { overridesFile, ...options } = policy as PolicyOptions & { overridesFile?: string };
       if (overridesFile === undefined) continue;
-      const { withRowsOf } = await import("./overrides-files.ts");
-      policies[name] = { ...options, overrides: withRowsOf(overridesFile, name, options, loading) };
+      const { appendOverrideRows } = await import("./overrides-files.ts");
+      policies[name] = {
+        ...options,
+        overrides: appendOverrideRows(overridesFile, name, options, loading),
+      };
       sources[name] = { overridesFile };
     }
     return { policies, sources: Object.keys(sources).length > 0 ? sources : undefined };

@@ -59,7 +59,7 @@ export function openTracing(url: string, timers: Timers, logger: Logger): Tracin
     const span = tracer.startSpan(name, { kind: SpanKind.SERVER }, parent);
     return (error: string | undefined, result: unknown, attributes: Attributes) => {
       if (error !== undefined) span.setStatus({ code: SpanStatusCode.ERROR });
-      span.setAttributes({ ...attributes, ...attributesOf(result), "error.type": error }).end();
+      span.setAttributes({ ...attributes, ...buildAttributes(result), "error.type": error }).end();
     };
   };
   return {
@@ -96,7 +96,7 @@ export function openTracing(url: string, timers: Timers, logger: Logger): Tracin
   };
 }
 
-function attributesOf(result: unknown): Attributes {
+function buildAttributes(result: unknown): Attributes {
   if (Array.isArray(result)) {
     const denied = result.filter(({ allowed }: Decision) => !allowed).length;
     return { "tidegate.batch.size": result.length, "tidegate.batch.denied": denied };

@@ -6,14 +6,14 @@ import { type CompiledLimit, nameOfPart, partOfLimit } from "tidegate/internal";
 import type { Subject } from "../measure/subject.ts";
 import { sayUnits } from "../reports/counts.ts";
 import type { CheckResult } from "../reports/report.ts";
-import { failoversOf } from "../scenario/faults.ts";
+import { listFailovers } from "../scenario/faults.ts";
 import type { DecidedRequest } from "../world/simulated-node.ts";
 import type { LeaseReturn } from "../world/simulated-store.ts";
 import { sum } from "../world/sums.ts";
 import { GossipBound } from "./gossip-bound.ts";
 import { type Allowed, accountOf, judge, roundedUp } from "./judge.ts";
 import { keepsUnits, leaseUs, leastRemaining, maxDebt, withOvershoot } from "./lease-allowance.ts";
-import { excessOf } from "./limit-account.ts";
+import { findExcess } from "./limit-account.ts";
 import { countSharing, limitInRegion } from "./node-limits.ts";
 
 /** Totals of a run. */
@@ -50,7 +50,7 @@ export class BoundCheck {
     const { scenario, startUs } = subject;
     this.#subject = subject;
     this.#gossipBound = new GossipBound(subject);
-    this.#failovers = failoversOf(scenario.faults, startUs);
+    this.#failovers = listFailovers(scenario.faults, startUs);
     this.#emptiedUs = scenario.faults
       .filter(({ forgets }) => forgets)
       .map(({ untilUs }) => startUs + untilUs);
@@ -134,7 +134,7 @@ export class BoundCheck {
     }
     return judge(this.#subject, {
       histories: [this.allowed],
-      excessOf: (limit, requests) => excessOf(limit, requests, { beyond: 0 }),
+      excessOf: (limit, requests) => findExcess(limit, requests, { beyond: 0 }),
       scope: isAlone ? "on the single node, as in the ideal" : "on each node",
     });
   }
@@ -150,7 +150,7 @@ export class BoundCheck {
         const nodes = isShare ? countSharing(subject, node).min : 1;
         const limit = partOfLimit(limitInRegion(subject, whole, node), 1, nodes);
         const largest = requests.reduce((max, { cost }) => Math.max(max, cost), 0);
-        return excessOf(limit, requests, {
+        return findExcess(limit, requests, {
           beyond: isShare && largest > limit.limit ? largest : 0,
         });
       },
@@ -170,7 +170,7 @@ export class BoundCheck {
     return judge(this.#subject, {
       histories: [kept, ...earlier],
       excessOf: (limit, requests) =>
-        excessOf(limit, requests, { beyond: roundedUp(this.#subject, limit) }),
+        findExcess(limit, requests, { beyond: roundedUp(this.#subject, limit) }),
       scope: `on all nodes together${this.#sayExceptions(unitsOf(this.allowed) - unitsOf(kept))}`,
     });
   }
@@ -192,7 +192,7 @@ export class BoundCheck {
         const credit = (1 + movedShares) * debt - policy.maxOvershoot * limit.limit;
         const beyond = (bound === limit ? 0 : credit) + roundedUp(this.#subject, limit) + lost;
         const sinceUs = this.#sinceUs.get(part)!;
-        return excessOf(bound, requests, { beyond, holdUs: leaseUs(policy), sinceUs });
+        return findExcess(bound, requests, { beyond, holdUs: leaseUs(policy), sinceUs });
       },
       scope: `on all nodes together, plus ${extra}${this.#sayExceptions(sum(lostUnits.values()))}`,
     });
@@ -203,7 +203,9 @@ export class BoundCheck {
     const largest = new Map<CompiledLimit, number>();
     for (const requests of Map.groupBy(this.allowed, accountOf).values()) {
       for (const limit of requests[0]!.policy.limits) {
-        const { units } = excessOf(limit, requests, { beyond: roundedUp(this.#subject, limit) });
+        const { units } = findExcess(limit, requests, {
+          beyond: roundedUp(this.#subject, limit),
+        });
         largest.set(limit, Math.max(units, largest.get(limit) ?? 0));
       }
     }
@@ -212,7 +214,7 @@ export class BoundCheck {
       histories: [this.allowed],
       excessOf: (limit, requests) => {
         const isShared = this.#askedRuns.get(nameOfPart(requests[0]!))!.size > 1;
-        return this.#gossipBound.excessOf(limit, requests, isShared);
+        return this.#gossipBound.findExcess(limit, requests, isShared);
       },
       scope: `on nodes that reach each other, plus lag and levelling; the largest excess was ${most}`,
     });

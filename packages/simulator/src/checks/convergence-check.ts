@@ -31,7 +31,7 @@ export class ConvergenceCheck {
 
   /** @param count returns the units requested and allowed so far. */
   constructor(subject: Subject, time: VirtualTime, count: () => Units) {
-    this.#spans = spansOf(subject);
+    this.#spans = findRecoverySpans(subject);
     for (const span of this.#spans) {
       time.at(subject.startUs + span.fromUs, () => {
         span.before = count();
@@ -64,7 +64,7 @@ export class ConvergenceCheck {
 }
 
 /** Returns the times after partitions that have no other faults. */
-function spansOf({ scenario, configuration }: Subject): RecoverySpan[] {
+function findRecoverySpans({ scenario, configuration }: Subject): RecoverySpan[] {
   const { gossip, limits } = configuration;
   if (gossip === undefined) return [];
   const { faults, durationUs, regions } = scenario;

@@ -6,9 +6,9 @@ import type { Subject } from "../measure/subject.ts";
 import { sayCount } from "../reports/counts.ts";
 import type { CheckResult } from "../reports/report.ts";
 import type { DecidedRequest } from "../world/simulated-node.ts";
-import { requestOf, type SimulatedRequest } from "../world/traffic.ts";
+import { type SimulatedRequest, toCheckRequest } from "../world/traffic.ts";
 import { type Attempt, type DenialAllowance, findAllowance } from "./denial-allowance.ts";
-import { usedOf } from "./limit-account.ts";
+import { createUsageCounter } from "./limit-account.ts";
 
 /** Buckets use fractions here, and whole numbers in the limiter. */
 const ROUNDING = 1e-9;
@@ -109,7 +109,7 @@ export class DenialsCheck {
 
   #divide(answer: Answer): Attempt[] {
     const { request, source, atUs } = answer;
-    const { key, plan, cost: estimate } = requestOf(request);
+    const { key, plan, cost: estimate } = toCheckRequest(request);
     const { policies = [] } = this.#subject.configuration.limitsOf(key, plan, atUs) ?? {};
     const hasWaited = atUs > this.#subject.startUs + request.atUs;
     // If the store is only slow, "hybrid" charges it in the background for the requests that it allows alone.
@@ -138,7 +138,7 @@ function selectNearLimit(
 ): Attempt[] {
   const readings = denials.map((denial) => ({ atUs: denial.atUs - ageUs, cost: 0, denial }));
   const events = [...counted, ...readings].sort((one, other) => one.atUs - other.atUs);
-  const use = usedOf(limit, events[0]!.atUs + skewUs, 0);
+  const use = createUsageCounter(limit, events[0]!.atUs + skewUs, 0);
   const used = events.map(({ atUs, cost }) => use({ atUs: atUs + skewUs, trueUs: atUs, cost }));
   return events.flatMap((event, first) => {
     if (!("denial" in event)) return [];

@@ -5,7 +5,7 @@ import { type CompiledLimit, partOfLimit } from "tidegate/internal";
 import type { Subject } from "../measure/subject.ts";
 import type { SimulatedNode } from "../world/simulated-node.ts";
 import { RunningTotal, sum } from "../world/sums.ts";
-import { type AllowedRequest, type Excess, excessOf, windowOf } from "./limit-account.ts";
+import { type AllowedRequest, type Excess, findExcess, windowOf } from "./limit-account.ts";
 
 /** A node publishes its counts once in a round, and a round lasts up to this many intervals. */
 export const LONGEST_ROUND = 1.1;
@@ -73,7 +73,7 @@ export class GossipBound {
    * Returns the largest excess of one key over the bound. Requests must be in order of time.
    * @param isShared whether more than one node got requests for the key.
    */
-  excessOf(whole: CompiledLimit, requests: readonly Traced[], isShared: boolean): Excess {
+  findExcess(whole: CompiledLimit, requests: readonly Traced[], isShared: boolean): Excess {
     const weights = this.#subject.configuration.options.regions;
     let worst = { units: 0, trueUs: 0 };
     for (const side of new Set(requests.map(({ origin }) => origin!.side))) {
@@ -83,7 +83,10 @@ export class GossipBound {
       const counted = requests.filter((request) => isCounted(limit, side, request));
       const beyond =
         isShared && limit.algorithm === "token-bucket" ? LEVELLED * limit.limit + 1 : 0;
-      const excess = excessOf(limit, withLag(side, counted), { beyond, most: 2 * limit.limit });
+      const excess = findExcess(limit, withLag(side, counted), {
+        beyond,
+        most: 2 * limit.limit,
+      });
       if (excess.units > worst.units) worst = excess;
     }
     return worst;

@@ -34,7 +34,7 @@ export interface Excess {
 }
 
 /** Returns the largest excess over a limit and its allowance, or 0 units. Requests must be in order of time. */
-export function excessOf(
+export function findExcess(
   limit: CompiledLimit,
   requests: readonly AllowedRequest[],
   allowance: Allowance,
@@ -42,7 +42,7 @@ export function excessOf(
   let units = 0;
   let trueUs = 0;
   const { sinceUs = Number.POSITIVE_INFINITY, holdUs = 0, most } = allowance;
-  const used = usedOf(limit, Math.min(requests[0]?.atUs ?? 0, sinceUs), holdUs, most);
+  const used = createUsageCounter(limit, Math.min(requests[0]?.atUs ?? 0, sinceUs), holdUs, most);
   for (const request of requests) {
     const beyond = used(request) - limit.limit - allowance.beyond - (request.beyond ?? 0);
     // Ignore rounding errors: buckets use fractions here, and whole numbers in the limiter.
@@ -59,13 +59,13 @@ export function unitsInUse(
   requests: readonly AllowedRequest[],
   atUs: number,
 ): number {
-  const used = usedOf(limit, requests[0]?.atUs ?? 0, 0);
+  const used = createUsageCounter(limit, requests[0]?.atUs ?? 0, 0);
   for (const request of requests) used(request);
   return used({ atUs, cost: 0, trueUs: atUs });
 }
 
 /** Creates a function that takes allowed requests in order of time and returns the units in use after each. */
-export function usedOf(
+export function createUsageCounter(
   limit: CompiledLimit,
   startUs: number,
   holdUs: number,

@@ -12,7 +12,7 @@ import { Meter } from "../measure/meter.ts";
 import type { Subject } from "../measure/subject.ts";
 import type { CheckResult, ConfigurationReport } from "../reports/report.ts";
 import { POLICY } from "../scenario/configurations.ts";
-import { failoversOf } from "../scenario/faults.ts";
+import { listFailovers } from "../scenario/faults.ts";
 import { planFaults } from "../world/fault-plan.ts";
 import { createSeededRandom, createWeighted } from "../world/seeded-random.ts";
 import { SimulatedNetwork } from "../world/simulated-network.ts";
@@ -43,7 +43,7 @@ export class EnvoyRun {
     const { seed, regions, faults } = scenario;
     const time = new VirtualTime(startUs - 1e6);
     const network = new SimulatedNetwork({ ...scenario.network, time, seed, regions });
-    const failovers = failoversOf(faults, startUs);
+    const failovers = listFailovers(faults, startUs);
     const store = new SimulatedStore({ time, network, seed, isNear: false, failovers });
     const limit = quotaLimits(readPolicy(POLICY, configuration.options, ""))("", 0);
     this.#subject = subject;

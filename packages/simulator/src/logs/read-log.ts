@@ -132,7 +132,7 @@ function scanLog(bytes: Uint8Array, fields: LogFields, commonKey?: string) {
     counts.skipped += 1;
     counts.unreadable += Number(isRequest);
   };
-  for (const { line: text, number } of linesOf(bytes, fields.onProgress)) {
+  for (const { line: text, number } of readLines(bytes, fields.onProgress)) {
     const { line, times, source } = prefixes.remove(text);
     const read = times === 0 ? undefined : readLine(line);
     if (read === undefined) continue;
@@ -172,7 +172,7 @@ function unpack(bytes: Uint8Array): Uint8Array | undefined {
 }
 
 /** Yields the lines that are not blank. A log that is not valid UTF-8 is read as Latin-1. */
-function* linesOf(
+function* readLines(
   bytes: Uint8Array,
   onProgress: LogFields["onProgress"],
 ): Generator<{ readonly line: string; readonly number: number }> {

@@ -62,7 +62,7 @@ export class FairShares {
     const { limit, windowUs } = this.#subject.configuration.limits[0]!;
     const fair = new Map<number, number>();
     for (const { fromUs, untilUs, tenants } of this.#spans) {
-      const level = levelOf([...tenants.values()], ((untilUs - fromUs) * limit) / windowUs);
+      const level = findLevel([...tenants.values()], ((untilUs - fromUs) * limit) / windowUs);
       for (const tenant of tenants.values())
         for (const [stream, units] of tenant.streams)
           addTo(fair, stream, units && (units * shareOf(tenant, level)) / tenant.demand);
@@ -79,7 +79,7 @@ function shareOf({ demand, guaranteed, weight }: KeyDemand, level: number): numb
 }
 
 /** Finds the level at which the shares add up to `units`, by bisection. */
-function levelOf(tenants: readonly KeyDemand[], units: number): number {
+function findLevel(tenants: readonly KeyDemand[], units: number): number {
   let low = 0;
   let high = units;
   for (let step = 0; step < 50; step += 1) {

@@ -5,7 +5,7 @@ import { InMemory, wrapStore } from "tidegate/internal";
 import { POLICY } from "../scenario/configurations.ts";
 import { createSeededRandom } from "../world/seeded-random.ts";
 import { SimulatedBackend } from "../world/simulated-backend.ts";
-import { requestOf, type SimulatedRequest } from "../world/traffic.ts";
+import { type SimulatedRequest, toCheckRequest } from "../world/traffic.ts";
 import { createLoop, type VirtualTime } from "../world/virtual-time.ts";
 import type { Subject } from "./subject.ts";
 
@@ -30,10 +30,10 @@ export function createIdeal(
   const backend = scenario.backend && new SimulatedBackend(scenario.backend, time, scenario.seed);
   return (request) => {
     if (backend === undefined) {
-      decided(request, limiter.checkNow(requestOf(request))!.allowed);
+      decided(request, limiter.checkNow(toCheckRequest(request))!.allowed);
       return;
     }
-    void limiter.reserve(requestOf(request), { ttl: backend.ttlMs }).then((reservation) => {
+    void limiter.reserve(toCheckRequest(request), { ttl: backend.ttlMs }).then((reservation) => {
       decided(request, reservation.allowed);
       if (!reservation.allowed) return;
       backend.serve(reservation, request.traffic, (use) => use(limiter));

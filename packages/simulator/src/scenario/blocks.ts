@@ -49,7 +49,7 @@ export const instant: Schema<string | number> = either(
   withUnit(asWritten<string | number>((_, value) => toUs(value))),
 );
 
-export function nameOf(most: number): Schema<string> {
+export function createNameSchema(most: number): Schema<string> {
   return text(`a name of 1 to ${most} characters`, new RegExp(`^[\\s\\S]{1,${most}}$`));
 }
 

@@ -125,7 +125,7 @@ export function completeConfiguration(
     limits,
     /** The streams of the scenario, without the fields that this policy has no use for. */
     traffic,
-    limitsOf: createLimitsOf(compiled),
+    limitsOf: createLimitsLookup(compiled),
     gossip: coordination === "gossip" ? completeGossip(gossip ?? {}, report) : undefined,
     envoys: envoys && {
       /** Weight of each Envoy in the traffic. */
@@ -138,7 +138,7 @@ export function completeConfiguration(
 }
 
 /** Creates a function that returns the limits of a request; undefined if an override decides it. */
-function createLimitsOf({ limits, plans, overrides }: CompiledPolicy) {
+function createLimitsLookup({ limits, plans, overrides }: CompiledPolicy) {
   return (key: string, plan: string | undefined, nowUs: number): LimitSet | undefined => {
     const chosen = plan === undefined ? limits : plans.get(plan)!.chosen;
     const found = overrides.find(key, nowUs);

@@ -17,10 +17,10 @@ import {
 } from "tidegate-schema";
 import {
   anyNumber,
+  createNameSchema,
   DAY_MS,
   either,
   instant,
-  nameOf,
   nodeList,
   type ScenarioFrame,
   span,
@@ -48,7 +48,7 @@ const outage = {
 const betweenNodes = kind("partition", {
   for: span,
   /** Each a list of nodes or a region, such as [[1, 2], [3]] or ["eu", "us"]. Nodes on no side reach all others. */
-  sides: list(either(Array.isArray, nodeList, nameOf(60)), SIDES),
+  sides: list(either(Array.isArray, nodeList, createNameSchema(60)), SIDES),
   /** "forward" loses only messages to a later side in the list, "back" those to an earlier one. Default "both". */
   lost: optional(word(["both", "forward", "back"])),
   /** Number of the side that the store is on, from 1. By default all nodes reach the store. */
@@ -148,10 +148,10 @@ function completeFault(options: FaultOptions, frame: ScenarioFrame): CheckedFaul
     frame.report({ path: ["at"], expected, got: show(options.at) });
   }
   const untilUs = atUs + ("for" in options ? toUs(options.for) : 0);
-  return { fault: options.fault, atUs, untilUs, nodes: [], ...detailsOf(options, frame) };
+  return { fault: options.fault, atUs, untilUs, nodes: [], ...validateDetails(options, frame) };
 }
 
-function detailsOf(options: FaultOptions, frame: ScenarioFrame): Partial<CheckedFault> {
+function validateDetails(options: FaultOptions, frame: ScenarioFrame): Partial<CheckedFault> {
   switch (options.fault) {
     case "store-refuses":
     case "store-hangs":
@@ -227,7 +227,7 @@ function doOverlap(one: CheckedFault, other: CheckedFault): boolean {
 }
 
 /** Returns the store's failovers in order. Each loses the writes after `keptUs`, up to `atUs`, in virtual time. */
-export function failoversOf(faults: readonly CheckedFault[], startUs: number) {
+export function listFailovers(faults: readonly CheckedFault[], startUs: number) {
   return faults
     .filter(({ losesMs }) => losesMs !== undefined)
     .map(({ atUs, losesMs }) => ({

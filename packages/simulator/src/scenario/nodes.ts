@@ -10,7 +10,7 @@ import {
   section,
   whole,
 } from "tidegate-schema";
-import { DAY_MS, type Findings, nameOf } from "./blocks.ts";
+import { createNameSchema, DAY_MS, type Findings } from "./blocks.ts";
 
 const MAX_NODES = 200;
 const MAX_REGIONS = 16;
@@ -20,7 +20,7 @@ const entries = {
   /** Number of nodes, 1 to 200. Optional if `regions` is set. */
   count: optional(whole(1, MAX_NODES)),
   /** Number of nodes in each region, such as { eu: 3, us: 2 }. The store is in the first region. */
-  regions: optional(named(nameOf(60), whole(1, MAX_NODES), REGIONS_EXAMPLE)),
+  regions: optional(named(createNameSchema(60), whole(1, MAX_NODES), REGIONS_EXAMPLE)),
   /** Largest difference between a node's clock and the store's, in either direction, at most 1 day. Default 0. */
   clockSkewMs: optional(decimal(0, DAY_MS)),
 };

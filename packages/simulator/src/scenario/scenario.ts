@@ -20,7 +20,7 @@ import {
   withUnit,
 } from "tidegate-schema";
 import { backend, completeBackend } from "./backend.ts";
-import { DAY_MS, type Findings, nameOf, orElse, toUs } from "./blocks.ts";
+import { createNameSchema, DAY_MS, type Findings, orElse, toUs } from "./blocks.ts";
 import {
   type CheckedConfiguration,
   completeConfiguration,
@@ -55,7 +55,7 @@ export function trafficOf(stream: Schema<TrafficOptions>): Schema<readonly Traff
 
 export const scenarioEntries = {
   /** Title of the report. */
-  name: orElse(nameOf(120), ""),
+  name: orElse(createNameSchema(120), ""),
   /** Seed of all random numbers, 0 to 2^32 - 1. The same scenario and seed give the same report. Default 1. */
   seed: optional(whole(0, 2 ** 32 - 1)),
   /** Length of the traffic, at most 1 day. Default with recorded requests: until the last of them. */
@@ -69,7 +69,10 @@ export const scenarioEntries = {
   /** 1 to 16 {@link TrafficOptions | streams of requests}. Every configuration receives the same requests. */
   traffic: trafficOf(section(streamEntries, STREAM_EXAMPLE)),
   /** 1 to 8 configurations to compare, by name. */
-  configurations: orElse(named(nameOf(60), configuration, "{ central: { limits: […] } }"), {}),
+  configurations: orElse(
+    named(createNameSchema(60), configuration, "{ central: { limits: […] } }"),
+    {},
+  ),
   /** Instead of `faults`, for gossip: draws joins, stops, crashes and partitions this often. */
   churn: optional(durationIn(CHURN)),
   /** {@link FaultOptions | Faults} to inject. Default: none. */

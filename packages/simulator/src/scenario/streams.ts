@@ -6,7 +6,7 @@ import {
   below,
   checked,
   decimal,
-  kindOf,
+  describeKind,
   list,
   named,
   optional,
@@ -19,7 +19,15 @@ import {
   word,
 } from "tidegate-schema";
 import { formatInstant, parseInstant, readOffset } from "../logs/parse-instant.ts";
-import { anyNumber, either, instant, nameOf, type ScenarioFrame, span, toUs } from "./blocks.ts";
+import {
+  anyNumber,
+  createNameSchema,
+  either,
+  instant,
+  type ScenarioFrame,
+  span,
+  toUs,
+} from "./blocks.ts";
 import { prepareReplay, REQUESTS_EXPECTED, type ReplayedRequest, requestKey } from "./replay.ts";
 
 const MAX_KEYS = 100_000;
@@ -66,13 +74,13 @@ function validateStart(field: string, value: unknown): string {
 
 function costFrom(least: number): Schema<Cost> {
   const units = whole(least, 1_000 * MILLION);
-  const byUnit = named(nameOf(64), units, "{ tokens: 500 }");
-  return either((input) => kindOf(input) === "a map", byUnit, units);
+  const byUnit = named(createNameSchema(64), units, "{ tokens: 500 }");
+  return either((input) => describeKind(input) === "a map", byUnit, units);
 }
 
 export const streamEntries = {
   /** Name in the report. Default "traffic 1", "traffic 2" and so on. */
-  name: optional(nameOf(60)),
+  name: optional(createNameSchema(60)),
   /** Requests per second, over all nodes. */
   rate: optional(decimal(0.001, MILLION)),
   /** "poisson" (default): at random, independent of each other. "constant": evenly spaced. */
@@ -92,7 +100,7 @@ export const streamEntries = {
   /** The true cost, which replaces `cost` when the backend has answered. The report counts it. Default: `cost`. */
   used: optional(costFrom(0)),
   /** The plan that the requests choose, in each configuration that has plans. */
-  plan: optional(nameOf(64)),
+  plan: optional(createNameSchema(64)),
   /** Start of the stream, from the start of the scenario. Default 0. */
   from: optional(instant),
   /** End of the stream, from the start of the scenario. Default: the end of the scenario. */

@@ -30,7 +30,7 @@ export function planFaults(
 ): void {
   const { time } = victims;
   for (const fault of faults) {
-    const { begin, end } = effectOf(fault, victims);
+    const { begin, end } = createEffect(fault, victims);
     time.at(startUs + fault.atUs, begin);
     if (end !== undefined) time.at(startUs + fault.untilUs, end);
   }
@@ -41,7 +41,7 @@ interface Effect {
   readonly end?: () => void;
 }
 
-function effectOf(fault: CheckedFault, { network, stores, nodes }: Victims): Effect {
+function createEffect(fault: CheckedFault, { network, stores, nodes }: Victims): Effect {
   const all = (action: (node: FaultyNode) => void) => () => {
     for (const index of fault.nodes) action(nodes[index]!);
   };

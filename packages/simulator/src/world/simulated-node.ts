@@ -11,7 +11,7 @@ import type { SimulatedFile } from "./simulated-file.ts";
 import { type ConnectedStore, connect, type SimulatedStore } from "./simulated-store.ts";
 import { SimulatedTransport } from "./simulated-transport.ts";
 import { sum } from "./sums.ts";
-import { requestOf, type SimulatedRequest } from "./traffic.ts";
+import { type SimulatedRequest, toCheckRequest } from "./traffic.ts";
 import { createLoop } from "./virtual-time.ts";
 
 /** A request with its decision. */
@@ -208,7 +208,7 @@ export class SimulatedNode {
   #check(life: number, request: SimulatedRequest): void {
     const { store, backend, witness } = this.#options;
     const connection = this.#connection;
-    const asked = requestOf(request);
+    const asked = toCheckRequest(request);
     const parts = this.#partsOf(request);
     const answered = (decision: Decision, decidedUs: number, endUs?: number) => {
       this.#pending.delete(request);
@@ -237,7 +237,7 @@ export class SimulatedNode {
   }
 
   #partsOf(request: SimulatedRequest): Part[] {
-    const { key, plan, cost } = requestOf(request);
+    const { key, plan, cost } = toCheckRequest(request);
     const { used = cost } = request.traffic;
     const { policies = [] } = this.#options.configuration.limitsOf(key, plan, this.clockUs) ?? {};
     return policies.map((policy) => {

@@ -22,7 +22,7 @@ export interface SimulatedRequest {
 }
 
 /** Returns a request as a limiter takes it. */
-export function requestOf({
+export function toCheckRequest({
   key,
   units,
   traffic,

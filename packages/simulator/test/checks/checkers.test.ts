@@ -16,7 +16,7 @@ import type { Decision, Source } from "../../../tidegate/src/decisions/decision.
 import type { GossipStatus } from "../../../tidegate/src/ports/telemetry.ts";
 import { numbersOf } from "../../../tidegate/test/support/numbers-of.ts";
 import { Checkers } from "../../src/checks/checkers.ts";
-import { excessOf } from "../../src/checks/limit-account.ts";
+import { findExcess } from "../../src/checks/limit-account.ts";
 import type { SimulatedNode } from "../../src/world/simulated-node.ts";
 
 /** The beginning of a minute, and of a day. */
@@ -151,11 +151,11 @@ for (const [name, limit, steps, expected] of cases) {
       const atUs = START_US + 1_000 * atMs;
       return { atUs, cost, trueUs: atUs };
     });
-    const { units, trueUs } = excessOf(numbersOf(limit), requests, NONE);
+    const { units, trueUs } = findExcess(numbersOf(limit), requests, NONE);
     assert.equal(Number(units.toFixed(3)), expected);
     assert.equal(trueUs, expected === 0 ? 0 : requests[1]!.trueUs);
     const beyond = Math.ceil(expected);
-    assert.equal(excessOf(numbersOf(limit), requests, { beyond, holdUs: 0 }).units, 0);
+    assert.equal(findExcess(numbersOf(limit), requests, { beyond, holdUs: 0 }).units, 0);
   });
 }
 
@@ -166,13 +166,13 @@ test("leased units can be used later, and no more than that in total", () => {
   };
   const allowance = { beyond: 0, holdUs: 1_000_000 };
   const idle = [...at(0), ...at(...new Array(10).fill(10_000))];
-  assert.equal(excessOf(numbersOf(limit), idle, NONE).units, 5);
-  assert.equal(excessOf(numbersOf(limit), idle, allowance).units, 0);
+  assert.equal(findExcess(numbersOf(limit), idle, NONE).units, 5);
+  assert.equal(findExcess(numbersOf(limit), idle, allowance).units, 0);
   const six = at(...new Array(6).fill(0));
-  assert.equal(excessOf(numbersOf(limit), six, allowance).units, 1);
+  assert.equal(findExcess(numbersOf(limit), six, allowance).units, 1);
   // Units return from the start of the first call on, whichever call is answered first.
-  assert.equal(excessOf(numbersOf(limit), six, { ...allowance, sinceUs: -100_000 }).units, 0.5);
-  assert.equal(excessOf(numbersOf(limit), six, { ...allowance, sinceUs: 100_000 }).units, 1);
+  assert.equal(findExcess(numbersOf(limit), six, { ...allowance, sinceUs: -100_000 }).units, 0.5);
+  assert.equal(findExcess(numbersOf(limit), six, { ...allowance, sinceUs: 100_000 }).units, 1);
 });
 
 const limits = [fixedWindow({ limit: 3, window: "1m" })];

@@ -38,7 +38,7 @@ function excess(limit: Limit, steps: readonly Step[]): number {
     return { atUs: 1_000 * atMs, trueUs: 1_000 * atMs, cost, origin };
   });
   const isShared = steps.some(({ node }) => node === "b");
-  return Math.round(bound.excessOf(configuration.limits[0]!, requests, isShared).units);
+  return Math.round(bound.findExcess(configuration.limits[0]!, requests, isShared).units);
 }
 
 const a = (atMs: number, cost: number): Step => ({ node: "a", atMs, cost });

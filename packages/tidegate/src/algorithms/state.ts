@@ -68,6 +68,6 @@ export function mapLimits<Limit extends LimitBase, Result>(
 }
 
 /** Returns an instant in ISO 8601 and UTC, rounded up to a millisecond. */
-export function dateOf(us: number): string {
+export function formatInstant(us: number): string {
   return new Date(Math.ceil(us / 1_000)).toISOString();
 }

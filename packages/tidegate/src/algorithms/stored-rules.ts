@@ -26,7 +26,7 @@ export function countIdOf(limit: CompiledLimit): string {
  * Returns the format of a policy's states: the ids of its counts. "~" marks `isOwnRule`. A window adds "#"
  * and its limit, which carryUnits() needs.
  */
-export function rulesOf(limits: readonly CompiledLimit[]): string {
+export function encodeRules(limits: readonly CompiledLimit[]): string {
   const texts = limits.map((limit) => {
     const size = limit.algorithm.endsWith("-window") ? `#${limit.limit}` : "";
     return `${limit.isOwnRule ? "~" : ""}${countIdOf(limit)}${size}`;

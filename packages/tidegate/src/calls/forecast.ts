@@ -11,7 +11,7 @@ export interface Step {
 }
 
 /** Returns the step of the limit that has denied one of these parts, if its units return at a known rate. */
-export function stepOf(parts: readonly CallPart[], denial: Decision): Step | undefined {
+export function findDenyingStep(parts: readonly CallPart[], denial: Decision): Step | undefined {
   // A cost in a named unit is usually an estimate, and much of it comes back.
   const part = parts.find(({ policy }) => policy.unit === undefined);
   const limit = part?.policy.limits[part.policy.limitNames.indexOf(denial.limitName)];

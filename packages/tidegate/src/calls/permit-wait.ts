@@ -1,12 +1,12 @@
 // Lets a request wait briefly for a permit. A response leaves before its permit is back in the store, so a caller who
 // keeps a concurrency limit would otherwise be denied now and then. Middlewares and the service's `guard` use it.
 
-import { indexOf } from "../decisions/combine.ts";
+import { findDeniedIndex } from "../decisions/combine.ts";
 import type { Decision } from "../decisions/decision.ts";
 import type { CheckRequest, Limiter, Requests, ScheduleOptions, Work } from "../limiter.ts";
 import { IS_WORKER } from "../platform/node-module.ts";
 import { memoize } from "../policy/memoize.ts";
-import { listOf, type ReserveHints } from "../policy/request.ts";
+import { type ReserveHints, toRequestList } from "../policy/request.ts";
 import { systemTimer } from "../runtime/system.ts";
 
 /** In real time, whatever the limiter's timer is: the release is on its way through a network. */
@@ -37,10 +37,10 @@ export async function awaitPermit<Result extends MaybeProvisional>(
     const queue = waiting.get(nameOf(request));
     return queue !== undefined && queue.count >= queue.limit;
   };
-  if (waiting.size > 0 && listOf(requests).some(isFull)) return ask();
+  if (waiting.size > 0 && toRequestList(requests).some(isFull)) return ask();
   let decision = await ask({ awaitsPermit: true });
   if (!decision.provisional) return decision;
-  const request = listOf(requests)[indexOf(decision)]!;
+  const request = toRequestList(requests)[findDeniedIndex(decision)]!;
   if (isFull(request)) return ask();
   const queue = waiting.get(nameOf(request)) ?? { count: 0, limit: decision.limit };
   waiting.set(nameOf(request), queue);

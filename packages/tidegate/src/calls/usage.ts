@@ -3,7 +3,7 @@
 // A store keeps that choice beside the counts, and each store deletes expired counts at another moment. So a choice
 // applies only while its limits, or the policy's own, have units in use. All stores then give the same answer.
 
-import { dateOf } from "../algorithms/state.ts";
+import { formatInstant } from "../algorithms/state.ts";
 import type { KeyRequest, KeyUsage, LimitChoice, Limiter } from "../limiter.ts";
 import { inOrderOf } from "../policy/limit-set.ts";
 import { readChoice } from "../policy/plans.ts";
@@ -38,7 +38,7 @@ export async function usageOfKey(asked: PartList): Promise<KeyUsage> {
     ...(limits.plan !== undefined && { plan: limits.plan }),
     limits: fixed?.limit ? [] : inOrderOf(limits, usages),
     blocked,
-    ...(blocked && Number.isFinite(until) && { blockedUntil: dateOf(until) }),
+    ...(blocked && Number.isFinite(until) && { blockedUntil: formatInstant(until) }),
     source: readings[0]?.source ?? "local",
   };
 }

@@ -75,7 +75,7 @@ function waitOf({ retryAfterMs }: Decision): number {
 }
 
 /** Returns the index of the request that a denial describes. */
-export function indexOf({ parts = [], policy, key }: Decision): number {
+export function findDeniedIndex({ parts = [], policy, key }: Decision): number {
   return Math.max(
     parts.findIndex((part) => part?.policy === policy && part.key === key),
     0,

@@ -11,7 +11,7 @@ import { HELD_RETRY_US, takesBack } from "../algorithms/holds.ts";
 import { delayLeakyBucket } from "../algorithms/leaky-bucket/arithmetic.ts";
 import { mapLimits, type State, stateOfLimit } from "../algorithms/state.ts";
 import { MAX_UNITS } from "../options/options.ts";
-import { type Crossing, unreachedOf } from "../policy/crossings.ts";
+import { type Crossing, findUnreachedThresholds } from "../policy/crossings.ts";
 import { BLOCKED, type Policy } from "../policy/policy.ts";
 
 /**
@@ -105,7 +105,7 @@ export interface Decision {
 
 /** A decision on its way from a store to the call, which removes the added fields. */
 export interface StoreDecision extends Decision {
-  /** In each denial and peek: see unreachedOf(). */
+  /** In each denial and peek: see findUnreachedThresholds(). */
   readonly unreached?: readonly Crossing[];
   /**
    * In the denial of a fair share: the microseconds until the key alone could be allowed. `retryAfterMs` may be longer,
@@ -227,7 +227,7 @@ export function createHinted(
   // After a refund or a settlement, a blocked key has a wait, although no limit has denied the cost.
   const denies = ({ limitName }: Crossing) =>
     verdict.waits?.[policy.limitNames.indexOf(limitName)] !== 0;
-  const unreached = unreachedOf({ policy, key, cost: verdict.cost }, state, held);
+  const unreached = findUnreachedThresholds({ policy, key, cost: verdict.cost }, state, held);
   return withUnreached(decision, unreached.filter(denies));
 }
 

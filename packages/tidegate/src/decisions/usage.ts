@@ -8,7 +8,7 @@ import {
   windowEnd,
 } from "../algorithms/dispatch.ts";
 import { heldOf, type KeyHold, startOf, takesBack } from "../algorithms/holds.ts";
-import { dateOf, mapLimits, type State } from "../algorithms/state.ts";
+import { formatInstant, mapLimits, type State } from "../algorithms/state.ts";
 import type { Policy } from "../policy/policy.ts";
 
 /** The usage of one limit of a key. All numbers are units, read at one instant. */
@@ -44,7 +44,7 @@ export interface LimitUsage {
 }
 
 /** Returns the usage of a key whose state has been advanced. `waits` are those of a peek at one unit. */
-export function usageOf(
+export function buildUsage(
   { limits, limitNames, unit }: Policy,
   { state: key, waits }: { readonly state: State; readonly waits: readonly number[] },
   holds: readonly Pick<KeyHold, "at" | "held" | "until">[],
@@ -65,9 +65,12 @@ export function usageOf(
       used,
       held: isPermits(limit) ? taken : onHold,
       remaining: remainingOf(limit, state),
-      ...(isUsedUp && { availableAt: dateOf(key.now + waitUs) }),
-      ...(used > 0 && { resetAt: dateOf(key.now + resetAfterUs(limit, state)) }),
-      ...(hasPeriod && { periodStart: dateOf(start), periodEnd: dateOf(windowEnd(limit, state)) }),
+      ...(isUsedUp && { availableAt: formatInstant(key.now + waitUs) }),
+      ...(used > 0 && { resetAt: formatInstant(key.now + resetAfterUs(limit, state)) }),
+      ...(hasPeriod && {
+        periodStart: formatInstant(start),
+        periodEnd: formatInstant(windowEnd(limit, state)),
+      }),
       ...(limit.keepsPrevious && { previous: state.numbers[state.at + 3]! }),
     };
   });

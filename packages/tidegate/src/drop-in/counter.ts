@@ -91,7 +91,7 @@ export class Counter {
     this.#name = name;
     this.#options = { store, prefix, onStoreFailure, singleton: options.singleton };
     this.#policy = {
-      limits: [limitOf({ windowMs: 60_000 })],
+      limits: [buildLimit({ windowMs: 60_000 })],
       timeout,
       onStoreFailure: onStoreFailure === "local" ? "local" : "allow",
     };
@@ -184,7 +184,7 @@ export class Counter {
       this.#limits.clear();
     }
     const numbers = `${limit}/${windowMs}/${slides}`;
-    if (!this.#limits.has(numbers)) this.#limits.set(numbers, [limitOf(rule)]);
+    if (!this.#limits.has(numbers)) this.#limits.set(numbers, [buildLimit(rule)]);
     const policy = blockMs > 0 ? `${this.#name}-${durationOf(blockMs)}` : this.#name;
     if (blockMs > 0 && !this.#blockingPolicies.has(policy)) {
       this.#limiter.setPolicy(policy, { ...this.#policy, blockFor: durationOf(blockMs) });
@@ -210,7 +210,7 @@ function claimsOf(store: Store): Claims {
   return memoryClaims.get(store)!;
 }
 
-function limitOf({ limit = MAX_UNITS, windowMs, slides }: HitRule): Limit {
+function buildLimit({ limit = MAX_UNITS, windowMs, slides }: HitRule): Limit {
   // With a name, the count stays if the window changes.
   const options = {
     name: "hits",

@@ -65,7 +65,7 @@ export function fastifyRateLimitStore(options: DropInOptions): FastifyRateLimitS
       const { timeWindow, routeInfo, groupId } = settings;
       if (typeof timeWindow !== "function") this.#windowMs = hostNumber("timeWindow", timeWindow);
       counter.open();
-      this.#scope = scopeOf(settings);
+      this.#scope = buildScope(settings);
       if (routeInfo === undefined) counter.claim();
       else if (routeInfo.url === undefined && !groupId)
         counter.claim(this.#scope, "Give each call of rateLimit() or createRateLimit() a groupId.");
@@ -89,7 +89,7 @@ export function fastifyRateLimitStore(options: DropInOptions): FastifyRateLimitS
 }
 
 /** Names the counts of a route, a group or the whole plugin, alike on all nodes. */
-function scopeOf({ routeInfo, groupId, max, timeWindow }: PluginSettings): string {
+function buildScope({ routeInfo, groupId, max, timeWindow }: PluginSettings): string {
   const [limit, window] = [max, timeWindow].map((value) =>
     typeof value === "number" ? value : "",
   );

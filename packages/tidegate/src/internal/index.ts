@@ -31,9 +31,9 @@ export { costOf, unitsOf } from "../policy/limit-set.ts";
 export type { Policy } from "../policy/policy.ts";
 export {
   fieldsOf,
-  listOf,
   rejectOtherFields,
   requestsOf,
+  toRequestList,
   validateCost,
   validateId,
   validateKey,

@@ -65,7 +65,7 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
   const { ip, onDenied } = options;
   return async function rateLimited(c, next) {
     if (ip !== undefined) addresses.set(c, () => ip(c));
-    const exchange = new WebExchange(c.req.raw, () => workerContextOf(c));
+    const exchange = new WebExchange(c.req.raw, () => findWorkerContext(c));
     try {
       const verdict = await guard.decide(c, exchange);
       if (verdict === "proceed") await next();
@@ -90,7 +90,7 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
   };
 }
 
-function workerContextOf(c: Context): unknown {
+function findWorkerContext(c: Context): unknown {
   try {
     return c.executionCtx;
   } catch {

@@ -22,10 +22,10 @@ export function pathOf(field: FieldName, ...inner: FieldPath): FieldPath {
 export function describeProblem(problem: FieldProblem): string {
   const { got, remark, remedy } = problem;
   const value = got === undefined ? "" : `, got ${got}`;
-  return `${headOf(problem)}${value}${remark ? ` (${remark})` : ""}${remedy ? `; ${remedy}` : ""}`;
+  return `${describeHead(problem)}${value}${remark ? ` (${remark})` : ""}${remedy ? `; ${remedy}` : ""}`;
 }
 
-function headOf({ path, expected, wrong, unknown, owner, sentence }: FieldProblem): string {
+function describeHead({ path, expected, wrong, unknown, owner, sentence }: FieldProblem): string {
   const names = path.map(redact);
   const field = formatPath(names);
   if (sentence !== undefined) return path.length > 1 ? `${field}: ${sentence}` : sentence;

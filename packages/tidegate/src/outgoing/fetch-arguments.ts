@@ -7,7 +7,10 @@ export type FetchArguments = Parameters<typeof fetch>;
 export type AnyFetch = (input: any, init?: any) => Promise<Pick<Response, "status" | "ok">>;
 
 /** `fetch` reads its arguments at once, so a caller may change them for its next call while this one waits. */
-export function copyOf(input: FetchArguments[0], init?: FetchArguments[1]): FetchArguments {
+export function copyFetchArguments(
+  input: FetchArguments[0],
+  init?: FetchArguments[1],
+): FetchArguments {
   const target = input instanceof URL ? new URL(input) : input;
   // The fields of a Request are getters, which a copy would lose.
   if (!init || Object.getPrototypeOf(init) !== Object.prototype) return [target, init];
@@ -19,7 +22,7 @@ export function copyOf(input: FetchArguments[0], init?: FetchArguments[1]): Fetc
 }
 
 /** Merges the arguments as `fetch` does, without using up the body. */
-export function requestOf(input: FetchArguments[0], init: FetchArguments[1]) {
+export function mergeFetchArguments(input: FetchArguments[0], init: FetchArguments[1]) {
   const given = typeof input === "object" && "url" in input ? input : undefined;
   const {
     method = given?.method ?? "GET",

@@ -7,7 +7,7 @@ import { denialProblem, PROBLEM_HEADERS } from "../middleware/core/problem-detai
 import { MAX_WAIT_MS, validateDuration } from "../options/duration.ts";
 import { withResolvers } from "../platform/es2024.ts";
 import { systemRandom } from "../runtime/system.ts";
-import { copyOf, requestOf } from "./fetch-arguments.ts";
+import { copyFetchArguments, mergeFetchArguments } from "./fetch-arguments.ts";
 import { type LimitFetchOptions, validateFetchOptions } from "./options.ts";
 import { nowMs, PAUSED, Pauses, sleep, UP_TO_A_DAY } from "./pauses.ts";
 import { isWebStream, watch, withBody } from "./watch.ts";
@@ -54,9 +54,9 @@ export function limitFetch<Name extends string>(options: LimitFetchOptions<Name>
   const send = (options.fetch ?? fetch) as typeof fetch;
 
   return async (...given) => {
-    const [input, init] = copyOf(...given);
+    const [input, init] = copyFetchArguments(...given);
     const untilMs = nowMs() + maxWaitMs;
-    const { url, method, headers, body, signal } = requestOf(input, init);
+    const { url, method, headers, body, signal } = mergeFetchArguments(input, init);
     const text = typeof body === "string" ? body : null;
     const choose = <Value>(option: ByRequest<Value, [Request]>) =>
       typeof option === "function"

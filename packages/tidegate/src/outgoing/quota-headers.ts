@@ -110,7 +110,7 @@ function readPair({ headers, status }: ResponseHead, name: string, nowMs: number
     const limit = limits[index] ?? 0;
     // A server with several limits may show a different one in each response.
     const id = `${name} ${index} ${limit}`;
-    return { ...quotaOf([remaining, resets[index] ?? resets[0]], nowMs), limit, id };
+    return { ...parseQuota([remaining, resets[index] ?? resets[0]], nowMs), limit, id };
   });
 }
 
@@ -121,10 +121,10 @@ function readIetfField(value: string, nowMs: number): StatedQuota[] {
   const resets = parameters(field, "reset");
   const older = parameters(field, "remaining").map((remaining, index) => {
     const limit = Number(parameters(field, "limit")[index]);
-    return { ...quotaOf([remaining, resets[index]], nowMs), limit, id: `${index} ${limit}` };
+    return { ...parseQuota([remaining, resets[index]], nowMs), limit, id: `${index} ${limit}` };
   });
   const newer = field.split(",").map((item, index) => {
-    const quota = quotaOf([parameters(item, "r")[0], parameters(item, "t")[0]], nowMs);
+    const quota = parseQuota([parameters(item, "r")[0], parameters(item, "t")[0]], nowMs);
     // By these drafts, `r=0` means that no call passes before `t`.
     return { ...quota, id: quota.remaining > 0 ? `${index}` : undefined };
   });
@@ -136,7 +136,7 @@ function parameters(text: string, name: string): string[] {
   return matches.map((word) => word.slice(name.length + 1));
 }
 
-function quotaOf(
+function parseQuota(
   [remaining = "", reset = ""]: readonly (string | undefined)[],
   nowMs: number,
 ): ApiQuota {

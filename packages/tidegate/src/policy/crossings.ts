@@ -3,7 +3,7 @@
 
 import { consumed, windowEnd } from "../algorithms/dispatch.ts";
 import { startOf } from "../algorithms/holds.ts";
-import { dateOf, mapLimits, type State, stateOfLimit } from "../algorithms/state.ts";
+import { formatInstant, mapLimits, type State, stateOfLimit } from "../algorithms/state.ts";
 import type { Policy } from "./policy.ts";
 
 /** A key has reached one of the `thresholds` of its policy, or the limit has denied it before that. */
@@ -44,7 +44,7 @@ interface PolicyKey {
 }
 
 /** Returns the thresholds that a step has reached. @param stateOf returns the key's state, for its periods. */
-export function crossingsOf(
+export function findCrossings(
   { policy, key }: PolicyKey,
   before: KeyLevels,
   after: KeyLevels,
@@ -63,7 +63,7 @@ export function crossingsOf(
 }
 
 /** Returns the thresholds above the spent units, of each limit whose spent units leave no room for a denied cost. */
-export function unreachedOf(
+export function findUnreachedThresholds(
   { policy, key, cost }: PolicyKey & { readonly cost: number },
   keyState: State,
   held: number,
@@ -94,8 +94,10 @@ function createCrossing(
     threshold,
     limit: limit.limit,
     used,
-    periodStart: dateOf(start),
-    periodEnd: dateOf(ownStart === undefined ? start + limit.windowUs : windowEnd(limit, state)),
+    periodStart: formatInstant(start),
+    periodEnd: formatInstant(
+      ownStart === undefined ? start + limit.windowUs : windowEnd(limit, state),
+    ),
   };
 }
 

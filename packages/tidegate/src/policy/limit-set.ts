@@ -3,7 +3,7 @@
 
 import { suffixOf } from "../algorithms/limit-base.ts";
 import { invalid, show } from "../options/problem.ts";
-import { isNever, type NamedLimits, type Policy, policyOf } from "./policy.ts";
+import { buildPolicy, isNever, type NamedLimits, type Policy } from "./policy.ts";
 import type { PolicyBase } from "./policy-options.ts";
 import type { Cost } from "./request.ts";
 
@@ -38,7 +38,7 @@ export function createLimitSet(
         got,
       });
     }
-    return policyOf(base, own, {
+    return buildPolicy(base, own, {
       name: base.name + suffix,
       suffix,
       unit: own.limits[0]!.unit,

@@ -33,7 +33,7 @@ function createShare(policy: Policy, nodes: number, cost: number): Policy {
     if (whole.soft || part.limit === whole.limit) return part;
     const needed = Math.min(cost, whole.limit);
     if (isQuota(part)) {
-      debts.push(debtOf(part, needed));
+      debts.push(buildDebtBucket(part, needed));
       limitNames.push(limitNames[index]!);
       nearRemaining.push(nearRemaining[index]!);
     }
@@ -54,7 +54,7 @@ function withRoom(part: CompiledLimit, cost: number): CompiledLimit {
  * Returns a bucket with the rate of a window, to carry the debt of a large cost beyond the window's end. For other
  * costs it holds two shares, which is the most that the window allows at once.
  */
-function debtOf({ limit, windowUs }: CompiledLimit, cost: number): CompiledLimit {
+function buildDebtBucket({ limit, windowUs }: CompiledLimit, cost: number): CompiledLimit {
   const capacity = cost > limit ? cost : 2 * limit;
   // Named by its rate, so that the units of a larger share do not become the debt of a smaller one.
   const name = `debt-${limit}-${windowUs}`;

@@ -8,7 +8,7 @@ import { completeShares } from "./fair-shares.ts";
 import { validatePattern } from "./key-patterns.ts";
 import { createLimitSet, type LimitSet } from "./limit-set.ts";
 import { memoize } from "./memoize.ts";
-import { findPlan, jsonOf, limitSetsOf, type Plans } from "./plans.ts";
+import { findPlan, limitSetsOf, type Plans, stringifyLimits } from "./plans.ts";
 import { readLimits } from "./policy.ts";
 import type { OverrideOptions, PolicyOptions } from "./policy-options.ts";
 import { findReplaced, findReplacedRule, pinLimits } from "./replaced-limits.ts";
@@ -28,7 +28,7 @@ export interface OverrideLimits {
 
 /** Returns a string that is equal for overrides with the same plan and limits. */
 export function effectText({ plan = "", limits, only }: OverrideOptions): string {
-  return limits === undefined ? plan : `${plan} ${only} ${jsonOf(limits)}`;
+  return limits === undefined ? plan : `${plan} ${only} ${stringifyLimits(limits)}`;
 }
 
 /**

@@ -57,7 +57,7 @@ export function findPlan(plans: Plans, field: FieldName, name: string, code?: Er
 export function createChooser(standard: LimitSet, plans: Plans): (choice: LimitChoice) => LimitSet {
   const lists = new Map<string, LimitSet>();
   const ofList = memoize((limits: readonly Limit[]) => {
-    const choice = choiceOf(limits);
+    const choice = encodeChoice(limits);
     const known = lists.get(choice);
     if (known !== undefined) return known;
     const { name, settings } = standard.base;
@@ -92,7 +92,7 @@ function idsBeside({ unit }: CompiledLimit, limits: readonly CompiledLimit[]): s
 }
 
 /** Returns limits as JSON; "" if they are so wrong that they have none. */
-export function jsonOf(limits: readonly Limit[]): string {
+export function stringifyLimits(limits: readonly Limit[]): string {
   try {
     return JSON.stringify(limits) ?? "";
   } catch {
@@ -101,8 +101,8 @@ export function jsonOf(limits: readonly Limit[]): string {
 }
 
 /** Returns a list of limits as a Policy.choice. */
-function choiceOf(limits: readonly Limit[]): string {
-  const text = jsonOf(limits);
+function encodeChoice(limits: readonly Limit[]): string {
+  const text = stringifyLimits(limits);
   if (text.startsWith("[") && text.length <= MAX_LIST_LENGTH && !/[^ -~]/.test(text)) return text;
   compileLimits(limits);
   throw optionError("limits", `at most ${MAX_LIST_LENGTH} ASCII characters as JSON`, limits);

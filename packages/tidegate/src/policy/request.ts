@@ -209,7 +209,7 @@ export function isList<Item>(value: Item | readonly Item[]): value is readonly I
 }
 
 /** Returns one request, or a list of them, as a list. Throws if the list is empty or too long. */
-export function listOf<Request>(requests: Request | readonly Request[]): readonly Request[] {
+export function toRequestList<Request>(requests: Request | readonly Request[]): readonly Request[] {
   if (!isList(requests)) return [requests];
   if (requests.length >= 1 && requests.length <= MAX_LIST_REQUESTS) return requests;
   throw requestError("requests", `a list of 1 to ${MAX_LIST_REQUESTS} requests`, requests.length);

@@ -28,7 +28,11 @@ export function isQuota({ algorithm }: CompiledLimit): boolean {
 }
 
 /** Returns the shares of the limit `limitName`, ascending. */
-export function thresholdsOf(base: PolicyBase, limitName: string, limit: CompiledLimit): number[] {
+export function resolveThresholds(
+  base: PolicyBase,
+  limitName: string,
+  limit: CompiledLimit,
+): number[] {
   const { thresholds = {} } = base.settings;
   const path = ["policies", base.name, "thresholds", limitName];
   const shares =

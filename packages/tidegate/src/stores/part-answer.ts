@@ -16,7 +16,7 @@ import {
   type StoreDecision,
   withCrossed,
 } from "../decisions/decision.ts";
-import { crossingsOf, type KeyLevels } from "../policy/crossings.ts";
+import { findCrossings, type KeyLevels } from "../policy/crossings.ts";
 import type { Policy } from "../policy/policy.ts";
 import type { Outcome, Part } from "../ports/store.ts";
 
@@ -113,7 +113,7 @@ function nextWait(reader: NumberReader): number {
 }
 
 /** Returns the outcome of a command from the answers for its parts. */
-export function outcomeOf(
+export function buildOutcome(
   parts: readonly Part[],
   answers: readonly PartAnswer[],
   at: number,
@@ -164,19 +164,19 @@ export function withCrossings(
   stateOf: (index: number) => State,
 ): Outcome {
   const decisions = parts.map((part, at) => {
-    const crossed = crossingsOf(part, before[at]!, levels[at]!, () => stateOf(at));
+    const crossed = findCrossings(part, before[at]!, levels[at]!, () => stateOf(at));
     return withCrossed(outcome.decisions[at]!, crossed);
   });
   const decision = decisions[outcome.decisions.indexOf(outcome.decision)] ?? outcome.decision;
   return { ...outcome, decision, decisions, levels };
 }
 
-/** Like outcomeOf(), for a command that took nothing. */
+/** Like buildOutcome(), for a command that took nothing. */
 export function standingOf(
   parts: readonly Part[],
   answers: readonly PartAnswer[],
   { done, at, source }: { readonly done: boolean; readonly at: number; readonly source: Source },
 ): Outcome {
-  const { decision, decisions } = outcomeOf(parts, answers, at, source);
+  const { decision, decisions } = buildOutcome(parts, answers, at, source);
   return { decision, decisions, done, receipts: [], at };
 }

@@ -6,7 +6,7 @@ import { hasOnlyPermits } from "../ports/parts.ts";
 import type { HeldCommand, Part, TakeCommand } from "../ports/store.ts";
 
 /** Returns a string that identifies a request. The first policy and key are missing: they are in the record's name. */
-export function askedOf(
+export function identifyRequest(
   kind: "take" | "give",
   parts: readonly Part[],
   whole: TakeCommand["whole"],

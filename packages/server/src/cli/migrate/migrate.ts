@@ -4,7 +4,7 @@ import { writeFile } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { messageOf, redactRedisUrl } from "tidegate/internal/options";
 import { connectRedis } from "tidegate/internal/redis";
-import { type ChangeLog, pagesOf } from "tidegate-control";
+import { type ChangeLog, splitIntoPages } from "tidegate-control";
 import { systemTimers } from "tidegate-control/base";
 import { ThroughRedis } from "tidegate-control/redis";
 import { loadConfiguration } from "../../configuration.ts";
@@ -123,7 +123,7 @@ async function moveChanges(
       `changes before ${head.compactedAt} are skipped, because the log in Redis is compacted; reapply any that ` +
         "are missing",
     );
-  for (const added of pagesOf(changes))
+  for (const added of splitIntoPages(changes))
     if (!(await shared.write({ added, removed: [] })))
       throw new Error("the change log in Redis was replaced");
   return changes.length;

@@ -14,7 +14,7 @@ import {
   whole,
   word,
 } from "tidegate-schema";
-import { ProblemError, problemOf } from "../../base/problem.ts";
+import { ProblemError, toProblemError } from "../../base/problem.ts";
 import type { RateLimitService } from "../../frontends/envoy/rate-limit-service.ts";
 import { fromStruct } from "../../frontends/envoy/struct.ts";
 import { MAX_UINT32, UNITS } from "../../frontends/envoy/units.ts";
@@ -81,7 +81,7 @@ export function createJsonRoute(
       response.dynamicMetadata = dynamicMetadata && fromStruct(dynamicMetadata);
       return { status: response.overallCode === "OK" ? 200 : 429, body: JSON.stringify(response) };
     } catch (error) {
-      const body = `${problemOf(error, context.unexpected).message}\n`;
+      const body = `${toProblemError(error, context.unexpected).message}\n`;
       return { status: 400, body, headers: { "Content-Type": "text/plain; charset=utf-8" } };
     }
   };

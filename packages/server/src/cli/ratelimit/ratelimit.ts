@@ -22,11 +22,15 @@ export function ratelimit(
     warnings.push(
       "the arguments are ignored; to use a Tidegate configuration file, set TIDEGATE_CONFIG",
     );
-  return serve(given, context, { translated: settings, warnings, frontends: frontendsOf(options) });
+  return serve(given, context, {
+    translated: settings,
+    warnings,
+    frontends: buildFrontends(options),
+  });
 }
 
 /** Returns the usual frontends, each with its own host and TLS, and one more after Envoy's. */
-function frontendsOf(options: RatelimitOptions): FrontendList {
+function buildFrontends(options: RatelimitOptions): FrontendList {
   const { hosts, tls } = options;
   const secureOf = (name: string, { secure }: FrontendContext, settings: Configuration) => {
     if (!tls?.isOn) return secure;

@@ -90,7 +90,7 @@ const GO_UNITS_MS = { ns: 1e-6, us: 1e-3, µs: 1e-3, ms: 1, s: 1_000, m: 60_000,
 const GO_DURATION = /(\d+\.?\d*|\.\d+)([nuµm]?s|m|h)/g;
 
 /** Reads a duration of Go, such as "1m0.5s", and rounds it up. */
-function millisecondsOf(text: string): number {
+function parseGoDuration(text: string): number {
   if (text !== "0" && text.replace(GO_DURATION, "") !== "")
     fail(`must be a duration such as 200ms, got ${show(text)}`);
   let ms = 0;
@@ -188,7 +188,7 @@ export const VARIABLES: Readonly<Record<string, Row>> = {
     to: "envoy.fileDefaults.timeout",
     as(text, _, warn) {
       // In Go, 0 is no timeout.
-      const ms = millisecondsOf(text) || Number.POSITIVE_INFINITY;
+      const ms = parseGoDuration(text) || Number.POSITIVE_INFINITY;
       if (ms > MAX_TIMEOUT_MS)
         warn(`is too long: a check waits ${MAX_TIMEOUT_MS} ms for Redis at most`);
       return `${Math.min(ms, MAX_TIMEOUT_MS)}ms`;

@@ -30,7 +30,7 @@ const ROUND_NUMBERS = [1, 1.5, 2, 3, 5, 7, 10];
 const MOST_LISTED = 10;
 
 /** Returns the caller of each request. A lookup by key in each replay would take as long as the algorithms. */
-export function callersOf({ requests }: Log, windowMs: number): LoggedCaller[] {
+export function findCallers({ requests }: Log, windowMs: number): LoggedCaller[] {
   const byKey = new Map<string, LoggedCaller>();
   const callers: LoggedCaller[] = [];
   let oldest = 0;
@@ -49,7 +49,7 @@ export function callersOf({ requests }: Log, windowMs: number): LoggedCaller[] {
 }
 
 /** Returns round numbers of units per window, from the peak of the median caller to that of the busiest. */
-export function stepsOf(callers: ReadonlySet<LoggedCaller>): number[] {
+export function chooseSteps(callers: ReadonlySet<LoggedCaller>): number[] {
   const peaks = Float64Array.from(callers, ({ peak }) => peak).sort();
   const steps = QUANTILES.map((share) => Math.max(1, peaks[Math.ceil(share * peaks.length) - 1]!));
   // The busiest caller is often far above the others, so further rungs fill the gaps.

@@ -8,7 +8,7 @@ import { quote } from "../admin/admin-report.ts";
 import { CommandError, type Context, EXIT } from "../context.ts";
 import { openLog } from "../open-log.ts";
 import { withProgress } from "../progress.ts";
-import { callersOf, type Rung, replayLadder, stepsOf } from "./ladder.ts";
+import { chooseSteps, findCallers, type Rung, replayLadder } from "./ladder.ts";
 
 interface RecommendFlags extends LogFields {
   readonly window: string;
@@ -47,7 +47,7 @@ async function evaluate(file: string, flags: RecommendFlags, context: Context) {
     stderr.write(
       `warning: the log is shorter than --window ${window}, so the limits are too low\n`,
     );
-  const byRequest = callersOf(log, windowMs);
+  const byRequest = findCallers(log, windowMs);
   const callers = new Set(byRequest);
   const limitOf = (units: number) => {
     const options =
@@ -56,7 +56,7 @@ async function evaluate(file: string, flags: RecommendFlags, context: Context) {
         : { limit: units, window };
     return { algorithm, ...options } as Limit;
   };
-  const steps = flags.ladder ?? stepsOf(callers);
+  const steps = flags.ladder ?? chooseSteps(callers);
   const ladder = await withProgress(stderr, (report) =>
     replayLadder(log, byRequest, { steps, limitOf, report }),
   );

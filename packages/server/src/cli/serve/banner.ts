@@ -36,7 +36,7 @@ export function writeBanner(facts: BannerFacts): string {
       : (Object.keys(configuration.policies)[0] ?? "POLICY");
   const body = `{"policy":"${policy}","key":"user:42"}`;
   const scheme = configuration.tls.cert === undefined ? "http" : "https";
-  const flags = flagsOf(configuration, policy);
+  const flags = formatCredentialFlags(configuration, policy);
   const url = `${scheme}://${authority(http)}`;
   const down = facts.storeAnswers
     ? ""
@@ -98,7 +98,7 @@ ${table}
 }
 
 /** Returns the options of curl and grpcurl for credentials, with the variables that the commands of Tidegate read. */
-function flagsOf({ access, tls }: Configuration, policy: string): string {
+function formatCredentialFlags({ access, tls }: Configuration, policy: string): string {
   const anonymous = createCaller(ANONYMOUS, access?.anonymous ? [access.anonymous] : []);
   const hasTokens = Object.values(access?.callers ?? {}).some((caller) => caller.tokenHash?.length);
   const needsCertificate = tls.clientCa && (tls.clientCertificate !== "optional" || !hasTokens);

@@ -20,12 +20,12 @@ import { ProblemError } from "../../base/problem.ts";
 import { readQuery } from "../../net/http/read-json.ts";
 import {
   type Authorship,
-  changesOf,
+  buildUndoEdit,
   type Edit,
   findChange,
   nothingToRemove,
   showChange,
-  undoOf,
+  toChanges,
 } from "../../node/changes/edits.ts";
 import type { RecentBatch } from "../../node/changes/recent-batches.ts";
 import { history } from "../../node/history-resources.ts";
@@ -47,7 +47,7 @@ import {
   serviceStatus,
 } from "../../node/resources.ts";
 import { type AdminCall, findPolicy, nowOf, policyNames, requirePermission } from "./admin-call.ts";
-import { editsOf, repeatable, repeatableRemoval } from "./batch-edits.ts";
+import { planEdits, repeatable, repeatableRemoval } from "./batch-edits.ts";
 import { getExplanation } from "./explain-route.ts";
 import { exportCsv, exportYaml } from "./export.ts";
 import { withFileRemedy } from "./file-remedy.ts";
@@ -276,8 +276,8 @@ async function changeOverrides(
     // The overrides of a removed policy can still be removed.
     if (lists.set?.length || ![...log.policies()].includes(policy)) findPolicy(call, policy);
     conflicts = [];
-    const edits = yield* editsOf(batch, { log, policies }, nowOf(call), conflicts);
-    return yield* changesOf(log, edits, policies, nowOf(call));
+    const edits = yield* planEdits(batch, { log, policies }, nowOf(call), conflicts);
+    return yield* toChanges(log, edits, policies, nowOf(call));
   });
   return { revision: policies.revision, changed: stored.length, conflicts };
 }
@@ -307,7 +307,7 @@ async function remove(call: EditCall, target: ChangeTarget): Promise<ChangeEntry
   const { changes, policies } = call.node.control;
   const removal = repeatableRemoval({ ...target, value: null, ...call.by });
   const [stored] = await updateAndRemember(call, removal, function* (log) {
-    return yield* changesOf(log, yield* removal.editsOf(log, nowOf(call)), policies, nowOf(call));
+    return yield* toChanges(log, yield* removal.editsOf(log, nowOf(call)), policies, nowOf(call));
   });
   if (stored === undefined) throw nothingToRemove(changes.log, target, policies, nowOf(call));
   return showChange(changes.log, stored);
@@ -377,7 +377,7 @@ function undo(call: EditCall) {
   return record(call, (log) => {
     const found = findChange(log, call.name, (policy) => call.caller.may("read", policy));
     requirePermission(call, found.policy);
-    return undoOf(log, found);
+    return buildUndoEdit(log, found);
   });
 }
 
@@ -393,7 +393,7 @@ async function record(call: EditCall, editOf: (log: ChangeLog) => Edit): Promise
     const change = editOf(log);
     // An undo has a revision of its own.
     const revision = call.by.revision ?? change.revision;
-    return changesOf(log, [{ ...change, ...call.by, revision }], policies, nowOf(call));
+    return toChanges(log, [{ ...change, ...call.by, revision }], policies, nowOf(call));
   });
   return showChange(changes.log, changes.log.find(stored!.id) ?? stored!);
 }

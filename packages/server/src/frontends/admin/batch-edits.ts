@@ -34,7 +34,7 @@ export interface Batch extends Authorship {
  * Returns the edits for the keys that differ. Adds those that must stay to `conflicts`.
  * @throws ProblemError or TidegateError if an item is invalid.
  */
-export function* editsOf(
+export function* planEdits(
   { set = [], remove = [], ...by }: Batch,
   { log, policies }: { readonly log: ChangeLog; readonly policies: LivePolicies },
   nowMs: number,
@@ -94,7 +94,7 @@ export function repeatable(batch: Batch, policies: LivePolicies): Omit<RecentBat
   return {
     bytes: json.length + OBJECT_BYTES,
     editsOf: (log, nowMs) =>
-      editsOf(JSON.parse(new TextDecoder().decode(json)), { log, policies }, nowMs, []),
+      planEdits(JSON.parse(new TextDecoder().decode(json)), { log, policies }, nowMs, []),
   };
 }
 

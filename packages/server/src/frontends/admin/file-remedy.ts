@@ -14,11 +14,14 @@ export function withFileRemedy(
   editOf: () => Edit,
 ): unknown {
   if (!(error instanceof NotStoredError) || error.kind !== "not-stored") return error;
-  const remedy = remedyOf(editOf(), policies);
+  const remedy = describeRemedy(editOf(), policies);
   return remedy ? new ProblemError(error.kind, `${error.message}\n${remedy}`) : error;
 }
 
-function remedyOf({ kind, policy, key, value }: Edit, policies: LivePolicies): string | undefined {
+function describeRemedy(
+  { kind, policy, key, value }: Edit,
+  policies: LivePolicies,
+): string | undefined {
   // An entry in the file would not reach an application.
   if (policies.codeOf(policy)) return undefined;
   if (policies.sources?.[policy]?.isImported)

@@ -31,7 +31,7 @@ export interface PolicyUse extends ProxyUse {
 }
 
 /** Returns all settings of a domain that name a policy. */
-export function policyUsesOf(name: string, domain: Domain): PolicyUse[] {
+export function findPolicyUses(name: string, domain: Domain): PolicyUse[] {
   const path = ["envoy", "domains", name];
   const overrideUses = OVERRIDE_SETTINGS.flatMap((setting): PolicyUse[] =>
     domain[setting] === undefined ? [] : [{ path, setting, policy: domain[setting] }],
@@ -125,7 +125,7 @@ export function checkEnvoy(settings: EnvoySettings & LimiterSettings, loading: L
     for (const setting of ["shareCounts", "shadowOverridePolicy"] as const)
       if (domain[setting] && domain.overridePolicy === undefined)
         loading.report(["envoy", "domains", name, setting], { wrong: "needs overridePolicy" });
-    const uses = policyUsesOf(name, domain);
+    const uses = findPolicyUses(name, domain);
     for (const { path, setting, policy } of uses)
       requirePolicy(settings, [...path, setting], policy, loading);
     for (const policy of new Set(

@@ -11,7 +11,7 @@ const EVERYBODY = "*";
  * Joins values with "|". Different lists get different keys: "|", "%" and bytes that are not UTF-8 are
  * percent-encoded.
  */
-export function keyOf(values: readonly string[]): string {
+export function buildDescriptorKey(values: readonly string[]): string {
   if (values.length === 0) return EVERYBODY;
   const key = joinParts(values.map(escapeValue));
   if (key === "") return "%empty";

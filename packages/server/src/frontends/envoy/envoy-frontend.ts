@@ -8,9 +8,9 @@ import { proxyProblems } from "../proxy-policy.ts";
 import {
   checkEnvoy,
   completeEnvoy,
+  findPolicyUses,
   overridePoliciesOf,
   type PolicyUse,
-  policyUsesOf,
 } from "./check-envoy.ts";
 import { type DescriptorRule, type EnvoySection, envoySchema } from "./envoy-settings.ts";
 import { findQuotaWarnings, sayQuotas } from "./quota/quota-rules.ts";
@@ -22,7 +22,7 @@ export const envoyFrontend: Frontend<typeof envoySchema> = {
   check: checkEnvoy,
   warn: findQuotaWarnings,
   validatePolicy: (policy, { envoy }) =>
-    proxyProblems(policy, (envoy && usesOf(envoy).get(policy.name)) ?? []),
+    proxyProblems(policy, (envoy && groupRulesByPolicy(envoy).get(policy.name)) ?? []),
   describe(settings) {
     const names = Object.keys(settings.envoy?.domains ?? {});
     const Envoy =
@@ -78,9 +78,9 @@ export const envoyFrontend: Frontend<typeof envoySchema> = {
 const uses = new WeakMap<EnvoySection, ReadonlyMap<string, readonly PolicyUse[]>>();
 
 /** Returns the rules by the policy that decides them. Cached, because there may be thousands of each. */
-function usesOf(envoy: EnvoySection) {
+function groupRulesByPolicy(envoy: EnvoySection) {
   if (!uses.has(envoy)) {
-    const all = Object.entries(envoy.domains).flatMap((domain) => policyUsesOf(...domain));
+    const all = Object.entries(envoy.domains).flatMap((domain) => findPolicyUses(...domain));
     const deciding = all.filter(({ setting }) => setting !== "replaces");
     uses.set(
       envoy,

@@ -4,7 +4,7 @@ import type { Limit, Limiter } from "tidegate";
 import { countedKey, createBlocked, messageOf, requestError } from "tidegate/internal/options";
 import { usesOwnLimit } from "../own-limits.ts";
 import type { DescriptorCall } from "./ask-limiter.ts";
-import { keyOf } from "./descriptor-key.ts";
+import { buildDescriptorKey } from "./descriptor-key.ts";
 import type { Domain } from "./envoy-settings.ts";
 import type { Descriptor, RateLimitRequest } from "./read-request.ts";
 import { findRule, type RuleTree } from "./rule-tree.ts";
@@ -21,7 +21,7 @@ export interface Misses {
 }
 
 /** Returns a question for each descriptor, in order; undefined for a descriptor without a limit. */
-export function questionsOf(
+export function buildQuestions(
   request: RateLimitRequest,
   domain: IndexedDomain,
   misses: Misses,
@@ -34,7 +34,7 @@ export function questionsOf(
     descriptor.cost ??= request.cost;
     try {
       if (descriptor.limit !== undefined) {
-        const question = overrideOf(descriptor, kind, domain, limiter);
+        const question = buildOverrideQuestion(descriptor, kind, domain, limiter);
         overrides ??= [];
         overrides.push(question);
         return question;
@@ -50,7 +50,7 @@ export function questionsOf(
       replaced.push(...replaces);
     }
     if (policy === undefined) return undefined;
-    const question = questionOf(descriptor, kind, { policy, key: found.key, plan, unit });
+    const question = buildQuestion(descriptor, kind, { policy, key: found.key, plan, unit });
     if (alternative === true) question.alternative = "open";
     return question;
   });
@@ -101,7 +101,7 @@ interface DescriptorCount {
   readonly unit?: string | undefined;
 }
 
-function questionOf(
+function buildQuestion(
   descriptor: Descriptor,
   kind: QuestionKind,
   { policy, key, plan, unit }: DescriptorCount,
@@ -134,12 +134,12 @@ function countOfOverride(
   return {
     policy: (shadow && shadowOverridePolicy) || overridePolicy!,
     // With the window, so that equal entries can have one limit per second and another per day.
-    key: keyOf([...entries.flatMap(({ key, value }) => [key, value]), window]),
+    key: buildDescriptorKey([...entries.flatMap(({ key, value }) => [key, value]), window]),
   };
 }
 
 /** @throws TidegateError if the domain or its policy accepts no overrides, or if the limit is invalid. */
-function overrideOf(
+function buildOverrideQuestion(
   descriptor: Descriptor,
   kind: QuestionKind,
   domain: IndexedDomain,
@@ -157,7 +157,7 @@ function overrideOf(
   const window = windowOf(unit, multiplier);
   const windowMs = 1_000 * unit.seconds * multiplier;
   const { name, ...count } = countOfOverride(descriptor, { window, windowMs }, domain, limiter);
-  const question = questionOf(descriptor, kind, count);
+  const question = buildQuestion(descriptor, kind, count);
   const limits: Limit[] = [
     { algorithm: "fixed-window", limit: requests || 1, window, ...(name && { name }) },
   ];

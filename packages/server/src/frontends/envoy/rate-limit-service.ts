@@ -24,7 +24,7 @@ import type { FrontendContext, GrpcService } from "../frontend.ts";
 import { type AskOptions, askLimiter, countSteps, type DescriptorCall } from "./ask-limiter.ts";
 import { toBytes } from "./descriptor-key.ts";
 import type { EnvoySection } from "./envoy-settings.ts";
-import { type IndexedDomain, questionsOf } from "./questions.ts";
+import { buildQuestions, type IndexedDomain } from "./questions.ts";
 import { type RateLimitRequest, readRequest } from "./read-request.ts";
 import { RequestReports } from "./request-reports.ts";
 import { createRuleTree } from "./rule-tree.ts";
@@ -123,7 +123,7 @@ export class RateLimitService implements GrpcService {
         false,
       );
     }
-    const questions = questionsOf(request, domain, this.#misses, limiter);
+    const questions = buildQuestions(request, domain, this.#misses, limiter);
     const asked = questions.filter(
       (question): question is DescriptorCall =>
         question !== undefined && this.#mayAsk(caller, question),

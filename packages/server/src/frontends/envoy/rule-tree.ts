@@ -2,7 +2,7 @@
 // or else the first pattern that matches, or else the rule without a value. It never goes back to an earlier entry.
 
 import { addressKey } from "tidegate/internal/options";
-import { keyOf, toBytes } from "./descriptor-key.ts";
+import { buildDescriptorKey, toBytes } from "./descriptor-key.ts";
 import type { DescriptorRule } from "./envoy-settings.ts";
 import type { DescriptorEntry } from "./read-request.ts";
 
@@ -63,7 +63,7 @@ export function findRule(
     if (branch.parts.length === 1 || shared === true) continue;
     values.push(ipv6Prefix === undefined ? value : (addressKey(value, ipv6Prefix) ?? value));
   }
-  return branch && { rule: branch.rule, key: keyOf(values) };
+  return branch && { rule: branch.rule, key: buildDescriptorKey(values) };
 }
 
 /** Returns the rules of the entries before the first one without a rule, and whether some rule has that one's key. */

@@ -35,11 +35,11 @@ export function createForwardAuthRoute(
         policy,
         key: forwardAuthKey(endpoint, headers),
         cost,
-        plan: planOf(context, endpoint, request),
+        plan: choosePlan(context, endpoint, request),
       };
       const endSpan = tracing?.http(request.method!, `${FORWARD_AUTH_PREFIX}{name}`, headers);
       return andThen(limiter.checkNow(asked) ?? limiter.check(asked), (decision) => {
-        const answer = answerOf(context, endpoint, asked, decision, headers.accept);
+        const answer = buildAnswer(context, endpoint, asked, decision, headers.accept);
         endSpan?.(answer.status, decision);
         observe(timers.now() - startedMs);
         return answer;
@@ -73,7 +73,7 @@ function authorizedEndpoint(
 }
 
 /** If the header names no plan of the policy, the endpoint's own plan or the policy's limits still apply. */
-function planOf(
+function choosePlan(
   { node }: FrontendContext,
   { policy, plan, planHeader }: ForwardAuthEndpoint,
   request: ProxyRequest,
@@ -99,7 +99,7 @@ function planOf(
   return plan;
 }
 
-function answerOf(
+function buildAnswer(
   { limiter, node }: FrontendContext,
   { deniedStatus = 429 }: ForwardAuthEndpoint,
   request: CheckRequest,

@@ -6,12 +6,12 @@ import { hasTrait, joinWords, requestError } from "tidegate/internal/options";
 import * as v from "valibot";
 import type { Caller } from "../../access/caller.ts";
 import { about, flag, listOf, optionalOf, resource, text } from "../../base/json-schemas.ts";
-import { problemDetails, problemOf } from "../../base/problem.ts";
+import { problemDetails, toProblemError } from "../../base/problem.ts";
 import { CALLS, RESERVE_SOON, requestsOf, runCall, type ServiceCall } from "../../calls/calls.ts";
 import { boundedList, type CallInput, MAX_BATCH, MAX_CALL_BYTES } from "../../calls/requests.ts";
 import { readJson } from "../../net/http/read-json.ts";
 import type { FrontendContext } from "../frontend.ts";
-import { catalog, catalogOf, withLimits } from "./catalog.ts";
+import { buildCatalog, catalog, withLimits } from "./catalog.ts";
 import { headersOf, isDecision, type LimiterRoute } from "./limiter-routes.ts";
 
 const MAX_CALLS = 100;
@@ -85,7 +85,7 @@ export const BATCH_ROUTE: LimiterRoute = {
     if (total > MAX_BATCH)
       throw requestError("calls", `at most ${MAX_BATCH} requests in total`, total);
     const answers = await Promise.all(calls.map((call) => run(context, caller, call, options)));
-    const current = catalogOf(context.node.control.policies.inForce, caller);
+    const current = buildCatalog(context.node.control.policies.inForce, caller);
     if (current.version === catalogVersion)
       return { status: 200, body: JSON.stringify({ answers }) };
     const catalog = withLimits(current, context.limiter);
@@ -124,7 +124,7 @@ async function run(
     });
     return overrides.some((override) => override !== null) ? { result, overrides } : { result };
   } catch (error) {
-    return { problem: problemOf(error, unexpected).details };
+    return { problem: toProblemError(error, unexpected).details };
   }
 }
 

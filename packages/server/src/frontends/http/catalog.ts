@@ -31,7 +31,7 @@ type Catalog = v.InferOutput<typeof catalog>;
 const catalogs = new WeakMap<Caller, { readonly set: PolicySet; readonly catalog: Catalog }>();
 
 /** Returns the policies for which the caller has a permission. Nodes with equal policies return the same `version`. */
-export function catalogOf(set: PolicySet, caller: Caller): Catalog {
+export function buildCatalog(set: PolicySet, caller: Caller): Catalog {
   const known = catalogs.get(caller);
   if (known?.set === set) return known.catalog;
   const created = createCatalog(set, caller);

@@ -121,7 +121,11 @@ function route<Input extends CallInput, Result>(
         if (!isDecision(result)) return { status: 200, body, headers: undefined, result };
         const headers = headersOf(context.limiter, result, input);
         if (takes && !result.allowed)
-          body = withProblem(body, result, context.node.denialId(result, requestOf(result, input)));
+          body = withProblem(
+            body,
+            result,
+            context.node.denialId(result, findRequest(result, input)),
+          );
         return { status: 200, body, headers, result };
       });
     },
@@ -129,7 +133,7 @@ function route<Input extends CallInput, Result>(
 }
 
 export function headersOf(limiter: Limiter, decision: Decision, input: CallInput) {
-  const description = describeDecision(limiter, decision, requestOf(decision, input));
+  const description = describeDecision(limiter, decision, findRequest(decision, input));
   return rateLimitHeaders(decision, description);
 }
 
@@ -138,7 +142,7 @@ export function isDecision(result: unknown): result is Decision {
 }
 
 /** Finds the request that a decision belongs to. */
-function requestOf(decision: Decision, input: CallInput): CheckRequest {
+function findRequest(decision: Decision, input: CallInput): CheckRequest {
   if (input.requests === undefined) return input as CheckRequest;
   const counted = countedKey(decision.key);
   const request = input.requests.find(({ policy = decision.policy, key }) => {

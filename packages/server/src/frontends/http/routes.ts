@@ -35,7 +35,7 @@ export function createHttpRouter(context: FrontendContext): Router {
     ...Object.fromEntries(
       Object.entries(V1_ROUTES).map(([name, route]) => [
         `/v1/${name}`,
-        routeOf(context, name, route),
+        buildRoute(context, name, route),
       ]),
     ),
     "/openapi.json": get(async (_, response) => {
@@ -49,7 +49,7 @@ export function createHttpRouter(context: FrontendContext): Router {
   return createRouter(routes, "/openapi.json lists all paths", context);
 }
 
-function routeOf(
+function buildRoute(
   context: FrontendContext,
   name: string,
   { query, maxBytes, answer }: LimiterRoute,

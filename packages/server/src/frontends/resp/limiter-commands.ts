@@ -26,9 +26,9 @@ export function createLimiterCommands(context: CallParts): Record<string, RespCo
       if (input === undefined) return failure(`ERR usage: ${parts[0]} ${usage}`);
       const caller = client.identify();
       const decision = now && runCall(context, caller, now, input);
-      if (decision) return replyOf(decision);
+      if (decision) return encodeDecision(decision);
       return runCall(context, caller, call, input).then((result) =>
-        result ? replyOf(result as Decision) : OK,
+        result ? encodeDecision(result as Decision) : OK,
       );
     };
   }
@@ -118,7 +118,7 @@ function wholeNumber(field: string, text: string): number {
 }
 
 /** The names of sources and limits are printable ASCII, so they can be simple strings. */
-function replyOf({
+function encodeDecision({
   allowed,
   limit,
   remaining,

@@ -1,7 +1,7 @@
 // Encodes replies. These types are the same in RESP2 and RESP3.
 
 import { TokenNeeded } from "../../access/access.ts";
-import { problemOf } from "../../base/problem.ts";
+import { toProblemError } from "../../base/problem.ts";
 
 /** An encoded reply; a promise if the command must wait. */
 export type RespReply = string | Promise<string>;
@@ -35,9 +35,9 @@ export function failure(message: string): string {
 }
 
 /** Converts an error to the reply that Redis clients expect. Internal errors also go to `unexpected`. */
-export function failureOf(error: unknown, unexpected: (error: unknown) => void): string {
+export function encodeFailure(error: unknown, unexpected: (error: unknown) => void): string {
   const { kind, message } =
-    error instanceof TokenNeeded ? error.sentAs("AUTH") : problemOf(error, unexpected);
+    error instanceof TokenNeeded ? error.sentAs("AUTH") : toProblemError(error, unexpected);
   const code = kind === "unauthenticated" ? "NOAUTH" : kind === "forbidden" ? "NOPERM" : "ERR";
   return failure(`${code} ${message}`);
 }

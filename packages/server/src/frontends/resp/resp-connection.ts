@@ -10,7 +10,7 @@ import { type Account, ARRIVAL_MS, CALL_WORK, type Tenant } from "../../net/acco
 import type { TcpConnection } from "../../net/tcp-server.ts";
 import type { RespClient, RespCommand } from "./command.ts";
 import { bytesOf, CommandReader, type ProtocolError } from "./command-reader.ts";
-import { failure, failureOf, type RespReply, withBinary } from "./replies.ts";
+import { encodeFailure, failure, type RespReply, withBinary } from "./replies.ts";
 import { Transaction } from "./transaction.ts";
 
 /** Shared by all connections of the port. */
@@ -159,9 +159,9 @@ export class RespConnection implements RespClient, TcpConnection, Tenant {
         context.inFlight -= 1;
         return text;
       };
-      return reply.then(finish, (error) => finish(failureOf(error, context.unexpected)));
+      return reply.then(finish, (error) => finish(encodeFailure(error, context.unexpected)));
     } catch (error) {
-      return failureOf(error, context.unexpected);
+      return encodeFailure(error, context.unexpected);
     }
   }
 

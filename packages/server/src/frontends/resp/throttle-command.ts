@@ -38,7 +38,12 @@ export function createThrottleCommand(
     access.require(caller, call.permission, policy);
     const cost = Math.min(Math.abs(quantity), MAX_UNITS);
     if (capacity !== last.capacity || count !== last.count || seconds !== last.seconds)
-      last = { capacity, count, seconds, limits: bucketOf(policy, capacity || 1, count, seconds) };
+      last = {
+        capacity,
+        count,
+        seconds,
+        limits: buildBucket(policy, capacity || 1, count, seconds),
+      };
     const request = { policy, key, cost, limits: last.limits };
     // Callers write a limit of 0 as a max_burst of -1. No bucket is that small.
     if (capacity === 0 && usesOwnLimit(limiter, request) && !limiter.describe(policy).shadow)
@@ -50,7 +55,7 @@ export function createThrottleCommand(
 }
 
 /** It has a name, so that a key keeps one count whatever its period is, as in redis-cell. */
-function bucketOf(
+function buildBucket(
   name: string,
   capacity: number,
   count: number,

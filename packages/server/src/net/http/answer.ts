@@ -3,7 +3,7 @@
 import type { ServerResponse } from "node:http";
 import type { RateLimitHeaders } from "tidegate";
 import type { NowOrLater } from "../../base/now-or-later.ts";
-import { PROBLEM_TYPE, problemOf } from "../../base/problem.ts";
+import { PROBLEM_TYPE, toProblemError } from "../../base/problem.ts";
 
 /** Media type of all responses except problems. */
 const JSON_TYPE = "application/json; charset=utf-8";
@@ -20,7 +20,11 @@ export interface HttpAnswer {
 }
 
 /** Returns the header fields. While the service drains, they close the connection, so that the client moves on. */
-export function fieldsOf(body: string | Buffer, headers: HttpAnswer["headers"], draining: boolean) {
+export function buildHeaderFields(
+  body: string | Buffer,
+  headers: HttpAnswer["headers"],
+  draining: boolean,
+) {
   const fields: Record<string, string | number> = {
     "Content-Type": JSON_TYPE,
     "Content-Length": Buffer.byteLength(body),
@@ -37,13 +41,13 @@ export function sendBody(
   body: string | Buffer,
   headers?: HttpAnswer["headers"],
 ): void {
-  response.writeHead(status, fieldsOf(body, headers, readiness.draining));
+  response.writeHead(status, buildHeaderFields(body, headers, readiness.draining));
   response.end(body);
 }
 
 /** Answers an error as a problem. One that passes by itself (503) says when to try again. */
 export function problemAnswer(error: unknown, unexpected: (error: unknown) => void): HttpAnswer {
-  const problem = problemOf(error, unexpected).details;
+  const problem = toProblemError(error, unexpected).details;
   const retry = problem.status === 503 ? { "Retry-After": "1" } : undefined;
   const challenge = problem.status === 401 ? CHALLENGE : undefined;
   const headers = {

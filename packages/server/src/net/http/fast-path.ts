@@ -5,7 +5,7 @@
 import type { Socket } from "node:net";
 import { httpDate, type Timers } from "tidegate-control/base";
 import { type Account, ARRIVAL_MS, CALL_WORK } from "../account.ts";
-import { fieldsOf, type HttpAnswer } from "./answer.ts";
+import { buildHeaderFields, type HttpAnswer } from "./answer.ts";
 import { type HttpTenant, http, REQUEST_BYTES } from "./http-connection.ts";
 import { readPlainRequest } from "./plain-request.ts";
 import type { Router } from "./router.ts";
@@ -113,7 +113,7 @@ export class FastPath implements HttpTenant {
     const { socket } = this.#account;
     if (!socket.writable) return;
     const { draining } = this.#options.readiness;
-    const fields = fieldsOf(body, headers, draining);
+    const fields = buildHeaderFields(body, headers, draining);
     let head = `HTTP/1.1 ${status} ${http.STATUS_CODES[status] ?? "unknown"}\r\n`;
     for (const name in fields) head += `${name}: ${fields[name]}\r\n`;
     corkForTick(socket, this.#options.timers);

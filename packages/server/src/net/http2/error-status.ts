@@ -2,7 +2,7 @@
 
 import type { FieldPath } from "tidegate";
 import { withPath } from "tidegate/internal/options";
-import { PROBLEMS, problemOf } from "../../base/problem.ts";
+import { PROBLEMS, toProblemError } from "../../base/problem.ts";
 import { WireError } from "../protobuf/wire-reader.ts";
 import { type CallStatus, STATUS } from "./status.ts";
 
@@ -14,7 +14,7 @@ export function invalidArgument(details: string): CallStatus {
 /** Converts an error to a status. Internal errors and store failures also go to `unexpected`, with their details. */
 export function statusOf(error: unknown, unexpected: (error: unknown) => void): CallStatus {
   if (error instanceof WireError) return invalidArgument(error.message);
-  const { kind, message } = problemOf(withPath(error, protoPath), unexpected);
+  const { kind, message } = toProblemError(withPath(error, protoPath), unexpected);
   return { code: STATUS[PROBLEMS[kind][1]], details: message };
 }
 

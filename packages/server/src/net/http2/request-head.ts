@@ -42,7 +42,7 @@ export function readHead(
   fields: readonly HeaderField[],
   methods: ReadonlyMap<string, Method>,
 ): RequestHead | undefined {
-  const values = valuesOf(fields);
+  const values = validateHeaders(fields);
   const path = values?.get(":path");
   if (values === undefined || path === undefined || path === "") return undefined;
   if (!values.has(":method") || !values.has(":scheme")) return undefined;
@@ -81,7 +81,7 @@ export function areTrailers(fields: readonly HeaderField[]): boolean {
 }
 
 /** Returns the last value of each name, or undefined if a name or its place is wrong. */
-function valuesOf(fields: readonly HeaderField[]): ReadonlyMap<string, string> | undefined {
+function validateHeaders(fields: readonly HeaderField[]): ReadonlyMap<string, string> | undefined {
   const values = new Map<string, string>();
   let isPseudoOver = false;
   for (const [name, value] of fields) {

@@ -49,7 +49,7 @@ const MAX_POLICIES = 1_000;
  * Returns the changes for edits of different targets.
  * @throws ProblemError if an edit conflicts with another, or TidegateError INVALID_OPTION.
  */
-export function* changesOf(
+export function* toChanges(
   log: ChangeLog,
   edits: Iterable<Edit & Authorship>,
   policies: LivePolicies,
@@ -61,7 +61,7 @@ export function* changesOf(
     changes.push({
       revision: log.revision + changes.length + 1,
       at,
-      ...draftOf(log, edit, policies, nowMs),
+      ...draftChange(log, edit, policies, nowMs),
     });
     if (edit.kind !== "reset") yield* policies.validate(edit, edit.value);
     yield;
@@ -70,7 +70,7 @@ export function* changesOf(
   return changes;
 }
 
-function draftOf(
+function draftChange(
   log: ChangeLog,
   edit: Edit & Authorship,
   policies: LivePolicies,
@@ -164,7 +164,7 @@ export function findChange(
 }
 
 /** Returns the edit that undoes a change. */
-export function undoOf(log: ChangeLog, change: Change): Edit {
+export function buildUndoEdit(log: ChangeLog, change: Change): Edit {
   const { id, kind, policy, key, wasSet, before } = change;
   if (kind === "reset") {
     const detail =

@@ -5,7 +5,7 @@
 
 import type { Change, ChangeLog, LivePolicies, SharedLog } from "tidegate-control";
 import { NotStoredError, type Steps } from "tidegate-control/base";
-import { type Authorship, changesOf, type Edit } from "./edits.ts";
+import { type Authorship, type Edit, toChanges } from "./edits.ts";
 
 export interface RecentBatch {
   /** Its time in the order of changes. All changes that were made after its answer have a later one. */
@@ -58,7 +58,7 @@ export class RecentBatches {
             const last = log.latest(edit);
             return last !== undefined && late.has(last) && last.at < at && at > log.compactedAt;
           });
-          return (yield* changesOf(log, edits, policies, nowMs)).map((change) => ({
+          return (yield* toChanges(log, edits, policies, nowMs)).map((change) => ({
             ...change,
             at,
           }));

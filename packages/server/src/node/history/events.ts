@@ -17,7 +17,7 @@ interface NodeMove {
 }
 
 /** Up to `knownMs`, `spans` has the latest state of each span. */
-export function eventsOf(
+export function findEvents(
   spans: readonly Span[],
   { fromMs, knownMs, nowMs }: Record<"fromMs" | "knownMs" | "nowMs", number>,
 ): { events: HistoryEvent[]; silent: string[] } {
@@ -54,10 +54,10 @@ export function eventsOf(
   }
   const shown = moves.filter(({ atMs }) => atMs >= fromMs).sort((a, b) => a.atMs - b.atMs);
   const silent = shown.filter(({ verb }) => verb === "went silent").map(({ node }) => node);
-  return { events: [...deploymentsOf(shown), ...events], silent };
+  return { events: [...findDeployments(shown), ...events], silent };
 }
 
-function* deploymentsOf(moves: readonly NodeMove[]): Generator<HistoryEvent> {
+function* findDeployments(moves: readonly NodeMove[]): Generator<HistoryEvent> {
   // The process of an application is named "shop@host:pid".
   for (const [application, rest] of Map.groupBy(moves, ({ node }) => /^(.+?)@/.exec(node)?.[1])) {
     while (rest.length > 0) {

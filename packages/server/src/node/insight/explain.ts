@@ -18,7 +18,7 @@ import type { Explanation, Outlook, OverrideEntry } from "../resources.ts";
 import type { ServiceNode } from "../service-node.ts";
 import { explainCode } from "./explain-code.ts";
 import { showCode, showOverride } from "./policy-list.ts";
-import { deniedCost, historyNoteOf, recentDenials } from "./recent-denials.ts";
+import { deniedCost, describeMissingDenials, recentDenials } from "./recent-denials.ts";
 
 const BLOCKERS = "by a call to block() or by an earlier denial (blockFor)";
 const OVERSHOOT =
@@ -62,12 +62,12 @@ export async function explain(
   const lacksUnits = Boolean(options.maxOvershoot) && ["store", "lease"].includes(decision.source);
   const freshness = isFixed
     ? "The override decides; no count is needed."
-    : freshnessOf(node, decision, coordination) + (lacksUnits ? OVERSHOOT : "");
+    : describeFreshness(node, decision, coordination) + (lacksUnits ? OVERSHOOT : "");
   const { retryAfterMs, source } = decision;
   const misfit = policies.findMisfit(request.policy, request.key, false);
   const note = misfit === undefined ? "" : ` This key cannot come from ${misfit}.`;
   const block = isFixed ? "" : await sayHiddenBlock(node, request, decision);
-  const outlook = outlookOf(decision, present);
+  const outlook = buildOutlook(decision, present);
   const isShare = outlook.limits.some(
     (limit) => limit.fairShare && limit.name === decision.limitName,
   );
@@ -77,10 +77,13 @@ export async function explain(
     code: showCode(policies, request.policy),
     plan,
     recent,
-    historyNote: history && historyNoteOf(history),
+    historyNote: history && describeMissingDenials(history),
     gaps: history?.gaps,
     summary:
-      summarize(decision, reasonOf(decision, request.cost, override, { isShare, lacksUnits })) +
+      summarize(
+        decision,
+        describeReason(decision, request.cost, override, { isShare, lacksUnits }),
+      ) +
       (isUnused ? " This key has no counts." : block) +
       note,
     ...outlook,
@@ -118,7 +121,7 @@ async function sayHiddenBlock({ limiter }: ServiceNode, request: CheckRequest, d
 
 type ShownLimit = { readonly definition: Limit; readonly windowMs?: number };
 
-function outlookOf(decision: KeyStatus, limits: readonly ShownLimit[]): Outlook {
+function buildOutlook(decision: KeyStatus, limits: readonly ShownLimit[]): Outlook {
   const { allowed, limitName, retryAfterMs } = decision;
   const isWhole = isCounted(decision) && decision.limits.length === limits.length;
   const states = isWhole ? decision.limits : [];
@@ -149,7 +152,7 @@ function summarize(decision: Decision, reason: string): string {
   return `Denied: ${reason}. ${wait}.`;
 }
 
-function reasonOf(
+function describeReason(
   decision: Decision,
   cost: Cost,
   override: OverrideEntry | undefined,
@@ -172,7 +175,7 @@ function reasonOf(
   return cost === 1 ? left : `${left}, and the request costs ${sayCost(cost)}`;
 }
 
-function freshnessOf(
+function describeFreshness(
   node: ServiceNode,
   decision: Decision,
   coordination: CoordinationName,

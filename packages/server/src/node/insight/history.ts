@@ -19,7 +19,7 @@ import {
 } from "tidegate-control";
 import { inSlices, mapSteps, type Steps, toIso, toMs } from "tidegate-control/base";
 import { sayFirst } from "../../base/words.ts";
-import { changesIn, eventsOf, MAX_CHANGES } from "../history/events.ts";
+import { changesIn, findEvents, MAX_CHANGES } from "../history/events.ts";
 import type { History, PolicyHistory } from "../history-resources.ts";
 import type { ServiceNode } from "../service-node.ts";
 import { showKey, showTraffic } from "./show-traffic.ts";
@@ -42,7 +42,7 @@ export async function readHistory(node: ServiceNode, asked: HistoryQuestion): Pr
   const { timers, recorder } = node;
   const { keep, keys } = { ...HISTORY_DEFAULTS, ...node.configuration.history };
   const nowMs = toMs(timers.timestamp());
-  const { stepMs, firstMs, starts } = rangeOf(asked, nowMs, keep);
+  const { stepMs, firstMs, starts } = chooseRange(asked, nowMs, keep);
   const endMs = firstMs + starts.length * stepMs;
   const range = { from: toIso(firstMs), to: toIso(endMs) };
   const head = {
@@ -77,7 +77,7 @@ export async function readHistory(node: ServiceNode, asked: HistoryQuestion): Pr
   if (changes.length === MAX_CHANGES) gaps.add(`Only the last ${MAX_CHANGES} changes are shown.`);
   const spans = addSpans(all.flatMap((step) => step.spans));
   const knownMs = isCut ? 0 : Math.min(endMs, nowMs);
-  const { events: ofNodes, silent } = eventsOf(spans, { fromMs: firstMs, knownMs, nowMs });
+  const { events: ofNodes, silent } = findEvents(spans, { fromMs: firstMs, knownMs, nowMs });
   if (silent.length > 0)
     gaps.add(
       `Requests may be missing: ${sayFirst(silent)} crashed, or could not write the history.`,
@@ -102,7 +102,7 @@ function* showSteps(
   const names = [...new Set(byStep.flatMap((tallies) => [...tallies.keys()]))].sort();
   const seriesOf = (policy: string) => byStep.map((tallies) => tallies.get(policy));
   const totals: PolicyTally[] = [];
-  for (const policy of names) totals.push(yield* totalOf(seriesOf(policy)));
+  for (const policy of names) totals.push(yield* sumTallies(seriesOf(policy)));
   const found =
     key === undefined ? undefined : findKey(seriesOf(names[0]!), times, recorder.keyOf(key));
   return {
@@ -113,7 +113,7 @@ function* showSteps(
 }
 
 /** Chooses the shortest steps that are still kept, and not too many. */
-function rangeOf(asked: HistoryQuestion, nowMs: number, keepMs: number) {
+function chooseRange(asked: HistoryQuestion, nowMs: number, keepMs: number) {
   const fromMs = Math.max(asked.fromMs, nowMs - keepMs);
   const endMs = Math.min(asked.toMs, nowMs + 1);
   const { stepMs } = TIERS.find(
@@ -176,7 +176,7 @@ async function collect(
 type TallyByStep = readonly (PolicyTally | undefined)[];
 
 /** Like addTallies(), in slices, since a range may have 100,000 keys. */
-function* totalOf(series: TallyByStep): Steps<PolicyTally> {
+function* sumTallies(series: TallyByStep): Steps<PolicyTally> {
   const tallies = series.filter((tally) => tally !== undefined);
   const keys = new Map<string, KeyTally>();
   for (const tally of tallies) {

@@ -34,7 +34,7 @@ export function pageOfOverrides(
     isKind ? [blocked ? "blocked" : unlimited ? "unlimited" : undefined] : [key, plan];
   const order = (a: OverrideOptions, b: OverrideOptions) =>
     a.key < b.key ? -1 : a.key > b.key ? 1 : 0;
-  return pageOf(all, searchedFieldsOf, order, {
+  return findPage(all, searchedFieldsOf, order, {
     ...search,
     after: after === undefined ? undefined : { key: after },
   });
@@ -50,7 +50,7 @@ export function pageOfChanges(
     isShown(change)
       ? [change.policy, change.key, change.author, change.caller, change.reason, change.summary]
       : [];
-  return pageOf(
+  return findPage(
     log.changes.toReversed(),
     searchedFieldsOf,
     (a, b) => (a === b ? 0 : inOrder(b, a)),
@@ -58,7 +58,7 @@ export function pageOfChanges(
   );
 }
 
-function* pageOf<Item>(
+function* findPage<Item>(
   all: Iterable<Item>,
   searchedFieldsOf: (item: Item) => (string | undefined)[],
   order: (a: Item, b: Item) => number,

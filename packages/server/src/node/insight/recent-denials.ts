@@ -38,7 +38,7 @@ export function deniedCost(
 }
 
 /** Describes the denials that recentDenials() lacks. Returns undefined if there are none. */
-export function historyNoteOf({ key, policies }: History): string | undefined {
+export function describeMissingDenials({ key, policies }: History): string | undefined {
   const shadowed = key?.shadowDenied ?? 0;
   const lost = policies[0]?.deniedWithoutKey ?? 0;
   const notes = [

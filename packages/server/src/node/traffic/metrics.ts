@@ -9,7 +9,7 @@ import {
   type ServiceTelemetry,
   SOURCES,
 } from "tidegate-control";
-import { lastOf, type TickTimers } from "tidegate-control/base";
+import { calculateInSlices, type TickTimers } from "tidegate-control/base";
 import { by, histogramSamples, type Metric, type Sample } from "../../telemetry/exposition.ts";
 
 export async function* trafficMetrics(
@@ -30,7 +30,7 @@ export async function* trafficMetrics(
     samples: Math.floor((telemetry.loss?.atMs ?? 0) / 1_000),
   };
   const held = new Map<PolicyCounts | undefined, number>();
-  for (const [policy, units] of (await lastOf(telemetry.heldUnits(), timers)) ?? []) {
+  for (const [policy, units] of (await calculateInSlices(telemetry.heldUnits(), timers)) ?? []) {
     const counts = telemetry.policies.get(policy)?.counts;
     held.set(counts, (held.get(counts) ?? 0) + units);
   }

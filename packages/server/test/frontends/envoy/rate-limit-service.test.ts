@@ -7,7 +7,7 @@ import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { onlyLong, sized } from "tidegate-test-support/size";
 import { hashToken } from "../../../src/access/token.ts";
-import { keyOf, toBytes } from "../../../src/frontends/envoy/descriptor-key.ts";
+import { buildDescriptorKey, toBytes } from "../../../src/frontends/envoy/descriptor-key.ts";
 import { createRuleTree, findRule } from "../../../src/frontends/envoy/rule-tree.ts";
 import { createHttpClient } from "../../service-support.ts";
 import { descriptor, requestOf, serveFiles } from "./support.ts";
@@ -233,7 +233,7 @@ test("trap 1: different values of descriptors never share a key", () => {
     toBytes("ÿ"),
   ];
   const lists = [[], ...values.flatMap((one) => [[one], ...values.map((other) => [one, other])])];
-  assert.equal(new Set(lists.map(keyOf)).size, lists.length);
+  assert.equal(new Set(lists.map(buildDescriptorKey)).size, lists.length);
 });
 
 test("a pattern matches the same values as a regular expression", () => {

@@ -8,7 +8,7 @@ import { REMAINING_BOUNDS } from "tidegate/internal/options";
 import { type OpenTelemetryMeter, openTelemetry } from "tidegate/opentelemetry";
 import { systemTimers } from "../../../../control/src/base/timers.ts";
 import { GossipCounts } from "../../../../control/src/traffic/gossip-counts.ts";
-import { factsOf } from "../../../../control/src/traffic/policy-facts.ts";
+import { collectPolicyFacts } from "../../../../control/src/traffic/policy-facts.ts";
 import { ServiceTelemetry } from "../../../../control/src/traffic/service-telemetry.ts";
 import { SOURCES } from "../../../../control/src/traffic/sources.ts";
 import { Overload } from "../../../src/calls/overload.ts";
@@ -91,7 +91,7 @@ function sendEvents(telemetry: InternalTelemetry): void {
 
 async function scrapeService(): Promise<string> {
   const metrics = new MetricRegistry();
-  const facts = factsOf({ limits: [] }, "local");
+  const facts = collectPolicyFacts({ limits: [] }, "local");
   const gossip = { counts: new GossipCounts(), changed() {} };
   const overload = new Overload(createLogLines(), metrics);
   const service = new ServiceTelemetry({ api: facts, trial: facts }, { gossip, overload });

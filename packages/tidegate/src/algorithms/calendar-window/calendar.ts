@@ -47,7 +47,7 @@ export function isTimeZone(value: unknown): value is string {
   if (offset !== undefined) return Math.abs(offset) <= MAX_OFFSET_SECONDS;
   if (value.length === 3 && !THREE_LETTERS.test(value)) return false;
   try {
-    formatOf(value);
+    getZoneFormat(value);
     return true;
   } catch {
     return false;
@@ -147,7 +147,7 @@ type OffsetAt = (seconds: number) => number;
 const formats = new Map<string, Intl.DateTimeFormat>();
 
 /** @throws RangeError if the platform has no such zone. */
-function formatOf(timeZone: string): Intl.DateTimeFormat {
+function getZoneFormat(timeZone: string): Intl.DateTimeFormat {
   const known = formats.get(timeZone.toLowerCase());
   if (known !== undefined) return known;
   const format = new Intl.DateTimeFormat("en-US", { timeZone, timeZoneName: "longOffset" });
@@ -158,7 +158,7 @@ function formatOf(timeZone: string): Intl.DateTimeFormat {
 function createOffsets(timeZone: string): OffsetAt {
   const fixed = fixedOffset(timeZone);
   if (fixed !== undefined) return () => fixed;
-  const format = formatOf(timeZone);
+  const format = getZoneFormat(timeZone);
   return (seconds) => {
     // Such as "1/1/1890, GMT+00:53:28", or only "GMT".
     const [, sign, ...parts] = /GMT(\D)?(\d\d)?:?(\d\d)?:?(\d\d)?/.exec(

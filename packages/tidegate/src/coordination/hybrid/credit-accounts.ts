@@ -8,7 +8,7 @@ import type { Part, StoreContext } from "../../ports/store.ts";
 import { BACKGROUND, waitAtMost } from "../../ports/timer.ts";
 import type { GuardedStore } from "../central/guarded-store.ts";
 import { CreditAccount } from "./credit-account.ts";
-import { type CreditTerms, termsOf } from "./credit-terms.ts";
+import { type CreditTerms, computeCreditTerms } from "./credit-terms.ts";
 
 /** Size of an account with the store's last answers, besides its name. */
 const ACCOUNT_BYTES = 700;
@@ -48,7 +48,7 @@ export class CreditAccounts {
   }
 
   termsOf(policy: Policy): CreditTerms {
-    return termsOf(policy, this.#options.store.nodesOf(policy));
+    return computeCreditTerms(policy, this.#options.store.nodesOf(policy));
   }
 
   find(part: Part): CreditAccount | undefined {

@@ -33,7 +33,7 @@ export interface CreditTerms {
 /** The accounts of a policy share one object. */
 const latest = new WeakMap<Policy, CreditTerms>();
 
-export function termsOf(policy: Policy, nodes: number): CreditTerms {
+export function computeCreditTerms(policy: Policy, nodes: number): CreditTerms {
   const known = latest.get(policy);
   if (known?.nodes === nodes) return known;
   const { limits, maxOvershoot, minCredit, maxCost, syncIntervalMs } = policy;

@@ -9,7 +9,7 @@ import {
   withNextUnit,
   withUnreached,
 } from "../../decisions/decision.ts";
-import { type Crossing, unreachedOf } from "../../policy/crossings.ts";
+import { type Crossing, findUnreachedThresholds } from "../../policy/crossings.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Outcome } from "../../ports/store.ts";
 import { type KeyOutlook, maxPauseUs, shortestWindowUs } from "./lease-pace.ts";
@@ -204,7 +204,7 @@ export class LastAnswer {
     const part = { policy: this.#policy, key: decision.key, cost };
     // The units that this node holds are not spent either.
     const unreached =
-      part.policy.thresholds && unreachedOf(part, this.#state!, held + cost - missing);
+      part.policy.thresholds && findUnreachedThresholds(part, this.#state!, held + cost - missing);
     this.#costState = { cost, missing, returned, waitUs, decision, unreached };
     return this.#costState;
   }

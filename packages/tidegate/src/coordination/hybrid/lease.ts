@@ -319,7 +319,7 @@ export class Lease {
     const soon = this.#soon(now);
     this.#isBusy = soon >= 2;
     this.held.low = Math.max(soon * LOW_OF_NEXT, units * LOW_SHARE);
-    if (units > 0) this.held.add(grantOf(request, outcome, answer.resetUs));
+    if (units > 0) this.held.add(buildGrant(request, outcome, answer.resetUs));
     if (ask.want > 0) this.#unspent = this.held.unitsAt(now);
     // Returned units may have undone earlier crossings.
     const { levels, decision } = outcome;
@@ -367,7 +367,7 @@ export class Lease {
 }
 
 /** @param resetUs microseconds until the key is as if never used. */
-function grantOf(
+function buildGrant(
   { requestedAt, lastsUs }: SentLeaseRequest,
   outcome: Outcome,
   resetUs: number,

@@ -46,7 +46,7 @@ export class Inbox<Result extends RequestOutcome> {
     { decide, deliver, deny }: InboxSteps<Answer, Result>,
   ): Promise<void> {
     const exchange = new ManualExchange<Result>();
-    const entry: WaitingMessage = { bytes: this.#waiting.size === 0 ? 0 : sizeOf(data) };
+    const entry: WaitingMessage = { bytes: this.#waiting.size === 0 ? 0 : estimateSize(data) };
     this.#waitingBytes += entry.bytes;
     this.#open.add(exchange);
     this.#waiting.add(entry);
@@ -79,7 +79,7 @@ export class Inbox<Result extends RequestOutcome> {
 }
 
 /** Estimates the memory of a message, in bytes. Without recursion, because the client chooses the depth. */
-function sizeOf(data: unknown): number {
+function estimateSize(data: unknown): number {
   let bytes = 0;
   // A set, because an earlier middleware may have added an object with cycles.
   const objects = new Set<object>([[data]]);

@@ -47,12 +47,12 @@ export function denialProblem(decision: Decision): QuotaExceededProblem | Reduce
     type: "https://iana.org/assignments/http-problem-types#quota-exceeded",
     title: "Request cannot be satisfied as assigned quota has been exceeded",
     status: 429,
-    detail: `${reasonOf(decision)} ${retryAdvice(retryAfterMs)}`,
+    detail: `${describeReason(decision)} ${retryAdvice(retryAfterMs)}`,
     "violated-policies": [decision.limitName],
   };
 }
 
-function reasonOf({ limit, retryAfterMs }: Decision): string {
+function describeReason({ limit, retryAfterMs }: Decision): string {
   // Only a blocked key has a limit of 0.
   if (limit === 0) return "Your requests are blocked.";
   if (retryAfterMs === null) return "This request is larger than the rate limit allows.";

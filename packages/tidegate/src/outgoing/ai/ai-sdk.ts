@@ -106,7 +106,7 @@ function readPart({
   return {
     text: textsOf(content),
     model: response?.modelId,
-    usage: tokensOf(usage),
+    usage: readTokens(usage),
     // The Responses API reports a usage only at its end.
     isFinal: !hasFailed || usage.raw?.input_tokens_details !== undefined,
     // The SDK also ends a cut stream with a reason, but the provider has sent none. A result with content is whole.
@@ -116,7 +116,7 @@ function readPart({
 }
 
 /** The SDK's numbers lack the lifetime of cache writes, an advisor's tokens, sound, and some servers' reasoning. */
-function tokensOf({ inputTokens, outputTokens, raw }: Json): Tokens {
+function readTokens({ inputTokens, outputTokens, raw }: Json): Tokens {
   if (raw?.cache_creation || raw?.iterations) return anthropicTokens(raw);
   if (raw?.prompt_tokens !== undefined) return openAiTokens(raw);
   const audioOf = (ofGoogle: Json) =>

@@ -45,7 +45,10 @@ export const APIS: readonly Api[] = [
 export const FREE_PATH = /\/(?:count_tokens|input_tokens|api\/show)$/;
 
 /** Returns the facts about a request's output. */
-export function outputOf(api: Api, body: Json): Pick<Asked, "bound" | "answers" | "isStream"> {
+export function readOutputSettings(
+  api: Api,
+  body: Json,
+): Pick<Asked, "bound" | "answers" | "isStream"> {
   const bound = api.bound(body);
   return {
     bound,

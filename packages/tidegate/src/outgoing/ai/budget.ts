@@ -12,7 +12,7 @@ import { emitWarning } from "../../runtime/warnings.ts";
 import { PAUSED, Pauses, sleep, UP_TO_A_DAY } from "../pauses.ts";
 import type { ResponseHead } from "../quota-headers.ts";
 import { watch } from "../watch.ts";
-import { DeniedCall, denialOf, type Failure } from "./denied-call.ts";
+import { DeniedCall, describeDeniedCall, type Failure } from "./denied-call.ts";
 import {
   type BudgetKey,
   type BudgetOptions,
@@ -24,7 +24,7 @@ import {
   validatePrice,
 } from "./options.ts";
 import { type Asked, type CallTokens, TokenMeter, type UsageReport } from "./token-meter.ts";
-import { type CallCost, mapUnits, unitsOf } from "./tokens.ts";
+import { type CallCost, computeCallCost, mapUnits } from "./tokens.ts";
 
 /** An allowed call. */
 export interface Turn {
@@ -104,7 +104,10 @@ export class Budget {
     const describe = () => keys.map((key) => describeBudget(limiter, key));
     const meter = new TokenMeter(asked, this.#options);
     let price: Price | undefined;
-    const estimate = unitsOf(meter.estimate, (usage) => (price = priceOf(prices, call, usage)));
+    const estimate = computeCallCost(
+      meter.estimate,
+      (usage) => (price = findPrice(prices, call, usage)),
+    );
     const reject = () => (price ? undefined : this.#rejectUnpriced(call, describe()));
     const rejection = reject();
     if (rejection !== undefined) return rejection;
@@ -158,21 +161,21 @@ export class Budget {
       return isChanged ? schedule(lowered) : decision;
     };
     const scheduled = schedule(estimate);
-    return Promise.race([opened.promise, scheduled.then(denialOf)]);
+    return Promise.race([opened.promise, scheduled.then(describeDeniedCall)]);
   }
 
   /** @param before the price of the estimate. It applies if `prices` fails or has none for the usage. */
   #costOf({ likely, least }: CallTokens, call: ModelCall, before: Price | undefined) {
     const priceAfter = (usage: TokenUsage) => {
       let price = before;
-      this.#guard(() => (price = priceOf(this.#options.prices, call, usage) ?? before));
+      this.#guard(() => (price = findPrice(this.#options.prices, call, usage) ?? before));
       const lacks = (kind: keyof Price) => usage[kind] > 0 && price && price[kind] === undefined;
       if (lacks("audioInput") || lacks("audioOutput"))
         this.warn("TIDEGATE_NO_PRICE", NO_AUDIO_PRICE, "audio");
       return price;
     };
-    const cost = unitsOf(likely, priceAfter);
-    return { likely: cost, least: least === likely ? cost : unitsOf(least, priceAfter) };
+    const cost = computeCallCost(likely, priceAfter);
+    return { likely: cost, least: least === likely ? cost : computeCallCost(least, priceAfter) };
   }
 
   #rejectUnpriced({ model }: ModelCall, policies: PolicyDescription[]): DeniedCall | undefined {
@@ -185,7 +188,7 @@ export class Budget {
   }
 }
 
-function priceOf(
+function findPrice(
   prices: BudgetOptions["prices"] = {},
   call: ModelCall,
   usage: TokenUsage,

@@ -62,7 +62,7 @@ export class DeniedCall extends Error {
   }
 }
 
-export function denialOf(decision: Decision): DeniedCall {
+export function describeDeniedCall(decision: Decision): DeniedCall {
   const { status, detail } = denialProblem(decision);
   return new DeniedCall(status, detail, decision.retryAfterMs);
 }

@@ -2,9 +2,9 @@
 
 import { requireFunction } from "../../middleware/core/options.ts";
 import { validateWord } from "../../options/options.ts";
-import { type AnyFetch, copyOf, requestOf } from "../fetch-arguments.ts";
+import { type AnyFetch, copyFetchArguments, mergeFetchArguments } from "../fetch-arguments.ts";
 import { isWebStream, withBody } from "../watch.ts";
-import { APIS, type Api, FREE_PATH, outputOf } from "./apis.ts";
+import { APIS, type Api, FREE_PATH, readOutputSettings } from "./apis.ts";
 import { Budget } from "./budget.ts";
 import { DeniedCall, type Failure } from "./denied-call.ts";
 import type { BudgetOptions } from "./options.ts";
@@ -50,8 +50,8 @@ export function limitModelFetch<Name extends string>(
   if (options.fetch !== undefined) requireFunction("fetch", options.fetch);
   const send = (options.fetch ?? fetch) as typeof fetch;
   return async (...given) => {
-    const [input, init] = copyOf(...given);
-    const { body, headers, ...target } = requestOf(input, init);
+    const [input, init] = copyFetchArguments(...given);
+    const { body, headers, ...target } = mergeFetchArguments(input, init);
     const request = { ...target, headers: new Headers(headers) };
     let sent: Parameters<typeof fetch> = [input, init];
     const readBody = () => {
@@ -121,7 +121,7 @@ async function sendCounted(
   const signal = request.signal ?? undefined;
   const model = typeof body.model === "string" ? body.model : "";
   const call = { model, body, headers: request.headers };
-  const output = outputOf(api, body);
+  const output = readOutputSettings(api, body);
   const turn = await budget.open({ call, prompt: body, ...output, signal });
   if (turn instanceof DeniedCall) return turn.toResponse(api.isOllama);
   try {

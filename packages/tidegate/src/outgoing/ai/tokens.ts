@@ -85,7 +85,7 @@ export function listOf(value: unknown): Json[] {
 }
 
 /** @param priceOf returns the price of a usage; undefined if it is free. */
-export function unitsOf(
+export function computeCallCost(
   tokens: Tokens,
   priceOf: (usage: TokenUsage) => Price | undefined,
 ): CallCost {

@@ -6,7 +6,7 @@ import { extrasOf } from "../../algorithms/extras.ts";
 import { HELD_RETRY_US } from "../../algorithms/holds.ts";
 import { extendPermit, releasePermit } from "../../algorithms/key-state.ts";
 import { type Decision, denialTtlUs, withLimits } from "../../decisions/decision.ts";
-import { usageOf } from "../../decisions/usage.ts";
+import { buildUsage } from "../../decisions/usage.ts";
 import { MEMORY_FULL, TidegateError } from "../../errors.ts";
 import { hasOnlyPermits, nameOfPart } from "../../ports/parts.ts";
 import type {
@@ -17,8 +17,8 @@ import type {
   Part,
   TakeCommand,
 } from "../../ports/store.ts";
-import { outcomeOf, type PartAnswer, standingOf } from "../part-answer.ts";
-import { askedOf, limitsOf, needsRecords, reusedId } from "../request-identity.ts";
+import { buildOutcome, type PartAnswer, standingOf } from "../part-answer.ts";
+import { identifyRequest, limitsOf, needsRecords, reusedId } from "../request-identity.ts";
 import { type KeySpace, SWEEP_EVERY } from "./key-space.ts";
 import { hasBucket, MemoryKeys } from "./memory-keys.ts";
 import { takeParts } from "./memory-take.ts";
@@ -54,7 +54,7 @@ export class MemoryCommands {
     const { policy, cost } = part;
     if (consume && cost > 0) return this.#take({ kind: "take", parts }, now).decision;
     const answer = this.keys.peek(part, cost, now);
-    const { decision } = outcomeOf(parts, [answer], now, "local");
+    const { decision } = buildOutcome(parts, [answer], now, "local");
     return consume ? decision : withLimits(decision, policy, answer.state);
   }
 
@@ -95,7 +95,7 @@ export class MemoryCommands {
       throw new TidegateError("STORE_UNAVAILABLE", MEMORY_FULL);
     const answer = this.keys.peek(part, 0, now);
     const { state, blockedUs } = answer;
-    const limits = usageOf(policy, this.keys.peek(part, 1, now), this.keys.holdsOf(part, now));
+    const limits = buildUsage(policy, this.keys.peek(part, 1, now), this.keys.holdsOf(part, now));
     const chosen = policy.choice === "" ? extrasOf(state).choice : "";
     const blockedUntil = blockedUs && now + blockedUs;
     const usage = { limits, blockedUntil, chosen, source: "local" } as const;
@@ -104,14 +104,14 @@ export class MemoryCommands {
 
   #take(command: TakeCommand, now: number): Outcome {
     const { parts, record, permit } = command;
-    const asked = record && askedOf("take", parts, command.whole);
+    const asked = record && identifyRequest("take", parts, command.whole);
     const known = record && !record.fresh ? this.findRecord(parts[0]!, record.id, now) : undefined;
     if (known !== undefined && known.asked !== asked) throw reusedId(record!.id);
     if (known !== undefined) return this.#repeat(known, parts, permit, now);
     const held = command.freshPermit ? undefined : this.#findHeld(parts, permit, now);
     if (held !== undefined) return { ...this.#standing(parts, true, now), held };
     const answers = takeParts(this.keys, command, now);
-    const outcome = outcomeOf(parts, answers, now, "local");
+    const outcome = buildOutcome(parts, answers, now, "local");
     const { allowed, retryAfterMs } = outcome.decision;
     if (record !== undefined) {
       const heldUs = answers.some(({ held }) => held > 0) ? HELD_RETRY_US : record.ttlUs;
@@ -139,7 +139,7 @@ export class MemoryCommands {
       const answer = this.keys.peek(part, part.cost, now);
       return { ...answer, wait: answer.wait || (command.deniedUs?.[index] ?? 0) };
     });
-    return outcomeOf(parts, after, now, "local");
+    return buildOutcome(parts, after, now, "local");
   }
 
   findRecord(first: Part, id: string, now: number): Recorded | undefined {
@@ -148,7 +148,7 @@ export class MemoryCommands {
 
   #give({ part, takenAt, receipt, record, undoes }: GiveCommand, now: number): Outcome {
     const parts = [{ ...part, cost: 0 }];
-    const asked = askedOf("give", [part], undefined);
+    const asked = identifyRequest("give", [part], undefined);
     const known = record && this.findRecord(part, record.id, now);
     if (known !== undefined && known.asked !== asked) throw reusedId(record!.id);
     if (known !== undefined) {
@@ -184,7 +184,7 @@ export class MemoryCommands {
     const held = isOver ? undefined : this.#findHeld(holders, permit, now);
     if (!isOver && limitsOf(recorded) === limitsOf(parts)) {
       const answers = recorded.map(({ answer }) => answer);
-      return { ...outcomeOf(parts, answers, known.at, "local"), held };
+      return { ...buildOutcome(parts, answers, known.at, "local"), held };
     }
     const done = !isOver && known.status !== "denied";
     const answers = parts.map((part): PartAnswer => {

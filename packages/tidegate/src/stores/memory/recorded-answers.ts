@@ -16,7 +16,7 @@ type RecordStatus = "allowed" | "denied" | "settled" | "undone";
 
 /** A request other than a take of one part. */
 interface RecordedRequest {
-  /** From askedOf(). */
+  /** From identifyRequest(). */
   readonly asked: string;
   readonly parts: readonly Pick<Part, "policy" | "key">[];
 }

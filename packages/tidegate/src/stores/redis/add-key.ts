@@ -18,7 +18,7 @@ import {
 } from "../../algorithms/fair-share/arithmetic.ts";
 import { freshState } from "../../algorithms/key-state.ts";
 import type { State } from "../../algorithms/state.ts";
-import { rulesOf } from "../../algorithms/stored-rules.ts";
+import { encodeRules } from "../../algorithms/stored-rules.ts";
 import type { RedisCommands } from "./client.ts";
 import { escapeChoice } from "./encode-policy.ts";
 import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";
@@ -196,7 +196,7 @@ function argumentsOfSum(
   const byId = sums.map(({ id, numbers }) => [id, [...numbers]] as const);
   const inForce = counts.length - extras.absent.length;
   const absent = new Map([...others, ...byId.slice(inForce)]);
-  const rules = rulesOf(counts.slice(0, inForce).map(({ limit }) => limit));
+  const rules = encodeRules(counts.slice(0, inForce).map(({ limit }) => limit));
   const value = writeValue(rules, {
     choice: before === "" ? escapeChoice(extras.choice) : stored.choice,
     blockedUntil,

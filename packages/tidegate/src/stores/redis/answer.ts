@@ -5,13 +5,13 @@ import { consumed } from "../../algorithms/dispatch.ts";
 import { windowLeft } from "../../algorithms/lease.ts";
 import { createState, mapLimits, type State } from "../../algorithms/state.ts";
 import { createDecision, withLimits } from "../../decisions/decision.ts";
-import { usageOf } from "../../decisions/usage.ts";
-import { type Crossing, crossingsOf, type KeyLevels } from "../../policy/crossings.ts";
+import { buildUsage } from "../../decisions/usage.ts";
+import { type Crossing, findCrossings, type KeyLevels } from "../../policy/crossings.ts";
 import type { Command, Outcome, Part } from "../../ports/store.ts";
 import {
+  buildOutcome,
   type NumberReader,
   next,
-  outcomeOf,
   readPart,
   standingOf,
   withCrossings,
@@ -70,7 +70,12 @@ export function readCrossed(part: Part, state: State, reply: NumberReader): Cros
   const { policy, cost } = part;
   const levels = readLevels([part], reply);
   const after = levels?.[1][0] ?? mapLimits(policy.limits, state, consumed);
-  return crossingsOf(part, levels?.[0][0] ?? after.map((used) => used - cost), after, () => state);
+  return findCrossings(
+    part,
+    levels?.[0][0] ?? after.map((used) => used - cost),
+    after,
+    () => state,
+  );
 }
 
 /** @param states receives the state of each part, unless the answer is repeated: that changes no level. */
@@ -88,7 +93,7 @@ function readOutcome(
   if (status > REUSED_ID) return readRepeated(kind, parts, status, reply);
   const answers = parts.map(({ policy, cost }) => readPart(reply, policy, cost, now));
   for (const { state } of answers) states.push(state);
-  if (kind === "take") return outcomeOf(parts, answers, now, "store");
+  if (kind === "take") return buildOutcome(parts, answers, now, "store");
   const outcome = standingOf(parts, answers, { done: status === DONE, at: now, source: "store" });
   if (kind === "usage") {
     const holds = Array.from({ length: next(reply) }, () => {
@@ -97,7 +102,7 @@ function readOutcome(
     const { policy } = parts[0]!;
     const waits = policy.limits.map(() => next(reply));
     const { state, blockedUs } = answers[0]!;
-    const limits = usageOf(policy, { state, waits }, holds);
+    const limits = buildUsage(policy, { state, waits }, holds);
     return {
       ...outcome,
       usage: { limits, blockedUntil: blockedUs && now + blockedUs, chosen, source: "store" },
@@ -127,7 +132,7 @@ function readRepeated(
     return status === ALLOWED_BEFORE ? { ...answer, wait: 0 } : answer;
   });
   if (status > HELD_ALREADY && kind === "take")
-    return { ...outcomeOf(parts, answers, at, "store"), held };
+    return { ...buildOutcome(parts, answers, at, "store"), held };
   const done = status !== DENIED_BEFORE && status !== RECORDED_DENIAL;
   return { ...standingOf(parts, answers, { done, at, source: "store" }), held };
 }

@@ -160,7 +160,7 @@ export function adaptClient(client: RedisClient): RedisCommands {
 /** Returns the option `keyPrefix` of a client, unless the client adds it to the store's commands itself. */
 export function keyPrefixOf(client: Partial<IoredisLike> & { _keyPrefix?: unknown }): string {
   // Of the clients of redis 6, only the plain one shows its options.
-  return String((commandClassOf(client) ? client.options?.keyPrefix : client._keyPrefix) ?? "");
+  return String((findCommandClass(client) ? client.options?.keyPrefix : client._keyPrefix) ?? "");
 }
 
 /** Follows the connection of an application's client by its events. */
@@ -205,7 +205,7 @@ function followClient(client: RedisClient, commands: RedisCommands): RedisComman
         options?: { sentinels?: unknown; failoverDetector?: boolean };
       };
       if (options?.sentinels && !options.failoverDetector) events.onWarning(MISSES_FAILOVERS);
-      if ("call" in client && !(commandClassOf(client) && showsQueues(client as never)))
+      if ("call" in client && !(findCommandClass(client) && showsQueues(client as never)))
         events.onWarning(MAY_REPEAT);
       return () => watchers.delete(events);
     },
@@ -253,7 +253,7 @@ function adapt(client: RedisClient): RedisCommands {
   }
   const expected = "an ioredis, redis or @upstash/redis client";
   const remedy = "for any other client, pass send instead";
-  throw invalid({ path: ["client"], expected, got: kindOf(client), remedy });
+  throw invalid({ path: ["client"], expected, got: describeKind(client), remedy });
 }
 
 /** In its legacy mode, a client of redis takes callbacks, and returns nothing. */
@@ -263,7 +263,12 @@ function withPromises(
   if (client.options?.legacyMode) return client.v4!;
   if (client.constructor?.name !== "RedisLegacyClient") return client;
   const remedy = "pass the client on which you have called legacy()";
-  throw invalid({ path: ["client"], wrong: "must return promises", got: kindOf(client), remedy });
+  throw invalid({
+    path: ["client"],
+    wrong: "must return promises",
+    got: describeKind(client),
+    remedy,
+  });
 }
 
 /**
@@ -271,7 +276,7 @@ function withPromises(
  * automatic pipelines: those fail with Buffers, and with the scripts of a Cluster in ioredis 5.4.
  */
 function sendThrough(ioredis: IoredisLike): Pick<RedisCommands, "send" | "sendForBytes"> {
-  const Class = commandClassOf(ioredis);
+  const Class = findCommandClass(ioredis);
   // Older versions add their `keyPrefix` only to a command in lower case.
   if (Class === undefined)
     return { send: (_key, [name, ...args]) => ioredis.call(name!.toLowerCase(), ...args) };
@@ -289,7 +294,7 @@ function sendThrough(ioredis: IoredisLike): Pick<RedisCommands, "send" | "sendFo
 }
 
 /** Returns the class `Command` of a client's version of ioredis; undefined for a wrapper with fewer methods. */
-function commandClassOf(ioredis: Partial<IoredisLike>): typeof Command | undefined {
+function findCommandClass(ioredis: Partial<IoredisLike>): typeof Command | undefined {
   if (ioredis.sendCommand === undefined) return undefined;
   // A method of the client creates a command, and passes it to this receiver. Nothing is sent.
   const receiver = { options: {}, sendCommand: (command: Command) => command.constructor };
@@ -314,7 +319,7 @@ export function corkAll(ioredis: object): () => void {
 }
 
 /** Describes a value by its type alone: its content may be a password. */
-function kindOf(value: unknown): string {
+function describeKind(value: unknown): string {
   if (value === null) return "null";
   if (typeof value !== "object") return `a value of type ${typeof value}`;
   const name: unknown = value.constructor?.name;

@@ -7,7 +7,7 @@ import type { Policy } from "../../policy/policy.ts";
 import type { Thenable } from "../../ports/eventual.ts";
 import { hasOnlyPermits, hasThresholds, isPlainTake, partsOf } from "../../ports/parts.ts";
 import type { Command, LeaseCommand, Outcome, Part, TakeCommand } from "../../ports/store.ts";
-import { askedOf, listText, needsRecords } from "../request-identity.ts";
+import { identifyRequest, listText, needsRecords } from "../request-identity.ts";
 import { escapeText } from "./key.ts";
 
 /** A check or another command that waits for its answer. */
@@ -61,7 +61,7 @@ export function writeCommand(
   const [letter, ...args] =
     command === undefined
       ? [pending.consume && pending.cost > 0 ? "t" : "p"]
-      : argumentsOf(command, recordOf);
+      : encodeArguments(command, recordOf);
   list.push(letter, parts.length, args.length);
   const isHeld = command !== undefined && "id" in command;
   const id = isHeld && needsRecords(command) ? command.id : undefined;
@@ -85,7 +85,7 @@ function costIn(letter: unknown, { policy, cost, used }: Part): number | false {
 }
 
 /** Returns the letter of a command, and its arguments. */
-function argumentsOf(command: Command, recordOf: RecordNumbers): unknown[] {
+function encodeArguments(command: Command, recordOf: RecordNumbers): unknown[] {
   switch (command.kind) {
     case "take": {
       const { permit = "", freshPermit = false, receiptUs = 0 } = command;
@@ -146,7 +146,8 @@ function writeRecord(
   if (record === undefined) return [];
   const parts = partsOf(command);
   const whole = kind === "take" ? command.whole : undefined;
-  const asked = askedOf(kind, parts, undefined) + (whole === undefined ? "" : hashOfList(whole));
+  const asked =
+    identifyRequest(kind, parts, undefined) + (whole === undefined ? "" : hashOfList(whole));
   // A request for several keys contains their names. Its hash has only letters and digits.
   const request = parts.length === 1 && whole === undefined ? asked : `m${hashOf(asked)}`;
   const limits = parts.map(({ policy }) => hashOfLimits(policy)).join("");

@@ -23,7 +23,7 @@ export function writePolicy(policy: Policy, hour: number): EncodedPolicy {
   const values: unknown[] = [`${headerOf(policy)}|`];
   const suffixes: string[] = [];
   for (const limit of limits) {
-    values.push(...valuesOf(limit, hour * HOUR_US));
+    values.push(...encodeLimitValues(limit, hour * HOUR_US));
     if (hasEntries(limit)) {
       suffixes.push(`:${countIdOf(limit)}`);
       values.push(suffixes.at(-1));
@@ -46,7 +46,7 @@ function jsonOf(value: unknown): string {
 }
 
 /** Returns the kind of a limit, its capacity, and the other arguments of the kind's `create`. */
-function valuesOf(limit: CompiledLimit, nowUs: number): unknown[] {
+function encodeLimitValues(limit: CompiledLimit, nowUs: number): unknown[] {
   const kind = limit.rule.slice(0, 2);
   switch (limit.algorithm) {
     case "token-bucket":

@@ -11,11 +11,11 @@ export function storeUnavailable(cause: unknown, cluster: boolean): TidegateErro
 
 export function describeRedisFault(cause: unknown, cluster: boolean): string {
   const reason = messageOf(cause);
-  const remedy = remedyOf(reason, cluster);
+  const remedy = findRemedy(reason, cluster);
   return remedy === undefined ? reason : `${remedy} (${reason})`;
 }
 
-function remedyOf(reason: string, cluster: boolean): string | undefined {
+function findRemedy(reason: string, cluster: boolean): string | undefined {
   if (!cluster && /^(MOVED|ASK|CROSSSLOT|CLUSTERDOWN)\b/.test(reason)) {
     return "it is a Redis Cluster node; use a redis+cluster:// URL or a Cluster client";
   }

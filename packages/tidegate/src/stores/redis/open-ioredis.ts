@@ -89,7 +89,12 @@ export function openIoredis(login: Login, delayMs: () => number) {
       isReadOnly(error) || (login.password !== undefined && error.message.startsWith("NOAUTH")),
   };
   if (address.kind !== "cluster") {
-    return new Redis({ ...shared, ...serverOf(address, tls), db, retryStrategy: delayMs });
+    return new Redis({
+      ...shared,
+      ...buildServerOptions(address, tls),
+      db,
+      retryStrategy: delayMs,
+    });
   }
   return new Cluster([...address.nodes], {
     clusterRetryStrategy: delayMs,
@@ -112,7 +117,7 @@ export function unrefLink(link: Ioredis.Redis | Ioredis.Cluster): void {
   link.on("+node", unrefLink);
 }
 
-function serverOf(address: RedisUrl, tls: ConnectionOptions): object {
+function buildServerOptions(address: RedisUrl, tls: ConnectionOptions): object {
   const { kind, nodes, path, masterName: name } = address;
   // twemproxy closes the connection on HELLO and INFO.
   const plain = { protocol: 2, enableReadyCheck: false };

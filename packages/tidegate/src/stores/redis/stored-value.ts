@@ -31,7 +31,7 @@ export function readValue(value: string): StoredValue {
   return { choice, blockedUntil, blockUs, absentUntil, merged, present, absent, ledger };
 }
 
-/** @param rules those of the present counts, by rulesOf(). */
+/** @param rules those of the present counts, by encodeRules(). */
 export function writeValue(rules: string, value: StoredValue): string {
   const { choice, blockedUntil, blockUs, absentUntil, merged, present, absent, ledger } = value;
   const plain = `${choice && `${choice}@`}${rules}|${packDoubles([...present.values()].flat())}${ledger}`;

@@ -10,7 +10,7 @@ import { memoize } from "../../policy/memoize.ts";
 import type { Policy } from "../../policy/policy.ts";
 
 export const writeLimits = memoize((limits: readonly CompiledLimit[]): string => {
-  return limits.map((limit) => wordsOf(limit).join(" ").trimEnd()).join(";");
+  return limits.map((limit) => encodeWords(limit).join(" ").trimEnd()).join(";");
 });
 
 /** The limits have no `unit`: it is part of the name of their counts. */
@@ -19,7 +19,7 @@ export function readLimits(text: string): CompiledLimit[] {
     const words = limitText.split(" ");
     const isOwnRule = words[3]?.startsWith("~");
     const id = words[3]?.replace("~", "");
-    const limit = limitOf(words, id && !id.includes("/") ? id : undefined);
+    const limit = parseWords(words, id && !id.includes("/") ? id : undefined);
     return Object.freeze({
       ...limit,
       id: id || impliedIdOf(limit),
@@ -36,7 +36,7 @@ export function storedPolicy(name: string, limits: readonly CompiledLimit[]): Po
 }
 
 /** Returns the rule, and the properties that it leaves out. */
-function wordsOf(limit: CompiledLimit): unknown[] {
+function encodeWords(limit: CompiledLimit): unknown[] {
   const id = storedIdOf(limit);
   const words = [
     limit.algorithm,
@@ -59,7 +59,10 @@ function wordsOf(limit: CompiledLimit): unknown[] {
   }
 }
 
-function limitOf([kind, rule = "", most, , softness, ...more]: string[], name: string | undefined) {
+function parseWords(
+  [kind, rule = "", most, , softness, ...more]: string[],
+  name: string | undefined,
+) {
   const algorithm = kind as CompiledLimit["algorithm"];
   const limit = Number(most);
   const soft = softness === "soft";

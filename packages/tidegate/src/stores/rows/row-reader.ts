@@ -5,7 +5,7 @@ import { type CompiledLimit, createEntries } from "../../algorithms/dispatch.ts"
 import { EntryLog } from "../../algorithms/entry-log.ts";
 import type { KeyExtras } from "../../algorithms/extras.ts";
 import { briefState, type State } from "../../algorithms/state.ts";
-import { rulesOf } from "../../algorithms/stored-rules.ts";
+import { encodeRules } from "../../algorithms/stored-rules.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { type CountName, findAt, KEY_BYTES, type KeyTable } from "../memory/key-table.ts";
 import type { InMemory } from "../memory/memory-store.ts";
@@ -223,7 +223,7 @@ export class RowReader {
       const limits = this.#limits[index]!;
       const create = () => ({
         ...storedPolicy(policyName, limits),
-        rules: rulesOf(limits),
+        rules: encodeRules(limits),
         identity,
         choice,
       });

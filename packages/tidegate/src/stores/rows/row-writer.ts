@@ -45,7 +45,7 @@ export interface RecordLocation {
 type PlainKeys = { keys: CountName[]; numbers: number[]; steps: number[]; slot: number };
 
 /** Returns the records that a command may use. Its other rows are those of its parts. */
-export function recordsOf(command: Command): RecordLocation[] {
+export function listRecords(command: Command): RecordLocation[] {
   if ("id" in command)
     return needsRecords(command) ? command.parts.map((first) => ({ first, id: command.id })) : [];
   if (command.kind !== "take" && command.kind !== "give") return [];

@@ -30,14 +30,14 @@ type Quotas = EnvoySettings & LimiterSettings;
 
 /** Returns a line for each policy with quotas. */
 export function sayQuotas(settings: Quotas): string[] {
-  return policiesOf(settings).map(({ name, envoys }) => {
+  return buildQuotaPolicies(settings).map(({ name, envoys }) => {
     return `${name}: ${envoys < 2 ? "too low to share" : `for up to ${sayNumber(envoys)} Envoys`}; ${HINT}`;
   });
 }
 
 /** Warns of limits that are too low for two Envoys, and of options that quotas cannot follow. */
 export function findQuotaWarnings(settings: Quotas): string[] {
-  return policiesOf(settings).flatMap(({ name, options, envoys }) => {
+  return buildQuotaPolicies(settings).flatMap(({ name, options, envoys }) => {
     const unused = ONLY_FOR_CHECKS.filter((option) => options[option] !== undefined);
     return [
       ...(envoys < 2
@@ -67,7 +67,7 @@ export function isTokenBucket(name: string, policy: PolicyOptions): boolean {
 
 type TokenBucket = Extract<Limit, { algorithm: "token-bucket" }>;
 
-function policiesOf({ envoy, policies, region = "" }: Quotas) {
+function buildQuotaPolicies({ envoy, policies, region = "" }: Quotas) {
   return Array.from(new Set(envoy?.quotas?.map(({ policy }) => policy)), (name) => {
     const options = policies[name]!;
     const { limit, windowUs } = createPolicy(name, options, region).limits[0]!;

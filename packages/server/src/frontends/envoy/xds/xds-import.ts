@@ -35,7 +35,7 @@ export function* importResources(
     imported.addDomain({ domain, descriptors: [] });
     for (const bytes of descriptors) {
       try {
-        const usable = usablePartOf({ domain, descriptors: [decodeRule(bytes)] }, skip);
+        const usable = removeInvalidRules({ domain, descriptors: [decodeRule(bytes)] }, skip);
         const [rule] = usable.descriptors;
         if (rule && imported.has(domain, rule)) skip(`${show(rule.key)} repeats an earlier rule`);
         else imported.addDomain(usable);
@@ -51,7 +51,7 @@ export function* importResources(
 }
 
 /** Removes each limit and each rule that has a problem. A wrong limit does not take the rules below it along. */
-function usablePartOf(data: RuleData & { domain: string }, skip: (reason: string) => void) {
+function removeInvalidRules(data: RuleData & { domain: string }, skip: (reason: string) => void) {
   for (;;) {
     const { value, problems } = parse(ratelimitFile, data);
     if (problems.length === 0) return value!;

@@ -55,7 +55,7 @@ export function openXdsStream(xds: XdsSettings, timers: Timers, signal: AbortSig
   call.on("error", (error) => (failure ??= error.cause ?? error));
   async function* read() {
     try {
-      for await (const message of messagesOf(call)) yield decodeResponse(message);
+      for await (const message of readMessages(call)) yield decodeResponse(message);
     } catch (error) {
       if (!call.destroyed || headers["grpc-status"] === undefined) throw failure ?? error;
     }
@@ -82,7 +82,7 @@ function createHeartbeat(session: Http2Session): () => void {
   };
 }
 
-async function* messagesOf(source: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+async function* readMessages(source: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   let bytes = Buffer.allocUnsafe(PREFIX_BYTES);
   let filled = 0;
   let isPrefix = true;

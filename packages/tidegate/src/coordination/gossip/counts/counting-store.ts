@@ -68,7 +68,7 @@ export function countingStore(options: InMemoryOptions = {}) {
     return find(policy, key, now) ?? unused(now);
   }
 
-  return Object.assign(memory, transferMethodsOf(memory), {
+  return Object.assign(memory, createTransferMethods(memory), {
     /** Returns a denial that lasts for `waitUs` microseconds, or for as long as the limits deny if that is longer. */
     deny(policy: Policy, key: KeySlot, cost: number, waitUs: number): Decision {
       const state = findOrUnused(policy, key);
@@ -96,7 +96,7 @@ export function countingStore(options: InMemoryOptions = {}) {
 }
 
 /** The methods for state transfer. They need no policy: a state keeps the limits under which it was written. */
-function transferMethodsOf(memory: InMemory) {
+function createTransferMethods(memory: InMemory) {
   const { keys } = memory;
   let last = storedPolicy("", []);
   const policyOf = (name: string, limits = last.limits) => {

@@ -3,7 +3,7 @@
 import { type CompiledLimit, consumed } from "../../../algorithms/dispatch.ts";
 import { MAX_LIMITS } from "../../../algorithms/limits.ts";
 import { stateOfLimit } from "../../../algorithms/state.ts";
-import { crossingsOf, type KeyLevels } from "../../../policy/crossings.ts";
+import { findCrossings, type KeyLevels } from "../../../policy/crossings.ts";
 import type { Policy } from "../../../policy/policy.ts";
 import { type InternalTelemetry, reportCrossed } from "../../../ports/telemetry.ts";
 import { unitsAfter } from "../counts/cut.ts";
@@ -156,7 +156,7 @@ export class RemoteUsage {
     if (before) {
       const part = { policy, key: key.name, cost: 0 };
       const stateOf = () => store.commands.keys.peek(part, 0, this.#moment.now).state;
-      const crossed = crossingsOf(part, before, this.#levelsOf(policy, key.name), stateOf);
+      const crossed = findCrossings(part, before, this.#levelsOf(policy, key.name), stateOf);
       reportCrossed(this.#telemetry, { crossed });
     }
     const isLost = forgiven > 0 && !policy.limits.every(isWindow);
