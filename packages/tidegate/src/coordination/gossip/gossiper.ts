@@ -53,7 +53,7 @@ const LEAVE_STEP_MS = 20;
 /** A leaving node asks a peer again if there was no answer for this time, in microseconds. */
 const ASK_AGAIN_US = 50_000;
 
-/** Range of the random zero of the timestamps: 142 years, so that the timestamps of two runs practically never meet. */
+/** The range of the timestamps' random origin: 142 years, so that those of two runs practically never overlap. */
 const TIMESTAMP_RANGE_US = 2 ** 52;
 
 export class Gossiper {
@@ -230,7 +230,7 @@ export class Gossiper {
       peers.addOwnAddress(header.to, now);
       return;
     }
-    // Recorded by an attacker, or meant for the previous run of this node.
+    // Ignore an answer to no message of ours: it is a replay, or was meant for the previous run of this node.
     if (header.kind !== "syn" && !received.isAnswer) return;
     peers.addAlias(header.askedAddress, header.address);
     const node = replica.find(header.instance);

@@ -37,7 +37,7 @@ export interface GossipingOptions extends Omit<GossipContext, "policies">, Limit
   readonly store: CountingStore;
   /** Identifies this start of the node, in 16 hexadecimal digits. */
   readonly instance: string;
-  /** The bound of the store, which includes the registers. */
+  /** The memory limit of the store, including the registers. */
   readonly maxBytes: number;
 }
 

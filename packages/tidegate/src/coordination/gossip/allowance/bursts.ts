@@ -25,17 +25,21 @@ export class Bursts {
     if (isStrict(policy, cluster)) return false;
     store.measureAvailability(policy, key.counted, intervalUs, this.#availability);
     const { remaining, surplus } = this.#availability;
-    // On many nodes, a share is less than one request.
+    // In a large cluster, a node's share may be less than one request, so the first request of a round may exceed it.
     const isFirstOfRound = key.allowance.spent === 0 && surplus > 0;
     const isAllowed =
       cost <= remaining && (isFirstOfRound || cost <= remaining - this.#heldForPeers(key, policy));
-    // A key that lives on its refill triggers nothing: it has no surplus, and exceeds its allowance only by rounding.
+    // A key that spends its refill as it arrives triggers no update: it has no surplus, and only rounding makes it
+    // exceed its allowance.
     const hadSurplus = surplus + key.unpublished > 0;
     if (hadSurplus || (isAllowed && cost > key.allowance.left + 1)) this.#trigger(key);
     return isAllowed;
   }
 
-  /** Returns the units that a burst leaves: each peer's demand for a horizon, or since its last counts if longer. */
+  /**
+   * Returns the units that a burst must leave for the peers. Each peer needs enough for its demand during one horizon,
+   * or during the time since its last report if that is longer.
+   */
   #heldForPeers(key: ActiveKey, policy: Policy): number {
     const { cluster, steady, horizonUs } = this.#context;
     const now = steady();

@@ -34,7 +34,7 @@ export function splitByDemand(context: NodeContext, key: ActiveKey, policy: Poli
     else if (node.isStale || node.region !== region) late += demand;
     else near += demand;
   }
-  // The present request is not in the average yet, so assume at least one unit in a horizon.
+  // The current request is not in the average yet, so assume a demand of at least one unit per horizon.
   const ownDemand = Math.max(key.demand.unitsPerSecond, 1_000_000 / horizonUs);
   const reachableDemand = ownDemand + (near + late);
   const group = groupOf(policy, cluster);

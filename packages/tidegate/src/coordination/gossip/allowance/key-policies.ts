@@ -11,14 +11,14 @@ import { type CountedKey, NO_GENERATION } from "../counts/register.ts";
 import type { RemoteUsage } from "../replication/remote-usage.ts";
 import { endDivision } from "./presumed-units.ts";
 
-/** Each `policy` is a Policy.name. */
+/** Looks up the current limits. Each `policy` parameter is a `Policy.name`. */
 export interface LimitLookup {
   /**
-   * Returns the limits of a key; undefined if gossip does not decide it, or no limit does. Without a key, returns the
-   * policy's own limits.
+   * Returns the limits of a key, or the policy's own limits if no key is given. Returns undefined if the policy does
+   * not use gossip, or if the key is blocked or unlimited.
    */
   readonly policyOf: (policy: string, key?: string) => Policy | undefined;
-  /** A number that changes with the answers of `policyOf`, except for overrides that end. */
+  /** Returns a number that changes whenever the lookup's results change, except when an override expires. */
   readonly generation: () => number;
   readonly hasOverrides: (policy: string) => boolean;
 }
@@ -64,7 +64,7 @@ export class KeyPolicies {
     if (active === undefined) return;
     if (before === undefined || !sameRules(before.limits, policy.limits)) {
       if (before !== undefined) endDivision(this.#context, active, before);
-      // Windows of other limits begin at other times.
+      // The windows of the new limits may begin at different times.
       active.windows = [];
       active.givenBack = undefined;
     }
@@ -75,7 +75,8 @@ export class KeyPolicies {
   /** Returns the present policy of a key; undefined if gossip does not decide its policy on this node. */
   of(key: CountedKey): Policy | undefined {
     if (key.generation === this.#options.generation()) return key.policy;
-    // Patterns of overrides match the whole key, which is unknown here. So the limits of its last check apply.
+    // Only the hash of this key is stored, and override patterns cannot match a hash. Keep the limits of its last
+    // check.
     if (key.policy !== undefined && isHash(key.name) && this.#options.hasOverrides(key.policyName))
       return key.policy;
     const base = this.#options.policyOf(key.policyName);
@@ -87,7 +88,7 @@ export class KeyPolicies {
     return policy;
   }
 
-  /** Returns the generation for which a key's policy is valid: none if an override may end at any time. */
+  /** Returns the generation under which to cache a key's policy. Overrides can expire, so they disable the cache. */
   #generationOf({ policyName }: CountedKey): number {
     return this.#options.hasOverrides(policyName) ? NO_GENERATION : this.#options.generation();
   }

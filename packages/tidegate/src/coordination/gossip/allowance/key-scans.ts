@@ -11,7 +11,7 @@ import { endDivision, keepsDivision } from "./presumed-units.ts";
 /** Each key is checked for expiry within this time, in microseconds. */
 const SWEEP_US = 60_000_000;
 
-/** Recent spending has decayed after this many times the age of the other nodes' counts. */
+/** An idle key stays active for this many times the age of the peers' counts, so that its recent spending decays. */
 const DECAY_LAGS = 8;
 
 /** Keys in each step of `sumDebts()`. */
@@ -19,10 +19,10 @@ const KEYS_PER_STEP = 1_000;
 
 /** Random keys compared for an eviction. */
 const EVICTION_SAMPLES = 16;
-/** The search ends at a key whose units are published, and that loses less than this part of its limit. */
+/** Sampling stops early at a key with no unpublished units, if evicting it loses less than this part of its limit. */
 const SMALL_LOSS = 0.01;
 
-/** Removes expired keys from the store, and the numbers of active keys that have become idle. */
+/** Removes expired keys from the store, and deactivates the keys that have become idle. */
 export function sweepKeys(context: NodeContext): void {
   const { store, keys, cluster, intervalUs, policyOf, basePolicyOf } = context;
   const rounds = Math.ceil(SWEEP_US / intervalUs);
@@ -43,8 +43,8 @@ export function sweepKeys(context: NodeContext): void {
 }
 
 /**
- * Evicts active keys until there is room: of a few random ones, the one that loses least. Its count stays in the store,
- * but the peers never get its unpublished units.
+ * Evicts active keys until there is room. Each time it samples a few keys, and evicts the one that is cheapest to lose.
+ * The key's count stays in the store, but the peers never get its unpublished units.
  */
 export function evictKeys(context: NodeContext, telemetry?: InternalTelemetry): void {
   const { keys, random, policyOf } = context;
@@ -69,7 +69,10 @@ export function evictKeys(context: NodeContext, telemetry?: InternalTelemetry): 
   }
 }
 
-/** Returns the recent demand for a key, plus its count if the peers lack some of it, as a part of its limit. */
+/**
+ * Estimates the cost of evicting a key, as a fraction of its limit: its recent demand, plus its count if some of its
+ * units are unpublished.
+ */
 function lossOf(key: ActiveKey, { store, policyOf, horizonUs }: NodeContext): number {
   const policy = policyOf(key.counted);
   if (policy === undefined) return 0;

@@ -20,8 +20,8 @@ import { createRemoteUnits, isWindow } from "../counts/remote-units.ts";
 const STEP = 0.1;
 
 /**
- * The part of a bucket that a run of steps gives back at most, in sum. Published levels are noisy and each node rounds
- * at random, so without a bound the levels of all nodes could drift down together.
+ * The largest fraction of a bucket that successive steps may give back in total. Published levels are noisy and each
+ * node rounds at random, so without a bound the levels of all nodes could drift down together.
  */
 const MAX_GIVEN = 1 / 3;
 
@@ -31,7 +31,7 @@ const REFILL_ROUNDS = 2;
 /** A level that is older than this many rounds is left out of the mean. A node with requests publishes more often. */
 const RECENT_ROUNDS = 4;
 
-/** A level this much lower than the refill explains is from before a burst. It is left out of the mean too. */
+/** If a level is this much lower than the refill can explain, it was published before a burst, and is ignored too. */
 const BURST_PERCENT = 10;
 
 /** Late counts cause short debts too. So a debt must last for this many times their age before it is forgiven. */
@@ -60,7 +60,8 @@ export class Levelling {
       const step = Math.floor(STEP * distance + this.#context.random.next());
       const units = step === 0 ? 0 : boundStep(key, limit, index, step);
       if (policy.partition !== "share") return units;
-      // These levels differ by presumed units. A step that changed the count itself would outlast the partition.
+      // With `partition: share`, levels differ because the nodes have presumed different numbers of units. Adjust the
+      // presumed units, because a change to the count itself would outlast the partition.
       key.partition.presumedDue += units;
       return 0;
     });
@@ -138,7 +139,10 @@ export class Levelling {
   }
 }
 
-/** Whether too few units came since a reset to use a bucket up. A level that shows otherwise is from before it. */
+/**
+ * Whether the key was reset, and has spent too little since to use up the bucket. In that case, any level that shows a
+ * used-up bucket was published before the reset.
+ */
 function isFreshlyReset({ counted }: ActiveKey, { limit }: CompiledLimit): boolean {
   if (counted.cleared === undefined) return false;
   let units = 0;
@@ -147,12 +151,13 @@ function isFreshlyReset({ counted }: ActiveKey, { limit }: CompiledLimit): boole
   return units < limit;
 }
 
-/** Returns the part of a step that may be taken, and records it. */
+/** Clamps a step so that the total given back stays within MAX_GIVEN, and updates that total. */
 function boundStep(key: ActiveKey, { limit }: CompiledLimit, index: number, step: number): number {
   key.givenBack ??= [];
   const given = key.givenBack[index] ?? 0;
   const units = Math.max(step, Math.min(given - Math.floor(MAX_GIVEN * limit), 0));
-  // A charge earns no credit, because it is lost if the bucket fills or its debt reaches the floor.
+  // The total stops at 0, so that a charge does not permit giving back more later. The charge may be gone by then, if
+  // the bucket has filled or its debt has reached the floor.
   key.givenBack[index] = Math.max(given - units, 0);
   return units;
 }

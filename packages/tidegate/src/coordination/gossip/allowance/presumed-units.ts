@@ -16,7 +16,7 @@ import {
 } from "../counts/remote-units.ts";
 import { splitByDemand } from "./demand-split.ts";
 
-/** Each side measures the other's demand with a sampling error, and leaves it this many standard deviations more. */
+/** The other side's demand is only an estimate, so each side adds this many standard deviations as a margin. */
 const MARGIN_DEVIATIONS = 0.5;
 
 const charge = createRemoteUnits(MAX_LIMITS);
@@ -82,7 +82,9 @@ export function presumeUnits(
   partition.expectedRemaining = availability.remaining;
 }
 
-/** Whether an idle key must keep its division for a partition. If all nodes are back, its division ends. */
+/**
+ * Whether an idle key must stay active because a partition still divides it. Ends the division if all nodes are back.
+ */
 export function keepsDivision(context: NodeContext, key: ActiveKey, policy: Policy): boolean {
   const { partition } = key;
   if (partition.presumed === 0 && partition.since === UNDIVIDED) return false;

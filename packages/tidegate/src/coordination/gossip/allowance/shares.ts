@@ -27,7 +27,7 @@ const MEMORY_LAGS = 2;
 /** A key that refills within this many lags repays an excess soon. One lag of memory is enough for it. */
 const SOON_LAGS = 10;
 
-/** Recent spending below this counts as none, so that it ends. */
+/** Recent spending below this is rounded to 0, which exponential decay alone would never reach. */
 const NEGLIGIBLE_UNITS = 0.01;
 
 export class Shares {
@@ -78,7 +78,7 @@ export class Shares {
       key.allowance.addRefill(now);
       return Math.min(Math.max(key.allowance.left, 0), split.share * limit);
     }
-    // Such a cost passes as a burst, which also informs the peers.
+    // No rounding is needed: `Bursts` decides this request, and sends an update to the peers.
     if (cost > balance && surplus > 0 && !isStrict(policy, cluster)) return balance;
     // Round at random, so that a hundred nodes with 0.05 units each allow five units in total, not none.
     return balance + random.next() * cost;

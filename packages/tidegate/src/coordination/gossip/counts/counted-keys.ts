@@ -10,17 +10,22 @@ import {
   type WindowCount,
 } from "./register.ts";
 
-/** Sizes in memory, in bytes, as measured. That of a key is without its text. */
+/** Measured sizes in memory, in bytes. KEY_BYTES does not include the key's name. */
 const KEY_BYTES = 220;
 const REGISTER_BYTES = 200;
 const ACTIVE_BYTES = 700;
-/** For each window of a register, also while it shares it: when the window ends, all registers need their own. */
+/**
+ * Counted for each window of a register, even a shared one, because each register needs its own when the window ends.
+ */
 const WINDOW_BYTES = 72;
 /** Estimates for a cut, and for each writer and each total in it. */
 const CUT_BYTES = 200;
 const CUT_ENTRY_BYTES = 120;
 
-/** The keys here may fill the memory up to MAX_FILL, or take OWN_FILL of it. ACTIVE_FILL is kept for active ones. */
+/**
+ * Fractions of the store's memory. Keys can be added while the total use is below MAX_FILL, or while the counted keys
+ * alone use less than OWN_FILL. ACTIVE_FILL is reserved for active keys.
+ */
 const MAX_FILL = 0.95;
 const OWN_FILL = 0.5;
 const ACTIVE_FILL = 0.1;
@@ -34,13 +39,13 @@ export class CountedKeys {
   readonly #maxBytes: number;
   readonly #usage: { bytes: number };
 
-  /** @param usage the bytes of the store, to which those of the keys are added. */
+  /** @param usage the store's memory counter. The bytes of these keys are added to it. */
   constructor(maxBytes = Number.POSITIVE_INFINITY, usage = { bytes: 0 }) {
     this.#maxBytes = maxBytes;
     this.#usage = usage;
   }
 
-  /** The part of the store's memory that is in use, with the keys here. */
+  /** The fraction of the store's memory that is in use, including the counted keys. */
   get totalFill(): number {
     return this.#usage.bytes / this.#maxBytes;
   }
@@ -55,7 +60,7 @@ export class CountedKeys {
     return this.#freeFill <= 0 && this.#activeFill > ACTIVE_FILL;
   }
 
-  /** The number of further keys with a register that fit, if active keys are evicted for them. */
+  /** How many more keys with one register would fit, if active keys were evicted to make room. */
   get room(): number {
     const free = this.#freeFill + this.#activeFill - ACTIVE_FILL;
     return (free * this.#maxBytes) / (KEY_BYTES + REGISTER_BYTES + WINDOW_BYTES);
@@ -73,7 +78,7 @@ export class CountedKeys {
     return this.byPolicy.get(policy)?.get(key);
   }
 
-  /** Finds a key or adds it. Give a new one a register, or activate it. */
+  /** Finds or adds a key. The caller must give a new key a register or activate it, or it is never removed. */
   findOrAdd(policy: string, key: string): CountedKey {
     const found = this.find(policy, key);
     if (found !== undefined) return found;
@@ -85,7 +90,7 @@ export class CountedKeys {
     return added;
   }
 
-  /** Returns a key as an active one, even if the memory is full. */
+  /** Makes a key active and returns it, even if the memory is full. */
   activate(policy: string, name: string): ActiveKey {
     const key = this.findOrAdd(policy, name);
     if (key.active !== undefined) return key.active;
@@ -121,7 +126,7 @@ export class CountedKeys {
     return register;
   }
 
-  /** Adds the next register of this node. An earlier one stays until it is closed, without its demand. */
+  /** Adds a new register for this node. The previous one stays until it is closed, with its demand set to 0. */
   addOwn(node: NodeState, key: CountedKey, limits: number): Register {
     if (key.own !== undefined)
       key.registers = key.registers.concat(Object.assign(key.own, { demand: 0 }));
@@ -143,7 +148,9 @@ export class CountedKeys {
     this.#count(measureCut(reset.cut) + measureCut(key.cleared));
   }
 
-  /** Removes the registers of a node whose last write is not after a version. All writes up to it must be here. */
+  /**
+   * Removes a node's registers that were last written at or before `lowWatermark`. All these writes must have arrived.
+   */
   compact(node: NodeState, lowWatermark: number): void {
     if (lowWatermark <= node.lowWatermark) return;
     node.removeBetween(node.lowWatermark, lowWatermark, (register) => this.remove(register));

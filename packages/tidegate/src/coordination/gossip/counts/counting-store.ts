@@ -17,7 +17,9 @@ import {
   type RemoteUnits,
 } from "./remote-units.ts";
 
-/** A key with its last slot in the store, usually still right. With 20,000 keys, it saves 15 % of a round. */
+/**
+ * A key with its cached slot in the store, which is usually still valid. With 20,000 keys, this saves 15 % of a round.
+ */
 export interface KeySlot {
   /** The store replaces it by its own copy, so that V8 can compare the two by their address. */
   name: string;
@@ -28,7 +30,7 @@ export interface KeySlot {
 /** The state of a key, with the limits under which it was written. */
 export interface KeyCount {
   readonly limits: readonly CompiledLimit[];
-  /** Those of the key begin at `numbers[at]`. */
+  /** The key's state begins at `numbers[at]`. */
   readonly numbers: Float64Array;
   readonly at: number;
   readonly extras?: KeyExtras | undefined;
@@ -43,7 +45,7 @@ const unused = (now: number) => createState(zeros.fill(0), now);
 export function countingStore(options: InMemoryOptions = {}) {
   const memory = new InMemory(options);
   const { keys } = memory;
-  // Peers get one number for all limits. That of the longest limit, because an error there would last longest.
+  // Peers get a single count for all limits. Use the limit with the longest window, where an error would last longest.
   memory.commands.keys.usedOf = ({ limits }, key) => {
     const longest = limits.reduce((most, limit) => (limit.windowUs > most.windowUs ? limit : most));
     return consumed(longest, stateOfLimit(limits, key, limits.indexOf(longest)));
@@ -87,7 +89,7 @@ export function countingStore(options: InMemoryOptions = {}) {
     },
     /** @param now the store's time, to read the clock once for many calls. */
     addRemoteUnits(policy: Policy, key: KeySlot, units: RemoteUnits, now = memory.now()): number {
-      // Registers take room too.
+      // Registers count against the store's memory too, so it may be over its bound.
       if (keys.freeBytes < 0) keys.trim(policy, [], now);
       const state = find(policy, key, now) ?? add(policy, key, now);
       return addRemoteUnits(policy.limits, state, units);
@@ -110,8 +112,9 @@ function createTransferMethods(memory: InMemory) {
   return {
     locationOf,
     /**
-     * Returns the state of a key; undefined if it is unused. Its numbers are those in the store.
-     * @param slot an earlier slot of the key, which may spare the search.
+     * Returns the state of a key, or undefined if it is unused. Its `numbers` are not a copy.
+     *
+     * @param slot the key's last known slot, which saves a search if it is still valid.
      */
     countOf(policy: string, key: string, now: number, slot?: number): KeyCount | undefined {
       const location = locationOf(policy, key, slot);
@@ -137,7 +140,10 @@ export function stateOfCount({ numbers, at, extras }: KeyCount, now: number): St
   return { numbers, at, now, entries: undefined, index: 0, extras };
 }
 
-/** Gives each limit of a key the higher of two counts. Returns by how many units the other one was higher or lower. */
+/**
+ * Raises each limit of a key to its value in `count`, if that is higher. Returns the difference for the first limit
+ * that differs: positive if `count` was higher, negative if it was lower.
+ */
 export function raiseTo(
   limits: readonly CompiledLimit[],
   keyState: State,

@@ -19,7 +19,7 @@ export interface WriterCut {
   readonly totals: readonly Total[];
 }
 
-/** By instance. */
+/** The cleared units of each writer, by instance id. */
 export type Cut = ReadonlyMap<string, WriterCut>;
 
 /** The last reset of a key by the writer of a register. */
@@ -27,7 +27,7 @@ export interface Reset {
   /** The version of the write that published it. */
   readonly version: number;
   readonly cut: Cut;
-  /** When it was called, by the steady clock. Only on its own node. */
+  /** When the reset was called, by the steady clock. Set only on the node that called it. */
   readonly calledAt?: number;
 }
 

@@ -78,7 +78,7 @@ export class Demand {
     this.requested = 0;
   }
 
-  /** Makes the key idle. `requestedAt` stays, because it decides when the key's numbers are removed. */
+  /** Makes the key idle. `requestedAt` stays, because it decides when the key is deactivated. */
   reset(): void {
     this.requested = 0;
     this.unitsPerSecond = 0;

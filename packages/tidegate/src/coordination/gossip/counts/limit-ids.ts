@@ -6,7 +6,7 @@ import { storedIdOf } from "../../../algorithms/stored-rules.ts";
 import { memoize } from "../../../policy/memoize.ts";
 
 export interface LimitIds {
-  /** As in messages: the ids with spaces between them, and "#" before that of a window. */
+  /** The wire format: the ids separated by spaces, with "#" before the id of each window limit. */
   readonly text: string;
   readonly levels: readonly string[];
   readonly windows: readonly string[];
@@ -32,7 +32,10 @@ export const limitIdsOf = memoize((limits: readonly CompiledLimit[]): LimitIds =
   return parseLimitIds(ids.join(" "));
 });
 
-/** Returns the index of `limits[index]` in a list of a register, or -1. A single limit continues a single one. */
+/**
+ * Returns the index of `limits[index]` in a register's levels or windows, or -1. If the writer and the reader each have
+ * a single limit, the two match whatever their ids.
+ */
 export function findLimit(
   ids: LimitIds,
   list: "levels" | "windows",

@@ -24,11 +24,11 @@ export interface NodeContext {
   readonly intervalUs: number;
   /** Four rounds, at least 500 ms. Demand is averaged over it, and transfers and compaction wait multiples of it. */
   readonly horizonUs: number;
-  /** An idle register is kept for this time if there are few. */
+  /** How long an idle register is kept while the node has few keys. */
   readonly retentionUs: number;
 }
 
-/** Whether the units of a node count here. They do not if each region has its own count, and it is in another. */
+/** Whether a node's units count on this node. For a regional policy, only the nodes of the same region count. */
 export function sharesCount({ region }: NodeContext, policy: Policy, node: NodeState): boolean {
   return !policy.isRegional || node.region === region;
 }

@@ -5,7 +5,7 @@
 export const UNDIVIDED = 0;
 
 export class PartitionShare {
-  /** Their part of the demand, 0 to 1. */
+  /** The unreachable nodes' fraction of the demand, 0 to 1. */
   share = 0;
   /** `freshChangedAt` of the cluster when `share` was set. */
   since = UNDIVIDED;
@@ -15,10 +15,10 @@ export class PartitionShare {
   presumedDue = 0;
   /** Units divided with the unreachable nodes so far. */
   divided = 0;
-  /** Units that the key would have left if none came back. Any surplus is divided with the unreachable nodes. */
+  /** Units that the key would have left without any refill. Units above this are shared with the unreachable nodes. */
   expectedRemaining = 0;
 
-  /** Forgets the units of a window that has ended. `spent` is the spending that `expectedRemaining` still lacks. */
+  /** Forgets the units of a window that has ended. `spent` has not been subtracted from `expectedRemaining` yet. */
   startWindow(spent: number): void {
     this.presumed = 0;
     this.divided = 0;

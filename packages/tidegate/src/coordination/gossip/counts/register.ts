@@ -26,7 +26,7 @@ export class Register {
   demand = 0;
   /** Set by `CountedKeys.setReset()`. A reset does not change `units`. */
   reset: Reset | undefined;
-  /** Its units matter for at most 2 to the power of this many seconds after its last write. It is then closed. */
+  /** The time to live, as an exponent: the register expires `2 ** life` seconds after its last write. */
   life = 0;
   /** Number of limits of the policy on that node. */
   readonly limits: number;
@@ -71,7 +71,7 @@ export class Register {
     return this.#windows.length / 3;
   }
 
-  /** The time after which its writer does not continue it, if it is at least `leastUs` after the last write. */
+  /** Returns when the writer stops using this register: after its time to live or `leastUs`, whichever is longer. */
   expiresAt(leastUs: number): number {
     return this.updatedAt + Math.max(1_000_000 * 2 ** this.life, leastUs);
   }
@@ -105,18 +105,16 @@ export interface WindowCount {
   readonly before: number;
 }
 
-/** All units of a register belong to the present window. Unlike their number, many registers can share this value. */
+/** A value of `present` meaning that all units are in the current window. It lets many registers share one array. */
 export const ALL_UNITS = Number.POSITIVE_INFINITY;
 
 const NONE: readonly never[] = [];
 
-/** Lists of windows that a node keeps for registers to share, and the difference of starts that counts as none. */
+/** How many window arrays a node caches for its registers to share, and how close two starts must be to be equal. */
 const SHARED_WINDOWS = 8;
 const SAME_START_US = 2_000;
 
-/**
- * A version of a node, and a time by which it was here. It becomes the low watermark once that time is long enough ago.
- */
+/** A node's version, and a time by which it had arrived. It becomes the low watermark once it is old enough. */
 interface NextWatermark {
   readonly version: number;
   readonly at: number;
@@ -142,7 +140,7 @@ export class NodeState {
   consistentFrom = 0;
   /** Registers whose last write is not after this version are closed: compacted, and never written again. */
   lowWatermark = 0;
-  /** Oldest first. Set by `Compactor`, like the next one. */
+  /** Pending low watermarks, oldest first. `Compactor` sets this field and `compactedAt`. */
   readonly nextWatermarks: NextWatermark[] = [];
   /** When the node was first found to have ended, and to have no open registers. */
   compactedAt: number | undefined;
@@ -211,11 +209,11 @@ export class NodeState {
       this.size -= 1;
       this.#removed += 1;
     }
-    // The log keeps removed registers in memory.
+    // Removed registers cannot be garbage-collected while the log refers to them.
     if (this.#removed > this.size / 8) this.#compactLog();
   }
 
-  /** Returns the numbers of windows, in a list that other registers have already if there is an equal one. */
+  /** Packs windows into a flat array. Reuses the array of other registers if it is equal. */
   packWindows(windows: readonly WindowCount[]): readonly number[] {
     const numbers = new Array<number>(3 * windows.length);
     let at = 0;
@@ -287,7 +285,7 @@ function isCurrent({ loggedAt, id }: Register, version: number): boolean {
 /** The `generation` of a key whose policy must be looked up each time. */
 export const NO_GENERATION = -1;
 
-/** A key of one policy that has registers, or gets requests on this node. Other keys stand only in the store. */
+/** A key of one policy that has registers, or gets requests on this node. Other keys exist only in the store. */
 export class CountedKey {
   readonly policyName: string;
   name: string;
@@ -304,7 +302,7 @@ export class CountedKey {
   active: ActiveKey | undefined;
   /** The merged cuts of all its resets. */
   cleared: Cut | undefined;
-  /** The number of the file that has a state with all its registers; 0 if there is none. */
+  /** The number of the file in which the key's state was saved; 0 if a register has changed since. */
   savedIn = 0;
 
   constructor(policyName: string, name: string) {
@@ -327,7 +325,7 @@ export class ActiveKey {
   readonly allowance = new Allowance();
   readonly demand = new Demand();
   readonly partition = new PartitionShare();
-  /** The register that `units` continues. Unlike `counted.own`, it stays here when it is closed. */
+  /** The register that `units` is relative to. Unlike `counted.own`, it stays set after the register is closed. */
   own: Register | undefined;
   /** Units that this node allowed since its register was created, less refunds. */
   units = 0;
@@ -335,7 +333,10 @@ export class ActiveKey {
   windows: readonly OwnWindow[] = NONE;
   /** Rounds in which the key had changed but was not published, for lack of room. */
   roundsWaited = 0;
-  /** Units of other nodes beyond the largest debt, since one last fitted. They count again if the limits change. */
+  /**
+   * Units of other nodes that were dropped because the debt was at its maximum. Cleared when a later charge fits. They
+   * count again if the limits change.
+   */
   forgiven = 0;
   /** The register with the last of these units. */
   forgivenOf: Register | undefined;

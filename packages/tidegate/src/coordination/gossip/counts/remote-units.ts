@@ -17,8 +17,8 @@ import { findLimit, NO_IDS } from "./limit-ids.ts";
 import type { Register, WindowCount } from "./register.ts";
 
 /**
- * A limit is nearly used up below this part of it, plus the refill of some rounds. A key that lives on its refill seems
- * to have that much, because the latest spending of the other nodes is missing.
+ * A limit is nearly used up if it has less left than LOW_PART of its size plus LOW_ROUNDS rounds of refill. A key that
+ * spends all its refill appears to have that much left, because the peers' latest spending has not arrived.
  */
 const LOW_PART = 0.1;
 const LOW_ROUNDS = 3;
@@ -56,7 +56,7 @@ export function measureAvailability(
     const limit = limits[index]!;
     const state = stateOfLimit(limits, keyState, index);
     advance(limit, state);
-    // A window counts any excess, but a debt is one limit at most.
+    // A window's count may exceed its limit by any amount, so cap the reported debt at one full limit.
     const least = isWindow(limit) ? -limit.limit : Number.NEGATIVE_INFINITY;
     const remaining = Math.max(limit.limit - consumed(limit, state), least);
     const refill = refillOf(limit, state, spanUs);

@@ -12,7 +12,7 @@ export const HORIZON: Span = { rounds: 4, minMs: 500 };
 /** A peer is unreachable if its counts are this old: twice the time that they need in a large cluster. */
 export const UNREACHABLE_AFTER: Span = { rounds: 8, minMs: 1_000 };
 
-/** An idle register is kept for this time if there are few, so that a peer that restarts needs no state transfer. */
+/** How long a node with few keys keeps an idle register, so that a peer that restarts needs no state transfer. */
 export const RETENTION: Span = { rounds: 10, minMs: 30_000 };
 
 export function spanUs({ rounds, minMs }: Span, intervalMs: number): number {

@@ -98,10 +98,7 @@ export interface HttpTransport extends Transport {
    */
   setTls(tls: Omit<PeerTls, "name">): void;
   readonly port: number;
-  /**
-   * Returns why nothing comes from an unreachable peer; undefined if nothing was sent to it yet.
-   * @internal
-   */
+  /** Returns the reason why a peer is unreachable; undefined if nothing was sent to it yet. @internal */
   whyUnreachable(address: string): string | undefined;
   /**
    * Sends a request of the application to the `serve` handler of a peer, and returns the response; 16 MiB each at most.
@@ -266,7 +263,7 @@ class PeerLinks {
     return link && (link.reason ?? "the peer has sent no counts lately");
   }
 
-  /** Whether the process with this value of NODE_HEADER answers at the end of a link. */
+  /** Whether one of the links leads to the process with this value of NODE_HEADER. */
   leadTo(name: string): boolean {
     return [...this.#links.values()].some((link) => link.name === name);
   }
@@ -299,7 +296,7 @@ class PeerLinks {
   #linkTo(address: string): PeerLink | undefined {
     let link = this.#links.get(address);
     if (link === undefined) {
-      // The address may come from a message, and be anything.
+      // The address may come from a message, so it may be invalid.
       const target = parsePeerAddress(address);
       if (target === undefined) return undefined;
       const post = () => this.#post(target, PATH);

@@ -6,11 +6,11 @@ import { outsideRequest } from "../../../runtime/outside-request.ts";
 import { systemScheduler } from "../../../runtime/system.ts";
 import { NODE_HEADER, UNLISTED } from "./peer-server.ts";
 
-/** Messages that wait at most. The newest stay: they repeat the content of older ones. */
+/** The maximum length of the queue. The oldest messages are dropped first, because newer ones repeat their content. */
 export const MAX_QUEUE = 8;
-/** Requests in flight at most, and so connections to the peer. */
+/** The maximum number of requests in flight, which also limits the connections to the peer. */
 export const MAX_IN_FLIGHT = 4;
-/** The timeout of a request, with the time to connect. */
+/** The timeout of a request, including the time to connect. */
 export const TIMEOUT_MS = 2_000;
 /** Time without an answer after which `reason` is set. A peer may count as unreachable before the timeout passes. */
 export const QUIET_MS = 500;
@@ -27,7 +27,7 @@ export interface PeerLinkOptions {
   /** Opens a request to the peer, without its body. */
   readonly post: () => ClientRequest;
   readonly timer: Timer;
-  /** Called for each message that is given up. */
+  /** Called for each message that is dropped. */
   readonly lost: (reason: LossReason) => void;
 }
 
@@ -55,7 +55,7 @@ export class PeerLink {
     this.#options = options;
   }
 
-  /** Sends a message, or gives it up: at once during a backoff, else by the queue's limit or the timeout. */
+  /** Sends a message. It is dropped during a backoff, if the queue overflows, or if its request times out. */
   send(message: Uint8Array): void {
     if (this.#cancelBackoff !== undefined) {
       this.#options.lost("unreachable");
@@ -73,7 +73,7 @@ export class PeerLink {
     while (this.#inFlight.size > 0) await Promise.all(this.#inFlight);
   }
 
-  /** Gives up all messages that wait, and backs off for good. */
+  /** Drops all queued messages, and all later ones. */
   close(): void {
     this.#cancelBackoff?.();
     this.#cancelBackoff = () => undefined;
@@ -81,7 +81,7 @@ export class PeerLink {
   }
 
   #sendQueued(): void {
-    // After a failure one request tries the peer: a frozen one would collect four connections each time.
+    // After a failure, probe with a single request. A frozen peer would otherwise pile up four connections per retry.
     const most = this.#failures === 0 ? MAX_IN_FLIGHT : 1;
     while (this.#queue.length > 0 && this.#inFlight.size < most) {
       const delivery = this.#deliver(this.#queue.shift()!).then(() => {
@@ -140,7 +140,7 @@ export class PeerLink {
         if (outcome instanceof Error) outcome = error;
         if (!hasTimedOut) this.isListening = false;
       });
-      // Also after an answer: the connection is free for the next request only then.
+      // Wait for "close" even after a response, because only then is the connection free for the next request.
       request.on("close", () => {
         cancelQuiet();
         cancelTimeout();
@@ -150,7 +150,7 @@ export class PeerLink {
     });
   }
 
-  /** Gives up all that waits, and sends nothing for a while. */
+  /** Drops all queued messages, and starts a backoff. */
   #fail(error: Error): void {
     // A host with several addresses fails with an AggregateError, which has a code but no message.
     this.reason = clip(error.message || (error as NodeJS.ErrnoException).code || error.name);

@@ -13,7 +13,7 @@ export const PATH = "/gossip";
 export const REQUEST_PATH = "/request";
 /** The header of each request and response that names its sender: its address, a space, and an id of its start. */
 export const NODE_HEADER = "tidegate-node";
-/** The status of the response to a node that is no member. */
+/** The HTTP status for a sender that is not a member. */
 export const UNLISTED = 403;
 /** Size of the largest request of the application, and of the largest response. */
 export const MAX_REQUEST_BYTES = 16_777_216;
@@ -23,7 +23,7 @@ export type RequestHandler = (request: Uint8Array) => Promise<Uint8Array>;
 
 const INVALID = "the peer rejects the messages of this node: does it have the same secret?";
 const MAX_CONNECTIONS = 4_096;
-/** Bytes of all messages that have not arrived as a whole. */
+/** The maximum total size of partly received messages. */
 const MAX_UNFINISHED_BYTES = 67_108_864;
 /** Memory of a Buffer besides its content. */
 const PIECE_BYTES = 512;
@@ -56,7 +56,7 @@ export interface Receiver {
   receive(message: Uint8Array): unknown;
 }
 
-/** Limits the connections of a server in its place. */
+/** An external connection limiter, which replaces the server's own limit. */
 export interface PeerConnections {
   /** Receives the server before it listens, and the size of the largest request. */
   watch(server: Server, maxRequestBytes: number): void;
@@ -90,7 +90,7 @@ export async function startPeerServer(options: PeerServerOptions) {
   if (connections === undefined) server.maxConnections = MAX_CONNECTIONS;
   else connections.watch(server, MAX_REQUEST_BYTES);
   await new Promise<void>((resolve, reject) => {
-    // Stays: without a listener, a later error would end the process.
+    // This listener is never removed, because a later error without a listener would end the process.
     server.on("error", (error) => {
       const expected = `a free address of this machine: ${error.message}`;
       reject(invalid({ path: ["listen"], expected }, "INVALID_OPTION", error));

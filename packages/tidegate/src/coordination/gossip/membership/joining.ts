@@ -17,7 +17,7 @@ export interface JoiningOptions {
   readonly hasMerged: (address: string) => boolean;
 }
 
-/** The wait for absent peers. It also needs rounds, because a node that was frozen itself has asked nobody. */
+/** How long to wait for peers that are down. Rounds must pass too, because a frozen node has sent no requests. */
 const ABSENT_US = 2_000_000;
 const ABSENT_ROUNDS = 10;
 
@@ -40,7 +40,7 @@ export class Joining {
   readonly #startedAt: number;
   /** Addresses of the peers that have sent all their counts. */
   readonly #complete = new Set<string>();
-  /** When the present wait began. Each progress begins a new one. */
+  /** When the current wait began. Any progress restarts it. */
   #wait: { readonly since: number; readonly round: number } | undefined;
 
   constructor(context: NodeContext, options: JoiningOptions) {

@@ -22,7 +22,7 @@ export interface PeersOptions {
 /** An address of this node is checked again after this time, in microseconds: it may belong to another node by then. */
 const CHECK_OWN_EVERY_US = 60_000_000;
 
-/** The last state of a node. `instance` is "" if no message ever contained counts of it. */
+/** The last known state of a node. `instance` is "" if none of its counts have ever arrived. */
 interface PeerRecord {
   readonly address: string;
   instance: string;
@@ -39,10 +39,10 @@ export class Peers {
   readonly #options: PeersOptions;
   /** Addresses under which this node reaches itself, and when each must be checked again. */
   readonly #ownAddresses = new Map<string, number>();
-  /** Addresses of members that use another address for themselves, with that address. */
+  /** Maps a member's listed address to the address that it advertises, if the two differ. */
   readonly #aliases = new Map<string, string>();
   readonly #peers = new Map<string, PeerRecord>();
-  /** Silence counts from this time only: a suspended process receives nothing. */
+  /** A peer's silence is measured from this time at the earliest, because this process was not running before it. */
   #listeningSince: number;
   #refreshedAt: number;
   #isFirst = true;
@@ -249,7 +249,7 @@ export class Peers {
     return peer;
   }
 
-  /** Updates the time up to which this node has all counts, and that up to which all peers have them. */
+  /** Updates `knownAsOf`, up to which this node has all counts, and `stableAsOf`, up to which all peers have them. */
   #updateStability(peers: readonly PeerRecord[], now: number): void {
     const { replica, cluster, unreachableAfterUs, farUnreachableAfterUs } = this.#options;
     const { own } = replica;

@@ -12,12 +12,15 @@ import type { Replica } from "./replica.ts";
 /** With more keys than this, a register is closed as soon as its demand has ended. */
 const FEW_KEYS = 2_000;
 
-/** Registers are closed without waiting for peers if they take most of the memory, or a large part of a full one. */
+/**
+ * Compaction stops waiting for peers if the counted keys use MOST of the memory, or use a LARGE_PART of it while the
+ * memory is FULL.
+ */
 const MOST = 0.7;
 const LARGE_PART = 0.25;
 const FULL = 0.9;
 
-/** How long an ended node is remembered, in microseconds. One that is only silent and no member may yet return. */
+/** How long a node is remembered, in microseconds. A silent non-member is kept longer, because it may still return. */
 const KEEP_ENDED_US = 600_000_000;
 const KEEP_SILENT_US = 3_600_000_000;
 
@@ -27,7 +30,7 @@ const FORGET_AFTER_RETENTIONS = 3;
 /** A register stays open until its demand has ended, and for half a horizon more: two rounds or longer. */
 const MIN_IDLE_HORIZONS = IDLE_HORIZONS + 0.5;
 
-/** Most watermarks that wait for their time. They pile up while a peer is unreachable. */
+/** The maximum number of pending watermarks. They pile up while a peer is unreachable. */
 const MAX_WATERMARKS = 64;
 
 export class Compactor {
@@ -45,13 +48,13 @@ export class Compactor {
     const isForced = keys.room < 1 || keys.fill >= (keys.totalFill >= FULL ? LARGE_PART : MOST);
     const idleUs = isForced || keys.size > FEW_KEYS ? MIN_IDLE_HORIZONS * horizonUs : retentionUs;
     const until = Math.min(now - idleUs, isForced ? now : cluster.stableAsOf - horizonUs);
-    // Writers that have more memory than this node would keep their registers.
+    // If the memory is overfull, compact the peers' registers too: a peer with more memory would not close them.
     const isOverfull = keys.fill >= 1;
     for (const node of this.#replica.nodes()) {
       const isStranger =
         node !== this.#replica.own && node.isUnreachable && !peers.includes(node.address);
       const isSilent = isStranger && (isForced || now - node.asOf > KEEP_SILENT_US);
-      // Of two running nodes with the same address, one counts as obsolete.
+      // Being obsolete is not enough: if two running nodes have the same address, one of them is marked obsolete.
       const hasEnded = (node.isObsolete && node.isUnreachable) || isSilent;
       if (isOverfull) keys.compact(node, node.version);
       else if (hasEnded || node === this.#replica.own) this.#compact(node, until, now);
@@ -68,7 +71,7 @@ export class Compactor {
     const due = watermarks.splice(0, watermarks.findLastIndex(({ at }) => at <= until) + 1).at(-1);
     if (due !== undefined) this.#context.keys.compact(node, due.version);
     if (node.version <= (watermarks.at(-1)?.version ?? node.lowWatermark)) return;
-    // The last one stands for all that have no room.
+    // If the list is full, overwrite its last entry.
     watermarks[Math.min(watermarks.length, MAX_WATERMARKS - 1)] = {
       version: node.version,
       at: now,
@@ -106,7 +109,7 @@ export class Compactor {
       now - node.asOf < KEEP_ENDED_US
     )
       return;
-    // Other nodes have the end of the node a little earlier or later.
+    // Add a margin, because each peer records a slightly different time for the end of the node.
     if (!node.isForgotten)
       replica.forgottenAsOf = Math.max(replica.forgottenAsOf, node.asOf + KEEP_ENDED_US / 2);
     replica.remove(node);

@@ -61,7 +61,7 @@ export class Publisher {
       if (this.#isChanged(key, now)) changed.push(key);
       else if (key.demand.unitsPerSecond === 0) key.demand.reset();
     }
-    // A node that leaves has no later round.
+    // A node that is leaving publishes all keys, because it has no later round.
     const fitting = maxKeys === Number.POSITIVE_INFINITY ? changed : this.#fitMemory(changed);
     const chosen = fitting.length > maxKeys ? mostChanged(fitting, maxKeys) : fitting;
     this.waiting = changed.length - chosen.length;
@@ -80,7 +80,7 @@ export class Publisher {
     return changed.length > 0;
   }
 
-  /** Leaves out the keys that need a new register, beyond this node's part of the room for them. */
+  /** Limits the number of keys that need a new register to this node's share of the free memory. */
   #fitMemory(changed: ActiveKey[]): ActiveKey[] {
     const { keys, cluster } = this.#context;
     const room = Math.max(keys.room / cluster.nodes, 1);

@@ -94,8 +94,8 @@ export class RemoteUsage {
       key,
       charges.filter(({ units }) => units < 0),
     );
-    // Totals do not show how far a bucket has refilled since. So it gets at most the units that it would have in use
-    // without refunds.
+    // Totals do not show how far a bucket has refilled. So cap the recount at the units that the bucket would have in
+    // use now if there had been no refunds.
     const state = store.stateOf(policy, key);
     const room = limits.map(
       (limit, index) =>
@@ -172,8 +172,9 @@ export class RemoteUsage {
   }
 
   /**
-   * Units that arrive late may have been allowed over hours. Of a bucket, count those that the writer still has in
-   * use, or that the refill since the last contact cannot have returned. A used-up bucket counts in full, as a debt.
+   * Removes the units that a bucket has refilled already, because late units may have been allowed over hours. It keeps
+   * the units that the writer still has in use, or those that exceed the refill since the last contact, whichever is
+   * more. If the writer's bucket is used up, all units count and become a debt.
    */
   #leaveOutRefilled(register: Register, policy: Policy, isInitial: boolean): void {
     const { present } = this.#units;
@@ -199,7 +200,9 @@ export class RemoteUsage {
   }
 }
 
-/** Keeps `partition: share` from taking a charge or a refund of another node for a change of the refill. */
+/**
+ * Records another node's charge or refund, so that `partition: share` does not mistake it for a change in the refill.
+ */
 function expectCharge({ partition }: ActiveKey, { limits }: Policy, units: number): void {
   // The remaining units change by a full limit and a full debt at most, however large the total is.
   const max = 2 * limits.reduce((largest, { limit }) => Math.max(largest, limit), 0);

@@ -15,7 +15,7 @@ import {
 } from "../wire/message.ts";
 import type { PageHead } from "../wire/state-page.ts";
 
-/** Largest number of nodes, with earlier runs of them, and of unknown policies. */
+/** The maximum number of tracked nodes, including their earlier runs. It also limits `unknownPolicies`. */
 const MAX_NAMES = 2_048;
 
 /** The time of an event that has not happened. It is earlier than all others. */
@@ -47,9 +47,12 @@ export interface ReceivedMessage extends Pick<Message, "header" | "digest" | "pa
 /** The registers of all nodes. */
 export class Replica {
   readonly own: NodeState;
-  /** How this node has started, until it has joined. While it loads, saved states count the units of registers. */
+  /**
+   * How this node started; undefined once it has joined. While it is "loading", registers are not charged to the store,
+   * because the saved states include their units.
+   */
   start: "empty" | "loading" | "loaded" | undefined;
-  /** Whether the store lacks writes up to the versions here, since they were compacted. A state transfer ends it. */
+  /** Whether the store is missing writes that were compacted before they arrived. A state transfer clears this flag. */
   lacksCounts = false;
   /** Policies whose units the store lacks, because this node did not have them. */
   readonly unknownPolicies = new Set<string>();
@@ -88,7 +91,7 @@ export class Replica {
     return this.#nodes.get(instance);
   }
 
-  /** The nodes of a digest. */
+  /** Returns the nodes that a digest lists. */
   listed(): NodeState[] {
     return [...this.#nodes.values()].filter(({ version }) => version > 0);
   }
@@ -186,7 +189,7 @@ export class Replica {
       node.isForgotten = asOf === undefined || asOf <= this.forgottenAsOf;
       if (!node.isForgotten) this.recordGap();
     }
-    // The totals of a running cluster do not show how much has been refilled.
+    // An empty node that joins a running cluster needs a state transfer, because totals do not show the refill.
     const isOld = this.start === "empty" && hasJoined && before === 0 && delta.registers.length > 0;
     if (isOld || delta.loggedAfter > node.version) this.recordGap();
     if (delta.to > before) {
@@ -195,12 +198,13 @@ export class Replica {
     }
     for (const received of delta.registers) {
       if (received.version <= node.version) continue;
-      // The next round makes room, and the sender repeats the rest. A file repeats nothing.
+      // The memory is full, so stop here: the next round makes room, and the sender repeats the rest. A file is read
+      // only once, so loading must go on.
       if (received.names !== undefined && this.#keys.fill >= 1 && this.start !== "loading")
         return node.version > before;
       this.#merge(node, received, now);
     }
-    // A node that still writes has not left, even if a forged message contained that.
+    // A node that still writes has not left, even if a forged message claimed so.
     if (delta.to > before && !delta.hasLeft) node.hasLeft = false;
     node.version = Math.max(node.version, delta.to);
     if (delta.isComplete) node.asOf = Math.max(node.asOf, writtenAt - delta.ageUs);

@@ -21,7 +21,7 @@ const WEIGHT = 0.25;
 
 /** Requests are sent one after another if recent messages reached this size. */
 const LARGE_BYTES = 4_096;
-/** The size of a large message counts for less with each later one, by this factor. */
+/** The remembered message size decays by this factor with each later message. */
 const KEPT = 0.9;
 
 export class RequestQueue {

@@ -29,7 +29,7 @@ export interface SavedGossipOptions {
 /** The registers of one line. Their keys must fit one page. */
 const DELTA_BYTES = 8_192;
 const SNAPSHOT_KEYS = 1_000;
-/** For each write that is due at its start, a save takes at most this many later ones. */
+/** A save follows at most this many new writes for each write that was pending at its start, so that it ends. */
 const LATER_WRITES = 2;
 
 export class SavedGossip implements SavedLines {
@@ -40,7 +40,7 @@ export class SavedGossip implements SavedLines {
   /** The versions in the present file, and the highest ones in any file, by instance. */
   readonly #versions = new Map<string, number>();
   #saved = new Map<string, number>();
-  /** `pages` of the state transfer at the last search for misses: changes of the store without a saved register. */
+  /** `stateTransfer.pages` at the last check for misses. A miss is a change to the store that no saved register has. */
   #pages = 0;
   /** Whether there was a miss since the last snapshot began, and whether the lines so far have none. */
   #hasMissed = false;
@@ -100,8 +100,8 @@ export class SavedGossip implements SavedLines {
   *changes(): Generator<string, void> {
     const { replica } = this.#options;
     yield* this.#records.changes();
-    // A busy key keeps moving to the end of its node's log, and a load compacts only there. So each node is followed to
-    // its end, unless its writes come nearly as fast as they are saved.
+    // A busy key keeps moving to the end of its node's log, and loading can compact only after it has reached that end.
+    // So save each log to its end, unless new writes arrive nearly as fast as they are saved.
     const savedOf = ({ instance }: NodeState) => this.#versions.get(instance) ?? 0;
     let due = replica.listed().map((node) => {
       const unsaved = node.version - Math.max(savedOf(node), node.lowWatermark);
@@ -134,7 +134,7 @@ export class SavedGossip implements SavedLines {
     yield this.#line("last");
   }
 
-  /** The store changes without a register by a state transfer. And a register may be compacted before it is saved. */
+  /** Detects changes that the file has missed: pages of a state transfer, and registers compacted before a save. */
   #findMisses(): void {
     const { replica, stateTransfer } = this.#options;
     let isMissed = stateTransfer.pages !== this.#pages;

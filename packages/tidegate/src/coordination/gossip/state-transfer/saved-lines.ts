@@ -6,7 +6,7 @@ import type { ReceivedMessage, Replica } from "../replication/replica.ts";
 import { readMessage } from "../wire/read-message.ts";
 import type { KeyStates } from "./key-states.ts";
 
-/** A line has its number in the run of its node, a mark, and the message. Marks show the ends of a snapshot. */
+/** Marks the first and the last line of a snapshot. Each line consists of a sequence number, a mark and a message. */
 export type LineMark = "first" | "next" | "last";
 
 export function writeLine(number: number, mark: LineMark, message: Uint8Array): string {
@@ -34,7 +34,7 @@ export function loadLines(
     node.version = Number.POSITIVE_INFINITY;
     context.keys.compact(node, node.version);
   }
-  // The memory is smaller than before. The states must not be evicted for registers.
+  // If the node restarted with less memory, drop the registers so that they do not evict the states.
   const isFull = context.keys.room < 1;
   if (isFull) for (const node of replica.nodes()) context.keys.compact(node, node.version);
   let fault: string | undefined;

@@ -48,7 +48,7 @@ interface Transfer {
   readonly start: ReceivedMessage;
   /** `gaps` of the replica at the start. */
   readonly gaps: number;
-  /** The keys here that the peer has not sent yet, by policy. It had no count or register of those that remain. */
+  /** The local keys that the peer has not sent yet, by policy. Any that remain at the end were unused on the peer. */
   readonly unsent: Map<string, Set<string>>;
   cursor: PageCursor;
   /** Whether all pages so far replaced the states here. */
@@ -194,7 +194,7 @@ export class StateTransfer {
       replica.find(present.start.header.instance)?.isUnreachable &&
       !replica.find(header.instance)?.isUnreachable;
     if (present && !isGone && (present.replaces || !header.hasAllCounts)) return false;
-    // Another region lacks the counts that each region has for itself.
+    // Prefer a peer in this region, because other regions lack our counts of regional policies.
     const isFar = header.region !== this.#context.region;
     const mayBeNear =
       now - this.#lacksSince < this.#context.horizonUs ||

@@ -106,7 +106,7 @@ export class ByteWriter {
     this.string(text);
   }
 
-  /** Writes the bytes that a string stands for, without their number. */
+  /** Writes a string in the given encoding, without a length prefix. */
   encoded(value: string, encoding: BufferEncoding): void {
     this.#makeRoom(3 * value.length);
     this.length += this.#bytes.write(value, this.length, encoding);
@@ -207,7 +207,7 @@ export class ByteReader {
     return text;
   }
 
-  /** Returns the next bytes, in the memory of the message. */
+  /** Returns a view of the next bytes, without copying them. */
   raw(length: number): Uint8Array {
     if (length > this.left) throw new MalformedMessage("ends too early");
     this.#at += length;

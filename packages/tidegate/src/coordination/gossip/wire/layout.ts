@@ -11,7 +11,7 @@ export const REGISTER_FLAGS = {
   hasExtension: 128,
 } as const;
 
-/** The bits below the flags of a register have its number of limits, less one. */
+/** The low bits of a register's flag byte hold its number of limits minus one. */
 export const LIMITS_MASK = 7;
 
 /** The byte before each delta, and after the last one. */
@@ -23,13 +23,13 @@ export const STATE_MARKS = { end: 0, state: 1 } as const;
 /** The byte before the count of a state. */
 export const COUNT_FORMS = { unused: 0, plain: 1, withExtras: 2 } as const;
 
-/** In place of the step to the next version, which is at least 1. */
+/** Ends the list of registers. It replaces the step to the next version, which is never 0. */
 export const END_OF_REGISTERS = 0;
 
 /** The offset of the first page. A request for it starts a new listing. */
 export const FIRST_PAGE = 0;
 
-/** In place of the offset of the next page, which is at least 1. */
+/** Marks the last page. It replaces the offset of the next page, which is never 0. */
 export const NO_NEXT_PAGE = 0;
 
 export const INSTANCE_BYTES = 8;

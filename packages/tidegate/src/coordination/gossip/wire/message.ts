@@ -138,7 +138,7 @@ export const MAX_VERSION = 2 ** 48;
 /** Messages with higher versions are rejected. */
 export const MAX_READ_VERSION = 2 ** 49;
 
-/** Most registers travel within a round or two. They have no age unless it is more than this, in microseconds. */
+/** Most updates arrive within a round or two, so their age is sent only if it exceeds this many microseconds. */
 const OLD_US = 10_000_000;
 
 /** Writes one message. */

@@ -55,7 +55,7 @@ export function withSignatures(
       telemetry?.gossiped?.({ direction: "received", bytes: bytes.length });
       return undefined;
     } catch {
-      // Any error: a forged message must not end the process.
+      // Catch every error, because a forged message must not end the process.
       return "malformed";
     }
   }

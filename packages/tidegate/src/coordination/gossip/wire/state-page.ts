@@ -14,7 +14,7 @@ import type { Total } from "../counts/cut.ts";
 import { type ByteReader, type ByteWriter, clampUnits, MalformedMessage } from "./bytes.ts";
 import { COUNT_FORMS, NO_NEXT_PAGE, STATE_MARKS } from "./layout.ts";
 
-/** A name, a slash and a unit. */
+/** The maximum length of a policy's name in a message: a name, a slash and a unit. */
 export const MAX_POLICY = 64 + 1 + 64;
 const MAX_LIMITS_TEXT = 400 * MAX_LIMITS;
 const MAX_CACHED_LIMITS = 1_000;
@@ -172,7 +172,7 @@ function readState(reader: ByteReader): KeyState {
   return { policy, key, unpublished, registers, count: { ...count!, extras } };
 }
 
-/** Keys with the same list of limits share a table without a list for each. */
+/** Caches parsed limits, so that keys with equal limits share one array and their table stores it only once. */
 const limitsByText = new Map<string, readonly CompiledLimit[]>();
 
 function readCount(reader: ByteReader): KeyCount {
@@ -198,7 +198,7 @@ function parseLimits(text: string): CompiledLimit[] {
     if (limits.length <= MAX_LIMITS && limits.every(isValid) && writeLimits(limits) === text)
       return limits;
   } catch {
-    // As for any other invalid text.
+    // Fall through to the error below.
   }
   throw new MalformedMessage("invalid limits");
 }
