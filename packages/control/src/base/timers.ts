@@ -63,16 +63,16 @@ export type Steps<Result = void> = Generator<undefined, Result, undefined>;
 
 export type TickTimers = Pick<Timers, "now" | "afterTick">;
 
-/** The longest time for which a calculation delays requests, besides one of its steps, unless ticks are long. */
+/** How long a calculation runs before it pauses, plus its current step. Slices are longer if ticks are long. */
 const SLICE_MS = 2;
-/** The time of all calculations together, as a part of the tick before. */
+/** All calculations together may run for this fraction of the previous tick's duration. */
 const SHARE = 1 / 4;
-/** The number of calculations in a pause. They divide the share. */
+/** The number of paused calculations. They split SHARE equally. */
 let pausing = 0;
 
 /**
- * Returns a function that lets the event loop answer requests, and returns the caller's share of a tick in
- * milliseconds. Under overload a tick takes hundreds of them, so slices of a fixed length would hardly advance.
+ * Returns a function that pauses for one tick, and resolves to the milliseconds that the caller may then run. Under
+ * overload a tick takes hundreds of milliseconds, so slices of a fixed length would make little progress.
  */
 export function createPause(timers: TickTimers): () => Promise<number> {
   let shares = [0, 0, 0];
@@ -82,7 +82,7 @@ export function createPause(timers: TickTimers): () => Promise<number> {
     await nextTick(timers);
     shares = [...shares.slice(1), (SHARE * (timers.now() - startMs)) / pausing];
     pausing -= 1;
-    // The median: one long tick is no overload.
+    // Use the median of three, because a single long tick does not mean overload.
     return shares.toSorted((a, b) => a - b)[1]!;
   };
 }

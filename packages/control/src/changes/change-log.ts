@@ -25,9 +25,9 @@ export interface Change {
   readonly policy: string;
   /** Absent for a policy. */
   readonly key?: string | undefined;
-  /** For a reset: the numbers of the key. */
+  /** The value before the change. For a reset, it is the status of the key's limits. */
   readonly before: Change["after"] | readonly Omit<LimitStatus, "unit">[];
-  /** A policy is set as a whole only if neither the file nor the code has it. */
+  /** The new value. For a policy it is a list of edits, or a whole definition if no file or code defines the policy. */
   readonly after: PolicyDefinition | PolicyEdits | OverrideDefinition | null;
   readonly summary: string;
   /** Id of the change that this one undoes. */
@@ -39,19 +39,19 @@ export interface Change {
   readonly replaces?: string | undefined;
   /** Hash of the definition that the file had for the target then. */
   readonly fileDigest?: string | undefined;
-  /** The limits and units of an override that its policy lacked then. See LivePolicy.lacks(). */
+  /** The override's limits and units that its policy did not have at that time. See LivePolicy.lacks(). */
   readonly adds?: readonly string[] | undefined;
 }
 
-/** What a change is about. A key has a plan and another override, which change apart. */
+/** The subject of a change. A key's plan and its other override are separate targets, which change independently. */
 export type ChangeTarget = Pick<Change, "kind" | "policy" | "key">;
 
 export class ChangeLog {
-  /** A time and random characters, to encrypt the ids of denials. The oldest secret wins a merge. */
+  /** The log's creation time plus random characters. It encrypts the ids of denials. The oldest secret wins a merge. */
   secret: string;
   /** The address and prefix of the Redis that this copy has last followed. */
   home: string | undefined;
-  /** Up to this time, the log has only the changes that were still in force then. */
+  /** The time of the compaction cutoff. Changes that had ended or been replaced by then are dropped. */
   compactedAt = "";
   revision = 0;
   /** The sum of the weights of all changes. */
@@ -63,7 +63,7 @@ export class ChangeLog {
   /** The time of the last change, or of the last update that found nothing to change. */
   lastAt = "";
   readonly #byId = new LargeMap<Change>();
-  /** By policy, and by the name of the target. */
+  /** The latest change of each target, by policy and target name. */
   readonly #latest = new Map<string, LargeMap<Change>>();
   /** By id: when a change was replaced by an author who had seen it. */
   readonly #replaced = new Map<string, string>();
@@ -107,7 +107,7 @@ export class ChangeLog {
     return toIso(Math.max(nowMs, toMs(last || 0) + 1));
   }
 
-  /** Whether the log neither has a change, nor has dropped it. */
+  /** Whether a change is new to this log: it is not in the log, and is later than the last compaction. */
   lacks({ id, at }: Change): boolean {
     return at > this.compactedAt && this.#byId.get(id) === undefined;
   }
@@ -160,7 +160,7 @@ export class ChangeLog {
     return ended;
   }
 
-  /** Returns the time from which a change is only history, in milliseconds since the epoch. */
+  /** Returns when a change ends or was replaced, in milliseconds since the epoch. */
   overAt(change: Change): number {
     if (this.latest(change) === change) return Math.max(toMs(change.at), endOf(change));
     return toMs(this.#replaced.get(change.id) ?? change.at);
@@ -186,7 +186,8 @@ export class ChangeLog {
 }
 
 function nameOfTarget({ kind, key = "" }: ChangeTarget): string {
-  // Most targets are plans. Their name needs no memory of its own. Only a removal can name a key with two stars.
+  // Most targets are plans, so a plan uses the key itself as its name, which saves a string. Other names start with
+  // "**" to avoid collisions: only a removal can have such a key.
   return kind === "plan" && !key.startsWith("**")
     ? canonicalKey(key)
     : `**${kind} ${canonicalKey(key)}`;
@@ -212,7 +213,7 @@ export function sizeOf(change: Change): number {
   return Buffer.byteLength(JSON.stringify(change));
 }
 
-/** Returns the part of a change in the digest of a log. */
+/** Returns the number that a change adds to the digest of a log. */
 export function weightOf({ id }: Change): number {
   return Number.parseInt(hash("sha1", id).slice(0, 12), 16);
 }
@@ -221,7 +222,7 @@ export function entryOf(change: Change): LogEntry {
   return [weightOf(change), JSON.stringify(change)];
 }
 
-/** @throws Error if the text is no change. Its message has no part of the text, which may be personal. */
+/** @throws Error if the string is not a valid change. The message never quotes it, since it may hold personal data. */
 export function parseChange(text: string): Change {
   const change = tryParseChange(text);
   if (change === undefined) throw new Error(DAMAGED);

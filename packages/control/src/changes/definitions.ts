@@ -1,5 +1,5 @@
-// Policies and overrides as the admin API shows them: without the overrides of a policy or the key of an override, and
-// in words.
+// Converts policies and overrides for the admin API. A definition leaves out a policy's overrides, or an override's
+// key. A summary describes it in words.
 
 import type { Limit, OverrideOptions, PolicyOptions } from "tidegate";
 import {
@@ -96,7 +96,7 @@ function sayEffect(
   return kept.length === 0 ? summary : `${summary} (still in force: ${summarizeLimits(kept)})`;
 }
 
-/** Describes the limits that an override replaces, under each plan that it can meet; "" if there are none. */
+/** Describes the limits that an override replaces, for each plan that it may apply to; "" if there are none. */
 export function summarizeReplaced(
   { plan, limits = [], only }: OverrideDefinition,
   name: string,

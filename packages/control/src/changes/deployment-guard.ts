@@ -25,7 +25,7 @@ export class DeploymentGuard {
     this.#drawSecret = drawSecret;
   }
 
-  /** @throws Error if the page may be from another deployment, unless this node has no changes to carry there. */
+  /** @throws Error if the page may be from another deployment, and this node has changes that could leak into it. */
   check(page: LogPage): LogPage {
     const log = this.#log;
     const { redis, wallMs, secret } = page;
@@ -33,14 +33,15 @@ export class DeploymentGuard {
     const isOwn = secret === log.secret || this.#isSuccessor(page);
     this.isForeign = !isOwn && log.changes.length > 0 && !this.isVouchedFor;
     if (this.isForeign) throw new Error(FOREIGN);
-    // Two deployments must never get one secret, and the compaction of one must drop no changes of the other.
+    // Take a new secret and forget the compaction time. Two deployments must never share a secret, and one's compaction
+    // must not drop the other's changes.
     if (!isOwn) Object.assign(log, { secret: secret || this.#drawSecret(), compactedAt: "" });
     log.home = redis.address;
     this.#last = { redis, wallMs };
     return page;
   }
 
-  /** Whether a Redis without this log has lost it. A new process may have started another log there meanwhile. */
+  /** Whether a Redis without our log is still ours, and has only lost it. It may hold a newly started log by now. */
   #isSuccessor({ redis, secret, wallMs }: LogPage): boolean {
     const { address, createdMs, runId, uptimeMs, onlyWatches } = redis!;
     const { home, lastAt } = this.#log;
@@ -50,7 +51,7 @@ export class DeploymentGuard {
     if (runId !== "" && runId === last?.redis?.runId) return true;
     // The address of a dashboard may be a tunnel, so it trusts only the very same server.
     if (onlyWatches) return false;
-    // A server or a log that existed beside this one is that of another deployment.
+    // If the server or its log already existed while ours was in use, it belongs to another deployment.
     if (last?.redis?.runId && wallMs - uptimeMs < last.wallMs - OVERLAP_MS) return false;
     return secret === "" || createdMs >= Math.floor(last?.wallMs ?? toMs(lastAt || 0));
   }

@@ -19,9 +19,9 @@ export interface FilePolicy {
   readonly published?: { readonly options: PolicyOptions; readonly region: string };
 }
 
-/** A policy in the code of applications: of those that run, or else of the last one. */
+/** A policy defined in the code of running applications, or of the most recent one if none is running. */
 export interface PublishedPolicy {
-  /** Those of the newest process. Its application and its region are the first in the lists. */
+  /** The options of the newest process. Its application and its region come first in the lists below. */
   readonly options: PolicyOptions;
   readonly applications: readonly string[];
   readonly regions: readonly string[];
@@ -39,7 +39,7 @@ export function* indexPolicy(name: string, options: PolicyOptions): Steps<FilePo
   const { limits, plans = {} } = definition;
   let table: CompiledPolicy["overrides"] | undefined;
   for (const written of options.overrides ?? []) {
-    // Pinned to the limits of the file, so that a change of the policy cannot redirect it.
+    // Pin the override to the file's limits, so that it replaces the same limit even after the policy is changed.
     if (written.limits) table ??= readPolicy(name, { limits, plans }, "").overrides;
     const override = table?.pin(written) ?? written;
     overrides.set(canonicalKey(override.key), override);

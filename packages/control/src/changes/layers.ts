@@ -1,4 +1,4 @@
-// How changes lie over the file: which override results for a key, and which edit of the file a change hides.
+// Layers run-time changes over the file: computes a key's override, and finds file edits that a change hides.
 
 import { isDeepStrictEqual } from "node:util";
 import type { OverrideOptions } from "tidegate";
@@ -14,7 +14,7 @@ import { applyEdits, summarizeEdits } from "./policy-edits.ts";
 
 /**
  * Returns the override in force for a key. Its plan and its other override each come from a change, or else from the
- * file. So a block or a higher limit for an hour takes no plan away, and a new plan lifts no block.
+ * file. So a temporary block or higher limit does not remove the plan, and a new plan does not lift a block.
  */
 export function layered(
   written: OverrideOptions | undefined,
@@ -49,7 +49,10 @@ export function* overriddenKeys(changes: Iterable<ChangeTarget>): Generator<stri
   for (const change of changes) if (isAboutOverride(change)) yield change.key!;
 }
 
-/** Whether the file has blocked the key after this change. That block wins: without Redis, no change can be removed. */
+/**
+ * Whether a block of the key was added to the file after this change. That block wins, because the file is the only way
+ * to block the key while Redis is down and changes cannot be removed.
+ */
 export function isBlockedSince({ fileDigest }: Change, written: Change["after"]): boolean {
   return written !== null && "blocked" in written && digestOf(written) !== fileDigest;
 }

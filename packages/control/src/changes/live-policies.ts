@@ -45,7 +45,7 @@ export interface LivePoliciesOptions {
   /** An application ignores the changes of policies that its code does not have. */
   readonly isApplication?: boolean;
   readonly entries: PolicyEntries;
-  /** That of the copy of the library which made `entries`, if it may be another. */
+  /** The compiler of the library copy that created `entries`, which may differ from ours. */
   readonly compilePolicy?: Joinable["compilePolicy"];
   readonly telemetry: ServiceTelemetry;
   readonly timers: Timers;
@@ -70,9 +70,9 @@ export class LivePolicies {
   revision = 0;
   /** Equal on nodes with the same policies in their files. */
   fileHash = "";
-  /** Those of the file in force. */
+  /** Where the policies of the current file come from. */
   sources: PolicyFile["sources"];
-  /** Also those that this node does not show, or that its file replaces. */
+  /** All policies that applications have published, even if this node hides them or its file replaces them. */
   published: ReadonlyMap<string, PublishedPolicy> = new Map();
   #isForeign = (_name: string) => false;
   #inForce: PolicySet | undefined;
@@ -80,7 +80,7 @@ export class LivePolicies {
   #isStopped = false;
   /** The change that is being applied in slices. */
   #running: Steps<unknown> | undefined;
-  /** The latest time by which overrides may have ended. */
+  /** The highest clock reading so far, to detect a clock that is set back. */
   #latestMs = 0;
   readonly #builds = new Map<string, PolicyBuild>();
   readonly #context: BuildContext;
@@ -143,7 +143,7 @@ export class LivePolicies {
     return (await this.#run(this.#setPublished(isShown ? published : new Map()))) ?? [];
   }
 
-  /** Returns undefined unless the policy is from an application. It also `differs` if this node has other options. */
+  /** Returns an application's policy, or undefined. Also sets `differs` if this node uses different options. */
   codeOf(name: string): PublishedPolicy | undefined {
     const [code, file] = [this.published.get(name), this.#builds.get(name)?.file];
     if (code === undefined || (file && !file.published)) return undefined;
@@ -159,7 +159,7 @@ export class LivePolicies {
   updateCode(name: string, key: string): void {
     const build = this.#builds.get(name)!;
     const override = build.file!.code!.get(key);
-    // A new build rejects the change that does not fit the code.
+    // If a run-time change conflicts with this override, rebuild the policy, which rejects that change.
     if (override && !build.fits(override)) this.#rebuildCode(name, build.file);
     else atOnce(build.update([key]));
     // A build in progress may have passed this key already.
@@ -178,7 +178,7 @@ export class LivePolicies {
   }
 
   #rebuildCode(name: string, file: FilePolicy | undefined): void {
-    // It would put the earlier code in force again.
+    // Finish the running build first, or it would later restore the old policy.
     if (this.#running) atOnce(this.#running);
     this.#publish(
       atOnce(new PolicyBuild(this.#context, { name, file, rules: this.#rules }).build()),
@@ -236,7 +236,7 @@ export class LivePolicies {
     return other ?? plan;
   }
 
-  /** @throws TidegateError INVALID_OPTION if the policy does not work with a new definition; null is the file's. */
+  /** @throws TidegateError INVALID_OPTION if the policy does not work with `value`. Null restores the file's value. */
   *validate({ kind, policy: name, key = "" }: ChangeTarget, value: Change["after"]): Steps {
     const rules = this.#rules;
     if (kind === "policy") {
@@ -320,7 +320,7 @@ export class LivePolicies {
   }
 
   *#setFile(policies: PolicyFile["policies"], rules: PolicyRules): Steps<string[]> {
-    // First all that can fail, so that a wrong file changes nothing.
+    // Do everything that can fail first, so that an invalid file changes nothing.
     const { builds, changed } = yield* this.#buildAll(policies, rules);
     this.#rules = rules;
     for (const build of builds.filter(({ policy }) => policy !== undefined)) {

@@ -1,4 +1,4 @@
-// One version of a policy, from the file or from a change. It is filled with overrides first, and put in force then.
+// One version of a policy, from the file or from a change. It gets its overrides before it is put in force.
 
 import type { CoordinationName, OverrideOptions } from "tidegate";
 import type { PolicyEntries } from "tidegate/internal";
@@ -29,7 +29,7 @@ export class LivePolicy {
   readonly change: Change | undefined;
   readonly coordination: CoordinationName;
   readonly compiled: CompiledPolicy;
-  /** The limiter's table, to read. Change it with setOverride(). */
+  /** A read-only view of the limiter's overrides. Change them with setOverride(). */
   readonly overrides: Pick<CompiledPolicy["overrides"], "size" | "get" | "entries" | "pin">;
   /** Whether an override has, or had, a soft limit. */
   hasSoftOverride = false;
@@ -135,7 +135,7 @@ export function compilerFor(node: {
     const { region = "" } = file?.published ?? node.configuration;
     const { coordination = node.defaultCoordination } = definition;
     const options = { definition, change, coordination, region };
-    // The service is no peer of an application. It only validates the changes by the rules of gossip.
+    // The service does not gossip with applications. So it validates the policy as "gossip", but runs it as "local".
     if (file?.published && coordination === "gossip")
       return new LivePolicy(name, options, (...args) => ({
         ...compilePolicy(...args),

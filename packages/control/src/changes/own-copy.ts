@@ -1,5 +1,5 @@
 // This node's copy of the log of changes, in memory and in its file. Its operations run one after another, so none of
-// them sees a half of another.
+// them sees another one half done.
 
 import { messageOf } from "tidegate/internal/options";
 import { toMs } from "../base/dates.ts";
@@ -64,8 +64,10 @@ export class OwnCopy {
   }
 
   /**
-   * Takes over the secret of another copy, and its compaction.
-   * @param head that of a copy whose changes this one has, all of them.
+   * Adopts the secret and the compaction time of another copy.
+   *
+   * @param head the head of that copy. This copy must have all its changes already.
+   *
    * @param isDeleted selects the changes that the other copy has dropped in its compaction.
    */
   adopt(head: LogHead, isDeleted?: (change: Change) => boolean): Promise<void> {
@@ -75,7 +77,10 @@ export class OwnCopy {
     });
   }
 
-  /** Like adopt(), but takes the compaction only from an equal copy: it would shut out missing changes for good. */
+  /**
+   * Like adopt(), but adopts the compaction time only if both copies are equal. Otherwise, older changes that are still
+   * missing here could never be added.
+   */
   adoptIfEqual(head: LogHead): Promise<void> {
     return this.#queue(() =>
       this.#adopt(head.digest === this.#log.digest ? head : { ...head, compactedAt: "" }),

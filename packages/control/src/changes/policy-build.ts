@@ -1,4 +1,4 @@
-// Builds one policy from the file and from the changes that fit it. Keeps the problems with the other changes.
+// Builds one policy from the file and the run-time changes. Changes that do not fit are recorded as problems.
 
 import type { OverrideOptions } from "tidegate";
 import { canonicalKey, messageOf } from "tidegate/internal/options";
@@ -38,9 +38,9 @@ interface KeyChanges {
   readonly other: Change | undefined;
 }
 
-/** Most problems of one policy. Further ones are found when it is built again. */
+/** The maximum number of problems recorded for one policy. Further ones are found when it is built again. */
 const MAX_PROBLEMS = 1_000;
-/** In place of a key: a problem of the whole policy. */
+/** The key in `problems` for a problem of the whole policy. */
 const WHOLE_POLICY = "";
 
 export class PolicyBuild {
@@ -213,7 +213,7 @@ export class PolicyBuild {
     return undefined;
   }
 
-  /** Returns the overrides that a key has one after another, so that it is never without its plan in between. */
+  /** Returns a key's current override and those that follow as each one expires, so that no gap loses its plan. */
   #overridesFrom(ms: number, key: string): OverrideOptions[] {
     const first = this.#join(this.#writtenAt(ms, key), this.changesOf(key, ms));
     if (first?.until === undefined) return first ? [first] : [];
@@ -232,7 +232,10 @@ export class PolicyBuild {
     return this.fits(entry.options) ? entry.options : undefined;
   }
 
-  /** The most specific override applies, so one of the code would lift an operator's block of a wider pattern. */
+  /**
+   * Whether an override from the code must give way to an operator's block of a wider pattern. Normally the most
+   * specific override wins, which would lift that block.
+   */
   #yieldsToBlock(pattern: string, key: string, nowUs: number): boolean {
     const nowMs = nowUs / 1_000;
     const isBlocked = this.policy!.compiled.overrides.someMatch(
@@ -266,8 +269,8 @@ export class PolicyBuild {
   }
 
   /**
-   * Returns undefined if the change does not fit. Reports that, and keys that no forward auth endpoint or Envoy rule
-   * builds.
+   * Returns the override that a change sets, or undefined if it does not fit the policy. Reports a problem in that
+   * case, and also if no forward auth endpoint or Envoy rule builds its key.
    */
   #overrideOf(change: Change): OverrideOptions | undefined {
     const override = optionsOf(change);
@@ -305,7 +308,7 @@ export class PolicyBuild {
     const problem =
       `policy ${this.name} no longer exists, so its blocks and overrides (${count}) have no effect; restore it, ` +
       "or find them with `tidegate changes`, add them to the new policy, and undo the old ones";
-    // No override has a key with two stars.
+    // "**" cannot collide with the key of an override.
     if (count > 0) this.#report("**", problem);
   }
 

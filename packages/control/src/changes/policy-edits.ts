@@ -1,5 +1,5 @@
-// A change of a policy is stored as its difference from the file or the code. So a later deployment still decides all
-// that the operator has left alone.
+// A change of a policy is stored as its difference from the file or the code. So a later deployment can still change
+// every setting that the operator has not edited.
 
 import { isDeepStrictEqual } from "node:util";
 import type { Limit } from "tidegate";
@@ -31,7 +31,7 @@ export interface PolicyEdits {
   readonly edits: readonly (LimitEdit | OptionEdit | OrderEdit)[];
 }
 
-/** Drops undefined members, which code may have, and a stored change has not. */
+/** Drops undefined properties, so that options from code compare equal to options that were stored as JSON. */
 const asStored = <Value>(value: Value): Value => value && JSON.parse(JSON.stringify(value));
 const areEqual = (a: unknown, b: unknown) => isDeepStrictEqual(asStored(a), asStored(b));
 
@@ -42,7 +42,7 @@ function split({ limits, plans = {}, ...options }: PolicyDefinition) {
   return { lists, options: options as Record<string, unknown> };
 }
 
-/** Returns -1 if the list has no version of the limit. Numbers for one unit mean nothing in another. */
+/** Returns the index of the limit with the same id and unit, or -1. */
 function indexOfLimit(list: readonly Limit[], limit: Limit): number {
   const id = readLimitId(limit);
   return list.findIndex((other) => readLimitId(other) === id && other.unit === limit.unit);
@@ -68,7 +68,7 @@ export function editsBetween(before: PolicyDefinition, after: PolicyDefinition):
       return { from, to: index < 0 ? undefined : added.splice(index, 1)[0] };
     });
     const removed = pairs.filter(({ to }) => to === undefined);
-    // One limit has got another period or name.
+    // Treat one removal plus one addition as a single limit whose period or name has changed.
     if (removed.length === 1 && added.length === 1) removed[0]!.to = added.pop();
     for (const { from, to } of pairs) edits.push({ plan, from, to });
     for (const to of added) edits.push({ plan, to, addsPlan: !old.lists.has(plan) || undefined });
@@ -83,7 +83,10 @@ export function editsBetween(before: PolicyDefinition, after: PolicyDefinition):
   return asStored({ edits });
 }
 
-/** Also returns the edits whose limit is missing, and whether an edit replaces a value that its author has not seen. */
+/**
+ * Returns the edited definition. `missing` lists the edits whose limit no longer exists. `hides` is true if an edit
+ * replaces a value that has changed since the edit was made.
+ */
 export function applyEdits(written: PolicyDefinition, { edits }: PolicyEdits) {
   const { lists, options } = split(written);
   const unedited = new Map(lists);
@@ -106,9 +109,9 @@ export function applyEdits(written: PolicyDefinition, { edits }: PolicyEdits) {
     }
     const { plan, from, to, addsPlan } = edit;
     const [list = [], candidates = []] = [lists.get(plan), unedited.get(plan)];
-    // The file has taken the edit over.
+    // The file already contains the result of this edit.
     if (candidates.some((limit) => areEqual(limit, to))) continue;
-    // The file may have got a limit with the id of an added one.
+    // If the file now has a limit with the same id as an added one, the added one replaces it.
     const found = list.indexOf(candidates[indexOfLimit(candidates, from ?? to!)]!);
     const index = from || found >= 0 ? found : list.length;
     if (index >= 0 && (addsPlan || unedited.has(plan))) {

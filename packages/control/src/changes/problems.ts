@@ -3,7 +3,9 @@
 import type { Logger } from "../base/logger.ts";
 import type { Timers } from "../base/timers.ts";
 
-/** The dashboard folds all problems but the first. Those of Envoy go first, because they switch limits off. */
+/**
+ * In display order. The dashboard collapses all problems but the first, and Envoy's lead because they disable limits.
+ */
 export const TOPICS = [
   "xds",
   "envoy",

@@ -36,11 +36,11 @@ import { DeploymentGuard } from "./deployment-guard.ts";
 import { OwnCopy, type OwnCopyOptions } from "./own-copy.ts";
 
 export interface SharedLogOptions extends OwnCopyOptions {
-  /** Most bytes of changes that are no longer in force. Beyond it, the older half is dropped. */
+  /** The maximum size of the changes that are no longer in force. Beyond it, the older half is dropped. */
   readonly historyBytes?: number;
-  /** Successful polls of the primary between the choice of that half and its drop. */
+  /** How many successful polls of the primary to wait between choosing that half and dropping it. */
   readonly gracePolls?: number;
-  /** An outage of Redis has a warning of its own. */
+  /** Whether Redis is down. Sync failures are not reported then, because the outage has its own warning. */
   readonly hasOutage?: () => boolean;
 }
 
@@ -49,11 +49,11 @@ const HISTORY_BYTES = 2 ** 24;
 /** Half a minute. */
 const GRACE_POLLS = 30_000 / POLL_MS;
 const ANTI_ENTROPY_MS = 1_000;
-/** Shorter failures are no problem: a peer restarts, or Redis fails over. */
+/** A sync failure is reported only after this time, so that a peer's restart or a Redis failover raises no alarm. */
 const PATIENCE_MS = 5_000;
-/** An attempt fails only if that of another node succeeds. */
+/** The most attempts to store a change. An attempt is repeated only if another node's write got there first. */
 const MAX_ATTEMPTS = 50;
-/** More copies than there are peers. */
+/** A bound on the remembered cursors, well above any real number of peers. */
 const MAX_CURSORS = 4_096;
 /** Time for the other nodes to notice a lost log, and to write their changes back. */
 export const WRITE_BACK_MS = 8 * POLL_MS;
@@ -199,7 +199,7 @@ export class SharedLog implements LogReplica {
     }
   }
 
-  /** Reaches peers that have another primary, and retries a failed write of the file. */
+  /** Syncs with one more peer, which may follow a different primary, and retries a failed write of the file. */
   async #repair(): Promise<void> {
     const replica = this.#cluster!.next();
     if (replica !== undefined) await this.#sync(replica, false).catch(() => undefined);
@@ -233,7 +233,7 @@ export class SharedLog implements LogReplica {
       await replica.write({ head: this.#head(), added: [], removed: [] });
   }
 
-  /** A wrong clock must not go unnoticed: the shared one may be the wrong one. */
+  /** Reports a clock skew, even though the shared clock corrects for it: the shared clock may be the wrong one. */
   #compareClocks({ name }: LogReplica, page: LogPage, askedAtMs: number): void {
     const { sharedClock, problems } = this.#options;
     const aheadMs = sharedClock.record(name, page, askedAtMs);
@@ -271,7 +271,7 @@ export class SharedLog implements LogReplica {
     return page;
   }
 
-  /** Makes a copy and this one equal. It costs time for all changes. Returns the last page of the copy. */
+  /** Makes another copy and this one equal by comparing all their changes. Returns the last page of the other copy. */
   async #compare(replica: LogReplica, isAgain = false): Promise<LogPage> {
     const { log } = this;
     const theirIds = new Set<string>();
@@ -286,7 +286,7 @@ export class SharedLog implements LogReplica {
         if (log.find(change.id) === undefined) onlyTheirs.push(change);
       }
     });
-    // The copy has not changed meanwhile, and still its changes do not add up to its digest.
+    // The copy is damaged: it did not change during the read, yet its changes do not add up to its digest.
     if (digest !== page.digest && stated.size === 1 && replica.discard !== undefined && !isAgain) {
       await replica.discard(page.digest);
       this.#hasDiscarded = true;
@@ -354,7 +354,7 @@ function reject(outcome: string): (error: unknown) => never {
   };
 }
 
-/** Returns the bytes of the changes that are no longer in force, by the millisecond since which they are history. */
+/** Returns the size of the changes that are no longer in force, grouped by the millisecond in which they ended. */
 function* measureHistory(log: ChangeLog, nowMs: number): Steps<Map<number, number>> {
   const history = new Map<number, number>();
   for (const change of log.changes) {
@@ -365,7 +365,7 @@ function* measureHistory(log: ChangeLog, nowMs: number): Steps<Map<number, numbe
   return history;
 }
 
-/** Returns the time up to which a history must go to shrink to half of `maxBytes`; undefined if it is within these. */
+/** Returns the cutoff time that shrinks the history to half of `maxBytes`; undefined if it is within `maxBytes`. */
 function findCut(history: ReadonlyMap<number, number>, maxBytes: number): number | undefined {
   let bytes = [...history.values()].reduce((sum, size) => sum + size, 0);
   if (bytes <= maxBytes) return undefined;

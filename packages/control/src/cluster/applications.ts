@@ -10,7 +10,7 @@ export interface Publication {
   /** Raise it if an earlier version would misread a publication. */
   readonly format: 1;
   readonly application: string;
-  /** Each has its coordination. */
+  /** Each policy has its `coordination` set explicitly. */
   readonly policies: Readonly<Record<string, PolicyOptions>>;
   /** The policies for which the code has called setOverride(). The dashboard does not have those overrides. */
   readonly setsOverrides: readonly string[];
@@ -40,7 +40,7 @@ export function fingerprintOf(secret: string | undefined): string | undefined {
 }
 
 export const PUBLISH_EVERY_MS = 10_000;
-/** As long as the history, which names these policies. */
+/** Publications are kept as long as the history, which refers to their policies. */
 const KEEP_SECONDS = 7 * 86_400;
 const MAX_VERSIONS = 200;
 const WAIT_MS = 1_000;
@@ -96,7 +96,7 @@ export interface PublishedVersion extends Publication {
   readonly silentMs: number;
 }
 
-/** Has the keys of PUBLISH. */
+/** Lists the published versions. It takes the same keys as PUBLISH. */
 const LIST = `
 local found, list = redis.call('ZRANGE', KEYS[2], 0, -1, 'WITHSCORES'), {}
 for i = 1, #found, 2 do
@@ -119,7 +119,7 @@ export class PublicationReader {
     { publication: Publication | undefined; heartbeat: number; startMs: number }
   >();
 
-  /** @param history the settings that the operator has written. They are stored once, and if Redis loses them. */
+  /** @param history the operator's settings. They are written to Redis once, and again if Redis loses them. */
   constructor(
     redis: RedisCommands,
     prefix: string,
@@ -145,7 +145,7 @@ export class PublicationReader {
     const history: Partial<SharedHistorySettings> = JSON.parse(stored || "{}");
     if (Object.keys(this.#settings).length > 0 && !(stored && this.#hasShared)) {
       const json = JSON.stringify(Object.assign(history, this.#settings));
-      // A full Redis rejects them, but still answers the rest.
+      // A full Redis rejects this write, but the reads below still work.
       this.#hasShared = await send("SET", this.#keys[3]!, json).then(Boolean, () => false);
     }
     for (const [digest, heartbeat, startMs] of list) {
@@ -169,7 +169,7 @@ export class PublicationReader {
   }
 }
 
-/** Each policy is validated later, so that a wrong one blocks no other. */
+/** Checks only the outer shape. Each policy is validated later, so that an invalid one does not hide the others. */
 function parsePublication(json: string): Publication | undefined {
   try {
     const parsed = JSON.parse(json);

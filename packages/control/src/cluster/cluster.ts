@@ -30,11 +30,11 @@ export interface LogPage extends LogHead, ClockReading {
   readonly isLast: boolean;
   /** Absent for a peer, which proves its deployment with `peers.secret`. */
   readonly redis?: {
-    /** With the prefix. */
+    /** The URL of Redis and the key prefix. */
     readonly address: string;
     /** When this copy was created; 0 if there is none. */
     readonly createdMs: number;
-    /** Names the process of Redis; "" if it does not tell. */
+    /** The `run_id` of the Redis process; "" if INFO is not available. */
     readonly runId: string;
     readonly uptimeMs: number;
     /** Whether the reader is a dashboard. */
@@ -46,7 +46,7 @@ export interface LogPage extends LogHead, ClockReading {
 export type LogEntry = readonly [weight: number, text: string];
 
 export interface LogWrite {
-  /** Compare and swap: nothing is written unless the copy has this digest. It then gets the rest of this head. */
+  /** Compare and swap: the write happens only if the copy has this digest, and then also stores the other fields. */
   readonly head?: LogHead;
   readonly added: readonly LogEntry[];
   readonly removed: readonly LogEntry[];

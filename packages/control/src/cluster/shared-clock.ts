@@ -14,7 +14,7 @@ interface KnownClock {
   readonly readAtMs: number;
 }
 
-/** Dates that differ by no more count as equal. */
+/** Clocks that differ by no more than this count as equal. */
 const MAX_SKEW_MS = 5_000;
 /** Smaller movements are ignored, so that the shared clock does not wobble. */
 const JITTER_MS = 100;
@@ -22,7 +22,7 @@ const JITTER_MS = 100;
 const VOTE_MS = 60_000;
 
 export class SharedClock {
-  /** The shared clock less that of this node, as of the last call of nowMs(). */
+  /** The shared clock minus this node's clock, as of the last call of nowMs(). */
   offsetMs = 0;
   readonly #timers: Pick<Timers, "now" | "timestamp">;
   readonly #others = new Map<string, KnownClock>();

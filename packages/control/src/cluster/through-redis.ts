@@ -67,7 +67,7 @@ local runId, uptime = string.match(tostring(redis.pcall('INFO', 'server')), 'run
 local state = { string.format('%.0f', digest), head[4], head[5], head[6], head[7], runId or '', uptime or '' }
 return { state, redis.call('TIME'), position, entries, rest, redis.call('EXISTS', KEYS[3]) }`;
 
-/** Asks the nodes for reports, and returns whether that is asked already. The mark lies beside the log, for READ. */
+/** Sets a flag that asks the nodes for reports, and returns whether it was set already. READ returns that flag. */
 const WATCH = `
 local isWatched = redis.call('EXISTS', KEYS[3])
 redis.call('SET', KEYS[3], 1, 'PX', ${WATCH_TTL_MS})
@@ -114,7 +114,7 @@ redis.call('ZREMRANGEBYSCORE', KEYS[1], 0, now - ARGV[2])
 redis.call('PEXPIRE', KEYS[1], ARGV[2])
 return redis.call('ZRANGE', KEYS[1], 0, -1)`;
 
-/** A step has more than one line only until its next merge. */
+/** The size above which no more lines are appended to a step until it is merged. */
 const MAX_UNMERGED_BYTES = 2 ** 21;
 
 /**
@@ -136,7 +136,7 @@ return isDone and 1 or 0`;
 
 /** A script, because twemproxy closes the connection on INFO. */
 const MEMORY = "return redis.call('INFO', 'memory')";
-/** The history leaves the rest of `maxmemory` to the counts. */
+/** The history adds no steps once Redis uses this percentage of `maxmemory`, to leave room for the counts. */
 const HISTORY_PERCENT = 75;
 
 type Values = (string | null)[];

@@ -27,11 +27,11 @@ import {
   unpack,
 } from "./step.ts";
 
-/** A day, as waiting parts of the same minute are joined. */
+/** Enough for one day, because waiting parts of the same minute are merged. */
 const MAX_PARTS = 1_440;
 /** After so many conflicts with other nodes, a part waits for the next ten seconds. */
 const MAX_TRIES = 16;
-/** Fewer failures may be conflicts, or the start of an outage. */
+/** Failures in a row before a warning is logged. Fewer may only be write conflicts, or the start of an outage. */
 const LOGGED_FAILURES = 3;
 const WATCH_MS = 1_000;
 const CLOSE_MS = 2_000;
@@ -42,7 +42,7 @@ interface HistoryPart {
   readonly minuteMs: number;
   /** A step with the tallies. It is packed if it must wait behind another part. */
   readonly traffic: Promise<Step | string>;
-  /** Not packed, so that an outage gets its end while the part waits. */
+  /** The spans stay unpacked, so that an outage can still be marked as over while the part waits. */
   readonly spans: readonly Span[];
   /** The store may have the part, so it must not change. */
   isSent?: true;
@@ -74,13 +74,13 @@ export class Recorder {
   readonly #stopWatching: () => void;
   readonly #parts: HistoryPart[] = [];
   #number = 0;
-  /** In a row. */
+  /** Consecutive failed writes. */
   #failures = 0;
   #reads = 0;
   #lastMinuteMs = 0;
   /** The start of the current ten seconds. */
   #sinceMs: number;
-  /** The spans that last, or have ended since `#sinceMs`. */
+  /** The spans that are still open, or have ended since `#sinceMs`. */
   #spans: Span[] = [];
   #recordedLoss: ServiceTelemetry["loss"];
 
@@ -106,7 +106,7 @@ export class Recorder {
     return `hash:${createHmac("sha256", secret!).update(countedKey(key)).digest("hex").slice(0, 16)}`;
   }
 
-  /** Returns steps with all that this node has not written yet. If the store fails, they have only that. */
+  /** Returns the stored steps plus this node's unwritten data. If the store fails, returns only the unwritten data. */
   async read({ stepMs, starts }: StepPage, asksStore = true) {
     const { store, telemetry, timers } = this.#options;
     const isAsked = (ms: number) => starts.includes(startOf(ms, stepMs));
@@ -165,7 +165,7 @@ export class Recorder {
       this.failure = undefined;
     } catch (error) {
       this.failure = messageOf(error);
-      // An outage has lines of its own.
+      // An outage is logged elsewhere.
       if (this.#outage() !== undefined) return;
       this.#failures += 1;
       if (this.#failures !== LOGGED_FAILURES) return;
@@ -191,7 +191,7 @@ export class Recorder {
     const reads = this.#reads;
     const flushed = this.flush().then(this.flush);
     if (isDown) await within(CLOSE_MS / 10, timers, flushed);
-    // A starved process sees an outage, although the store answers.
+    // Keep waiting if the store has answered meanwhile: a process that is short of CPU may see a false outage.
     if (isDown && reads === this.#reads) return;
     await within(waitMs, timers, flushed);
     if (this.#parts.length > 0)

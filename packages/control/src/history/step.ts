@@ -47,7 +47,7 @@ const LEVELS = [
   { denied: 1, used: 0 },
 ];
 
-/** An outage, a reload, or the life of a node. It is in each step that it lasts into. */
+/** An outage, a data loss, a reload, or the lifetime of a node. It is recorded in each step that it overlaps. */
 export interface Span {
   readonly kind: "outage" | "loss" | "reload" | "node";
   readonly node: string;
@@ -66,7 +66,7 @@ export interface Step {
   readonly level: number;
   /** Whether policies or events were dropped. */
   readonly isCut: boolean;
-  /** Whether it lacks a stored step of a newer format. That step is neither read nor replaced. */
+  /** Whether a stored step was skipped because its format is newer. Such a step is neither read nor replaced. */
   readonly isNewer?: boolean | undefined;
 }
 
@@ -121,7 +121,7 @@ function* trim(step: Step, level: number): Steps<Step> {
   return { ...step, tallies, spans, level, isCut: isCut || step.isCut };
 }
 
-/** Also a checksum, because Brotli has none. */
+/** The version is a hash of the content. It also serves as a checksum, because Brotli has none. */
 const versionOf = (bytes: Buffer) => hash("sha256", bytes).slice(0, VERSION_LENGTH);
 
 /** Returns at most MAX_STEP_BYTES of ASCII that start with a version. Compresses on another thread. */

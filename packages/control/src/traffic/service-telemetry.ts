@@ -50,7 +50,7 @@ export interface NodeListeners {
     | undefined;
   readonly overload?: { shed(): void };
   readonly logger?: Logger;
-  /** Returns the cause of an outage, which the log has already. */
+  /** Returns the outage cause that was logged already, so that warnings do not repeat it. */
   readonly loggedCause?: () => string | undefined;
 }
 
@@ -70,7 +70,7 @@ export class PolicyCounts {
   readonly allowed = new Float64Array(SOURCES.length);
   readonly denied = new Float64Array(SOURCES.length);
   readonly remaining = new PlainHistogram(REMAINING_BOUNDS);
-  /** Lease events, and below them their units. */
+  /** The number of lease events by kind. `leaseUnits` has their units. */
   readonly leases = { granted: 0, returned: 0, expired: 0 };
   readonly leaseUnits = { ...this.leases };
 
@@ -86,7 +86,7 @@ interface WatchedPolicy {
   counts: PolicyCounts;
   /** Undefined before the first request. */
   traffic: Traffic | undefined;
-  /** In this round of BusiestPolicies. */
+  /** Requests in the current round of BusiestPolicies. */
   requests: number;
   overflows: number;
 }

@@ -80,7 +80,7 @@ export class StoreCircuits {
     const circuit = { node, state, since: same ? known.since : this.#timers.timestamp() };
     this.#nodes.delete(node);
     if (this.#nodes.size >= MAX_NODES) this.#forgetOne();
-    // A probe that begins has no reason.
+    // The change to "half-open" carries no reason, so keep the previous one.
     const why = state === "closed" ? undefined : (reason ?? last?.reason);
     this.#nodes.set(node, { circuit, states, reason: why });
     if (state !== before) this.#changed({ ...circuit, before, reason });

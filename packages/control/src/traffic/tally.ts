@@ -3,19 +3,19 @@
 import { groupBy } from "tidegate/internal/options";
 import { estimateDistinctKeys, mergeSketches } from "./distinct-keys.ts";
 
-/** The most keys of a tally in the history, by denials and by units. */
+/** How many keys a tally keeps in the history: the most denied ones, and those that used the most units. */
 export const TALLY_KEYS = { denied: 600, used: 10 };
-/** More keys of all policies hardly ever fit into a step of the history, so they are not worth the work. */
+/** The maximum number of keys across all policies. More would rarely fit into a step of the history. */
 export const MAX_KEYS = 3_000;
 /** Callers may name their own limits, so the names are bounded. */
 const MAX_LIMIT_NAMES = 16;
 const OTHER_LIMITS = "(other)";
 
-/** The denials of a key. `limitName` is chosen by vote(); `lead` is its lead. */
+/** The limit that denied a key most often, as estimated by vote(). `lead` is its margin in that vote. */
 export interface KeyDenials {
   readonly limitName: string;
   readonly lead: number;
-  /** Of the last denial by that limit, in its unit. */
+  /** The cost of the last request that this limit denied, in the limit's unit. */
   readonly cost: number;
 }
 
@@ -26,7 +26,7 @@ export interface KeyTally {
   readonly denied: number;
   /** Absent if 0, to save bytes. */
   readonly shadowDenied?: number | undefined;
-  /** The units and the denials of both kinds, less what `trimKeys` has subtracted. */
+  /** Scores for ranking: the units used, and the real and shadow denials, each minus the deductions of `trimKeys`. */
   readonly useScore: number;
   readonly denialScore: number;
   readonly denials?: KeyDenials | undefined;

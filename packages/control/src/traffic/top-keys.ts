@@ -10,7 +10,7 @@ export class TopKeys {
   readonly #ways: number;
   readonly #keys: string[];
   readonly #hashes: Uint32Array;
-  /** The count of each slot, and the part of it that earlier keys have left. */
+  /** The count of each slot, and the part of it that was inherited from evicted keys. */
   readonly #counts: Float64Array;
   readonly #inherited: Float64Array;
   /** The requests of the key that has the slot now. */
@@ -59,7 +59,7 @@ export class TopKeys {
     this.#denials[slot] = isNew ? denials : vote(this.#denials[slot]!, denials);
   }
 
-  /** Returns the counts that are certainly those of a key. */
+  /** Returns a key's counts without the inherited part, so they are a lower bound. */
   find(
     key: string,
     hash: number,
@@ -73,7 +73,7 @@ export class TopKeys {
     return { count: 0, requests: 0 };
   }
 
-  /** Returns the keys with the highest counts that are certainly theirs. */
+  /** Returns the keys with the highest counts, not including inherited ones. */
   highest(most: number): string[] {
     const countAt = (slot: number) => this.#counts[slot]! - this.#inherited[slot]!;
     const slots: number[] = [];

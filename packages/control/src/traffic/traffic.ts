@@ -15,7 +15,7 @@ import {
 } from "./tally.ts";
 import { TopKeys } from "./top-keys.ts";
 
-/** More than are shown: a key may be high in the sum, though it is in no single interval or node. */
+/** More keys are kept than shown, because a key may rank high overall without doing so in any one interval or node. */
 const KEPT_KEYS = 50;
 /** The standard error of the distinct keys is then 9 %. */
 const SKETCH_REGISTERS = 128;

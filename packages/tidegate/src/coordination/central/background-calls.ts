@@ -4,7 +4,10 @@
 import { MAX_TIMEOUT_MS } from "../../policy/policy.ts";
 import { type ResultCounter, Timeout, type TimeoutOptions } from "./timeout.ts";
 
-/** The background calls of a circuit. The circuit protects checks, so it counts the results by their timeout. */
+/**
+ * The background calls of a circuit. The circuit protects checks, so only an answer within a check's timeout counts as
+ * a success.
+ */
 export class BackgroundCalls {
   readonly timeout: Timeout;
   /** For checks that wait for one of these calls. Their timeouts open the circuit, but only if the store is silent. */

@@ -5,7 +5,7 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Scheduler } from "../../ports/scheduler.ts";
 import { MAX_QUEUE_MS, type Timer } from "../../ports/timer.ts";
 
-/** The end of the wait is for the answers to the last calls that were sent: one timeout, within these bounds. */
+/** No call is sent in the last part of its wait, to leave time for the answer: one timeout, within these bounds. */
 const MIN_ANSWER_MS = 500;
 const MAX_ANSWER_MS = 1_000;
 
@@ -23,7 +23,7 @@ interface Silence {
 
 /** Calls that began in the same tick. */
 export interface QueuedTick extends Silence {
-  /** A call that is over leaves a gap, so that it is freed while others wait. */
+  /** A finished call is replaced by undefined, so that it can be garbage-collected while the others wait. */
   readonly calls: (QueuedCall | undefined)[];
   /** Whether a call that is sent now might be charged, and answered too late. */
   isLate: boolean;
@@ -44,7 +44,7 @@ export interface BacklogOptions<Tick> {
 export interface Progress {
   /** Number of answers that arrived in time at full load. */
   readonly busyAnswers: number;
-  /** When the call was sent that the store has answered last. */
+  /** The send time of the most recently answered call. */
   readonly answeredUpTo: number;
   /** Whether the store waits for its turn on a lock. */
   readonly isContended: boolean;
@@ -58,7 +58,7 @@ export function countSilence(silence: Silence, { busyAnswers, isContended }: Pro
   return silence.silentSteps;
 }
 
-/** Whether the store has answered a call that was sent more than `marginUs` after all of these: they do not queue. */
+/** Whether these calls are lost rather than queued: the store has answered one sent over `marginUs` after them all. */
 export function isLost({ calls }: QueuedTick, load: Progress, marginUs = 0): boolean {
   const before = load.answeredUpTo - marginUs;
   return (

@@ -25,7 +25,7 @@ const BUSY_IN_FLIGHT = 100;
  * reads the burst: 1,000 lists of two keys are answered in time, of which the queue alone would shed 400.
  */
 const BURST_IN_FLIGHT = 4_000;
-/** With a hard timeout: waiting calls for each unit of weight in flight. No more can have their turn. */
+/** With a hard timeout, the queue's length is at most this many times the weight in flight. More would time out. */
 const WAITING_FACTOR = 20;
 /** Heap size of a waiting command, and of each unit of its weight. A test measures them. */
 const COMMAND_BYTES = 1_600;
@@ -44,7 +44,7 @@ export interface QueuedKind<Request, Answer> extends CallKind<Request, Answer> {
   classOf?(request: Request): CallClass;
   /** Heap size of a waiting call with its promises, without the keys. Default: that of a command. */
   readonly bytes?: number;
-  /** Returns an answer from memory, if a waiting call has one by its turn. */
+  /** Returns an answer from memory, if one has become available while the call waited. */
   known?(request: Request): Answer | undefined;
 }
 
@@ -71,7 +71,7 @@ export class CallQueue implements Load {
   readonly #waiting = new WaitingCalls<AnyCall>();
   #maxBytes: number | undefined;
   #drained: ReturnType<typeof withResolvers<void>> | undefined;
-  /** By key: the fraction of its limit that calls have got from their fallback, since the store became busy. */
+  /** By key: the fraction of its limit that the fallback has been given to decide since the store became busy. */
   readonly #uncounted = new Map<string, number>();
   #willSend = false;
   /** The keys of a burst: the calls from the moment that the queue is full until its next answer. */
@@ -162,8 +162,9 @@ export class CallQueue implements Load {
   }
 
   /**
-   * A hard timeout has ended although the store answers. Otherwise, the store has failed, but perhaps only for a
-   * moment, and because of the load. So the fallback decides the backlog of a key only up to its limit.
+   * Whether to shed a call that failed under load. With a hard timeout, always: the store is answering, only too
+   * slowly. Otherwise the store has failed, perhaps briefly and because of the load. The fallback then decides a key's
+   * backlog up to its limit, and the rest is shed.
    */
   isFlood({ kind, request }: AnyCall): boolean {
     if (this.hasHardTimeout) return true;
@@ -206,15 +207,15 @@ export class CallQueue implements Load {
   }
 
   #sendSoon(): void {
-    // The store needs less time for few large batches.
+    // Wait until half of the capacity is free, because the store handles a few large batches faster.
     if (this.#waiting.size === 0 || this.#willSend || this.#inFlight > this.#maxInFlight / 2)
       return;
     this.#willSend = true;
-    // After the other answers of this reply, whose denials may decide waiting calls.
+    // Let the other answers of this reply be handled first, because their denials may decide waiting calls.
     Promise.resolve().then(() => this.#sendWaiting(this.#maxInFlight));
   }
 
-  /** Precedes closing the store. Returns a promise if calls still need it; with a hard timeout, sends all now. */
+  /** Call it before closing the store. Returns a promise if calls are pending. With a hard timeout, sends all now. */
   drain(): Promise<void> | undefined {
     if (this.hasHardTimeout) this.#sendWaiting(Number.POSITIVE_INFINITY);
     else if (this.#waiting.bytes > 0) this.#drained ??= withResolvers();

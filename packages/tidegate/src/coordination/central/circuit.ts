@@ -30,7 +30,7 @@ const WARN_SHARE = 0.1;
 const CALLS_MIN = 20;
 const SPAN_US = 5_000_000;
 
-/** Longest delay before the first probe, and before any later one. A recovery goes unnoticed for about the latter. */
+/** The longest delay before the first probe, and before later ones. The latter bounds the time to detect a recovery. */
 const PROBE_MS_MIN = 100;
 const PROBE_MS_MAX = 500;
 /** With `restsWhenIdle`: after this many probes without a call, they no longer overlap, so the process can end. */
@@ -59,7 +59,7 @@ export interface CircuitOptions
   readonly store: StoreConnection;
   readonly telemetry: InternalTelemetry | undefined;
   readonly random: Random;
-  /** Of all calls to the store. Default: the timeout of the circuit. */
+  /** The shortest timeout of all calls to the store. Default: the timeout of the circuit. */
   readonly shortestTimeoutMs?: () => number;
 }
 
@@ -260,7 +260,7 @@ export class Circuit implements ResultCounter {
     // After an outage, a client sends all calls that it has queued. Only a later call shows that the store is slow.
     const isStillSlow = this.#late >= CONSECUTIVE && startedAt >= this.#lateSince;
     const isClosed = this.state === "closed";
-    // Fewer may only have waited for a new connection. No timeout may be longer than MAX_TIMEOUT_MS.
+    // A few late answers may only have waited for a new connection. Above MAX_TIMEOUT_MS, no timeout would help.
     const isOften = isClosed ? this.#hasFailed(WARN_SHARE) : isStillSlow;
     if (isOften && tookMs <= MAX_TIMEOUT_MS) this.#warnOfSlowness(tookMs);
   }

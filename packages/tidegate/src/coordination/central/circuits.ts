@@ -25,7 +25,7 @@ export class Circuits {
     this.#options = { ...options, queues: () => this.#byNode.size };
   }
 
-  /** Any circuit, if none is closed: the whole store is unavailable. Undefined otherwise. */
+  /** Returns one of the circuits if the whole store is unavailable; undefined if any circuit is closed. */
   get down(): Circuit | undefined {
     if (this.#options.store.isServerless)
       for (const circuit of this.#all) circuit.beginTrialIfDue();

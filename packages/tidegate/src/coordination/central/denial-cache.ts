@@ -37,7 +37,7 @@ export class DenialCache {
   #young: Denials = new Map();
   #old: Denials = new Map();
   #youngSize = 0;
-  /** When keys changed, by "policy:key", in two halves too. They are apart, so that they push no denial out. */
+  /** When each key last changed, by "policy:key", also in two halves. Kept separately, so that they evict no denial. */
   #changes = new Map<string, number>();
   #oldChanges = new Map<string, number>();
   #changesSince = 0;
@@ -97,7 +97,7 @@ export class DenialCache {
     const { askedAt, until, decision } = denial;
     // A smaller cost may be allowed, unless the key is blocked. The limit of a blocked key is reported as 0.
     if (cost < denial.cost && decision.limit > 0) return undefined;
-    // A peek changes no answer: the limits may have a longer wait than the block that it found.
+    // A denial of cost 0 cannot answer a real check: the limits may need a longer wait than the block that it found.
     if (denial.cost === 0 && cost > 0 && !down) return undefined;
     // `now` is before `askedAt` if the clock was stepped back.
     if (now < askedAt || now >= until) return undefined;

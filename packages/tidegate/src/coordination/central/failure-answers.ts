@@ -141,7 +141,7 @@ export class FailureAnswers {
       policy.onStoreFailure === "share"
         ? withinShare(decision, shareOfPolicy(policy, this.#nodes(policy)))
         : decision;
-    // The count of this node is not that of the key.
+    // Drop threshold crossings, because this node's count is only a part of the key's count.
     return { ...withCrossed(withoutStoreFields(shown)), source: "fallback" };
   }
 }

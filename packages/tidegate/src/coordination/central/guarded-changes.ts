@@ -73,7 +73,7 @@ export class GuardedChanges {
         ? "urgent"
         : "change",
     fallback: throwUnavailable,
-    // The settlement that is sent again has no effect, and so no crossings.
+    // Report the crossings of a late answer now: a retried settlement has no effect, so it would not report them.
     late: (_, { decisions }) => {
       for (const decision of decisions) reportCrossed(this.#options.telemetry, decision!);
     },
@@ -165,7 +165,7 @@ export class GuardedChanges {
 
   /** Runs a command that changes nothing. If the store gives no answer, rejects with STORE_UNAVAILABLE. */
   read(command: ChangeCommand): Promise<Outcome> {
-    // Without a process that lasts, no request may wait for the calls of another.
+    // On a serverless platform, one request must not wait for the calls of another.
     if (this.#options.store.isServerless) return this.#send(command);
     return this.#reads.read(() => this.#send(command));
   }
@@ -188,7 +188,8 @@ export class GuardedChanges {
       const { answers, denials, clock } = this.#options;
       const outcome = isUnavailable(error) && error !== OVERLOADED && answers.changeAlone(command);
       if (!outcome) throw error;
-      // Not after a refund: one unit would give a key that the store has denied the whole limit of this node.
+      // Only a reset drops the cached denial. Otherwise, refunding one unit would give a denied key this node's whole
+      // fallback limit.
       if (command.kind === "reset")
         denials.drop(command.part.policy, command.part.key, clock.now());
       return outcome;
@@ -198,11 +199,11 @@ export class GuardedChanges {
   async #changeInStore(command: ChangeCommand): Promise<Outcome> {
     const parts = partsOf(command);
     const circuit = this.#options.circuits.ofParts(parts);
-    // The cached denials stay: they are all that this node has.
+    // Keep the cached denials, because the store cannot renew them during an outage.
     if (circuit.state !== "closed") throw circuit.openError();
     try {
       const outcome = await this.#send(command);
-      // Only after the store: a reset that rejects must clear nothing.
+      // Reset the fallback only after the store has succeeded, because a failed reset must clear nothing.
       if (command.kind === "reset") this.#options.answers.reset(command);
       return outcome;
     } finally {
@@ -213,12 +214,15 @@ export class GuardedChanges {
   }
 }
 
-/** The units would be lost if the command were shed. The store has granted them, so these are no flood. */
+/** Whether a command returns granted units. Shedding it would lose them, and the grants bound the number of these. */
 function returnsUnits(command: ChangeCommand | LeaseCommand): boolean {
   return command.kind === "lease" ? command.ask.backs.length > 0 : "receipt" in command;
 }
 
-/** Behind a flood of newer calls, a permit would expire while its work runs, or stay taken afterwards. */
+/**
+ * Whether a command extends or releases a permit. If it waited behind a flood, the permit would expire while its work
+ * runs, or stay taken afterwards.
+ */
 function isForRunningWork(command: ChangeCommand | LeaseCommand): boolean {
   if (command.kind === "settle") return command.parts.some(({ policy }) => policy.hasPermits);
   return command.kind === "extend";

@@ -344,7 +344,7 @@ export class GuardedStore implements PolicyStore {
     arrived: ({ command: take }, { decision, decisions }, startedAt) => {
       for (const [index, { policy, key }] of take.parts.entries())
         this.#answers.observe(policy, key, decisions[index] ?? decision, startedAt);
-      // A waiter may only have yielded to another one.
+      // Do not cache a waiter's denial: it may only mean that another waiter goes first.
       if (decision.allowed || mayBeRecorded(take) || take.waiter) return;
       for (const [index, { policy, key, cost }] of take.parts.entries()) {
         this.#denials.add(policy, key, cost, decisions[index]!, startedAt);

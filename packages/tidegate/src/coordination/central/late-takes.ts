@@ -6,7 +6,7 @@ import type { Timer } from "../../ports/timer.ts";
 import { BACKGROUND } from "../../ports/timer.ts";
 
 const PAUSE_MS = 1_000;
-/** More than can be in flight when a connection is lost. */
+/** The maximum number of tracked takes. It exceeds the number that can be in flight when a connection is lost. */
 const MAX_TAKES = 5_000;
 
 export class LateTakes {
@@ -20,9 +20,9 @@ export class LateTakes {
     this.#send = send;
   }
 
-  /** Records a take that was sent in vain. Unless its answer arrives, it is settled to 0 once the store is back. */
+  /** Records a take that got no answer. Unless the answer arrives late, it is settled to 0 once the store is back. */
   add(take: TakeCommand): void {
-    // Under the caller's own id, a retry may get the answer.
+    // Leave a take alone if the caller chose its id, because a retry with that id may still get the answer.
     if (!(take.record?.fresh || holdsFreshPermit(take))) return;
     if (this.#unanswered.size >= MAX_TAKES) return;
     const limits = take.parts.flatMap(({ policy }) => policy.limits);

@@ -7,7 +7,9 @@ import { type Policy, withOtherLimits } from "../../policy/policy.ts";
 import type { Part } from "../../ports/store.ts";
 import type { InMemory } from "../../stores/memory/memory-store.ts";
 
-/** Stored as the key's choice of limits, which the fallback never reads, and which the next charge replaces. */
+/**
+ * Marks a lifted block. It is stored in the key's `choice`, which the fallback ignores and the next charge replaces.
+ */
 const LIFTED = "(lifted)";
 
 /** @param askedAt when the store was called. A later block stays. */

@@ -12,7 +12,7 @@ import { type TimedCall, type Timing, withinTimeout } from "./timeout.ts";
 const ANSWER_MS = 30_000;
 /** Announcements after the last call, if the store has `restsWhenIdle`. */
 const IDLE_ANNOUNCEMENTS = 6;
-/** Between the names of a roster. No name of a policy contains it. */
+/** Separates the policy names in an announcement. A name cannot contain it. */
 const SEPARATOR = ":";
 
 /** A node as it announces itself, on all of its connections. */
@@ -41,7 +41,7 @@ export class LiveNodes {
   #announcement: TimedCall<RosterCounts> | undefined;
   /** Calls of `join` without a `leave`. */
   #joined = 0;
-  /** Of the limiter that has made the last call. */
+  /** The outage check of the limiter that made the last call. */
   #isDown: IsDown | undefined;
   /** Announcements since the last call. */
   #sinceCall = 0;

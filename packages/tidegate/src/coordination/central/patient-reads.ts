@@ -1,5 +1,5 @@
-// Reads that no caller waits for in a hurry, such as those of `usage`. Only a few are in flight, so that any number of
-// them neither sheds checks nor is shed. A read changes nothing, so it is repeated if it gets no answer.
+// Runs reads that are not urgent, such as those of `usage`. Only a few are in flight at once, so that even a large
+// batch cannot overload the queue. A read changes nothing, so it is retried if it gets no answer.
 
 import { isUnavailable } from "../../errors.ts";
 

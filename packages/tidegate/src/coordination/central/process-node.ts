@@ -16,7 +16,7 @@ export interface ProcessNode {
   readonly liveNodes: WeakMap<RemoteStore, LiveNodes>;
   /** By the name of a policy with `maxOvershoot`: the limiter that has the credit of this node. */
   readonly creditHolders: Map<string, object>;
-  /** The last limiter to leave takes the counts with it. */
+  /** Removes a limiter from the node. The counts are discarded when the last one leaves. */
   leave(): void;
 }
 

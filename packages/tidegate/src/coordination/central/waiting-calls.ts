@@ -27,7 +27,7 @@ export interface Position<Call> extends Linked<Position<Call>> {
   readonly call: Call;
   readonly keys: Keys;
   readonly bytes: number;
-  /** Counts the calls that were enqueued before this one, and before the first that arrived together with it. */
+  /** `sequence` numbers the calls as they are enqueued. `arrival` is the sequence of the first call in its batch. */
   sequence: number;
   arrival: number;
   isWaiting: boolean;
@@ -42,7 +42,7 @@ export interface Position<Call> extends Linked<Position<Call>> {
 export class WaitingCalls<Call> {
   /** Number of calls that wait. */
   size = 0;
-  /** Of all calls that have a position, including those in flight. */
+  /** The heap size of all calls that have a position, including those in flight. */
   bytes = 0;
   readonly #ranks: LinkedList<Position<Call>>[] = [];
   /** By rank: the last of the calls that are arriving together. */

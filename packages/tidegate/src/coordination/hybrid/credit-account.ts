@@ -10,7 +10,7 @@ import { type CreditTerms, USEFUL_CREDIT } from "./credit-terms.ts";
 
 /** A payment is due when the debt exceeds this part of the credit. The rest lasts until the store has answered. */
 const DUE_SHARE = 0.6;
-/** Under long limits, an answer of the store backs credit for this time. */
+/** Under long limits, a node gives credit only for this long after an answer of the store. */
 const BACKED_US = 10_000_000;
 /** After a denied payment, nodes are assumed to compete for the key's units for this time. */
 const CONTESTED_US = 2_000_000;
@@ -41,7 +41,7 @@ export class CreditAccount {
   #refusal: Decision | undefined;
   #nextPaymentAt = 0;
   #contestedUntil = Number.NEGATIVE_INFINITY;
-  /** The time to retry that the key's last denial has named. Only a further request can postpone it. */
+  /** The retry time given in the key's last denial. Only a further request can postpone it. */
   #deniedUntil = Number.NEGATIVE_INFINITY;
 
   constructor(policy: Policy, terms: CreditTerms, key: string) {
@@ -121,7 +121,7 @@ export class CreditAccount {
     );
   }
 
-  /** Returns whether a payment is due. One for a single request would save nothing. */
+  /** Spends credit, and returns whether a payment is due. A single request is never due: that would save no call. */
   spend(cost: number): boolean {
     this.#used += cost;
     this.#debt += cost;
@@ -252,7 +252,7 @@ export class CreditAccount {
     this.#deniedUntil = Math.min(promised, this.#retryAt(1));
   }
 
-  /** Whether it allows the same as a new account. */
+  /** Whether the account has no credit in use, no payment in flight and no denial in force. */
   isSettled(now: number): boolean {
     this.#forgive(now);
     return this.#used + this.held + this.#paying === 0 && now >= this.#deniedUntil;

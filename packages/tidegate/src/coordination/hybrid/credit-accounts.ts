@@ -12,7 +12,7 @@ import { type CreditTerms, computeCreditTerms } from "./credit-terms.ts";
 
 /** Size of an account with the store's last answers, besides its name. */
 const ACCOUNT_BYTES = 700;
-/** The due accounts are not searched more often than this. */
+/** Due payments are sent early, along with another call, only once they have waited for this long. */
 const ALONG_US = 20_000;
 /** Under long limits, even the smallest debt is paid within this time. */
 const FLUSH_MS = 1_000;
@@ -149,7 +149,7 @@ export class CreditAccounts {
     const now = this.#options.clock.steady();
     if (account.isBackingOff(now)) return undefined;
     const paid = this.#pay(account, now);
-    // A call costs the store as much as dozens of payments, so this one takes the others along.
+    // One call costs the store as much as dozens of payments in it, so send the other due payments now too.
     for (const [intervalMs, { since }] of this.#due)
       if (now - since >= ALONG_US) this.#payDue(intervalMs);
     // A payment has a longer timeout than the request that waits for it.

@@ -86,7 +86,7 @@ export class CreditStore implements PolicyStore {
     return covered && this.#apply(covered);
   }
 
-  /** Also warns if the credit is too small. */
+  /** Whether a policy gives this node any credit. Warns if the credit is too small to be useful. */
   #hasCredit(policy: Policy): boolean {
     // An override or a request may bring other limits.
     if (policy.maxOvershoot === 0 || !takesCredit(policy)) return false;
@@ -171,7 +171,7 @@ export class CreditStore implements PolicyStore {
   #finish(parts: readonly Part[], covered: readonly Covered[], others?: Outcome): Outcome {
     const isAllowed = !covered.some(isDenied) && others?.decision.allowed !== false;
     const byPart = new Map(covered.map((entry) => [entry.part, entry]));
-    // In shadow mode, a key that lacks one unit spends none.
+    // In shadow mode, if one of a key's units (such as tokens) is denied, its other units are not charged either.
     const denials = new Map<string, Decision>();
     for (const { part, denial } of covered) if (denial) denials.set(nameOfKey(part), denial);
     const ofOthers = others?.decisions.values();

@@ -2,13 +2,15 @@
 
 import type { Policy } from "../../policy/policy.ts";
 
-/** Limits are long if time needs more than this to forgive the overshoot. */
+/** Limits count as long if forgiving the whole overshoot takes longer than this. */
 const LONG_US = 60_000_000;
 /** A denied payment is tried again after this time, or after a quarter of the shortest window. */
 const BACKOFF_US = 900_000;
 /** An older denial needs the store's confirmation, because another node may have reset the key. */
 const FRESH_US = 2_000_000;
-/** With `minCredit`, any number of nodes together call the store as often as this many. */
+/**
+ * With `minCredit`, larger clusters stretch their intervals, so that they call the store as often as this many nodes.
+ */
 const USUAL_NODES = 5;
 /** This credit is enough to keep quiet keys away from the store. */
 export const USEFUL_CREDIT = 5;

@@ -7,8 +7,8 @@ export const MEMORY_S = 0.5;
 const MEMORY_REQUESTS = 32;
 
 /**
- * If its grants fall short for this long, a key lives on its refill, and has at least this excess. Otherwise, a node
- * that never pauses would take the units of the others, and so never have a reason to pause.
+ * If grants fall short for SHORT_US, the key is spending all its refill, and at least this excess is assumed.
+ * Otherwise, a node that never pauses would take the units of the others, and so never have a reason to pause.
  */
 const SHORT_US = 200_000;
 const EXCESS_IF_SHORT = 1 / 8;

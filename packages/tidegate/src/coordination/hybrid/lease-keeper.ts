@@ -22,7 +22,7 @@ const SWEEP_MS = 250;
 /** Leases summed per step, so that a count does not block the event loop. */
 const LEASES_PER_STEP = 1_000;
 
-/** With this many open lease requests, the store decides lists with new keys. A fifth of the most calls in flight. */
+/** From this many open lease requests on, lists with new keys go to the store. It is a fifth of the in-flight limit. */
 const CROWDED = 100;
 
 /** A key is rare up to this many requests a second. A slow limit needs more, because its leases are small. */
@@ -230,7 +230,7 @@ export class LeaseKeeper {
     this.#report(lease, "granted", outcome.lease!.units);
     for (const { units } of request.ask.backs) this.#report(lease, "returned", units);
     lease.receive(request, outcome, now, this.#options.random.next());
-    // No decision has these: the units of other nodes have kept a crossing.
+    // Report the crossings that the key has reached through other nodes' units, since no decision here carries them.
     if (lease.policy.thresholds !== undefined)
       reportCrossed(this.#options.telemetry, { crossed: lease.takeCrossed(now) });
     if (outcome.lease!.units > 0) {

@@ -89,7 +89,7 @@ export class LeaseLists {
       return denial?.allowed === false ? denial : undefined;
     });
     const denyPart = (part: Part, index: number) => {
-      // In shadow mode, a key that lacks one unit spends none.
+      // In shadow mode, if one of a key's units (such as tokens) is denied, its other units are not charged either.
       const denial = part.policy.shadow ? shadowed.get(nameOfKey(part)) : undefined;
       if (denial !== undefined && denial.policy !== part.policy.name) return denial;
       return decide(leases[index]!, part.cost, now, isNew ? part.cost : 0);
@@ -162,7 +162,7 @@ export class LeaseLists {
       const open = result.filter(({ policy, key }) => !store.isDown(policy, key));
       if (open.length === 0) return call.resolve(this.#decideAlone(list));
       const added = open.filter((part) => !queued.has(part));
-      // Grants expire before they arrive, or other requests spend them first.
+      // Ask the store if grants keep expiring before they arrive, or other requests keep spending them first.
       isSent = added.some((part) => requests.get(part)!.requests >= MAX_REQUESTS);
       // A dropped lease does not keep a grant until those of the other parts arrive.
       isSent ||= added.some((part) => leaseOf(part).isDropped);

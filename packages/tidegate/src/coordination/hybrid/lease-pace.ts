@@ -8,11 +8,13 @@ import type { Policy } from "../../policy/policy.ts";
 const HORIZON_SHARE = 0.2;
 /** Spare units cover at most this share of the rest of a window, because the demand may drop. */
 const SPARE_SHARE = 0.5;
-/** The other nodes do not miss this share of the store's units. So a large limit keeps its long leases. */
+/**
+ * A node may always lease this share of the remaining units without harming others, so large limits keep long leases.
+ */
 const HARMLESS_SHARE = 0.01;
 /** A busy sliding window has few free units at any time. A node wants at most this share, except in a flood. */
 const SLIDING_SHARE = 1 / 8;
-/** A key is flooded from this excess on. */
+/** A key counts as flooded if at least this share of its requests exceed its limit. */
 const FLOODED_SHARE = 1 / 3;
 /** A pause lasts at most this share of the shortest span, and of the rest of a window. */
 const PAUSE_OF_SPAN = 1 / 8;
@@ -52,7 +54,9 @@ export function maxAhead(outlook: KeyOutlook, perSecond: number): number {
   return Math.min(units, remaining * SLIDING_SHARE);
 }
 
-/** Returns the most units that it may get on top. A bucket needs no maximum, because it refills while they are held. */
+/**
+ * Returns the maximum of spare units on top of the request. A bucket has none, since it refills while they are held.
+ */
 export function maxSpare({ remaining, windowLeftUs }: KeyOutlook, perSecond: number): number {
   return Math.max((perSecond * windowLeftUs * SPARE_SHARE) / 1e6, remaining * HARMLESS_SHARE);
 }

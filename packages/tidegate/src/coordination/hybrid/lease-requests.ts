@@ -10,7 +10,7 @@ import { shortestSpanUs } from "./lease-pace.ts";
 const GAP_MS = 5;
 /** Share of its timeout that a check may wait for its batch, if that is less than GAP_MS. */
 const GAP_SHARE = 0.25;
-/** The same for the shortest span of its limits. A batch turns even requests into a burst, which must fit into them. */
+/** The same, as a share of the limits' shortest span. Batching turns steady requests into a burst, which must fit. */
 const GAP_OF_SPAN = 0.0125;
 
 export interface LeaseRequestsOptions {

@@ -11,7 +11,7 @@ const WATCH_US = 1_000_000;
 export class LeaseTable {
   readonly #byPolicy = new Map<string, Map<string, Lease>>();
   readonly #watched: Lease[] = [];
-  /** When to inspect each of them, in microseconds. So a sweep reads no lease that is not due: few are in a cache. */
+  /** When to inspect each lease, in microseconds. A separate array spares a sweep a CPU cache miss for each lease. */
   readonly #dueAts: number[] = [];
 
   /** Returns the lease of a key, if there is one. */

@@ -28,8 +28,8 @@ const LARGE_SHARE = 0.04;
 const RENEW_SHARE = 0.8;
 
 /**
- * Units go back after a lifetime without demand, less this time. It allows for a sweep and for the backoff of
- * another node, which so gets them within a lifetime.
+ * Idle units are returned this long before a lease's lifetime has passed. That leaves time for a sweep and for another
+ * node's backoff, so that the other node gets them within one lifetime.
  */
 const HAND_OVER_US = 500_000;
 

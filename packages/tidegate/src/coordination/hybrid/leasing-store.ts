@@ -76,7 +76,7 @@ export class LeasingStore implements PolicyStore {
     return this.#spend(this.#keeper.leaseOf(policy, key, now), cost, now, cost);
   }
 
-  /** @param demand units to add to the key's demand, if it decides. 0 after a wait, which has counted them. */
+  /** @param demand units to add to the key's demand if the lease decides; 0 after a wait, which counted them. */
   #spend(lease: Lease, cost: number, now: number, demand: number): Decision | undefined {
     const { held } = lease;
     if (!held.spend(cost, now)) return this.#decideBeyond(lease, cost, now, demand);
@@ -179,7 +179,7 @@ export class LeasingStore implements PolicyStore {
     if (isNever(lease.policy, cost)) return undefined;
     const decision = lease.deny(cost, now) ?? this.#cachedDenial(lease, cost, now);
     if (decision === undefined) return undefined;
-    // Its leases would have a unit or two. Cached denials cost the store less.
+    // A slow limit's leases would hold only a unit or two, so treat the key as rare: cached denials are cheaper.
     if (isSlow(lease.policy, decision.limitName) && !decision.onlyHeld) lease.demand.forgetPeak();
     if (demand > 0) lease.demand.add(demand, now);
     if (!this.#keeper.isRare(lease, now)) this.#keeper.renew(lease, now);
