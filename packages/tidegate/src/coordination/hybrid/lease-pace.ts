@@ -55,7 +55,7 @@ export function maxAhead(outlook: KeyOutlook, perSecond: number): number {
 }
 
 /**
- * Returns the maximum of spare units on top of the request. A bucket has none, since it refills while they are held.
+ * Returns the cap on spare units beyond the request. A bucket needs no cap, since it refills while they are held.
  */
 export function maxSpare({ remaining, windowLeftUs }: KeyOutlook, perSecond: number): number {
   return Math.max((perSecond * windowLeftUs * SPARE_SHARE) / 1e6, remaining * HARMLESS_SHARE);
