@@ -3,6 +3,7 @@
 import type { Answer, Benchmark, Effort } from "../benchmark.ts";
 import { count, show } from "../report/figures.ts";
 import { figure, type Measurement, type Section } from "../report/section.ts";
+import { percentile } from "../report/statistics.ts";
 import { type RunResult, runWorkload } from "./run-workload.ts";
 import { CONTENDERS, type ContenderName, WORKLOADS, type Workload } from "./workloads.ts";
 
@@ -101,7 +102,7 @@ function describe(workload: Workload, results: readonly RunResult[]): string {
 }
 
 function row(contender: string, result: RunResult): Measurement {
-  const { requests, redis, latency, nodeCpuUs } = result;
+  const { requests, redis, latencyMs, nodeCpuUs } = result;
   const us = (title: string, value: number) => ({ title, unit: "µs", value }) as const;
   const each = (title: string, value: number) => {
     return { title, unit: "per request", value: value / requests } as const;
@@ -116,18 +117,18 @@ function row(contender: string, result: RunResult): Measurement {
       each(UPDATES, redis.updates),
       us(REDIS_TIME, redis.cpuUs / requests),
       us("node CPU per request", nodeCpuUs / requests),
-      us("p50", 1_000 * latency.percentile(0.5)),
-      us("p99", 1_000 * latency.percentile(0.99)),
-      us("p99.9", 1_000 * latency.percentile(0.999)),
+      us("p50", 1_000 * percentile(latencyMs, 0.5)),
+      us("p99", 1_000 * percentile(latencyMs, 0.99)),
+      us("p99.9", 1_000 * percentile(latencyMs, 0.999)),
     ],
   };
 }
 
 /** Describes who decided how many requests, and the delay of the load. */
-function decidersOf({ bySource, requests, lateness }: RunResult): string {
+function decidersOf({ bySource, requests, latenessMs }: RunResult): string {
   const shares = Object.entries(bySource).map(([source, answers]) => {
     return `${((100 * answers) / requests).toFixed(1)} % by \`${source}\``;
   });
-  const late = lateness.percentile(0.99).toFixed(1);
+  const late = percentile(latenessMs, 0.99).toFixed(1);
   return `${shares.join(", ")}; 99 % were sent within ${late} ms after they were due`;
 }

@@ -14,9 +14,9 @@ import {
 import { redisStore } from "tidegate/redis";
 import { startRedis } from "tidegate-test-support/redis-server";
 import type { Benchmark } from "../benchmark.ts";
-import { Histogram } from "../process/histogram.ts";
 import { count } from "../report/figures.ts";
 import type { Bound, Measurement } from "../report/section.ts";
+import { percentile } from "../report/statistics.ts";
 import { createSchedule } from "../traffic/schedule.ts";
 import { cpuUsOf } from "./redis-use.ts";
 
@@ -126,7 +126,7 @@ async function measure(
   const ideal = createLimiter<string>({
     policies: { api: { limits: POLICIES[contender]!.limits } },
   });
-  const tally = new Tally();
+  const tally = new Tally(keys.length - first);
   try {
     let cpuBefore = 0;
     const startMs = performance.now();
@@ -162,16 +162,21 @@ class Tally {
   readonly #allowed = new Uint32Array(TRAFFIC.keys);
   readonly #ideal = new Uint32Array(TRAFFIC.keys);
   readonly #heavy = new Set<number>();
-  readonly #latency = new Histogram();
+  readonly #latencyMs: Float64Array;
   #answers = 0;
   inMemory = 0;
   #degraded = 0;
+
+  /** Allocates for all requests in advance, so that counting does not slow down the measured code. */
+  constructor(maxRequests: number) {
+    this.#latencyMs = new Float64Array(maxRequests);
+  }
 
   add(
     { user, isIdeal, sentMs }: { user: number; isIdeal: boolean; sentMs: number },
     answer: Answer,
   ): void {
-    this.#latency.add(performance.now() - sentMs);
+    this.#latencyMs[this.#answers] = performance.now() - sentMs;
     this.#answers += 1;
     if (!isCounted(answer)) this.#degraded += 1;
     if (answer.allowed) this.#allowed[user]! += 1;
@@ -185,10 +190,11 @@ class Tally {
       const sum = (units: Uint32Array) => users.reduce((total, user) => total + units[user]!, 0);
       return sum(this.#allowed) / sum(this.#ideal);
     };
+    const latencyMs = this.#latencyMs.subarray(0, this.#answers);
     return [
       { title: IN_MEMORY, unit: "%", value: (100 * this.inMemory) / this.#answers },
-      { title: "p50", unit: "µs", value: 1_000 * this.#latency.percentile(0.5) },
-      { title: "p99", unit: "µs", value: 1_000 * this.#latency.percentile(0.99) },
+      { title: "p50", unit: "µs", value: 1_000 * percentile(latencyMs, 0.5) },
+      { title: "p99", unit: "µs", value: 1_000 * percentile(latencyMs, 0.99) },
       { title: "allowed ÷ ideal", unit: "of ideal", value: ofIdeal([...this.#ideal.keys()]) },
       { title: "the same, heavy users", unit: "of ideal", value: ofIdeal([...this.#heavy]) },
     ];

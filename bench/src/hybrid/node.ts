@@ -4,7 +4,6 @@
 import { Redis } from "ioredis";
 import type { Decision } from "tidegate";
 import { entryPointOf, patientOptionsOf } from "../against/checkout.ts";
-import { Histogram } from "../process/histogram.ts";
 import { createSchedule, type Schedule } from "../traffic/schedule.ts";
 import {
   type Message,
@@ -76,8 +75,8 @@ function createRecipe(): Decider {
 async function run(order: Order): Promise<NodeReport> {
   const schedule = createSchedule({ ...workload, ...order });
   const count = schedule.keys.length;
-  const latency = new Histogram();
-  const lateness = new Histogram();
+  const latencyMs = new Float64Array(count);
+  const latenessMs = new Float64Array(count);
   const askedUs = new Uint32Array(count);
   const outcomes = new Uint8Array(count);
   let rejection: string | undefined;
@@ -86,13 +85,13 @@ async function run(order: Order): Promise<NodeReport> {
     const askedMs = performance.now();
     const sinceUs = Math.max((askedMs - startMs) * 1_000, 0);
     askedUs[index] = sinceUs;
-    lateness.add((sinceUs - schedule.dueUs[index]!) / 1_000);
+    latenessMs[index] = Math.max(sinceUs - schedule.dueUs[index]!, 0) / 1_000;
     try {
       const { allowed, source } = await decider.check({
         policy: order.policy,
         key: names[schedule.keys[index]!]!,
       });
-      latency.add(performance.now() - askedMs);
+      latencyMs[index] = performance.now() - askedMs;
       outcomes[index] = 2 * SOURCES.indexOf(source) + (allowed ? 1 : 0);
     } catch (error) {
       rejection ??= String(error);
@@ -108,8 +107,8 @@ async function run(order: Order): Promise<NodeReport> {
     outcomes,
     rejection,
     cpuUs: user + system,
-    latency: latency.counts,
-    lateness: lateness.counts,
+    latencyMs,
+    latenessMs,
   };
 }
 

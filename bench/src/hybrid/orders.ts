@@ -38,10 +38,10 @@ export interface NodeReport {
   readonly keys: Uint32Array;
   /** For each decision, twice the index of its source, plus one if allowed. */
   readonly outcomes: Uint8Array;
-  /** Counts of a Histogram: time from request to decision. */
-  readonly latency: Uint32Array<ArrayBuffer>;
-  /** Counts of a Histogram: delay of each request after it was due. */
-  readonly lateness: Uint32Array<ArrayBuffer>;
+  /** Time from each request to its decision. */
+  readonly latencyMs: Float64Array;
+  /** Delay of each request after it was due. */
+  readonly latenessMs: Float64Array;
   /** Processor time of the node, including its load generator, in microseconds. */
   readonly cpuUs: number;
   /** Error of the first rejected call; there should be none. */

@@ -4,7 +4,6 @@
 import type { Decision } from "tidegate";
 import { startRedis } from "tidegate-test-support/redis-server";
 import { HERE } from "../against/checkout.ts";
-import { Histogram } from "../process/histogram.ts";
 import { allowedByIdeal } from "../traffic/ideal.ts";
 import { type Nodes, startNodes } from "./nodes.ts";
 import { type NodeReport, SOURCES } from "./orders.ts";
@@ -40,8 +39,8 @@ export interface RunResult {
   readonly redis: RedisUse;
   /** Processor time of all nodes, in microseconds. */
   readonly nodeCpuUs: number;
-  readonly latency: Histogram;
-  readonly lateness: Histogram;
+  readonly latencyMs: readonly number[];
+  readonly latenessMs: readonly number[];
   readonly bySource: Readonly<Partial<Record<Decision["source"], number>>>;
   readonly rejection: string | undefined;
 }
@@ -81,8 +80,6 @@ function judge(
 ): Omit<RunResult, "redis"> {
   const allowed = new Uint32Array(workload.keys);
   const bySource: Partial<Record<Decision["source"], number>> = {};
-  const latency = new Histogram();
-  const lateness = new Histogram();
   let requests = 0;
   let nodeCpuUs = 0;
   let lastUs = 0;
@@ -95,8 +92,6 @@ function judge(
     requests += report.outcomes.length;
     nodeCpuUs += report.cpuUs;
     lastUs = Math.max(lastUs, report.askedUs.at(-1) ?? 0);
-    latency.merge(new Histogram(report.latency));
-    lateness.merge(new Histogram(report.lateness));
   }
   const most = Math.floor(workload.capacity + workload.refillPerSecond * seconds);
   return {
@@ -106,8 +101,8 @@ function judge(
     ideal: sum(allowedByIdeal(workload, reports)),
     over: sum(allowed.map((units) => Math.max(units - most, 0))),
     nodeCpuUs,
-    latency,
-    lateness,
+    latencyMs: reports.flatMap(({ latencyMs }) => [...latencyMs]),
+    latenessMs: reports.flatMap(({ latenessMs }) => [...latenessMs]),
     bySource,
     rejection: reports.find(({ rejection }) => rejection !== undefined)?.rejection,
   };

@@ -66,15 +66,12 @@ for (const contender of CONTENDERS) {
       settleMs: 0,
       seed: 1,
     });
-    const { allowed, ideal, over, redis, bySource, latency } = result;
+    const { allowed, ideal, over, redis, bySource, latencyMs } = result;
     assert.equal(result.rejection, undefined);
     assert.equal(result.requests, 600);
     const answers = Object.values(bySource).reduce((sum, count) => sum + count, 0);
     assert.equal(answers, 600);
-    assert.equal(
-      latency.counts.reduce((sum, count) => sum + count, 0),
-      600,
-    );
+    assert.equal(latencyMs.filter((ms) => ms > 0).length, 600);
     assert.ok(ideal >= 120 && ideal < 600, `the ideal allows ${ideal} of 600`);
     assert.ok(allowed >= 120 && allowed < 600, `${allowed} of 600`);
     assert.ok(redis.calls > 0 && redis.calls <= 600, `${redis.calls} calls`);
