@@ -2,12 +2,12 @@
 // serve`. Never ends before the service has drained.
 
 import { spawn } from "node:child_process";
-import { constants } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { whenOrphaned } from "./setup/orphaned.mjs";
 import { root } from "./setup/packages.mjs";
 import { pinnedNode, SOURCE_CONDITION } from "./setup/pinned-node.mjs";
+import { exitWith } from "./setup/run-source.mjs";
 import { ensureService } from "./setup/service-packages.mjs";
 
 // One Ctrl-C arrives here twice: from the terminal, and forwarded by npm. The service treats a second signal as "at
@@ -39,10 +39,4 @@ for (const name of ["SIGINT", "SIGTERM", "SIGHUP"]) {
   });
 }
 whenOrphaned(() => child.kill("SIGTERM"));
-child.on("error", (error) => {
-  console.error(`The service could not be started: ${error.message}`);
-  process.exit(1);
-});
-child.on("exit", (code, signal) => {
-  process.exit(code ?? 128 + constants.signals[signal]);
-});
+exitWith(child, "The service could not be started");

@@ -15,8 +15,13 @@ export function runSource(file, variables = {}) {
   });
   // The program treats Ctrl-C from the terminal and the forwarded signal as one keypress.
   for (const name of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(name, () => child.kill(name));
+  exitWith(child, "The command could not be run");
+}
+
+/** Exits when the child does, with its code as a shell reports it. Prints `failure` if the child cannot start. */
+export function exitWith(child, failure) {
   child.on("error", (error) => {
-    console.error(`The command could not be run: ${error.message}`);
+    console.error(`${failure}: ${error.message}`);
     process.exit(1);
   });
   child.on("exit", (code, signal) => {
