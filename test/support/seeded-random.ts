@@ -1,7 +1,11 @@
 // Reproducible random choices, for tests that choose their work by chance.
 
+import { below, createMulberry32 } from "../../packages/simulator/src/world/seeded-random.ts";
+
 /** A generator. The same seed gives the same values. */
 export interface SeededRandom {
+  /** A number from 0 (included) to 1 (excluded). */
+  next(): number;
   /** A whole number from 0 to `end` - 1. */
   below(end: number): number;
   /** A whole number from `from` to `to`, both included. */
@@ -10,19 +14,14 @@ export interface SeededRandom {
   pick<T>(list: readonly T[]): T;
 }
 
-/** Creates a generator from any whole number. Source: mulberry32, of Tommy Ettinger, in the public domain. */
+/** Creates a generator from any whole number. */
 export function createSeededRandom(seed: number): SeededRandom {
-  let state = seed >>> 0;
-  const below = (end: number) => {
-    state = (state + 0x6d2b79f5) >>> 0;
-    let mixed = Math.imul(state ^ (state >>> 15), state | 1);
-    mixed ^= mixed + Math.imul(mixed ^ (mixed >>> 7), mixed | 61);
-    return Math.floor((((mixed ^ (mixed >>> 14)) >>> 0) / 2 ** 32) * end);
-  };
+  const random = createMulberry32(seed);
   return {
-    below,
-    between: (from, to) => from + below(to - from + 1),
-    pick: (list) => list[below(list.length)]!,
+    next: random.next,
+    below: (end) => below(random, end),
+    between: (from, to) => from + below(random, to - from + 1),
+    pick: (list) => list[below(random, list.length)]!,
   };
 }
 

@@ -2,10 +2,15 @@
 
 import type { Random } from "tidegate/internal";
 
-/** Creates one stream of a seed. Algorithm: mulberry32 by Tommy Ettinger, public domain. */
+/** Creates one stream of a seed. */
 export function createSeededRandom(seed: number, stream = 0): Random {
   // Multiplying spreads the starting states of neighbouring seeds and streams far apart.
-  let state = (Math.imul(seed, 0x9e3779b1) ^ Math.imul(stream + 1, 0x85ebca6b)) >>> 0;
+  return createMulberry32(Math.imul(seed, 0x9e3779b1) ^ Math.imul(stream + 1, 0x85ebca6b));
+}
+
+/** Creates the generator mulberry32 by Tommy Ettinger, which is in the public domain. */
+export function createMulberry32(seed: number): Random {
+  let state = seed >>> 0;
   return {
     next() {
       state = (state + 0x6d2b79f5) >>> 0;

@@ -15,11 +15,6 @@ const SECONDS = 20;
 /** Requests per node and millisecond. All nodes together send five times the limit. */
 const EACH_MS = 1;
 
-const randomOf = (seed: number) => {
-  const random = createSeededRandom(seed);
-  return { next: () => random.below(2 ** 32) / 2 ** 32 };
-};
-
 /** A common but wrong design: each node has its own bucket, and adopts the highest token count of its peers. */
 class LargerBucket {
   tokens = CAPACITY;
@@ -42,7 +37,7 @@ class LargerBucket {
 }
 
 function allowedByLarger(): number {
-  const { next } = randomOf(1);
+  const { next } = createSeededRandom(1);
   const nodes = Array.from({ length: NODES }, () => new LargerBucket());
   let allowed = 0;
   for (let nowMs = 0; nowMs < 1_000 * SECONDS; nowMs += 1) {
@@ -62,7 +57,7 @@ async function allowedByGossip(): Promise<number> {
   const cluster = new Cluster({
     policies: { api: { limits: [tokenBucket({ capacity: CAPACITY, refill: `${RATE}/s` })] } },
     nodes: NODES,
-    random: randomOf(1),
+    random: createSeededRandom(1),
     interval: `${INTERVAL_MS}ms`,
   });
   await cluster.pass(1_000);
@@ -95,7 +90,7 @@ describe("gossip", () => {
           window: { limits: [fixedWindow({ limit: CAPACITY, window: "10s" })] },
         },
         nodes: 4,
-        random: randomOf(2),
+        random: createSeededRandom(2),
         interval: "1s",
       });
       await cluster.pass(5_000);

@@ -11,6 +11,7 @@ import {
   tokenBucket,
 } from "tidegate";
 import { InMemory, type InternalTelemetry, wrapStore } from "tidegate/internal";
+import { createSeededRandom } from "tidegate-test-support/seeded-random";
 import { onlyLong } from "tidegate-test-support/size";
 import { heapUsed } from "../../support/heap-used.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
@@ -21,20 +22,9 @@ const LOG = 500;
 const PERMIT = 570;
 const RECORD = 264;
 
-/** A linear congruential generator, so that the sampled slots are the same in every run. */
-function createSeededRandom() {
-  let state = 1;
-  return {
-    next() {
-      state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0;
-      return state / 2 ** 32;
-    },
-  };
-}
-
 function create(policies: Record<string, PolicyOptions>, maxBytes: number) {
   const clock = createManualClock();
-  const store = new InMemory({ clock, maxBytes, random: createSeededRandom() });
+  const store = new InMemory({ clock, maxBytes, random: createSeededRandom(1) });
   const told = { evicted: 0, overflowed: 0 };
   const telemetry: InternalTelemetry = {
     count(name: string) {

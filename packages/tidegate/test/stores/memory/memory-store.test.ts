@@ -5,26 +5,16 @@ import { test } from "node:test";
 import v8 from "node:v8";
 import { type Clock, fixedWindow, slidingLog, tokenBucket } from "tidegate";
 import { InMemory } from "tidegate/internal";
+import { createSeededRandom } from "tidegate-test-support/seeded-random";
 import { onlyLong } from "tidegate-test-support/size";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import { defaultMaxBytes } from "../../../src/runtime/system.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { roomFor } from "../../support/room-for.ts";
 
-/** A linear congruential generator, so that the sampled slots are the same in every run. */
-function createSeededRandom(seed = 1) {
-  let state = seed;
-  return {
-    next() {
-      state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0;
-      return state / 2 ** 32;
-    },
-  };
-}
-
 function createBounded(keys: number, clock: Clock) {
   const told = { evicted: 0, overflowed: 0 };
-  const store = new InMemory({ maxBytes: roomFor(keys), clock, random: createSeededRandom() });
+  const store = new InMemory({ maxBytes: roomFor(keys), clock, random: createSeededRandom(1) });
   store.attach({
     count(name: string) {
       if (name === "memory_evictions") told.evicted += 1;
@@ -149,7 +139,7 @@ test("unused limit definitions do not accumulate", () => {
 
 test("a long log counts as memory", () => {
   const clock = createManualClock();
-  const store = new InMemory({ clock, maxBytes: 100_000, random: createSeededRandom() });
+  const store = new InMemory({ clock, maxBytes: 100_000, random: createSeededRandom(1) });
   const policy = createPolicy("log", { limits: [slidingLog({ limit: 4_000, window: "1d" })] });
   const check = (key: string) => store.decide(policy, key, 1, true);
   for (let index = 0; index < 1_000; index += 1) check(`k${index}`);
