@@ -72,7 +72,7 @@ test("simulation: prints a line for each configuration, and no broken promise", 
   assert.ok(hybrid![2] < deny![2] / 2, "credit needs few calls");
 });
 
-test("express: responds with the tightest limit, and denies the fourth login", async (context) => {
+test("express: responds with the tightest limit, and limits logins, mails and exports", async (context) => {
   const { said } = start(context, "express/main", "0");
   const url = await eventually(() => {
     const found = /curl -i (http:\/\/127\.0\.0\.1:\d+)\/\n/.exec(said().stdout);
@@ -92,6 +92,15 @@ test("express: responds with the tightest limit, and denies the fourth login", a
     statuses.push(status);
   }
   assert.deepEqual(statuses, [200, 200, 200, 429]);
+
+  const exporting = [1, 2, 3].map(() => fetch(`${url}/export`));
+  const startMs = performance.now();
+  const mails = await Promise.all([1, 2].map(() => fetch(`${url}/mail`, { method: "POST" })));
+  assert.ok(mails.every(({ ok }) => ok));
+  assert.ok(performance.now() - startMs > 900, "the second mail waits for its turn");
+  const exported = await Promise.all(exporting);
+  await Promise.all(exported.map(({ body }) => body?.cancel()));
+  assert.deepEqual(exported.map(({ status }) => status).sort(), [200, 200, 429]);
 });
 
 test("ai-gateway: streams the call that it prints, and denies a second one meanwhile", async (context) => {

@@ -1,4 +1,5 @@
 // The scenarios in the package, most with a tenth of their traffic: each shows the effect that it was written for.
+// checks/counts-check.test.ts runs gossip-restarts.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -120,11 +121,13 @@ test("notifications: leases call the store rarely and allow no more", {
 test("attacker: the store has little load, and other users lose nothing", {
   skip: onlyLong,
 }, async () => {
-  const { central, local } = await run("attacker");
-  const [users, attacker] = central!.traffic;
+  const { central, hybrid, gossip, local } = await run("attacker");
+  const attacker = central!.traffic[1];
   assert.ok(central!.sources.cache! > attacker!.units / 2, "denials are known");
   assert.ok(central!.storeCalls < central!.requests / 2);
-  assert.equal(users!.allowedUnits, users!.idealUnits);
+  for (const { name, traffic } of [central!, hybrid!, gossip!, local!]) {
+    assert.equal(traffic[0]!.allowedUnits, traffic[0]!.idealUnits, name);
+  }
   assert.ok(local!.traffic[1]!.allowedUnits > 2 * attacker!.allowedUnits);
 });
 
@@ -152,6 +155,17 @@ test("gossip-partition: each side allows the whole limit or its share, then the 
   assert.ok(Math.abs(ratio(share, 25, 40) - 1) < 0.1, `their shares: ${ratio(share, 25, 40)}`);
   assert.ok(tenth!.messages.sentBytes > 5 * second!.messages.sentBytes);
   assert.ok(second!.messages.sentBytes > 3 * five!.messages.sentBytes);
+  const errorBefore = (report: ConfigurationReport) =>
+    Math.max(...[0, 5, 10, 15].map((from) => Math.abs(ratio(report, from, from + 5) - 1)));
+  for (const [shorter, longer] of [
+    [tenth!, second!],
+    [second!, five!],
+  ] as const) {
+    assert.ok(longer.messages.sent < shorter.messages.sent, `${longer.name} sends fewer messages`);
+    assert.ok(errorBefore(longer) > errorBefore(shorter), `${longer.name} is less accurate`);
+    assert.ok(longer.allowedUnits < shorter.allowedUnits, `${longer.name} allows less in total`);
+  }
+  assert.ok(ratio(second!, 20, 25) < 1.1 && ratio(second!, 30, 40) > 1.9, "detected later");
 });
 
 test("regions: a remote store adds latency, gossip does not, and weights keep the limit", {
@@ -179,7 +193,12 @@ test("fair-shares: each stream is within 5 % of its exact share", { skip: onlyLo
 test("model-budgets: users keep their tokens, and the agent gets its budget", {
   skip: onlyLong,
 }, async () => {
-  const [users, agent] = (await run("model-budgets", { whole: true })).tokens!.traffic;
+  const { tokens, "tokens and calls": bounded } = await run("model-budgets", { whole: true });
+  const [users, agent] = tokens!.traffic;
   assert.equal(users!.allowedUnits, users!.units);
   assert.ok(agent!.allowedUnits >= 180_000 && agent!.allowedUnits < 0.1 * agent!.units);
+  assert.ok(
+    bounded!.traffic[1]!.allowedUnits < 0.7 * agent!.allowedUnits,
+    "three calls in flight slow the agent down",
+  );
 });
