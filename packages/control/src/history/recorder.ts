@@ -144,7 +144,8 @@ export class Recorder {
     const { steps, failure } = await this.read(page);
     if (failure !== undefined) throw new Error(failure);
     const packed: string[] = [];
-    for (const step of steps) packed.push(await pack(step, this.#options.timers));
+    for (const [index, step] of steps.entries())
+      packed.push(await pack(step, this.#options.timers, page.starts[index]));
     return packed;
   }
 
@@ -157,7 +158,7 @@ export class Recorder {
         const step = await this.#stepOf(part);
         const packed = await pack(step, this.#options.timers);
         for (const { stepMs } of TIERS)
-          await this.#write(nameOf(stepMs, startOf(part.minuteMs, stepMs)), step, packed);
+          await this.#write({ stepMs, startMs: startOf(part.minuteMs, stepMs) }, step, packed);
         if (this.#parts[0] === part) this.#parts.shift();
       }
       if (this.#failures >= LOGGED_FAILURES) logger.info({}, "writing the history works again");
@@ -242,9 +243,9 @@ export class Recorder {
     return { ...parts.at(-1)!, spans: [...new Set(parts.flatMap((part) => part.spans))], traffic };
   }
 
-  async #packSum(steps: readonly Step[]): Promise<string> {
+  async #packSum(steps: readonly Step[], startMs?: number): Promise<string> {
     const { timers } = this.#options;
-    return pack(await inSlices(addSteps(steps), timers), timers);
+    return pack(await inSlices(addSteps(steps), timers), timers, startMs);
   }
 
   async #stepOf(part: HistoryPart): Promise<Step> {
@@ -259,7 +260,12 @@ export class Recorder {
     return contains(step, [this.#writer, number]);
   }
 
-  async #write(name: string, step: Step, packed: string): Promise<void> {
+  async #write(
+    { stepMs, startMs }: Record<"stepMs" | "startMs", number>,
+    step: Step,
+    packed: string,
+  ): Promise<void> {
+    const name = nameOf(stepMs, startMs);
     const { store, settings } = this.#options;
     const ttlMs = expiryOf(name, settings.keep) - this.#now();
     if (ttlMs <= 0) return;
@@ -270,7 +276,7 @@ export class Recorder {
       const stored = await unpack(before);
       isWritten = contains(stored, step.writers[0]!);
       if (stored.isNewer || (isWritten && !before!.includes("\n"))) return;
-      const after = await this.#packSum(isWritten ? [stored] : [stored, step]);
+      const after = await this.#packSum(isWritten ? [stored] : [stored, step], startMs);
       if (await store.swap(name, { before, after, part: isWritten ? "" : packed, ttlMs })) return;
     }
     if (!isWritten) throw new Error("other nodes were writing at the same time");

@@ -64,7 +64,7 @@ export interface Step {
   /** The last part of each process that this step contains, so that a repeated write adds nothing. */
   readonly writers: readonly (readonly [writer: string, part: number])[];
   readonly level: number;
-  /** Whether policies or events were dropped. */
+  /** Whether policies or events were dropped, other than the starts and stops of short jobs. */
   readonly isCut: boolean;
   /** Whether a stored step was skipped because its format is newer. Such a step is neither read nor replaced. */
   readonly isNewer?: boolean | undefined;
@@ -107,28 +107,36 @@ export function* addSteps(all: readonly Step[]): Steps<Step> {
 
 const isFault = ({ kind }: Span) => kind === "outage" || kind === "loss";
 
-function* trim(step: Step, level: number): Steps<Step> {
+function* trim(step: Step, level: number, startMs: number): Steps<Step> {
   const halvings = Math.max(0, level + 1 - LEVELS.length);
   const busiest = step.tallies
     .toSorted((a, b) => b.denied - a.denied || b.allowed - a.allowed)
     .slice(0, MAX_POLICIES >> halvings);
-  const spans = step.spans
+  // Short jobs are dropped first, and leave no gap, because their requests stay counted. A process from an earlier step
+  // must keep its stop, or it would seem to have crashed.
+  const isShortJob = ({ kind, isOver, atMs }: Span) => kind === "node" && isOver && atMs >= startMs;
+  const needed = step.spans.filter((span) => !isShortJob(span));
+  const spans = needed
     .toSorted((a, b) => Number(isFault(b)) - Number(isFault(a)))
+    .concat(step.spans.filter(isShortJob))
     .slice(0, MAX_SPANS >> halvings);
   const most = LEVELS[level - halvings]!;
   const tallies = yield* mapSteps(busiest, (tally) => trimKeys(tally, most));
-  const isCut = tallies.length < step.tallies.length || spans.length < step.spans.length;
+  const isCut = tallies.length < step.tallies.length || spans.length < needed.length;
   return { ...step, tallies, spans, level, isCut: isCut || step.isCut };
 }
 
 /** The version is a hash of the content. It also serves as a checksum, because Brotli has none. */
 const versionOf = (bytes: Buffer) => hash("sha256", bytes).slice(0, VERSION_LENGTH);
 
-/** Returns at most MAX_STEP_BYTES of ASCII that start with a version. Compresses on another thread. */
-export async function pack(step: Step, timers: Timers): Promise<string> {
+/**
+ * Returns at most MAX_STEP_BYTES of ASCII that start with a version. Compresses on another thread.
+ * @param startMs the start of the step. A part of a step needs none.
+ */
+export async function pack(step: Step, timers: Timers, startMs = Infinity): Promise<string> {
   const params = { [constants.BROTLI_PARAM_QUALITY]: 5, [constants.BROTLI_PARAM_LGWIN]: 18 };
   for (let { level } = step; ; level += 1) {
-    const trimmed = await inSlices(trim(step, level), timers);
+    const trimmed = await inSlices(trim(step, level, startMs), timers);
     if (sumOf(trimmed.tallies, ({ keys }) => keys.length) > MAX_KEYS) continue;
     const json = JSON.stringify({ format: FORMAT, ...trimmed });
     const bytes = await promisify(brotliCompress)(json, { params });

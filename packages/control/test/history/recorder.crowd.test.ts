@@ -144,3 +144,28 @@ test("a node that sees an outage still waits for its last write if the store ans
   await recorder.close();
   assert.equal(writes, TIERS.length);
 });
+
+test("210 short jobs in an hour leave no gap, and displace no other process", async () => {
+  const store = stepsInMemory(() => false);
+  const { timers, jump } = createClock(at("02:59"));
+  const readiness = { check: () => ({ store: "reachable" as const, circuits: [] }) };
+  const shared = { settings: HISTORY_DEFAULTS, store, readiness, timers, logger: console };
+  const start = (node: string) => {
+    const telemetry = new ServiceTelemetry({ api: collectPolicyFacts({ limits: [] }, "local") });
+    telemetry.onDecision(decisionWith({ key: "eve", allowed: false }));
+    return { telemetry, recorder: new Recorder({ ...shared, node, telemetry }) };
+  };
+  const earlier = start("earlier");
+  jump(at("03:00"));
+  earlier.telemetry.rotate();
+  for (let job = 0; job < 210; job += 1) {
+    await start(`job@host:${job}`).recorder.close();
+    jump(15_000);
+  }
+  await earlier.recorder.close();
+  await recordIn(store, "running")([]);
+  const { isCut, tallies, spans } = await unpack((await store.get(NAMES)).at(-1)!);
+  assert.deepEqual([isCut, tallies[0]!.denied], [false, 210]);
+  const others = spans.map(({ node }) => node).filter((node) => !node.startsWith("job@"));
+  assert.deepEqual(others, ["earlier", "running"]);
+});
