@@ -85,7 +85,7 @@ function Difference({ form }) {
     const element = /** @type {HTMLFormElement} */ (output.current?.form);
     const update = () => {
       const lines = form.difference?.(new FormData(element));
-      setText(lines ? lines.join("\n") || "No limit is changed yet." : "");
+      setText(lines ? lines.join("\n") || "You have not changed a limit yet." : "");
     };
     element.addEventListener("input", update);
     new MutationObserver(update).observe(element, { childList: true, subtree: true });

@@ -29,7 +29,7 @@ export function ChangesPage() {
     "Filter changes",
     currentRange(),
   );
-  const head = html`<${PageHead} title="Changes" note="Made while the service runs, newest first" />
+  const head = html`<${PageHead} title="Changes" note="Changes made at run time, newest first" />
     <${RangePicker} present="All" />`;
   if (data === undefined) return html`${head}<${Loading} problem=${problem} />`;
   const undone = new Set(data.changes.map(({ undoes }) => undoes));

@@ -63,7 +63,7 @@ export function Chart(props) {
 
 /** @param {History | undefined} history */
 function whyEmpty(history) {
-  if (!history?.isOn || history.gaps.length > 0) return "Unknown.";
+  if (!history?.isOn || history.gaps.length > 0) return "No history is available.";
   return currentRange() || history.policies.length > 0
     ? "Nothing to draw in this range."
     : "New requests take about 20 seconds to appear here.";
@@ -85,6 +85,20 @@ function firstStep({ from, stepMs, policies, events, gaps }) {
   return requests.length > 0 ? Math.max(0, Math.min(...requests, ...faults) - 1) : 0;
 }
 
+/** Nodes may take this long to add a request to the history. */
+const LAG_SECONDS = 20;
+
+/**
+ * Scales the count of an unfinished step to a whole step, so that steady traffic is a level line. Scaling stops at the
+ * count of the previous step, because a short burst would otherwise become a peak that never happened.
+ * @param {(number | null)[]} counts @param {number} share of the last step that has been counted
+ */
+function estimateLastStep(counts, share) {
+  const last = counts.at(-1) ?? null;
+  if (last === null) return null;
+  return Math.max(last, Math.min(counts.at(-2) ?? 0, share > 0 ? last / share : Infinity));
+}
+
 /** @param {Props} props */
 function Plot({ title, history, lines, isSmall = false }) {
   const element = useRef(/** @type {HTMLElement | null} */ (null));
@@ -93,8 +107,9 @@ function Plot({ title, history, lines, isSmall = false }) {
   const from = secondsOf(history.from);
   const step = history.stepMs / 1_000;
   const steps = Math.round((secondsOf(history.to) - from) / step);
+  const end = secondsOf(history.isUnfinished ? history.now : history.to);
   // One more point ends the last step.
-  const times = Array.from({ length: steps + 1 }, (_, index) => from + index * step);
+  const times = [...Array.from({ length: steps }, (_, index) => from + index * step), end];
   const first = firstStep(history);
   events.current = history.events.filter(
     ({ at }) => first === 0 || secondsOf(at) >= from + first * step,
@@ -103,16 +118,21 @@ function Plot({ title, history, lines, isSmall = false }) {
   const isUnknown = (/** @type {number} */ index) =>
     history.gaps.length > 0 &&
     !lines.some(({ values }) => typeof values !== "number" && values[index]);
-  const columns = lines.map(({ values }) => {
-    if (typeof values === "number") return times.slice(first).map(() => values);
-    const counts = times
-      .slice(1)
-      .map((_, index) => (isUnknown(index) ? null : (values[index] ?? 0)));
-    const last = counts.pop() ?? null;
-    const before = counts.at(-1) ?? null;
-    // A line must not drop at an unfinished step. It then ends before that step, whose count is only a dot.
-    const drops = history.isUnfinished && Number(last) < Number(before);
-    return [...counts, drops ? before : last, last].slice(first);
+  const starts = times.slice(0, -1);
+  const counts = lines.map(({ values }) =>
+    starts
+      .map((_, index) => {
+        if (typeof values === "number") return values;
+        return isUnknown(index) ? null : (values[index] ?? 0);
+      })
+      .slice(first),
+  );
+  const counted = useRef(counts);
+  counted.current = [starts.slice(first), ...counts];
+  const share = history.isUnfinished ? (end - Number(starts.at(-1)) - LAG_SECONDS) / step : 1;
+  const columns = counts.map((column) => {
+    const last = estimateLastStep(column, share);
+    return [...column.slice(0, -1), last, last];
   });
   /** @type {uPlot.AlignedData} */
   const data = [times.slice(first), ...columns];
@@ -125,7 +145,11 @@ function Plot({ title, history, lines, isSmall = false }) {
       setSelect: [zoom],
     };
     const created = new uPlot(
-      { ...size(), ...plotOptions(lines, isSmall, history.isUnfinished), hooks },
+      {
+        ...size(),
+        ...plotOptions(lines, { isSmall, isUnfinished: history.isUnfinished }, counted),
+        hooks,
+      },
       data,
       parent,
     );
@@ -194,10 +218,11 @@ function drawEvents(plot, events) {
 }
 
 /**
- * @param {Line[]} lines @param {boolean} isSmall @param {boolean} isUnfinished
+ * @param {Line[]} lines @param {{ isSmall: boolean, isUnfinished: boolean }} options
+ * @param {{ current: (number | null)[][] }} counted for the legend: the starts of the steps, then the unscaled counts
  * @returns {Omit<uPlot.Options, "width" | "height">}
  */
-function plotOptions(lines, isSmall, isUnfinished) {
+function plotOptions(lines, { isSmall, isUnfinished }, counted) {
   /** At midnight, the day. @param {number} seconds */
   const clock = (seconds) => {
     const time = new Date(seconds * 1_000).toLocaleTimeString("en-GB").slice(0, 5);
@@ -209,17 +234,17 @@ function plotOptions(lines, isSmall, isUnfinished) {
   const hasLimit = lines.some(({ values }) => typeof values === "number");
   /** @param {uPlot} plot @param {number} series */
   const summary = ({ data }, series) => {
-    const values = Array.from(data[series] ?? [], Number);
-    if (hasLimit) return series === 0 ? "at the peak" : short(Math.max(...values));
-    if (series === 0) return `all ${duration(1_000 * (Number(values.at(-1)) - Number(values[0])))}`;
-    // The last step has two points, and its count is in the second.
-    return short(values.toSpliced(-2, 1).reduce((sum, value) => sum + value, 0));
+    const values = Array.from(counted.current[series] ?? [], Number);
+    if (hasLimit) return series === 0 ? "Peak" : short(Math.max(...values));
+    if (series > 0) return short(values.reduce((sum, value) => sum + value, 0));
+    const length = duration(1_000 * (Number(data[0].at(-1)) - Number(data[0][0])));
+    return isUnfinished ? `Total, last ${length}` : `Total over ${length}`;
   };
   /** Without a cursor, the legend sums up the chart. @type {(format: typeof clock) => uPlot.Series.Value} */
   const legend = (format) => (plot, _value, series, index) => {
     if (typeof index !== "number") return summary(plot, series);
     const isLast = index >= plot.data[0].length - 2;
-    const value = plot.data[series]?.at(isLast ? (series === 0 ? -2 : -1) : index);
+    const value = counted.current[series]?.at(isLast ? -1 : index);
     if (typeof value !== "number") return "unknown";
     return format(value) + (series === 0 && isLast && isUnfinished ? ", so far" : "");
   };
@@ -254,30 +279,21 @@ function plotOptions(lines, isSmall, isUnfinished) {
         label: "Time",
         value: legend((seconds) => localTime(new Date(seconds * 1_000).toISOString())),
       },
-      ...lines.map((line) => ({ ...seriesOf(line, isUnfinished), value: legend(short) })),
+      ...lines.map((line) => ({ ...seriesOf(line), value: legend(short) })),
     ],
   };
 }
 
-/** Lines have no area, because the colours of areas would mix. @param {Line} line @param {boolean} isUnfinished */
-function seriesOf({ label, tone, values, isPart }, isUnfinished) {
+/** Lines have no area, because the colours of areas would mix. @param {Line} line */
+function seriesOf({ label, tone, values, isPart }) {
   const isLimit = typeof values === "number";
-  const hasDot = isUnfinished && !isLimit;
   const stepped = uPlot.paths.stepped?.({ align: 1 });
   return /** @satisfies {uPlot.Series} */ ({
     label,
     width: 2,
     dash: isLimit ? [8, 6] : isPart ? [3, 3] : [],
     stroke: () => colour(tone),
-    points: {
-      show: hasDot,
-      size: 7,
-      fill: () => colour("surface"),
-      filter: ({ data }) => (hasDot ? [data[0].length - 1] : null),
-    },
-    paths: (plot, series, first, last) => {
-      const drops = plot.data[series]?.at(-1) !== plot.data[series]?.at(-2);
-      return stepped?.(plot, series, first, last - Number(drops)) ?? null;
-    },
+    points: { show: false },
+    ...(stepped && { paths: stepped }),
   });
 }

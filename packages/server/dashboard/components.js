@@ -4,6 +4,7 @@ import { useEffect, useState } from "preact/hooks";
 import { useResource } from "./api.js";
 import { exact, linkTo, localTime, percent, short } from "./format.js";
 import { html } from "./html.js";
+import { useService } from "./service.js";
 
 /** @import { ComponentChildren as Children } from "preact" */
 /** @import { PolicyEntry, PolicyTraffic } from "../src/node/resources.ts" */
@@ -59,9 +60,12 @@ export function Reach({ code }) {
 
 /** @param {Pick<PolicyEntry, "origin" | "code">} props */
 export function Byline({ origin, code }) {
+  const source = useService().status.servesExamples
+    ? "Example policy"
+    : "From the configuration file";
   if (code && !origin)
     return html`<p class="muted">From the code of ${code.applications.join(", ")}</p>`;
-  if (origin === undefined) return html`<p class="muted">From the configuration file</p>`;
+  if (origin === undefined) return html`<p class="muted">${source}</p>`;
   const { reason, author, caller, at } = origin;
   const by = author === caller ? author : `${author} (as ${caller})`;
   return html`<p class="muted">“${reason}” · ${by === "local" ? "a local user" : by} · ${localTime(at)}</p>`;

@@ -132,11 +132,11 @@ function OtherLimits({ plans, draft, hasLimits }) {
   const [isOnly, setOnly] = useState(hasLimits && existing?.only === true);
   const only = html`<label class="choice">
     <input type="checkbox" name="only" checked=${isOnly} onChange=${() => setOnly(!isOnly)} />
-    Only these limits. Otherwise the unchanged ones follow the policy or the plan.
+    Only these limits. If unchecked, limits that you do not edit follow the policy or the plan.
   </label>`;
   const plan = html`<label>Plan
     <select name="plan">
-      ${hasLimits && html`<option value="">whichever the key has</option>`}
+      ${hasLimits && html`<option value="">the key's current plan</option>`}
       ${plans.map((name) => html`<option selected=${name === chosen}>${name}</option>`)}
     </select>
   </label>`;

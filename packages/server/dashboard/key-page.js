@@ -92,7 +92,7 @@ function Answer({
     <h2>${summary}</h2>
     ${waits && html`<p>The wait ends on ${localTime(allowedAt)}.</p>`}
     ${past && html`<p class="lead">${past}</p>`}
-    ${recent && html`<p>The first was on ${localTime(recent.since)}. ${recent.remedy}</p>`}
+    ${recent && html`<p>The first denial was on ${localTime(recent.since)}. ${recent.remedy}</p>`}
     ${historyNote && html`<p>${historyNote}</p>`}
   </section>`;
 }
@@ -107,7 +107,8 @@ function KeyHistory({ explanation: { policy, key, limits, definitions } }) {
   if (!history?.key) {
     const isKept = history?.isOn && history.keys !== "off" && history.gaps.length === 0;
     const text =
-      "This key has no history in this range: it was never a top key. It may still have been denied.";
+      "This key has no history in this range: only the busiest and most denied keys are recorded. " +
+      "It may still have been denied.";
     return html`${range}${isKept && !isTop && html`<p class="notice accent">${text}</p>`}`;
   }
   // A key may take a whole daily quota in one step, so a limit is never spread over its window.
@@ -117,7 +118,7 @@ function KeyHistory({ explanation: { policy, key, limits, definitions } }) {
       const windows = history.stepMs / windowMs;
       const isBucket = definitions[index]?.algorithm.endsWith("bucket");
       return {
-        label: isBucket ? `Limit “${name}” with its refill` : `Limit “${name}” now`,
+        label: isBucket ? `Limit “${name}”, burst + refill` : `Limit “${name}” now`,
         tone: "bad",
         values: Math.round(limit * (isBucket ? 1 + windows : Math.ceil(windows))),
         refill: isBucket ? Math.round(limit * windows) : 0,
@@ -160,7 +161,7 @@ function Usage({ outlook: { limits, allowed, limitName } }) {
         <span class="number">${amount}</span>
       </div>
       ${!fairShare && html`<${Bar} share=${1 - remaining / limit} tone=${denies ? "bad" : "accent"} />`}
-      <p class="muted">${summary}${resetAfterMs > 0 && ` · all units back in ${duration(resetAfterMs)}`}</p>
+      <p class="muted">${summary}${resetAfterMs > 0 && ` · full again in ${duration(resetAfterMs)}`}</p>
     </li>`;
   });
   return html`<ul class="rows">${rows}</ul>`;
@@ -202,7 +203,7 @@ function Source({ explanation }) {
   const hash = explanation.code ? undefined : fileHash;
   return html`<${Card} title="About this answer">
     <p>${withLocalTimes(freshness)}</p>
-    <${Facts} of=${{ Node: node, Revision: revision, "Hash of the policies": hash }} />
+    <${Facts} of=${{ Node: node, Revision: revision, "Policy hash": hash }} />
     <form class="line bottom" onSubmit=${withFields(submit)}>
       <label class="grow">Cost of the request
         <input name="cost" required defaultValue=${JSON.stringify(cost)} title='A number, or JSON: {"tokens": 1200}' />

@@ -89,7 +89,7 @@ function Header({ page, isLive }) {
   const isLocal = !hasToken() && caller === "local";
   return html`<header>
     <p class="brand"><img src="dashboard/icon.svg" alt="" />
-      <span>Tidegate<small title="Its applications, its Redis, and its id">Deployment: ${deployment}</small></span>
+      <span>Tidegate<small title="Applications, Redis and deployment id">Deployment: ${deployment}</small></span>
     </p>
     <nav aria-label="Pages">${links}</nav>
     <${SearchForm} />

@@ -8,17 +8,9 @@ import { useService } from "./service.js";
 
 /** @import { NodeStatus } from "../src/node/resources.ts" */
 
-const COLUMNS = [
-  "Node",
-  "State",
-  "Started",
-  "Version",
-  "Revision",
-  "Hash of the policies",
-  "Store",
-];
+const COLUMNS = ["Node", "State", "Started", "Version", "Revision", "Policy hash", "Store"];
 const NOT_JOINED =
-  "A process that has not called joinDashboard() is not listed, and follows no change.";
+  "A process that has not called joinDashboard() is not listed, and ignores changes made here.";
 
 export function NodesPage() {
   const { nodes, degraded, unknownNodes, node: own } = useService().status;
@@ -35,7 +27,7 @@ export function NodesPage() {
   const row = (name) => {
     const node = nodes.find((other) => other.name === name);
     const silent = html`<td>${badge("unknown", false)}</td>
-      <td colspan="5" class="muted">No report arrives from this node. It may still answer requests.</td>`;
+      <td colspan="5" class="muted">This node is not reporting. It may still answer requests.</td>`;
     return html`<tr key=${name}>
       <th scope="row">${name}</th>${node ? html`<${Cells} ...${{ node, reference, filesDiffer }} />` : silent}
     </tr>`;

@@ -84,7 +84,7 @@ function HowToJoin() {
   return html`<${Card} title="No application has joined yet">
     <p>Install the package <code>tidegate-dashboard-agent</code>, and add this line before your application listens:</p>
     <pre>await joinDashboard(limiter);</pre>
-    <p class="muted">Its store needs the same Redis and prefix as this dashboard. It then appears within seconds.</p>
+    <p class="muted">The application appears within seconds if it uses the same Redis and prefix as this dashboard.</p>
   <//>`;
 }
 

@@ -53,8 +53,8 @@ export function SearchPage({ query }) {
     note="All policies · ${past.isLive ? "Traffic of the last hour" : past.note}" /><${Range} past=${past} />`;
   if (!past.history && !past.problem) return html`${head}<${Loading} />`;
   return html`${head}
-    <${Card} title="Keys that contain it" aside="denied ones first; add a word to narrow it">
-      <${Rows} items=${matches} row=${row} size=${5} empty="None was recorded in this range. Try a longer one." />
+    <${Card} title="Keys that contain it" aside="denied keys first; add a word to narrow the search">
+      <${Rows} items=${matches} row=${row} size=${5} empty="No match was recorded. Try a longer time range." />
     <//>
     <${Card} title="This exact key">
       <${Rows} items=${exact} row=${row} size=${10} empty="No other policies." />

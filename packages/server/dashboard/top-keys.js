@@ -39,7 +39,7 @@ export function TopKeys({ title, unit, tone, policy, keys = [], total = 0, isHas
     <div class="ranking" ref=${element}>
       <${Rows} items=${shown.current} row=${row} size=${10} empty="No keys in this range." />
     </div>
-    ${rest > 0 && html`<p class="muted">${plural(rest, "more denial")}, of keys not listed or not kept.</p>`}
+    ${rest > 0 && html`<p class="muted">${plural(rest, "more denial")} for keys that are not listed.</p>`}
   <//>`;
 }
 

@@ -17,6 +17,7 @@ import type { Surroundings } from "./telemetry/surroundings.ts";
 
 /** The configuration file after a change: valid, or with its problems. */
 export type Reloaded = {
+  readonly file?: string | undefined;
   readonly warnings?: readonly string[];
   /** Whether the file has just changed, so that its writer may not have finished. */
   readonly mayBeCut?: boolean;
@@ -37,7 +38,7 @@ export type Reloads = ReturnType<typeof createReloads>;
 export function createReloads(
   running: Configuration,
   open: ReadonlyMap<string, unknown>,
-  node: Pick<ServiceNode, "control" | "recorder">,
+  node: Pick<ServiceNode, "control" | "recorder" | "servesExamples">,
   around: Surroundings,
 ) {
   const { problems } = node.control;
@@ -75,6 +76,7 @@ export function createReloads(
     if (amended === undefined) return undefined;
     applied = next;
     accepted = next;
+    if (loaded.file !== undefined) node.servesExamples = false;
     const changed = fixed.filter(
       (name) => !isDeepStrictEqual(valueAt(running, name), valueAt(next, name)),
     );

@@ -75,7 +75,7 @@ export type FrontendList = readonly (readonly [
 export async function startWithFrontends(
   configuration: Configuration,
   frontendList: FrontendList = NAMED_FRONTENDS,
-  ports: ServicePorts = {},
+  { servesExamples = false, ...ports }: ServicePorts & { servesExamples?: boolean } = {},
 ): Promise<Service> {
   const { logger = createLogger(configuration.log.level), timers = systemTimers } = ports;
   const budget = new ConnectionBudget(timers);
@@ -95,6 +95,7 @@ export async function startWithFrontends(
     const tracing = await openTracing(configuration, timers, logger);
     closers.push(() => tracing?.close());
     const node = await openNode(configuration, createPolicyRules(configuration), nodeAround);
+    node.servesExamples = servesExamples;
     closers.push(node.close);
     const { limiter, readiness, gossip } = node;
     const { secure, stop } = watchCertificates(configuration, gossip?.transport, around);

@@ -37,7 +37,7 @@ test("no peek frees a caller of CL.THROTTLE, and explain shows the limit of its 
   for (let count = 0; count < 5; count += 1) await send("CL.THROTTLE bob 2 1 86400");
   assert.match(
     await run("explain", "cell", "bob"),
-    /The next request: Denied: .*0 of 3 left.*\(3 at once, refilled at 1\/d\)/s,
+    /The next request would be denied: .*0 of 3 left.*\(burst of 3, refilled at 1\/d\)/s,
   );
   const { json, headers } = await http("GET", "/v1/status?policy=cell&key=bob");
   assert.deepEqual(
@@ -98,7 +98,7 @@ for (const only of [[], ["--only"]]) {
     const { id, summary } = JSON.parse(
       await run("override", "set", "api", "ann", ...limit, "--reason", "r", "--json"),
     );
-    const own = "500 at once, refilled at 50/s";
+    const own = "burst of 500, refilled at 50/s";
     assert.equal(
       summary,
       only.length > 0 ? `only ${own}` : `${own} (still in force: 1,000 per 36500d)`,

@@ -64,7 +64,7 @@ test("an application appears, a key is blocked, and a policy returns to its code
   await assertUsable(page);
 
   await joinDashboard(limiter, { name: "shop" });
-  await see(page, "3 at once");
+  await see(page, "burst of 3");
   await visit(page, "search?key=eve");
   await see(page, /^Unknown$/);
   const check = () => limiter.check({ policy: "api", key: "eve" });

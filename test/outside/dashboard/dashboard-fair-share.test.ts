@@ -32,7 +32,7 @@ test("a key of a fair share gets a weight, and its override has no bucket of its
   await press(page, "Override limits");
   await page.getByLabel("Weight").fill("4");
   await save(page);
-  await see(page, "100 at once for all keys, refilled at 10/d, with weight 4");
+  await see(page, "burst of 100 shared by all keys, refilled at 10/d, with weight 4");
   const { overrides } = await admin<OverridePage>(node, "policies/api/overrides");
   assert.deepEqual(overrides[0]!.limits, [
     { algorithm: "fair-share", name: "/fair-share", weight: 4 },

@@ -130,19 +130,51 @@ test("a first visit fills the chart with the traffic so far, and leads with numb
       assert.deepEqual(await page.locator(".u-value").allInnerTexts(), values),
     );
   await see(page, "Local access only");
-  await legendIs("all 3 min", "4", "2");
+  await legendIs("Total, last 2 min", "4", "2");
   await pointAtLastStep(page);
   await legendIs("2 Feb, 09:01:00 UTC, so far", "1", "0");
   await page.getByRole("link", { name: "1h" }).click();
-  await legendIs("all 61 min", "4", "2");
+  await legendIs("Total, last 60 min", "4", "2");
   await visit(page, "key?policy=api&key=ann");
-  await legendIs("all 3 min", "3", "2", "at the peak", "3", "3");
+  await legendIs("Total, last 2 min", "3", "2", "Peak", "3", "3");
 
   await page.setViewportSize({ width: 400, height: 700 });
   const from = page.getByLabel("From", { exact: true });
   assert.equal(await from.isVisible(), false);
   await page.getByText("Custom", { exact: true }).click();
   await from.waitFor();
+  await assertUsable(page);
+});
+
+test("steady traffic is a level line up to now, and a bucket shows its sustained rate", async (t) => {
+  let page: Page;
+  t.after(() => page?.close());
+  const { timers, jump } = createClock(at("09:00"));
+  const limits = [{ algorithm: "token-bucket", capacity: 50, refill: "5/m" }] as const;
+  const node = await startRecording(t, { policies: { api: { limits } } }, timers);
+  for (let sent = 0; sent < 15; sent += 1) await node.check("ann").then(() => jump(10_000));
+  page = await openDashboard(
+    t,
+    { adminPort: node.service.addresses.admin.port },
+    "nodes",
+    at("09:02"),
+  );
+  await see(page, "Policy hash");
+  await see(page.locator(".brand"), /^Deployment: \w{8}$/);
+  // Record the points that uPlot draws on its canvas.
+  await page.evaluate(`import("uplot").then(({ default: { paths } }) => {
+    const stepped = paths.stepped({ align: 1 });
+    paths.stepped = () => (plot, ...rest) => ((window.drawn = plot.data), stepped(plot, ...rest));
+  })`);
+  await visit(page, "");
+  await eventually(async () => {
+    const [times, allowed] = await page.evaluate<number[][]>("window.drawn ?? []");
+    assert.deepEqual(allowed, [0, 6, 6, 6, 6]);
+    assert.equal(times!.at(-1)! * 1_000, Date.parse(timers.timestamp()));
+  });
+  await see(page.locator(".u-legend"), /^15$/);
+  await visit(page, "key?policy=api&key=ann");
+  await page.getByRole("img", { name: "burst + refill 55, Sustained rate 5" }).waitFor();
   await assertUsable(page);
 });
 
@@ -168,7 +200,7 @@ test("a past range shows who shadow mode would deny, and the denials without a k
   await check(node, "greedy", 9);
   const page = await openDashboard(t, node, "policy?name=api&last=1h");
   await see(card(page, "Shadow would deny"), "greedy");
-  await see(card(page, "Most denied"), "2 more denials, of keys not listed or not kept.");
+  await see(card(page, "Most denied"), "2 more denials for keys that are not listed.");
   await assertUsable(page);
   await card(page, "Shadow would deny").getByRole("link", { name: "greedy" }).click();
   await see(

@@ -73,7 +73,7 @@ test("a denied customer is found and gets a higher limit, by keyboard alone", as
   assert.equal((await check(node, KEY)).allowed, true);
   assert.ok((await overrideOf(node)).until, "an override ends by default");
   await enter(page.getByRole("button", { name: "Block" }), "\n");
-  await see(page, "replaces the override “1,000 at once");
+  await see(page, "replaces the override “burst of 1,000");
 });
 
 test("every page is accessible, fits a phone, and shows an odd key as text", async (t) => {
@@ -199,13 +199,13 @@ test("an override gets a plan, or limits that apply alone", async (t) => {
   assert.equal((await check(node, KEY)).limit, 30);
   await see(page, "plan pro");
   await visit(page, "policy?name=api");
-  await see(page, "30 at once");
+  await see(page, "burst of 30");
   await page.getByRole("button", { name: "Edit", exact: true }).click();
   await page.getByLabel("Other limits").check();
   await page.getByText("The limits that you leave unchanged").click();
   await page.getByLabel("Only these limits").check();
   await save(page);
-  assert.match((await overrideOf(node)).summary, /^only 30 at once/);
+  assert.match((await overrideOf(node)).summary, /^only burst of 30/);
 });
 
 test("a raised bucket is saved alone, so the other limits follow a new plan", async (t) => {
@@ -371,7 +371,7 @@ test("a wrong file and a lost connection show on top until they end", async (t) 
   await see(page.locator("table"), /^problems since \d/);
   await visit(page, "");
   writeFileSync(node.file, POLICIES.replace("capacity: 3", "capacity: 8"));
-  await see(page, "8 at once");
+  await see(page, "burst of 8");
   await alert.waitFor({ state: "detached" });
   await page.context().setOffline(true);
   await see(alert, "out of date");

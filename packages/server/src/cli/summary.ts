@@ -84,7 +84,7 @@ function firstOf(lines: readonly string[], most: number): string[] {
   return [...lines.slice(0, most), ...more];
 }
 
-/** Returns a line for each policy: "api    100 at once, refilled at 10/s; 1,000 per 1m (default, 2 overrides)". */
+/** Returns a line for each policy: "api    burst of 100, refilled at 10/s; 1,000 per 1m (default, 2 overrides)". */
 export function sayPolicies(configuration: Configuration): string[] {
   const { defaultPolicy } = configuration;
   const policies = Object.entries(configuration.policies);

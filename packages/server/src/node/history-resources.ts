@@ -85,6 +85,7 @@ const historyEvent = resource("HistoryEvent", {
 export const history = resource("History", {
   from: time("The start of the first step"),
   to: time("The end of the last step, which may not have come yet"),
+  now: time("The time of this answer, by the clock of the node"),
   isUnfinished: flag("True if the last step has not ended, so that its counts still grow"),
   stepMs: count("The length of a step: a minute, or more for long and for old ranges"),
   keptFrom: time("Nothing is kept from before this time"),

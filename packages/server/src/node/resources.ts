@@ -179,7 +179,7 @@ const policyEntry = resource("Policy", {
   name: text(),
   coordination: v.picklist(COORDINATIONS),
   definition: policyDefinition,
-  summary: text('The limits in words: "100 at once, refilled at 10/s"'),
+  summary: text('The limits in words: "burst of 100, refilled at 10/s"'),
   difference: v.optional(text("How a change makes it differ from the file or the code")),
   baseLimits: about(
     v.record(text(), listOf(limitData)),
@@ -224,6 +224,7 @@ export const serviceStatus = resource("Status", {
   mayChange: listOf(text(), "The policies in force that the caller may change"),
   mayReset: listOf(text(), "The policies whose keys the caller may reset"),
   mayChangeAll: flag("Whether the caller may change every policy, and add new ones"),
+  servesExamples: v.optional(flag("True if the node has no file, and serves the example policies")),
   awaitsApplications: v.optional(
     flag("True if the node shows applications, and has no policy yet"),
   ),

@@ -55,7 +55,7 @@ const limits: readonly (readonly [string, string])[] = [
 for (const [refill, expected] of limits) {
   test(`formats a refill of ${refill} as ${expected}`, () => {
     const limit = tokenBucket({ capacity: 1_000, refill });
-    assert.equal(describeLimit(limit), `1,000 at once, refilled at ${expected}`);
+    assert.equal(describeLimit(limit), `burst of 1,000, refilled at ${expected}`);
   });
 }
 
@@ -82,8 +82,8 @@ const rules: readonly (readonly [Limit, string])[] = [
   [calendarWindow({ limit: 5, per: "month", startsOn: 15 }), "5 per month from day 15 in UTC"],
   [calendarWindow({ limit: 5, per: "day", startsAt: "06:00:00" }), "5 per day from 06:00 in UTC"],
   [calendarWindow({ limit: 5, per: "week", startsOn: "sunday" }), "5 per week from sunday in UTC"],
-  [concurrency({ limit: 3, ttl: "30s" }), "3 at once, each held 30s at most"],
-  [tokenBucket({ capacity: 10, refill: "1/s", soft: true }), "10 at once, refilled at 1/s (soft)"],
+  [concurrency({ limit: 3, ttl: "30s" }), "3 concurrent, each held for up to 30s"],
+  [tokenBucket({ capacity: 10, refill: "1/s", soft: true }), "burst of 10, refilled at 1/s (soft)"],
   [slidingLog({ limit: 5, window: "2s", soft: true }), "5 in any 2s (soft)"],
 ];
 

@@ -43,7 +43,7 @@ test("the HTML page is complete, loads no other file, and escapes names", async 
   assert.match(page, /prefers-color-scheme: dark/);
   for (const width of [960, 380])
     assert.equal(page.split(`<svg viewBox="0 0 ${width}`).length - 1, 2);
-  assert.equal(page.match(/<p>Limits: \d+ at once, refilled at \d+\/s<\/p>/g)!.length, 2);
+  assert.equal(page.match(/<p>Limits: burst of \d+, refilled at \d+\/s<\/p>/g)!.length, 2);
   assert.equal(page.match(/<rect class="fault" x/g)!.length, 12);
   assert.match(page, /store refuses \(1 s to 1.5 s\); crash, node 2 \(2 s to 2.01 s\)/);
   assert.ok(!/NaN|Infinity|undefined|null/.test(page), "all that is drawn is known");

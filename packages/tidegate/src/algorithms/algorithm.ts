@@ -62,7 +62,7 @@ export interface AlgorithmWords<Of extends Algorithm = Algorithm> {
     Record<Exclude<keyof Of["options"], "name" | "unit" | "soft">, OptionWords>
   >;
   /**
-   * Describes a limit, such as "100 at once, refilled at 10/s".
+   * Describes a limit, such as "burst of 100, refilled at 10/s".
    * @param formatted the options, formatted for people by their kind; "" if one has no value.
    */
   describe(

@@ -42,7 +42,7 @@ export const ALGORITHMS = Object.fromEntries(
   }),
 ) as Readonly<Record<Limit["algorithm"], AlgorithmDescription>>;
 
-/** Describes a limit: "100 at once, refilled at 10/s", "1,000 per month in Europe/Berlin", "5 in any 2s (soft)". */
+/** Describes a limit: "burst of 100, refilled at 10/s", "1,000 per month in Europe/Berlin", "5 in any 2s (soft)". */
 export function describeLimit(limit: Limit): string {
   return validateLimit(limit).map(describeOne).join("; ");
 }

@@ -309,7 +309,10 @@ for (const [limits, pro, message] of REJECTED) {
 }
 
 test("a fair share is described with and without its bucket", () => {
-  assert.equal(describeLimit(SHARE), "200 at once for all keys, refilled at 100/s, with weight 1");
+  assert.equal(
+    describeLimit(SHARE),
+    "burst of 200 shared by all keys, refilled at 100/s, with weight 1",
+  );
   const own = fairShare({ weight: 4, guaranteed: "600/m" });
   assert.equal(describeLimit(own), "a fair share, with weight 4 and 10/s guaranteed");
 });

@@ -66,7 +66,10 @@ function sayRecent({ summary }: Explanation, recent: RecentDenials): string {
     `Since ${recent.since}, ${recent.summary.replace("At least", "at least")}`,
     ...(recent.remedy ? [recent.remedy] : []),
     "",
-    `The next request: ${summary}`,
+    summary.replace(
+      /^(Allowed|Denied)/,
+      (verdict) => `The next request would be ${verdict.toLowerCase()}`,
+    ),
   ].join("\n");
 }
 

@@ -65,7 +65,8 @@ export async function serve(
   if (log === undefined) reportWarnings([...loaded.warnings, ...unread], stderr);
   let service: Service;
   try {
-    service = await startWithFrontends(configuration, variant?.frontends);
+    const servesExamples = !loaded.file && !variant && !configuration.applications;
+    service = await startWithFrontends(configuration, variant?.frontends, { servesExamples });
   } catch (error) {
     const reason = describeStartError(error);
     if (log === undefined) stderr.write(`tidegate: ${reason}\n`);

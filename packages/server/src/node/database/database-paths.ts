@@ -13,7 +13,7 @@ export function pathsIn(folder: string): string[] {
       .filter((name) => /^tidegate(-\d+)?\.db$/.test(name))
       .map((name) => join(folder, name));
   } catch (error) {
-    // The folder of another user may have blocks.
+    // Rethrow permission errors: an unreadable folder may hold saved blocks.
     if (!["ENOENT", "ENOTDIR"].includes(Object(error).code)) throw error;
     return [];
   }

@@ -51,6 +51,7 @@ export async function readHistory(node: ServiceNode, asked: HistoryQuestion): Pr
     keptFrom: toIso(nowMs - keep),
     keys,
     isOn: !!recorder,
+    now: toIso(nowMs),
     isUnfinished: endMs > nowMs,
   };
   if (recorder === undefined || starts.length === 0)

@@ -69,6 +69,7 @@ export async function collectStatus(node: ServiceNode): Promise<StatusView> {
     node: node.name,
     deployment: nameDeployment(node),
     awaitsApplications,
+    servesExamples: node.servesExamples,
     nodes,
     unknownNodes,
   };

@@ -20,7 +20,7 @@ test("each admin command does its work, or exits with 2 and the remedy", async (
     [`explain ${instance}`, /"a\\u009b" in api.*api had 100 of 100 left/s],
     [
       "override set api a --limit token-bucket,capacity=500,refill=5/s --for 2h --reason r",
-      /500 at once.* until 2/,
+      /burst of 500.* until 2/,
     ],
     ["explain api a", /^Allowed: .* 500 of 500 left.*by ada \(as local\)/s],
     ["block api a --reason r", /with revision 2 \(--revision/, 2],

@@ -48,8 +48,11 @@ test("explain leads with the real denials, although a request of cost 1 would pa
     'Since 2027-02-02T03:00:00Z, 4 requests were denied by the limit "yearly", at a cost of 5.',
   );
   assert.equal(gap, "", "no higher limit is proposed");
-  assert.match(next!, /^The next request: Denied: .* 2 of 12 left, and the request costs 5/);
-  assert.match(await run(`explain api a ${NIGHT} --cost 1`), /The next request: Allowed/);
+  assert.match(
+    next!,
+    /^The next request would be denied: .* 2 of 12 left, and the request costs 5/,
+  );
+  assert.match(await run(`explain api a ${NIGHT} --cost 1`), /The next request would be allowed/);
   assert.match(await run(`explain api a --from ${at("08:00")}`), /^Allowed/);
 });
 
@@ -102,7 +105,10 @@ test("explain without a policy looks at all of them", async (context) => {
   await override({ key: "my_tgd_key", blocked: true }, "login");
   const text = await run("explain my_tgd_key");
   assert.match(text, /^The key "my_tgd_key" in all policies:\n/);
-  assert.match(text, /\n +api +Since .*, 1 request was denied.*\n +The next request: Denied/);
+  assert.match(
+    text,
+    /\n +api +Since .*, 1 request was denied.*\n +The next request would be denied/,
+  );
   assert.match(text, /\n +login +Denied: an override blocks the key/);
   assert.match(text, /\nNo counts for this exact key: quiet\.\n/);
   await send("other", 1);

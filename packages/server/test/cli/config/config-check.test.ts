@@ -16,9 +16,9 @@ test("a valid file exits with 0 and prints its settings", async () => {
 
   Listens   127.0.0.1, ports 8080 (HTTP), 8081 (gRPC), 8082 (admin)
   Store     memory of this process, saved in files
-  Policies  api    100 at once, refilled at 10/s; 1,000 per 1m
-            login  5 at once, refilled at 5/m
-            jobs   3 at once, each held 30s at most
+  Policies  api    burst of 100, refilled at 10/s; 1,000 per 1m
+            login  burst of 5, refilled at 5/m
+            jobs   3 concurrent, each held for up to 30s
 `,
     stderr: "",
   });
@@ -71,7 +71,7 @@ test("the coordination and the maxOvershoot of a policy are printed", async () =
     assert.match(stdout, /api {3}10 per 1m\n +node {2}10 per 1m \(local\)\n/);
     assert.match(
       stdout,
-      /hot {3}10 at once, refilled at 1\/s \(hybrid, up to 0\.5 % over, a credit of at least 5 on each node\)\n/,
+      /hot {3}burst of 10, refilled at 1\/s \(hybrid, up to 0\.5 % over, a credit of at least 5 on each node\)\n/,
     );
   });
 });

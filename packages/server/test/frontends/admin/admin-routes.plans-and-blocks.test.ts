@@ -20,7 +20,7 @@ test("a batch changes plans below blocks and other limits, and replaces only its
   assert.deepEqual(await limits(), [0, 0, 3, 7]);
   assert.match(
     conflicts.map(({ detail }) => detail).join(),
-    /c0.*file.*c1.*blocked.*c2.*by Grace: 3 at once/,
+    /c0.*file.*c1.*blocked.*c2.*by Grace: burst of 3/,
   );
   await assert.rejects(batch({ set, revision: 1 }), /409 .* was changed by Grace/);
   assert.match(

@@ -40,7 +40,7 @@ export const CONCURRENCY_WORDS: AlgorithmWords<typeof CONCURRENCY> = {
     limit: ["Units that may be held at once", 10],
     ttl: ["Time until a permit expires, unless it is extended", "30s"],
   },
-  describe: ({ limit, ttl }) => `${limit} at once, each held ${ttl} at most`,
+  describe: ({ limit, ttl }) => `${limit} concurrent, each held for up to ${ttl}`,
 };
 
 /**

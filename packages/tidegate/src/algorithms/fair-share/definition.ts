@@ -84,7 +84,7 @@ export const FAIR_SHARE_WORDS: AlgorithmWords<typeof FAIR_SHARE> = {
   describe({ capacity, refill, guaranteed }, { weight }) {
     const bucket =
       capacity && refill
-        ? `${capacity} at once for all keys, refilled at ${refill}`
+        ? `burst of ${capacity} shared by all keys, refilled at ${refill}`
         : "a fair share";
     return `${bucket}, with weight ${weight}${guaranteed && ` and ${guaranteed} guaranteed`}`;
   },

@@ -43,7 +43,7 @@ export const TOKEN_BUCKET_WORDS: AlgorithmWords<typeof TOKEN_BUCKET> = {
     capacity: ["The largest burst, in units", 100],
     refill: ["Rate at which units come back", "10/s"],
   },
-  describe: ({ capacity, refill }) => `${capacity} at once, refilled at ${refill}`,
+  describe: ({ capacity, refill }) => `burst of ${capacity}, refilled at ${refill}`,
 };
 
 /**
