@@ -176,5 +176,5 @@ test("a dashboard whose tunnel moves to production leaves the changes of staging
   assert.equal(await production.client.zcard("tidegate:{admin}:log"), 0);
   await tidegate("copy-changes", "--reason", "on purpose", "--url", new URL(page.url()).origin);
   await eventually(async () => assert.equal((await production.limiters[0]!.peek(eve)).limit, 0));
-  await see(page.locator("header"), /^shop · /);
+  await see(page.locator("header"), /^Deployment: shop · /);
 });

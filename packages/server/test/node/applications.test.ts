@@ -36,7 +36,7 @@ async function setUp(t: TestContext, settings: Partial<Configuration> = {}) {
       eventually(async () => {
         const all = (await node.policies()).map(({ name, summary }) => [
           name,
-          Number.parseInt(summary, 10),
+          Number(/\d+/.exec(summary)?.[0]),
         ]);
         assert.deepEqual(Object.fromEntries(all), expected);
       }),
@@ -204,7 +204,10 @@ describe("published policies", together, () => {
       JSON.stringify([log.lines, service.log.lines]),
       /no longer exists|was edited/,
     );
-    assert.match((await call("DELETE", "/policies/login", {})).summary, /^as in the code: 5/);
+    assert.match(
+      (await call("DELETE", "/policies/login", {})).summary,
+      /^as in the code: burst of 5/,
+    );
   });
 });
 

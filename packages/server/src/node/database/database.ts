@@ -170,7 +170,7 @@ export class Database {
     if (files.length > 0)
       this.#logger?.warn(
         { files, reason },
-        "data.counts is false, but these files may still have the keys of earlier counts",
+        "data.counts is false, but these files may still contain keys that were saved earlier",
       );
   }
 

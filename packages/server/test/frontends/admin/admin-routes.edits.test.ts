@@ -177,7 +177,10 @@ test("override set replaces the limit with its period, and shows it before and a
   const { stdout } = await run(
     "override set api ada --reason r --limit token-bucket,capacity=1000,refill=100/m",
   );
-  assert.match(stdout, /api: 1,000 .*still in force: about 2,000.*\nIt replaces: 100 /);
+  assert.match(
+    stdout,
+    /api: burst of 1,000, .*still in force: about 2,000.*\nIt replaces: burst of 100,/,
+  );
   assert.deepEqual(await limits(), [1_000, 2_000]);
 });
 
