@@ -9,11 +9,11 @@ const NUMBERS = { calls: 5_000, seconds: 0, seed: 0 };
 const options = Object.fromEntries(Object.keys(NUMBERS).map((name) => [name, { type: "string" }]));
 const { values } = parse();
 const args = ["--long", "test/behaviour/races/*.test.ts"];
-for (const [name, least] of Object.entries(NUMBERS)) {
+for (const [name, min] of Object.entries(NUMBERS)) {
   const value = values[name];
   if (value === undefined) continue;
-  if (!/^\d{1,10}$/.test(value) || Number(value) < least) {
-    fail(`--${name} must be a whole number from ${least} on, got ${JSON.stringify(value)}`);
+  if (!/^\d{1,10}$/.test(value) || Number(value) < min) {
+    fail(`--${name} must be a whole number from ${min} on, got ${JSON.stringify(value)}`);
   }
   if (name === "seed") args.push(`--seed=${value}`);
   else process.env[`TIDEGATE_RACES_${name.toUpperCase()}`] = value;

@@ -31,8 +31,8 @@ export function createModelServer(onTokens: (tokens: number) => void = () => {})
       if (sent.includes("#down")) return fail(500, "The provider is down.");
       const body = JSON.parse(sent);
       const number = (name: string) => Number(new RegExp(`#${name}=(\\d{1,4})`).exec(sent)?.[1]);
-      const most = body.max_completion_tokens ?? body.max_tokens ?? body.max_output_tokens ?? 4_096;
-      const words = Array.from({ length: Math.min(number("words") || 12, most) }, () => "sea ");
+      const max = body.max_completion_tokens ?? body.max_tokens ?? body.max_output_tokens ?? 4_096;
+      const words = Array.from({ length: Math.min(number("words") || 12, max) }, () => "sea ");
       const format = formatOf({
         model: body.model,
         words,

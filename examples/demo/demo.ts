@@ -7,16 +7,16 @@ import { cutConnectionsTo } from "./cut-redis.ts";
 import { type FailingRedis, startOwnRedis } from "./failing-redis.ts";
 import { closeNodes, openNodes } from "./nodes.ts";
 import {
+  describeCircuits,
+  describeHeader,
+  describeVerdict,
+  formatPeriod,
   LINE_WIDTH,
   type Period,
-  sayCircuits,
-  sayHeader,
-  sayPeriod,
-  sayVerdict,
   UP,
 } from "./report.ts";
 import { SHARED, shareLimit } from "./shared-limit.ts";
-import { paint, sayDuration } from "./terminal.ts";
+import { formatDuration, paint } from "./terminal.ts";
 import { within } from "./timers.ts";
 import {
   BURST,
@@ -82,9 +82,9 @@ function introduceFaults({ nodes, seconds }: DemoOptions): string {
 ${LIMIT_PER_SECOND} (after a burst of ${BURST * nodes}).
      If Redis (the store) does not answer within ${TIMEOUT_MS} ms, onStoreFailure of the policy does: allow, deny,
      local (each node allows the whole limit) or share (the nodes divide the limit).
-     A node whose circuit is open does not wait for Redis. Takes ${sayDuration(seconds * 1_000)}; Ctrl-C stops it.
+     A node whose circuit is open does not wait for Redis. Takes ${formatDuration(seconds * 1_000)}; Ctrl-C stops it.
 
-${sayHeader()}`;
+${describeHeader()}`;
 }
 
 interface Stage {
@@ -119,7 +119,7 @@ async function play(stage: Stage): Promise<void> {
   const stopTraffic = startTraffic(limiters, key, (...answer) => {
     for (const tally of [second, phase.tally, all]) tally.add(...answer);
     if (backMs === undefined || answer[1].source !== "store") return;
-    event(`Redis decides again, ${sayDuration(performance.now() - backMs)} after it came back.`);
+    event(`Redis decides again, ${formatDuration(performance.now() - backMs)} after it came back.`);
     backMs = undefined;
   });
   const faultAt = (count: number) =>
@@ -132,11 +132,11 @@ async function play(stage: Stage): Promise<void> {
       const lastedS = (performance.now() - fromMs) / 1_000;
       const period = {
         redis: state,
-        circuits: sayCircuits(circuits),
+        circuits: describeCircuits(circuits),
         seconds: lastedS,
         tally: second,
       };
-      screen.writeSecond(sayPeriod(`${count} s`, period));
+      screen.writeSecond(formatPeriod(`${count} s`, period));
       [second, fromMs] = [new DemoTally(), performance.now()];
       const fault = faultAt(count);
       if (fault === undefined) continue;
@@ -150,9 +150,9 @@ async function play(stage: Stage): Promise<void> {
     await stopTraffic();
   }
   endPhase();
-  const lines = phases.map((one) => sayPeriod(`${one.seconds.toFixed(1)} s`, one));
+  const lines = phases.map((one) => formatPeriod(`${one.seconds.toFixed(1)} s`, one));
   screen.write(`\n  ${paint("bold", "Answers per second:")}\n${lines.join("\n")}\n`);
-  screen.write(sayVerdict(all));
+  screen.write(describeVerdict(all));
 }
 
 interface Screen {

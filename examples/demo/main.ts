@@ -24,10 +24,10 @@ function readOptions(): DemoOptions | undefined {
       help: { type: "boolean", short: "h" },
     },
   });
-  const wholeNumber = (name: "seconds" | "nodes", least: number, most: number) => {
+  const wholeNumber = (name: "seconds" | "nodes", min: number, max: number) => {
     const number = Number(values[name]);
-    if (Number.isInteger(number) && number >= least && number <= most) return number;
-    throw new DemoError(`--${name} must be a whole number from ${least} to ${most}`);
+    if (Number.isInteger(number) && number >= min && number <= max) return number;
+    throw new DemoError(`--${name} must be a whole number from ${min} to ${max}`);
   };
   if (values.help) return undefined;
   return {

@@ -6,7 +6,7 @@ import { createLimiter, type Limiter, type PolicyOptions, type Telemetry } from 
 import { createSystemClock } from "tidegate/internal";
 import { redactRedisUrl } from "tidegate/internal/options";
 import { redisStore } from "tidegate/redis";
-import { DemoError, sayDuration } from "./terminal.ts";
+import { DemoError, formatDuration } from "./terminal.ts";
 import { within } from "./timers.ts";
 
 const CONNECT_TIMEOUT_MS = 3_000;
@@ -49,9 +49,9 @@ export async function openNodes(
     const pings = Promise.all(limiters.map((limiter) => limiter.ping()));
     try {
       if (await within(CONNECT_TIMEOUT_MS, pings)) return limiters;
-      failure = `no answer within ${sayDuration(CONNECT_TIMEOUT_MS)}`;
+      failure = `no answer within ${formatDuration(CONNECT_TIMEOUT_MS)}`;
     } catch (error) {
-      failure = sayFailure((error as Error).message);
+      failure = describeFailure((error as Error).message);
     }
     if (performance.now() - startedMs < TIMEOUT_MS_MIN) break;
   }
@@ -68,7 +68,7 @@ export async function closeNodes(limiters: readonly Limiter[]): Promise<void> {
   await within(CONNECT_TIMEOUT_MS, closing);
 }
 
-function sayFailure(message: string): string {
+function describeFailure(message: string): string {
   if (message.includes("NOAUTH")) return "it requires a password";
   return message.replace(/\.+$/, "");
 }

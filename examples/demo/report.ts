@@ -1,7 +1,7 @@
 // The lines of the demo: one for each second, one for each phase, and a verdict on the time of the answers.
 
 import type { CircuitState } from "tidegate";
-import { paint, sayDuration, sayNumber } from "./terminal.ts";
+import { formatDuration, formatNumber, paint } from "./terminal.ts";
 import { type DemoTally, MODES, TIMEOUT_MS, TOLERANCE_MS } from "./traffic.ts";
 
 /** The state of a Redis that works. */
@@ -23,7 +23,7 @@ export interface Period {
 }
 
 /** Returns the two lines above the columns. */
-export function sayHeader(): string {
+export function describeHeader(): string {
   const columns = MODES.map((mode) => " yes   no by".padEnd(WIDTHS[mode])).join("");
   const modes = MODES.map((mode) => mode.padEnd(WIDTHS[mode])).join("");
   const lines = [
@@ -34,7 +34,7 @@ export function sayHeader(): string {
 }
 
 /** Returns one line: for each policy the answers per second, and the source of most of them. */
-export function sayPeriod(label: string, period: Period): string {
+export function formatPeriod(label: string, period: Period): string {
   const { redis, circuits, seconds, tally } = period;
   const perSecond = (count: number) => String(Math.round(count / seconds)).padStart(4);
   const cells = MODES.map((mode) => {
@@ -44,7 +44,7 @@ export function sayPeriod(label: string, period: Period): string {
     return `${paint("green", perSecond(allowed))} ${paint("red", perSecond(denied))} ${by}`;
   });
   const slowestMs = tally.slowest.tookMs;
-  const slowest = slowestMs < 10 ? `${slowestMs.toFixed(1)} ms` : sayDuration(slowestMs);
+  const slowest = slowestMs < 10 ? `${slowestMs.toFixed(1)} ms` : formatDuration(slowestMs);
   return [
     `${label.padStart(8)} `,
     paint(redis === UP ? "green" : "red", redis.padEnd(9)),
@@ -56,7 +56,7 @@ export function sayPeriod(label: string, period: Period): string {
 }
 
 /** Returns the worst state, and the number of nodes that have left "closed" unless all have. */
-export function sayCircuits(states: readonly CircuitState[]): string {
+export function describeCircuits(states: readonly CircuitState[]): string {
   const down = states.filter((state) => state !== "closed");
   if (down.length === 0) return "closed";
   const worst = down.includes("open") ? "open" : "half-open";
@@ -64,10 +64,10 @@ export function sayCircuits(states: readonly CircuitState[]): string {
 }
 
 /** Compares the time of all answers with the timeout. It blames the machine only for the stalls that were measured. */
-export function sayVerdict({ answers, slowest, stalled, missed, ownMs }: DemoTally): string {
+export function describeVerdict({ answers, slowest, stalled, missed, ownMs }: DemoTally): string {
   const timeout = `the timeout of ${TIMEOUT_MS} ms`;
   const lines = [
-    `All ${sayNumber(answers)} checks got an answer. The slowest took ${sayDuration(slowest.tookMs)}.`,
+    `All ${formatNumber(answers)} checks got an answer. The slowest took ${formatDuration(slowest.tookMs)}.`,
   ];
   if (stalled + missed === 0) {
     lines.push(
@@ -78,15 +78,15 @@ export function sayVerdict({ answers, slowest, stalled, missed, ownMs }: DemoTal
     );
   }
   if (stalled > 0) {
-    const stall = sayDuration(slowest.stalledMs);
+    const stall = formatDuration(slowest.stalledMs);
     lines.push(
       `${paint("yellow", "This machine is busy")}: it did not run this process for ${stall} of that time.`,
-      `${sayNumber(stalled)} ("busy") came after ${timeout} only because of such stalls.`,
+      `${formatNumber(stalled)} ("busy") came after ${timeout} only because of such stalls.`,
     );
   }
   if (missed > 0) {
-    const own = `without stalls, up to ${sayDuration(ownMs)}`;
-    lines.push(paint("red", `${sayNumber(missed)} ("LATE") exceeded ${timeout}: ${own}.`));
+    const own = `without stalls, up to ${formatDuration(ownMs)}`;
+    lines.push(paint("red", `${formatNumber(missed)} ("LATE") exceeded ${timeout}: ${own}.`));
   }
   return lines.map((line) => `  ${line}`).join("\n");
 }

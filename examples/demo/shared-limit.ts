@@ -2,7 +2,7 @@
 
 import { setTimeout } from "node:timers/promises";
 import { createLimiter, type Limiter, type PolicyOptions, slidingLog } from "tidegate";
-import { DemoError, paint, sayNumber } from "./terminal.ts";
+import { DemoError, formatNumber, paint } from "./terminal.ts";
 
 const LIMIT = 100;
 const REQUESTS_PER_NODE = 150;
@@ -36,7 +36,7 @@ export async function shareLimit(
   const shared = await race(limiters, key, recoveryMs);
   const isKept = sum(shared) === LIMIT;
   const verdict = isKept ? paint("green", "exactly the limit") : paint("red", "NOT the limit");
-  const say = (counts: number[]) => `${counts.join(" + ")} = ${sayNumber(sum(counts))} allowed`;
+  const say = (counts: number[]) => `${counts.join(" + ")} = ${formatNumber(sum(counts))} allowed`;
   const text = `
   ${paint("bold", "1. One limit for all nodes.")} A user may send ${LIMIT} requests, but sends ${REQUESTS_PER_NODE} \
 to each node, all nodes at once.

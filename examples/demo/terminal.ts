@@ -7,12 +7,12 @@ export function paint(color: "green" | "red" | "yellow" | "bold" | "dim", text: 
   return styleText(color, text, { stream: process.stdout });
 }
 
-export function sayNumber(number: number): string {
+export function formatNumber(number: number): string {
   return number.toLocaleString("en-US");
 }
 
 /** Formats a duration, rounded up: "812 ms", "12.3 s". */
-export function sayDuration(ms: number): string {
+export function formatDuration(ms: number): string {
   return ms <= 999 ? `${Math.ceil(ms)} ms` : `${Math.ceil(ms / 100) / 10} s`;
 }
 

@@ -32,8 +32,8 @@ function defaultOf(schema: Schema): string {
   return notesOf(schema).otherwise ?? (isSingle ? code(value) : "none");
 }
 
-function meaningOf({ kind, description, choices, least, most, example }: AlgorithmOption): string {
-  const range = `${least?.toLocaleString("en")} to ${most?.toLocaleString("en")}`;
+function meaningOf({ kind, description, choices, min, max, example }: AlgorithmOption): string {
+  const range = `${min?.toLocaleString("en")} to ${max?.toLocaleString("en")}`;
   if (choices !== undefined) return `${description}: ${joinWords(choices.map(code))}`;
   if (kind === "integer") return `${description}: ${range}`;
   if (kind === "flag") return description;

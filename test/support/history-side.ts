@@ -109,7 +109,7 @@ export class Side {
         held: id,
         waiting: index % 4,
         spare: [0, 0.25, 1][others.length]!,
-        ...(index % 3 === 0 ? { most: want * 2 } : {}),
+        ...(index % 3 === 0 ? { max: want * 2 } : {}),
         smallest: index % 5 < 2 ? 0 : 1 + (index % 7),
         keepUs: 4_000_000,
         backs: given.map(({ back }) => back),

@@ -41,8 +41,8 @@ interface OpenAccount extends Account {
 interface Flight {
   readonly account: OpenAccount;
   readonly cost: number;
-  least: number;
-  most: number;
+  min: number;
+  max: number;
 }
 
 export class Ledger {
@@ -62,8 +62,8 @@ export class Ledger {
     const flights = entries.map((entry): Flight => {
       const account = this.#accountOf(entry);
       change(account, 0, entry.cost);
-      const { low: least, high: most } = account;
-      const flight = { account, cost: entry.cost, least, most };
+      const { low: min, high: max } = account;
+      const flight = { account, cost: entry.cost, min, max };
       account.flights.add(flight);
       return flight;
     });
@@ -73,18 +73,18 @@ export class Ledger {
     return {
       allowed(decision) {
         end();
-        for (const { account, cost, least } of flights) {
+        for (const { account, cost, min } of flights) {
           const { policy, key, limit } = account;
-          const said = `${cost} of ${policy}:${key}, where at least ${least} of ${limit} were in use`;
-          if (cost > 0 && least + cost > limit) fail(`allowed ${said}`, decision);
+          const said = `${cost} of ${policy}:${key}, where at least ${min} of ${limit} were in use`;
+          if (cost > 0 && min + cost > limit) fail(`allowed ${said}`, decision);
           change(account, cost, 0);
         }
       },
       denied(decision) {
         end();
-        const bound = flights.some(({ account, cost, most }) => cost > 0 && most > account.limit);
-        const said = flights.map(({ account, cost, most }) => {
-          return `${cost} of ${account.policy}:${account.key} (at most ${most} of ${account.limit} with it)`;
+        const bound = flights.some(({ account, cost, max }) => cost > 0 && max > account.limit);
+        const said = flights.map(({ account, cost, max }) => {
+          return `${cost} of ${account.policy}:${account.key} (at most ${max} of ${account.limit} with it)`;
         });
         if (!bound) fail(`denied ${said.join(", ")}`, decision);
         for (const { account, cost } of flights) change(account, 0, -cost);
@@ -96,14 +96,14 @@ export class Ledger {
   /** Records that the units in use are about to be read. Pass the result to the returned function, which checks it. */
   peek(entry: Pick<Entry, "policy" | "key">): (units: number) => void {
     const account = this.#accountOf(entry);
-    const flight = { account, cost: 0, least: account.low, most: account.high };
+    const flight = { account, cost: 0, min: account.low, max: account.high };
     account.flights.add(flight);
     return (units) => {
       account.flights.delete(flight);
       const { policy, key } = account;
-      const { least, most } = flight;
-      const said = `${units} units of ${policy}:${key} in use, and not ${least} to ${most}`;
-      assert.ok(least <= units && units <= most, said);
+      const { min, max } = flight;
+      const said = `${units} units of ${policy}:${key} in use, and not ${min} to ${max}`;
+      assert.ok(min <= units && units <= max, said);
     };
   }
 
@@ -142,7 +142,7 @@ function change(account: OpenAccount, low: number, high: number): void {
   account.low += low;
   account.high += high;
   for (const flight of account.flights) {
-    flight.least = Math.min(flight.least, account.low);
-    flight.most = Math.max(flight.most, account.high);
+    flight.min = Math.min(flight.min, account.low);
+    flight.max = Math.max(flight.max, account.high);
   }
 }

@@ -29,12 +29,12 @@ export interface Subject {
 /** A state whose bytes are measured. */
 export type Held = Omit<Subject, "ask">;
 
-const MOST = 1_000_000_000;
+const MAX = 1_000_000_000;
 /** An hour's refill, so that a bucket stays in use for longer than any measurement. */
 const HOUR = 360_000;
-const BUCKET = tokenBucket({ capacity: MOST, refill: "100/s" });
-const SLIDING = slidingWindow({ limit: MOST, window: "1d" });
-const CALENDAR = calendarWindow({ limit: MOST, per: "month" });
+const BUCKET = tokenBucket({ capacity: MAX, refill: "100/s" });
+const SLIDING = slidingWindow({ limit: MAX, window: "1d" });
+const CALENDAR = calendarWindow({ limit: MAX, per: "month" });
 
 export const FLEXIBLE = "rate-limiter-flexible";
 export const OPEN_RESERVATION = "open reservation";
@@ -53,7 +53,7 @@ function checked(name: string, ...limits: readonly Limit[]): Subject {
 /** The algorithms, the token bucket first. */
 export const ALGORITHMS: readonly Subject[] = [
   checked("token bucket", BUCKET),
-  checked("fixed window", fixedWindow({ limit: MOST, window: "1d" })),
+  checked("fixed window", fixedWindow({ limit: MAX, window: "1d" })),
   checked("sliding window", SLIDING),
   {
     name: "sliding log",
@@ -65,7 +65,7 @@ export const ALGORITHMS: readonly Subject[] = [
     hold: (limiter, key) => limiter.check({ policy: "held", key }),
     hasEntries: true,
   },
-  checked("leaky bucket", leakyBucket({ rate: "100/s", queue: MOST - 2 })),
+  checked("leaky bucket", leakyBucket({ rate: "100/s", queue: MAX - 2 })),
   checked("calendar window", CALENDAR),
   checked("three limits in one policy", BUCKET, SLIDING, CALENDAR),
 ];
@@ -91,12 +91,12 @@ const QUICK_BUCKET = { limits: [tokenBucket({ capacity: 1_000_000, refill: "1000
 /** The budgets of an AI gateway: requests, tokens in and out, and money. */
 const BUDGETS = [
   tokenBucket({ name: "requests", capacity: 1_000_000, refill: "1000/s" }),
-  fixedWindow({ name: "requests-daily", limit: MOST, window: "1d" }),
-  tokenBucket({ name: "input", unit: "input", capacity: MOST, refill: "100000/s" }),
-  tokenBucket({ name: "output", unit: "output", capacity: MOST, refill: "100000/s" }),
-  fixedWindow({ name: "output-daily", unit: "output", limit: MOST, window: "1d" }),
-  calendarWindow({ name: "daily", unit: "microdollars", limit: MOST, per: "day" }),
-  calendarWindow({ name: "monthly", unit: "microdollars", limit: MOST, per: "month" }),
+  fixedWindow({ name: "requests-daily", limit: MAX, window: "1d" }),
+  tokenBucket({ name: "input", unit: "input", capacity: MAX, refill: "100000/s" }),
+  tokenBucket({ name: "output", unit: "output", capacity: MAX, refill: "100000/s" }),
+  fixedWindow({ name: "output-daily", unit: "output", limit: MAX, window: "1d" }),
+  calendarWindow({ name: "daily", unit: "microdollars", limit: MAX, per: "day" }),
+  calendarWindow({ name: "monthly", unit: "microdollars", limit: MAX, per: "month" }),
 ];
 
 /** The calls, a plain check first. A bucket is full again before its key's next turn, as for most real keys. */

@@ -156,13 +156,13 @@ function answerThroughput(section: Section): Answer {
       leads,
     };
   });
-  const [one, few, many, cluster, most] = comparisons.map((each) => show(each.ratio, "ratio"));
+  const [one, few, many, cluster, max] = comparisons.map((each) => show(each.ratio, "ratio"));
   return {
     question: "How fast is a check in Redis?",
     text:
       "Most applications have many processes, each with few checks in flight. With one at a time, a token bucket " +
       `decides **${one}** as many checks as rate-limiter-flexible, and with four **${few}**. Tidegate sends ` +
-      `concurrent checks in one call, so the ratio is **${many}** with 64 in flight, and ${most} with 1,024. On a ` +
+      `concurrent checks in one call, so the ratio is **${many}** with 64 in flight, and ${max} with 1,024. On a ` +
       `Cluster each key needs a call of its own, and the ratio is **${cluster}**. Two limits are compared with a ` +
       "union of two limiters.",
     name: "redis",

@@ -65,7 +65,7 @@ function rowOf(result: PhaseResult, cpuWithout: number): Measurement {
     values: [result.ratio],
     columns: [
       { title: "worst second", unit: "of ideal", value: result.worstSecond },
-      { title: "most units of a key over the ideal", unit: "units", value: result.mostOver },
+      { title: "most units of a key over the ideal", unit: "units", value: result.maxOver },
       { title: BOUND, unit: "per request", value: result.ofBound },
       { title: "sent per node and second", unit: "bytes", value: result.bytesPerSecond },
       { title: "messages", unit: "per second", value: result.messagesPerSecond },

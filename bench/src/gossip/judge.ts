@@ -37,7 +37,7 @@ export interface PhaseResult extends PhaseTraffic {
   /** Highest ratio of allowed to ideal units in one second. */
   readonly worstSecond: number;
   /** Units beyond the ideal of the key that exceeds it most. */
-  readonly mostOver: number;
+  readonly maxOver: number;
   /** Highest ratio of a key's units to the documented bound of a partition; NaN in other phases. */
   readonly ofBound: number;
   /** Milliseconds until the start of the first second whose ratio is within 2 %; NaN in phases without an event. */
@@ -105,7 +105,7 @@ export function judgeRun(scenario: Scenario, { answers, traffic }: Run): readonl
       requestsPerSecond: asked.sum(from, to) / seconds,
       ratio: ratioOf(from, to),
       worstSecond: Math.max(...whole.map((bin) => ratioOf(bin, bin + BINS_PER_SECOND))),
-      mostOver: Math.max(
+      maxOver: Math.max(
         ...keys.map((key) => allowed.sum(from, to, key) - ideal.sum(from, to, key)),
       ),
       ofBound: Math.max(...keys.map((key) => allowed.sum(from, to, key))) / bound,

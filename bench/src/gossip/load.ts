@@ -10,7 +10,7 @@ import { BATCH_MS, PER_SECOND, USER_NAMES, USERS } from "./scenario.ts";
 
 const HEADERS = encodeHeaders("/tidegate.v1.RateLimiter/CheckLimits");
 /** Highest number of requests in one call if the machine was busy. The service accepts up to 1,000. */
-const MOST_IN_A_CALL = 500;
+const MAX_IN_A_CALL = 500;
 /** Outcome of an unanswered request. */
 const NONE = 2;
 
@@ -58,7 +58,7 @@ class Target {
   ask(nowUs: number): void {
     while (this.#dueUs[this.#next]! <= nowUs) {
       const from = this.#next;
-      while (this.#dueUs[this.#next]! <= nowUs && this.#next - from < MOST_IN_A_CALL)
+      while (this.#dueUs[this.#next]! <= nowUs && this.#next - from < MAX_IN_A_CALL)
         this.#next += 1;
       if (this.#connection === undefined) continue;
       this.#latest = Math.max(this.#latest, nowUs - this.#dueUs[from]!);

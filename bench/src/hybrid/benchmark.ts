@@ -60,7 +60,7 @@ async function runContenders(workload: Workload, { quick }: Effort): Promise<Sec
 
 function answerOf(sections: readonly Section[]): Answer {
   const all = (column?: string) => sections.map((one) => figure(one, NAMES.hybrid, column).value);
-  const sayTime = (section: Section) => {
+  const formatTime = (section: Section) => {
     const [hybrid, central] = [NAMES.hybrid, NAMES.central].map(
       (name) => figure(section, name, REDIS_TIME).value,
     );
@@ -76,7 +76,7 @@ function answerOf(sections: readonly Section[]): Answer {
     question: "How much work does hybrid save Redis?",
     text:
       `At ${count(PER_SECOND)} requests a second on ${NODES} nodes, Redis needs this part of the processor time ` +
-      `that it needs with \`central\`. ${sections.map(sayTime).join(" ")} Leases pay only for busy keys. ` +
+      `that it needs with \`central\`. ${sections.map(formatTime).join(" ")} Leases pay only for busy keys. ` +
       "For [a million users](measurements/hybrid.md#a-million-users), set `maxOvershoot`. Without it, the " +
       `nodes allow **${count(over)} units over the limit**, and at least ${show(Math.min(...all()), "of ideal")} ` +
       "as much as one ideal limiter.",

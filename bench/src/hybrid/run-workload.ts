@@ -93,13 +93,13 @@ function judge(
     nodeCpuUs += report.cpuUs;
     lastUs = Math.max(lastUs, report.askedUs.at(-1) ?? 0);
   }
-  const most = Math.floor(workload.capacity + workload.refillPerSecond * seconds);
+  const max = Math.floor(workload.capacity + workload.refillPerSecond * seconds);
   return {
     requests,
     perSecond: (1e6 * requests) / lastUs,
     allowed: sum(allowed),
     ideal: sum(allowedByIdeal(workload, reports)),
-    over: sum(allowed.map((units) => Math.max(units - most, 0))),
+    over: sum(allowed.map((units) => Math.max(units - max, 0))),
     nodeCpuUs,
     latencyMs: reports.flatMap(({ latencyMs }) => [...latencyMs]),
     latenessMs: reports.flatMap(({ latenessMs }) => [...latenessMs]),

@@ -99,7 +99,7 @@ function sectionOf(scenario: Scenario, counts: readonly Counts[]): Section {
   });
   const judged = rows.filter(({ isJudged }) => isJudged);
   const mostDenied = judged.toSorted((a, b) => b.ours.denied - a.ours.denied)[0]!.contender;
-  const leastUsed = judged.toSorted((a, b) => a.usedPercent - b.usedPercent)[0]!.contender;
+  const minUsed = judged.toSorted((a, b) => a.usedPercent - b.usedPercent)[0]!.contender;
   const fewDenials: Omit<Bound, "contender"> =
     foreignPerSecond > 0
       ? { title: `most 429s of limitFetch ÷ ${BY_HAND}`, against: BY_HAND, atMost: 0.25 }
@@ -126,7 +126,7 @@ function sectionOf(scenario: Scenario, counts: readonly Counts[]): Section {
     })),
     bounds: [
       { ...fewDenials, contender: mostDenied, column: DENIED },
-      { title: "least quota used by limitFetch", contender: leastUsed, column: USED, atLeast: 90 },
+      { title: "least quota used by limitFetch", contender: minUsed, column: USED, atLeast: 90 },
     ],
   };
 }

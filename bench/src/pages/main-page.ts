@@ -69,12 +69,12 @@ export function readmeTable(answers: readonly Answer[]): string {
     comparison.ratio < 1 ||
     [...leading, ...others].find(({ other }) => other === comparison.other) === comparison;
   const rows = [...leading, ...others.filter(isShown)].map(
-    ({ work, other, ratio }) => `| ${work} | ${sayRatio(ratio)} ${other} |`,
+    ({ work, other, ratio }) => `| ${work} | ${formatRatio(ratio)} ${other} |`,
   );
   return ["| work | Tidegate is |", "|---|---|", ...rows].join("\n");
 }
 
-function sayRatio(ratio: number): string {
+function formatRatio(ratio: number): string {
   if (ratio < 1 - NOISE) return `${Math.round(100 * (1 - ratio))} % slower than`;
   return ratio > 1 + NOISE
     ? `${Number(ratio.toPrecision(2))} times as fast as`

@@ -11,17 +11,17 @@ const FIRST_SECOND = 12;
 const EVERY_SECONDS = 10;
 const END_SECOND = FIRST_SECOND + 2 * EVERY_SECONDS + 15;
 const CONTENDER = "3 real Envoys, 100/s";
-const MOST = "most allowed in 5 s ÷ limit";
+const MAX = "most allowed in 5 s ÷ limit";
 
 export const quotaRestartBenchmark: Benchmark = {
   name: "quota-restart",
   page: "quota.md",
   async run() {
-    const { denied, most } = await measure();
+    const { denied, max } = await measure();
     const how =
       `One key at ${DEMAND} × the limit, on two nodes with Redis. Every ${EVERY_SECONDS} s an Envoy is killed, and a ` +
       "new one starts. The figures cover the 35 s from the first kill.";
-    const columns = [{ title: MOST, unit: "of ideal", value: most } as const];
+    const columns = [{ title: MAX, unit: "of ideal", value: max } as const];
     return [
       {
         title: "A rolling restart of the Envoys",
@@ -33,7 +33,7 @@ export const quotaRestartBenchmark: Benchmark = {
   },
 };
 
-async function measure(): Promise<{ denied: number; most: number }> {
+async function measure(): Promise<{ denied: number; max: number }> {
   const { redis, nodes } = await startQuotaNodes(RATE);
   const ports = nodes.map(({ grpcPort }) => grpcPort);
   const start = (index: number) => startQuotaEnvoy(index % 2 === 0 ? ports : ports.toReversed());
@@ -61,5 +61,5 @@ async function measure(): Promise<{ denied: number; most: number }> {
     await Promise.all([...envoys, ...nodes, redis].map((one) => one.stop()));
   }
   const sums = allowed.map((_, at) => allowed.slice(at, at + 5).reduce((a, b) => a + b));
-  return { denied: counts.denied / counts.all, most: Math.max(...sums) / (5 * RATE) };
+  return { denied: counts.denied / counts.all, max: Math.max(...sums) / (5 * RATE) };
 }

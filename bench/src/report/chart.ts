@@ -91,8 +91,8 @@ function scaleOf({ title, groups, isRatios }: Chart): (value: number) => number 
     if (!Number.isFinite(scaled(value))) throw new Error(`${title}: "${label}" is ${value}`);
     return scaled(value);
   });
-  const least = Math.min(0, ...values);
-  const range = Math.max(0, ...values) - least || 1;
+  const min = Math.min(0, ...values);
+  const range = Math.max(0, ...values) - min || 1;
   const left = LABELS_END + 12;
-  return (value) => Math.round(left + ((WIDTH - TEXT - left) * (scaled(value) - least)) / range);
+  return (value) => Math.round(left + ((WIDTH - TEXT - left) * (scaled(value) - min)) / range);
 }

@@ -7,7 +7,7 @@ import type { Node } from "./node.ts";
 export const QUOTA = 1_000;
 export const PER_SECOND = 3_000;
 const BATCH_MS = 10;
-const MOST_IN_A_CALL = 500;
+const MAX_IN_A_CALL = 500;
 /** A prime, so that the requests visit each key once in a round. */
 const STRIDE = 7_919;
 
@@ -30,7 +30,7 @@ export class Callers {
 
   /** Uses each key once. */
   async fill(): Promise<void> {
-    while (this.#sent < this.#keys) await this.#call(MOST_IN_A_CALL);
+    while (this.#sent < this.#keys) await this.#call(MAX_IN_A_CALL);
   }
 
   /** Sends requests until `work` has ended. Resolves when no call is in flight. */
@@ -46,7 +46,7 @@ export class Callers {
   async read(node: Node): Promise<number[]> {
     const used: number[] = [];
     while (used.length < this.#keys) {
-      const length = Math.min(MOST_IN_A_CALL, this.#keys - used.length);
+      const length = Math.min(MAX_IN_A_CALL, this.#keys - used.length);
       const names = Array.from({ length }, (_, at) => nameOf(used.length + at));
       const answer = await node.ask(encodeBatch("quota", names, 0));
       used.push(...readRemaining(answer).map((remaining) => QUOTA - remaining));

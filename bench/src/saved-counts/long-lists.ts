@@ -7,12 +7,12 @@ import { threadMs } from "../process/cpu-time.ts";
 import { count } from "../report/figures.ts";
 import type { Section } from "../report/section.ts";
 
-export async function measureLongLists(most: number): Promise<Section> {
+export async function measureLongLists(max: number): Promise<Section> {
   const measurements: Section["measurements"][number][] = [];
   for (const [isLog, limit] of [
-    [true, most / 10],
-    [true, most],
-    [false, most / 10],
+    [true, max / 10],
+    [true, max],
+    [false, max / 10],
   ] as const) {
     const clock = manualClock();
     const store = new SavedStore({ clock, maxBytes: 2 ** 29 });

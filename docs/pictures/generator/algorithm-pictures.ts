@@ -112,7 +112,7 @@ function picture({ title, written, limit, windows, name }: Subject, run: Run): s
     ...(longestMs > 0 ? [`the longest wait is ${seconds(longestMs)}`] : []),
     ...(name === "calendar-window" ? [`that Sunday has ${hours(run)}`] : []),
     ...(holds ? [] : [`${busiest.count} go in the busiest ${seconds(WINDOW_MS)}`]),
-    ...(holds ? [`at most ${mostHeld(run)} held at once`, "every fifth holder crashes"] : []),
+    ...(holds ? [`at most ${maxHeld(run)} held at once`, "every fifth holder crashes"] : []),
   ].join("; ");
   return drawPicture({
     title,
@@ -138,7 +138,7 @@ function hours(run: Run): string {
   return `${Math.round((run.resetAfterMs + lastMs - WINDOW_MS) / 3_600_000)} h`;
 }
 
-function mostHeld(run: Run): number {
+function maxHeld(run: Run): number {
   return LIMIT - Math.min(...run.remaining.map(({ units }) => units));
 }
 

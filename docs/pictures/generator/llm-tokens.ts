@@ -93,8 +93,8 @@ function draw(runs: readonly number[][]): string {
   const colors = (of: typeof LIGHT) =>
     `rect{fill:${of.ground};stroke:${of.edge}}path{stroke:${of.edge}}.t{color:${of.text}}.m{color:${of.muted}}` +
     `.a{color:${of.allowed}}.d{color:${of.denied}}`;
-  const ticks = (most: number, step: number) =>
-    Array.from({ length: most / step + 1 }, (_, index) => index * step);
+  const ticks = (max: number, step: number) =>
+    Array.from({ length: max / step + 1 }, (_, index) => index * step);
   const title = "Tokens that the provider bills, and their share of the limit";
   const summary = [
     `${CALLERS} callers share ${CAPACITY} tokens, plus ${PER_SECOND} a second.`,

@@ -65,7 +65,7 @@ const OPTIONS = [
   "fetch",
   "internal",
 ];
-const TIMEOUT = { range: "from 1ms to 1m", mostMs: 60_000 };
+const TIMEOUT = { range: "from 1ms to 1m", maxMs: 60_000 };
 const MAX_URLS = 16;
 
 /** @throws TidegateError INVALID_OPTION */

@@ -247,12 +247,12 @@ test("if memory is full, buckets get equal shares and are not stored", async () 
 test("other work runs between the slices of a large report, and reports keep their order", async () => {
   const world = createWorld();
   // Each reading of the clock takes 0.1 ms, so a slice has 20 of them.
-  const readings = { all: 0, inTurn: 0, most: 0 };
+  const readings = { all: 0, inTurn: 0, max: 0 };
   const node = world.node({
     timer: {
       ...world.timer,
       now() {
-        readings.most = Math.max(readings.most, ++readings.inTurn);
+        readings.max = Math.max(readings.max, ++readings.inTurn);
         return world.timer.now() + 0.1 * readings.all++;
       },
       after: (ms, work) =>
@@ -272,7 +272,7 @@ test("other work runs between the slices of a large report, and reports keep the
   envoy.close();
   await world.pass(14);
   assert.equal(node.buckets, 0);
-  assert.ok(readings.most < 50, String(readings.most));
+  assert.ok(readings.max < 50, String(readings.max));
 });
 
 test("a report that fails counts nothing, and the next one is counted", async () => {

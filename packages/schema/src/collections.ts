@@ -143,23 +143,23 @@ function readMap(input: unknown, example: string, report: ReportProblem) {
 }
 
 /**
- * A list, with `least` to `most` items.
+ * A list, with `min` to `max` items.
  * @param expected for messages, such as "a list of 1 to 8 limits".
  */
 export function list<T>(
   item: Schema<T>,
   expected: string,
-  { least = 0, most = Number.POSITIVE_INFINITY } = {},
+  { min = 0, max = Number.POSITIVE_INFINITY } = {},
 ): Schema<readonly T[]> {
   const bounds = {
-    ...(least > 0 && { minItems: least }),
-    ...(most < Infinity && { maxItems: most }),
+    ...(min > 0 && { minItems: min }),
+    ...(max < Infinity && { maxItems: max }),
   };
   return withRun(
     v.pipe(v.array(item), v.metadata({ type: "array", ...bounds })),
     (input, report) => {
       const items = input === null ? [] : input;
-      if (!Array.isArray(items) || items.length < least || items.length > most) {
+      if (!Array.isArray(items) || items.length < min || items.length > max) {
         const got = Array.isArray(items) ? `${items.length} of them` : describeKind(input);
         report({ path: [], expected, got });
         return undefined;
@@ -174,7 +174,7 @@ export function list<T>(
 
 /** One value, or a list. The result is always a list. */
 export function oneOrMany<T>(item: Schema<T>, { mayBeEmpty = false } = {}): Schema<readonly T[]> {
-  const many = list(item, "one value, or a list of at least one", { least: mayBeEmpty ? 0 : 1 });
+  const many = list(item, "one value, or a list of at least one", { min: mayBeEmpty ? 0 : 1 });
   return withRun(v.union([item, many]), (input, report) => {
     if (Array.isArray(input)) return parsePart(many, input, report);
     const parsed = parsePart(item, input, report);

@@ -23,12 +23,12 @@ export function asWritten<T>(read: Check<unknown>): Check<T> {
   };
 }
 
-function buildOptionSchema({ kind, read, choices, least, most, example }: AlgorithmOption): Schema {
+function buildOptionSchema({ kind, read, choices, min, max, example }: AlgorithmOption): Schema {
   const check = asWritten(read);
   const examples = [example];
   switch (kind) {
     case "integer":
-      return checked(check, { type: "integer", minimum: least, maximum: most, examples });
+      return checked(check, { type: "integer", minimum: min, maximum: max, examples });
     case "duration":
       return withUnit(check, { examples });
     case "rate":
@@ -62,7 +62,7 @@ export const limit: Schema<readonly Limit[]> = convert(
 
 /** The limits of a policy or of an override. */
 export const limits: Schema<readonly Limit[]> = convert(
-  list(limit, EXPECTED, { least: 1, most: MAX_LIMITS }),
+  list(limit, EXPECTED, { min: 1, max: MAX_LIMITS }),
   (lists, report) => {
     const all = lists.flat();
     if (all.length <= MAX_LIMITS) return all;

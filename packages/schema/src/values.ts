@@ -85,16 +85,16 @@ export const flag: Schema<boolean> = checked(
 );
 
 /** A whole number in a range, inclusive. */
-export function whole(least: number, most: number): Schema<number> {
+export function whole(min: number, max: number): Schema<number> {
   const check: Check<number> = (field, value) =>
-    validateNumber(field, value, { least, most, whole: true });
-  return checked(check, { type: "integer", minimum: least, maximum: most });
+    validateNumber(field, value, { min, max, whole: true });
+  return checked(check, { type: "integer", minimum: min, maximum: max });
 }
 
 /** A number in a range, inclusive. */
-export function decimal(least: number, most: number): Schema<number> {
-  const check: Check<number> = (field, value) => validateNumber(field, value, { least, most });
-  return checked(check, { type: "number", minimum: least, maximum: most });
+export function decimal(min: number, max: number): Schema<number> {
+  const check: Check<number> = (field, value) => validateNumber(field, value, { min, max });
+  return checked(check, { type: "number", minimum: min, maximum: max });
 }
 
 /** Makes a schema of the check of a duration. A number is a problem: it could mean seconds or milliseconds. */
@@ -120,11 +120,11 @@ const SIZE = /^(\d{1,9}) ?(B|KiB|MiB)?$/;
 const SIZE_UNITS: Readonly<Record<string, number>> = { B: 1, KiB: 1_024, MiB: 1_048_576 };
 
 /** A size such as "256KiB", in bytes. `range` has the bounds in words: "from 1KiB to 4MiB". */
-export function size(least: number, most: number, range: string): Schema<number> {
+export function size(min: number, max: number, range: string): Schema<number> {
   const check = (field: string, value: unknown) => {
     const [, count, unit = "B"] = (typeof value !== "object" && SIZE.exec(String(value))) || [];
     const bytes = Number(count) * SIZE_UNITS[unit]!;
-    if (bytes >= least && bytes <= most) return bytes;
+    if (bytes >= min && bytes <= max) return bytes;
     throw optionError(field, `a size ${range}`, value);
   };
   return checked(check, { type: ["string", "integer"], pattern: SIZE.source });

@@ -23,7 +23,7 @@ const MAX_DEPTH = 72;
 /** Options of a `YamlFile`. */
 export interface YamlOptions {
   /** The content that an empty file lacks, for its message, such as "`domain`". */
-  readonly least: string;
+  readonly requiredContent: string;
   /** The largest size of the file. Default: 1 MiB. */
   readonly maxBytes?: number;
   /** The most values, with every alias written out. Aliases can make a small file fill the memory. */
@@ -130,7 +130,7 @@ export class YamlFile {
     if (this.problems.length > 0) return undefined;
     return document
       ? 1
-      : this.#addAt(0, `the file is empty: write at least ${this.#options.least}`);
+      : this.#addAt(0, `the file is empty: write at least ${this.#options.requiredContent}`);
   }
 
   /** Finds the end of each node and the target of each alias, and reports tags. */
@@ -276,11 +276,11 @@ export class YamlFile {
   #positionAt(offset: number): Position {
     this.#lineStarts ??= [0, ...Array.from(this.#text.matchAll(/\n/g), ({ index }) => index + 1)];
     let line = 1;
-    let most = this.#lineStarts.length;
-    while (line < most) {
-      const middle = (line + most) >> 1;
+    let max = this.#lineStarts.length;
+    while (line < max) {
+      const middle = (line + max) >> 1;
       if (this.#lineStarts[middle]! <= offset) line = middle + 1;
-      else most = middle;
+      else max = middle;
     }
     return { file: this.#name, line, column: offset - this.#lineStarts[line - 1]! + 1 };
   }

@@ -26,8 +26,8 @@ const messagesOf = (schema: Schema, data: unknown) =>
 const pool = section(
   {
     name: text(),
-    least: optional(whole(1, 9_999), { default: 1 }),
-    most: optional(whole(1, 9_999)),
+    min: optional(whole(1, 9_999), { default: 1 }),
+    max: optional(whole(1, 9_999)),
     wait: optional(duration(), { default: "1s" }),
     tags: optional(oneOrMany(text())),
   },
@@ -35,47 +35,42 @@ const pool = section(
 );
 
 test("fills in defaults, and converts durations, grouped digits and single values", () => {
-  assert.deepEqual(parse(pool, { name: "a", most: "1_000", tags: "x" }), {
-    value: { name: "a", least: 1, most: 1_000, wait: 1_000, tags: ["x"] },
+  assert.deepEqual(parse(pool, { name: "a", max: "1_000", tags: "x" }), {
+    value: { name: "a", min: 1, max: 1_000, wait: 1_000, tags: ["x"] },
     problems: [],
   });
 });
 
 test("reports every unknown key, every invalid value and every missing key", () => {
-  assert.deepEqual(
-    messagesOf(list(pool, "a list"), [{ nmae: "a", leest: 1, most: {}, tags: [] }]),
-    [
-      'unknown key "nmae" of [0]; did you mean "name"?',
-      'unknown key "leest" of [0]; did you mean "least"?',
-      "[0].name is missing: write a string",
-      "[0].most must be a whole number from 1 to 9999, got a map",
-      "[0].tags must be one value, or a list of at least one, got 0 of them",
-    ],
-  );
+  assert.deepEqual(messagesOf(list(pool, "a list"), [{ nmae: "a", mn: 1, max: {}, tags: [] }]), [
+    'unknown key "nmae" of [0]; did you mean "name"?',
+    'unknown key "mn" of [0]; did you mean "min"?',
+    "[0].name is missing: write a string",
+    "[0].max must be a whole number from 1 to 9999, got a map",
+    "[0].tags must be one value, or a list of at least one, got 0 of them",
+  ]);
 });
 
 test("a problem is data", () => {
-  assert.partialDeepStrictEqual(parse(named(text(), pool, "{}"), { p: { name: "a", most: 0 } }), {
-    problems: [{ path: ["p", "most"], expected: "a whole number from 1 to 9999", got: "0" }],
+  assert.partialDeepStrictEqual(parse(named(text(), pool, "{}"), { p: { name: "a", max: 0 } }), {
+    problems: [{ path: ["p", "max"], expected: "a whole number from 1 to 9999", got: "0" }],
   });
 });
 
 test("keeps the valid part, also under names of Object's members", () => {
-  const data = JSON.parse(
-    '{ "constructor": { "name": "a", "least": 0 }, "__proto__": 7, "b": {} }',
-  );
+  const data = JSON.parse('{ "constructor": { "name": "a", "min": 0 }, "__proto__": 7, "b": {} }');
   const { value, problems } = parse(named(text(), pool, "{}"), data);
-  assert.deepEqual(value, { constructor: { name: "a", least: 1, wait: 1_000 } });
+  assert.deepEqual(value, { constructor: { name: "a", min: 1, wait: 1_000 } });
   assert.equal(problems.length, 3);
 });
 
 test("a check across values runs beside other problems, and does not blame an invalid value again", () => {
-  const checkedPool = refine(pool, ({ least, most = 0 }, report) => {
-    if (most < least) report({ path: ["most"], expected: "at least `least`" });
+  const checkedPool = refine(pool, ({ min, max = 0 }, report) => {
+    if (max < min) report({ path: ["max"], expected: "at least `min`" });
   });
   const paths = (data: object) => parse(checkedPool, data).problems.map(({ path }) => path.join());
-  assert.deepEqual(paths({ name: "a", least: 5, most: 2, wait: "x" }), ["wait", "most"]);
-  assert.deepEqual(paths({ name: "a", least: 5, most: "x" }), ["most"]);
+  assert.deepEqual(paths({ name: "a", min: 5, max: 2, wait: "x" }), ["wait", "max"]);
+  assert.deepEqual(paths({ name: "a", min: 5, max: "x" }), ["max"]);
 });
 
 test("a duration without a unit is a problem that code may ignore", () => {

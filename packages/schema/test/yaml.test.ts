@@ -9,7 +9,7 @@ const item = section({ id: text(), count: optional(whole(1, 99)) }, "{ id: a }")
 const schema = named(text(), item, "{ a: { id: a } }");
 
 function read(yaml: string, { isLenient = false, maxValues = 100 } = {}) {
-  const options = { least: "an item", maxValues, isLenient: () => isLenient };
+  const options = { requiredContent: "an item", maxValues, isLenient: () => isLenient };
   const file = new YamlFile("f.yaml", Buffer.from(yaml), options);
   const { value, problems = [] } = file.data === undefined ? {} : parse(schema, file.data);
   const all = [...file.problems, ...problems.map((problem) => file.locate(problem))];
@@ -60,7 +60,7 @@ test("aliases are counted, but not written out", () => {
     }).join("\n");
   for (const yaml of [levelsOf((all) => `[${all}]`), levelsOf((all) => `{ <<: [${all}] }`)]) {
     let visits = 0;
-    const options = { least: "", maxValues: 1e6, isLenient: () => ++visits > 0 };
+    const options = { requiredContent: "", maxValues: 1e6, isLenient: () => ++visits > 0 };
     assert.deepEqual(new YamlFile("f.yaml", Buffer.from(yaml), options).problems, []);
     assert.ok(visits < 1_000, `${visits} visits`);
     const { problems } = read(yaml, { isLenient: true, maxValues: 100_000 });

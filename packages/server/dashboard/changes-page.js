@@ -41,7 +41,7 @@ export function ChangesPage() {
         <span class="badge">${change.kind}</span>
         <${PolicyLink} name=${change.policy} />
         ${change.key && html`<span class="muted">›</span><${KeyLink} policy=${change.policy} value=${change.key} />`}
-        ${change.undoes && html`<span class="badge accent">${sayUndo(change)}</span>`}
+        ${change.undoes && html`<span class="badge accent">${describeUndo(change)}</span>`}
         ${undone.has(change.id) && html`<span class="badge">undone</span>`}
         ${change.conflict && html`<span class="badge warn">replaced after a partition</span>`}
       </div>
@@ -83,7 +83,8 @@ export function undoForm(change, revision) {
 }
 
 /** @param {ChangeEntry} change */
-const sayUndo = ({ undoesRevision }) => (undoesRevision ? `undoes #${undoesRevision}` : "undo");
+const describeUndo = ({ undoesRevision }) =>
+  undoesRevision ? `undoes #${undoesRevision}` : "undo";
 
 /** @param {ChangeEntry["before"]} value */
 const definition = (value) =>

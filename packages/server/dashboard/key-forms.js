@@ -5,7 +5,7 @@ import { useResource } from "./api.js";
 import { Facts, Key, withValue } from "./components.js";
 import { localTime, otherMatches, withLocalTimes } from "./format.js";
 import { html } from "./html.js";
-import { changedOptions, LimitFields, readLimits, sayDifference } from "./limit-fields.js";
+import { changedOptions, describeDifference, LimitFields, readLimits } from "./limit-fields.js";
 import { useService } from "./service.js";
 
 /** @import { Limit } from "tidegate" */
@@ -47,7 +47,7 @@ export function overrideForm(draft) {
     revision,
     difference: (fields) =>
       fields.has("limit")
-        ? sayDifference(draft.limits, readLimits(fields, draft.limits, true), true)
+        ? describeDifference(draft.limits, readLimits(fields, draft.limits, true), true)
         : undefined,
     read(fields) {
       const effect = isBlock ? "blocked" : String(fields.get("effect"));

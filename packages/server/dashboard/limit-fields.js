@@ -136,7 +136,7 @@ export function changedOptions(before, after, isOverride = false) {
 /**
  * Returns a line for each limit that differs. @param {readonly Written[]} before @param {Map<number, Written>} after
  */
-export function sayDifference(before, after, isOverride = false) {
+export function describeDifference(before, after, isOverride = false) {
   return [...new Set([...before.keys(), ...after.keys()])].flatMap((id) => {
     const limit = after.get(id);
     const words = limit ? changedOptions(before[id], limit, isOverride).join(", ") : "removed";

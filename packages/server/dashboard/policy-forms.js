@@ -1,7 +1,7 @@
 // The forms that change a policy. Each keeps the other options of the policy.
 
 import { html } from "./html.js";
-import { LimitFields, readLimits, sayDifference } from "./limit-fields.js";
+import { describeDifference, LimitFields, readLimits } from "./limit-fields.js";
 
 /** @param {import("../src/node/resources.ts").PolicyEntry} policy @param {number} revision */
 export function policyForms({ name, definition, code }, revision) {
@@ -20,7 +20,7 @@ export function policyForms({ name, definition, code }, revision) {
         definition: { ...definition, limits: [...readLimits(fields, limits).values()] },
         base: definition,
       }),
-      difference: (fields) => sayDifference(limits, readLimits(fields, limits)),
+      difference: (fields) => describeDifference(limits, readLimits(fields, limits)),
     },
     revert: {
       ...request,

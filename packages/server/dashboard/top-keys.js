@@ -19,7 +19,7 @@ export function TopKeys({ title, unit, tone, policy, keys = [], total = 0, isHas
   const isPaused = element.current?.querySelector("li:hover, li:focus-within");
   if (!isPaused) shown.current = keys;
   const rest = keys.reduce((left, { count }) => left - count, total);
-  const most = shown.current[0]?.count ?? 1;
+  const max = shown.current[0]?.count ?? 1;
   /** @param {Ranked} entry */
   const row = (entry) => html`<li key=${`${entry.policy} ${entry.key}`}>
     <div class="line">
@@ -33,7 +33,7 @@ export function TopKeys({ title, unit, tone, policy, keys = [], total = 0, isHas
       <span class="number">${exact(entry.count)}</span>
     </div>
     ${isLong(entry.policy) && html`<div class="badge whole">${entry.policy}</div>`}
-    <${Bar} share=${entry.count / most} tone=${tone} />
+    <${Bar} share=${entry.count / max} tone=${tone} />
   </li>`;
   return html`<${Card} title=${title} aside=${isPaused ? "paused" : unit}>
     <div class="ranking" ref=${element}>

@@ -31,12 +31,12 @@ import { telemetrySchema } from "./telemetry/telemetry-settings.ts";
 /** Most settings without effect to list. */
 const MAX_UNUSED = 20;
 
-const timeout = optional(duration({ range: "from 1ms to 1h", mostMs: 3_600_000 }), {
+const timeout = optional(duration({ range: "from 1ms to 1h", maxMs: 3_600_000 }), {
   default: "10s",
   description: "how long the service waits for calls in flight when it stops, `1ms` to `1h`",
 });
 
-const delay = optional(duration({ range: "from 1ms to 1h", mostMs: 3_600_000 }), {
+const delay = optional(duration({ range: "from 1ms to 1h", maxMs: 3_600_000 }), {
   description:
     "how long the service still accepts calls when it stops, so that proxies can drop it first; `1ms` to `1h`",
   otherwise: "none; `5s` in `tidegate ratelimit`",
@@ -140,7 +140,7 @@ export function readSettings(options: LoadOptions, instead?: object) {
   const file =
     found.bytes &&
     new YamlFile(found.name, found.bytes, {
-      least: "`policies`, as in docs/configuration.md",
+      requiredContent: "`policies`, as in docs/configuration.md",
       maxBytes: MAX_FILE_BYTES,
       // A file without aliases has at most one value for every two bytes.
       maxValues: Math.max(1_000_000, Math.ceil(found.bytes.length / 2)),

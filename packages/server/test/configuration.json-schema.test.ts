@@ -19,7 +19,10 @@ const validate = new Ajv({ strictTypes: false }).compile(schema);
 
 /** Whether the service accepts each setting of a string on its own. */
 function isValid(text: string): boolean {
-  const file = new YamlFile("f.yaml", Buffer.from(text), { least: "", maxValues: 10_000 });
+  const file = new YamlFile("f.yaml", Buffer.from(text), {
+    requiredContent: "",
+    maxValues: 10_000,
+  });
   return file.problems.length + parseWith(configurationSchema, file.data).problems.length === 0;
 }
 

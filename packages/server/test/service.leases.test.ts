@@ -161,12 +161,12 @@ describe("services with leases", { skip: withoutRedis }, () => {
       waits = (await waitsOf(nodes[0]!)) + (await waitsOf(nodes[1]!));
       isShown = isUsedUp && waits <= 0.05 * decided;
     } while (!isShown && performance.now() < startMs + LOAD_MS_MAX);
-    const most = 4_000 + Math.ceil(refilled(startMs));
+    const max = 4_000 + Math.ceil(refilled(startMs));
     const calls = (await scriptCalls(redis)) - callsBefore;
     const result = `${JSON.stringify(passed)} of ${decided} allowed, ${calls} calls`;
     context.diagnostic(result);
     assert.ok(isUsedUp, `the limit is not used up: ${result}`);
-    assert.ok(passed.bucket! <= most, `${most} at most: ${result}`);
+    assert.ok(passed.bucket! <= max, `${max} at most: ${result}`);
     assert.ok(passed.plan! <= 3_000, result);
     assert.ok(calls <= 0.05 * decided, result);
 

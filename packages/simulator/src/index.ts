@@ -18,7 +18,7 @@ export type {
   WorstSecond,
 } from "./reports/report.ts";
 export { writePage } from "./reports/report-page.ts";
-export { sayReport } from "./reports/report-text.ts";
+export { formatReport } from "./reports/report-text.ts";
 export type { BackendOptions } from "./scenario/backend.ts";
 export type { ConfigurationOptions, EnvoysOptions } from "./scenario/configurations.ts";
 export type { FaultDetails, FaultOptions } from "./scenario/faults.ts";

@@ -10,7 +10,7 @@ import {
 } from "tidegate/internal/options";
 import { describeLog } from "./logs/log-warnings.ts";
 import { type Log, spreadSeconds } from "./logs/read-log.ts";
-import { sayCount } from "./reports/counts.ts";
+import { formatCount } from "./reports/counts.ts";
 import type { Report } from "./reports/report.ts";
 import type { ConfigurationOptions } from "./scenario/configurations.ts";
 import { requireScenario, runScenario, type SimulateOptions } from "./simulate.ts";
@@ -89,7 +89,7 @@ export async function simulateLog(log: Log, question: LogQuestion): Promise<Repo
     if (Math.abs(requests / deniedIn(report).requests - 1) > NOTABLE_SHARE)
       notes.push(
         "The log has whole seconds, so a caller's requests in one second count as a burst. Spread evenly, " +
-          `${sayCount(requests, "request")} of ${sayCount(keys, "caller")} would be denied.`,
+          `${formatCount(requests, "request")} of ${formatCount(keys, "caller")} would be denied.`,
       );
   }
   const compared = nodes ? listCoordinations(policy, question.coordinations, notes) : {};
@@ -97,7 +97,7 @@ export async function simulateLog(log: Log, question: LogQuestion): Promise<Repo
     Object.keys(compared).length > 0 ? (await run(nodes!, compared)).configurations : [];
   if (others.length > 0)
     notes.push(
-      `On ${sayCount(nodes!, "node")}, ${sticky ? "each caller stays on one" : "each request goes to a random one"}.`,
+      `On ${formatCount(nodes!, "node")}, each ${sticky ? "caller stays on one" : "request goes to a random one"}.`,
     );
   if (others.some(({ storeCalls, keyUpdates }) => storeCalls > 2 * keyUpdates))
     notes.push(

@@ -2,7 +2,7 @@
 // limiter that sees every request runs beside them, for comparison.
 
 import type { Random } from "tidegate/internal";
-import { invalid, sayNumber } from "tidegate/internal/options";
+import { formatNumber, invalid } from "tidegate/internal/options";
 import { Checkers } from "./checks/checkers.ts";
 import { EnvoyRun } from "./envoys/envoy-run.ts";
 import { parseInstant } from "./logs/parse-instant.ts";
@@ -87,7 +87,7 @@ export async function runScenario(
     ...(start && { start }),
     notes: checked.traffic.flatMap(({ name, replay }) => {
       if (!replay?.dropped) return [];
-      const replayed = `${sayNumber(replay.keys.length)} of ${sayNumber(replay.keys.length + replay.dropped)}`;
+      const replayed = `${formatNumber(replay.keys.length)} of ${formatNumber(replay.keys.length + replay.dropped)}`;
       return `Only ${replayed} requests of "${name}" were replayed. To replay all, leave out duration and until.`;
     }),
     nodes: checked.nodes,

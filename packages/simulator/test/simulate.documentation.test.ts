@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { simulate } from "tidegate-simulator";
 import { readScenario } from "../src/files/read-scenario.ts";
 import { listScenarios } from "../src/files/shipped-scenarios.ts";
-import { sayReport } from "../src/reports/report-text.ts";
+import { formatReport } from "../src/reports/report-text.ts";
 
 const documentation = ["simulation.md", "scenarios.md"]
   .map((page) => readFileSync(new URL(`../../../docs/${page}`, import.meta.url), "utf8"))
@@ -20,7 +20,7 @@ const blockOf = (kind: string) => {
 test("the example of the docs prints the table below it", async () => {
   const read = readScenario("example.yaml", new TextEncoder().encode(blockOf("yaml")));
   assert.ok("scenario" in read, JSON.stringify(read));
-  const said = sayReport(await simulate(read.scenario));
+  const said = formatReport(await simulate(read.scenario));
   assert.equal(
     said.trim(),
     blockOf("text").trim(),

@@ -114,7 +114,7 @@ function fairnessOf({ traffic, verdicts, units, allowedUnits }: ConfigurationRep
   const index = Number(/index of the nodes is ([\d.]+)/.exec(said ?? "")?.[1]);
   return {
     index: count > MAX_STREAMS ? index : sum ** 2 / (parts.length * squares),
-    least: (Math.min(...parts) * units) / allowedUnits,
+    min: (Math.min(...parts) * units) / allowedUnits,
   };
 }
 
@@ -128,10 +128,10 @@ for (const load of ABOVE) {
     const report = await run(load);
     const ratio = laterRatio(report);
     assert.ok(ratio >= 0.99, `allowed ${ratio} of the ideal`);
-    const { index, least } = fairnessOf(report, load.nodes);
+    const { index, min } = fairnessOf(report, load.nodes);
     if (load.firstPart === undefined) assert.ok(index >= 0.95, `Jain's index is ${index}`);
     // A node with few requests finds units by chance, half as many as a node that asks all the time.
-    else assert.ok(least >= 0.5, `one node got ${least} of its part`);
+    else assert.ok(min >= 0.5, `one node got ${min} of its part`);
     if (load.isUnleased) {
       const ofCentral = report.keyUpdates / (await run(load, "central")).keyUpdates;
       return assert.ok(ofCentral <= 1.02, `${ofCentral} times the updates of central`);

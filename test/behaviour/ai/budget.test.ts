@@ -331,7 +331,7 @@ it("names a limit whose unit no model call has, at the start or at the first cal
 
 it("after any mix of endings, no permit stays, and the charge is at least the known usage", async (t) => {
   const one = fc.record({
-    most: fc.option(fc.integer({ min: 70, max: 500 }), { nil: undefined }),
+    max: fc.option(fc.integer({ min: 70, max: 500 }), { nil: undefined }),
     words: fc.nat(10),
     // Some servers report a usage without the count of the output.
     report: fc.constantFrom("whole", "input", "none"),
@@ -339,10 +339,10 @@ it("after any mix of endings, no permit stays, and the charge is at least the kn
   });
   const property = fc.asyncProperty(fc.array(one, { maxLength: 5 }), async (calls) => {
     const { call, inUse, reports, timer } = setUp(t, { defaultOutputTokens: 20, onWarning() {} });
-    const run = async ({ most, words, report, ending }: (typeof calls)[number]) => {
+    const run = async ({ max, words, report, ending }: (typeof calls)[number]) => {
       const { answer, write, writer } = open();
       const abort = new AbortController();
-      const response = await call(answer, { max_tokens: most }, CHAT, abort.signal);
+      const response = await call(answer, { max_tokens: max }, CHAT, abort.signal);
       const input = { choices: [], usage: { prompt_tokens: 5 } };
       const last = { whole: usage(5, 7 * words), input, none: {} }[report];
       await write(sse(...Array(words).fill(said("a")), last));
@@ -355,8 +355,7 @@ it("after any mix of endings, no permit stays, and the charge is at least the kn
     await Promise.all(calls.map(run));
     await timer.advanceMs(0);
     const output = calls.reduce(
-      (sum, { most = 20, words, report }) =>
-        sum + Math.max(7 * words, report === "whole" ? 0 : most),
+      (sum, { max = 20, words, report }) => sum + Math.max(7 * words, report === "whole" ? 0 : max),
       0,
     );
     const used = await inUse();

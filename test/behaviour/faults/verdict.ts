@@ -103,8 +103,8 @@ function wrongLeases({ fault, reports: nodes, downAtMs }: Run, reports: readonly
   return reports.flatMap(({ lastLeaseAtMs }, index) => {
     const spentMs = lastLeaseAtMs - downAtMs;
     // A blocked node records the time late.
-    const most = LEASE_MS + nodes[index]!.stallMs + EARLY_MS;
-    return spentMs > most ? [`a lease spent ${spentMs.toFixed(0)} ms after the store went`] : [];
+    const max = LEASE_MS + nodes[index]!.stallMs + EARLY_MS;
+    return spentMs > max ? [`a lease spent ${spentMs.toFixed(0)} ms after the store went`] : [];
   });
 }
 
@@ -200,9 +200,9 @@ function wrongProbes(events: readonly CircuitEvent[]): string[] {
     if (state !== "half-open") continue;
     if (before?.state !== "open") wrong.push(`a probe of a circuit that was ${before?.state}`);
     const steps = opened.get(circuit)! - 1;
-    const least = Math.min(STEP_MS_MIN * 2 ** Math.min(steps, 8), STEP_MS_MAX) - EARLY_MS;
+    const min = Math.min(STEP_MS_MIN * 2 ** Math.min(steps, 8), STEP_MS_MAX) - EARLY_MS;
     const waited = atMs - before!.atMs;
-    if (waited < least) wrong.push(`a probe after ${waited} ms, and not ${least}`);
+    if (waited < min) wrong.push(`a probe after ${waited} ms, and not ${min}`);
   }
   return wrong;
 }

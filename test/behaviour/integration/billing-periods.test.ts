@@ -114,7 +114,7 @@ inEveryStore("a new billing day", ({ check, pass, run }) => {
   for (const name of ["quota", undefined])
     test(`in a random history, each unit ends with its own period, ${name ? "with" : "without"} a name`, async () => {
       const random = createSeededRandom(66);
-      const below = (most: number) => Math.floor(random.next() * most);
+      const below = (max: number) => Math.floor(random.next() * max);
       let nowMs = Date.UTC(2026, 2);
       const charges: { cost: number; endMs: number }[] = [];
       const usedAt = (ms: number) =>

@@ -67,9 +67,9 @@ export function leasesContract(open: () => StoreProtocol, suite: number): void {
     const store = open();
     const policy = policyOf([fixedWindow({ limit: 20, window: AGES })]);
     await borrow(store, policy, { node: "greedy", want: 10 });
-    const least = await borrow(store, policy, { want: 8, least: 8 });
-    assert.deepEqual([least.lease!.units, least.decision.allowed], [8, false]);
-    const short = await borrow(store, policy, { node: "third", want: 5, least: 5 });
+    const min = await borrow(store, policy, { want: 8, min: 8 });
+    assert.deepEqual([min.lease!.units, min.decision.allowed], [8, false]);
+    const short = await borrow(store, policy, { node: "third", want: 5, min: 5 });
     assert.deepEqual([short.lease!.units, short.decision.allowed], [0, false]);
     assert.ok(short.decision.retryAfterMs! > 1_000);
     assert.equal(short.done, false);
@@ -190,14 +190,14 @@ export function leasesContract(open: () => StoreProtocol, suite: number): void {
 /** The fields of a request that matter to a test. The others are those of a node without demand. */
 type Ask = Partial<LeaseRequest> & {
   readonly key?: string;
-  readonly least?: number;
+  readonly min?: number;
   readonly backs?: readonly LeaseBack[];
 };
 
 async function borrow(store: StoreProtocol, policy: Policy, asked: Ask): Promise<Outcome> {
-  const { key = "k", least, ...rest } = asked;
+  const { key = "k", min, ...rest } = asked;
   const ask = { node: "node", want: 0, spare: 0, keepUs: 4_000_000, backs: [], ...rest };
-  const cost = least ?? Math.min(ask.want, 1);
+  const cost = min ?? Math.min(ask.want, 1);
   return store.run({ kind: "lease", part: { policy, key, cost }, ask });
 }
 

@@ -16,20 +16,20 @@ import { LIMITS, type PolicyName } from "./policies.ts";
 /** The estimates of a round. */
 interface Kind {
   readonly name: string;
-  readonly most: number;
+  readonly max: number;
   /** Number of keys in use at a time, by policy. */
   readonly keysOf: Partial<Record<PolicyName, number>>;
 }
 
 const FEW_KEYS: Kind = {
   name: "many units of few keys",
-  most: 8,
+  max: 8,
   keysOf: { estimate: 1, "estimate-log": 1, "estimate-bucket": 1 },
 };
 const FLOORED = ["estimate", "estimate-log", "estimate-bucket"] as const;
 const KINDS = [
   FEW_KEYS,
-  { name: "few units of many keys", most: 1, keysOf: { "estimate-few": 100 } },
+  { name: "few units of many keys", max: 1, keysOf: { "estimate-few": 100 } },
 ];
 
 describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, () => {
@@ -37,8 +37,8 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
   let fleet: Fleet;
   useFleet((started) => ({ redis, fleet } = started));
 
-  /** Runs a round with `keysOf` keys of each policy at a time, and estimates up to `most`. */
-  async function raceReservations(round: Round, { most, keysOf }: Kind) {
+  /** Runs a round with `keysOf` keys of each policy at a time, and estimates up to `max`. */
+  async function raceReservations(round: Round, { max, keysOf }: Kind) {
     const ledger = new Ledger((policy) => LIMITS[policy as PolicyName]);
     const estimated = Object.keys(keysOf) as PolicyName[];
     const unsettled = new Map<string, number>();
@@ -48,7 +48,7 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
     const unanswered = await race(fleet, round, async (random, position) => {
       count += 1;
       const policy = random.pick(estimated);
-      const cost = random.between(1, most);
+      const cost = random.between(1, max);
       asked += cost;
       // The keys change so often that half of the requested units fit.
       const key = `${round.seed}-${Math.floor(asked / (2 * room))}-${random.below(keysOf[policy]!)}`;

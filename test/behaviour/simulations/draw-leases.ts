@@ -48,10 +48,9 @@ export function drawLeases(seed: number, random: SeededRandom): Scenario {
   const perSecond = Math.min(
     ...limits.map(numbersOf).map(({ limit, windowUs }) => (limit * 1e6) / windowUs),
   );
-  const [least, from, to] = moves ? ([0.1, 2, 6] as const) : ([20, 0.3, 30] as const);
+  const [min, from, to] = moves ? ([0.1, 2, 6] as const) : ([20, 0.3, 30] as const);
   const rate =
-    keys *
-    Math.min(Math.max(perSecond * ratioBetween(random, from, to), least), moves ? 50 : 3_000);
+    keys * Math.min(Math.max(perSecond * ratioBetween(random, from, to), min), moves ? 50 : 3_000);
   const scenario: Scenario = {
     name: `seed ${seed}: ${limits
       .map(numbersOf)

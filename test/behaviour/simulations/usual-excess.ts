@@ -131,5 +131,5 @@ function isBucket({ algorithm }: Numbers): boolean {
 
 function costOf({ cost, replay }: Subject["scenario"]["traffic"][number]): number {
   const costs = replay?.costs ?? (typeof cost === "number" ? [cost] : Object.values(cost));
-  return Array.from(costs).reduce((most, one) => Math.max(most, one), 1);
+  return Array.from(costs).reduce((max, one) => Math.max(max, one), 1);
 }

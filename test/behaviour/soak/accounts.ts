@@ -78,14 +78,14 @@ export function rangeOf(account: KeyAccount, round: Disturbance) {
   const counted = account.base + sumOf(account.bookings.filter((one) => one.outcome === "done"));
   const leases = lostLeasesOf(account, round);
   // The new primary takes back a lease that only the old one has debited.
-  let [least, most] = [account.base - (round.failover ? leases : 0), account.base + leases];
+  let [min, max] = [account.base - (round.failover ? leases : 0), account.base + leases];
   for (const booking of account.bookings) {
     if (booking.outcome === "denied") continue;
     const isSure = booking.outcome === "done" && !mayBeLost(account, booking, round);
-    least += isSure ? booking.units : Math.min(booking.units, 0);
-    most += isSure ? booking.units : Math.max(booking.units, 0);
+    min += isSure ? booking.units : Math.min(booking.units, 0);
+    max += isSure ? booking.units : Math.max(booking.units, 0);
   }
-  return { counted, least, most };
+  return { counted, min, max };
 }
 
 /** Holds the allowed requests of a new key, which gets only checks, against its limit. Returns the first breach. */
@@ -96,10 +96,10 @@ export function findExcess(account: KeyAccount, limit: number, round: Disturbanc
     account.coordination === "gossip" &&
     other.position !== by.position &&
     other.endedMs >= (by.knowsUntilMs ?? Number.NEGATIVE_INFINITY);
-  const most = limit + (round.failover ? lostLeasesOf(account, round) : 0);
+  const max = limit + (round.failover ? lostLeasesOf(account, round) : 0);
   for (const booking of kept) {
     const known = kept.filter((one) => one.endedMs <= booking.endedMs && !isUnseen(one, booking));
-    if (sumOf(known) > most) return `${sumOf(known)} units were allowed, and the bound is ${most}`;
+    if (sumOf(known) > max) return `${sumOf(known)} units were allowed, and the bound is ${max}`;
   }
   return undefined;
 }

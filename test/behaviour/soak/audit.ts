@@ -128,7 +128,7 @@ export class Auditor {
       base: this.#bases.get(name) ?? 0,
       bookings: round.bookings.get(name) ?? [],
     };
-    const { counted, least, most } = rangeOf(account, disturbance);
+    const { counted, min, max } = rangeOf(account, disturbance);
     const limit = isSmall ? SMALL_LIMIT : (this.#overrides.get(name) ?? this.#nodes.fileLimit);
     const read = async () => {
       const { running } = this.#nodes;
@@ -137,10 +137,10 @@ export class Auditor {
       );
       const shown = usages.map(({ limits }) => limits[0]!);
       const { used } = shown[0]!;
-      const expected = `${least} to ${most} of ${limit} after ${JSON.stringify(disturbance)}`;
+      const expected = `${min} to ${max} of ${limit} after ${JSON.stringify(disturbance)}`;
       assert.ok(
-        least <= used &&
-          used <= most &&
+        min <= used &&
+          used <= max &&
           shown.every((one) => one.used === used && one.held === 0 && one.limit === limit),
         `${name}: the callers counted ${expected}, and the nodes show ${JSON.stringify(shown)}`,
       );

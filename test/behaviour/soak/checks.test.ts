@@ -12,8 +12,8 @@ function booking(units: number, sentMs: number, more: Partial<Booking> = {}): Bo
 }
 
 function range(coordination: KeyAccount["coordination"], bookings: Booking[], more = {}) {
-  const { least, most } = rangeOf({ coordination, base: 100, bookings }, { ...CALM, ...more });
-  return [least, most];
+  const { min, max } = rangeOf({ coordination, base: 100, bookings }, { ...CALM, ...more });
+  return [min, max];
 }
 
 test("without a fault, the count must be exact, except for calls without an answer", () => {

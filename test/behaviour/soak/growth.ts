@@ -73,7 +73,7 @@ function filesIn(folder: string): number[] {
 }
 
 /** With fewer samples, a single one decides a median, and the run is still warming up. */
-export const LEAST_SAMPLES = 40;
+export const MIN_SAMPLES = 40;
 
 /**
  * Compares the median of the last quarter with that of the second. In the first, caches fill and code is compiled. The

@@ -2,7 +2,7 @@
 
 import { randomInt } from "node:crypto";
 import { parseDuration } from "../../../packages/tidegate/src/options/duration.ts";
-import { LEAST_SAMPLES, trendsOf } from "./growth.ts";
+import { MIN_SAMPLES, trendsOf } from "./growth.ts";
 import { type Sample, SETUPS, soak } from "./soak.ts";
 
 const [duration = "5m", seedText = `${randomInt(2 ** 31)}`, ...rest] = process.argv.slice(2);
@@ -51,8 +51,7 @@ await Promise.all(
     try {
       const { samples, ...counts } = await soak({ setup, durationMs, seed, progress });
       console.log(`${setup}: all counts are within their bounds`, counts);
-      if (samples.length < LEAST_SAMPLES)
-        return console.log("The run is too short to show a leak.");
+      if (samples.length < MIN_SAMPLES) return console.log("The run is too short to show a leak.");
       reportGrowth(setup, samples);
     } catch (error) {
       console.error(`FAILED: ${(error as Error).message}`);

@@ -94,8 +94,8 @@ async function take(run: Run, step: Step): Promise<Fields> {
   if (name === "calls") {
     const { length } = addresses.proxy.bodies.filter((body) => body.includes(`"${driver.name}.`));
     const seconds = (performance.now() - run.startedMs) / 1_000;
-    const most = Number(given.atMost) + Number(given.plusEachSecond) * seconds;
-    assert.ok(length > 1 && length <= most, `${length} calls were sent`);
+    const max = Number(given.atMost) + Number(given.plusEachSecond) * seconds;
+    assert.ok(length > 1 && length <= max, `${length} calls were sent`);
     return {};
   }
   if (name === "sent") {

@@ -24,7 +24,7 @@ import { MODEL, startLlamaCpp, startOllama } from "./model-servers.ts";
 import { createToolCaller, TURN } from "./tool-caller.ts";
 
 const PYTHONPATH = process.env.TIDEGATE_TEST_MODEL_CLIENTS;
-const MOST = 40;
+const MAX = 40;
 const PRICE = { input: 1, output: 1 };
 const MODELS = { [MODEL]: PRICE, "gpt-5.6-luna": PRICE, "claude-sonnet-5": PRICE };
 const TOOL_CALLERS = { caller: PRICE, "gpt-5.6-sol": PRICE, "claude-opus-5": PRICE };
@@ -50,7 +50,7 @@ async function startGateway(context: TestContext, origin: string) {
         models: TOOL_CALLERS,
       },
     ],
-    maxOutputTokens: MOST,
+    maxOutputTokens: MAX,
   });
   const statuses: number[] = [];
   const gateway = createGateway(limiter, settings).on("request", (_, response) =>
@@ -95,7 +95,7 @@ async function holdToCount(context: TestContext, program: string, file: string) 
         [name, hasTwoTurns ? [200, 200] : [200], truth],
         error,
       );
-      assert.ok(truth[1]! <= MOST);
+      assert.ok(truth[1]! <= MAX);
       context.diagnostic(`${name}: ${truth.join(" + ")} tokens`);
       before = now;
     });
@@ -127,7 +127,7 @@ test("llama.cpp's answer is paid for inside an error, and a supplied start of it
   // That token is no text in UTF-8.
   const unreadable = { model: MODEL, messages: [question], logit_bias: { 258: 100 } };
   await assert.rejects(completions.create(unreadable), /500 Failed to parse/);
-  assert.ok((await charged())[1]! >= 2 + MOST);
+  assert.ok((await charged())[1]! >= 2 + MAX);
 });
 
 test("Ollama keeps to a maximum under either name, and to that of the gateway", async (context) => {
@@ -136,10 +136,10 @@ test("Ollama keeps to a maximum under either name, and to that of the gateway", 
   const { url, charged } = await startGateway(context, ollama.url);
   const { completions } = new OpenAI({ baseURL: `${url}/v1`, apiKey: "key-of-ada" }).chat;
   const messages = [{ role: "user" as const, content: "Hello" }];
-  for (const [fields, most] of [
+  for (const [fields, max] of [
     [{ max_completion_tokens: 6 }, 6],
     [{ max_tokens: 8 }, 8],
-    [{}, MOST],
+    [{}, MAX],
   ] as const) {
     const before = await charged();
     let text = "";
@@ -150,8 +150,8 @@ test("Ollama keeps to a maximum under either name, and to that of the gateway", 
       ...fields,
     }))
       text += chunk.choices[0]!.delta.content;
-    assert.equal(text.trim().split(" ").length, most);
-    await eventually(async () => assert.equal(minus(await charged(), before)[1], most));
+    assert.equal(text.trim().split(" ").length, max);
+    await eventually(async () => assert.equal(minus(await charged(), before)[1], max));
   }
 });
 

@@ -33,7 +33,7 @@ test("reports ratio, worst second, bound and recovery time of each phase", () =>
   const [first, second] = judgeRun(scenario(cut, healed), { answers, traffic: [NONE, NONE] });
   assert.equal(first!.requestsPerSecond, 100);
   assert.equal(first!.ratio, 0);
-  assert.equal(first!.mostOver, 0, "of the keys that nobody asked for");
+  assert.equal(first!.maxOver, 0, "of the keys that nobody asked for");
   assert.equal(first!.ofBound, 0);
   assert.ok(Number.isNaN(first!.backMs));
   assert.ok(Math.abs(second!.ratio - 250 / 300) < 1e-9);

@@ -81,7 +81,7 @@ test("the gateway forwards no request whose cost it cannot bound", async (contex
 });
 
 test("each call gets a maximum that the budget can hold, under the names of its upstream", async (context) => {
-  const both = (most: number) => ({ max_completion_tokens: most, max_tokens: most });
+  const both = (max: number) => ({ max_completion_tokens: max, max_tokens: max });
   for (const [path, fields, sent, maximumFields] of [
     [CHAT, {}, both(4_096)],
     [CHAT, { max_completion_tokens: 5 }, both(5)],

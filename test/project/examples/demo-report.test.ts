@@ -10,7 +10,7 @@ import {
   type Source,
   slidingLog,
 } from "tidegate";
-import { sayCircuits, sayPeriod, sayVerdict } from "../../../examples/demo/report.ts";
+import { describeCircuits, describeVerdict, formatPeriod } from "../../../examples/demo/report.ts";
 import { SHARED, shareLimit } from "../../../examples/demo/shared-limit.ts";
 import { watchStalls } from "../../../examples/demo/stalls.ts";
 import { DemoTally } from "../../../examples/demo/traffic.ts";
@@ -61,8 +61,8 @@ test("a line shows the answers per second and their most frequent source", () =>
     tally.add("allow", decision, { tookMs: index === 7 ? 51.2 : 1, stalledMs: 0 });
   }
   const say = (label: string, redis: string, seconds: number, states: CircuitState[]) => {
-    const circuits = sayCircuits(states);
-    return sayPeriod(label, { redis, circuits, seconds, tally });
+    const circuits = describeCircuits(states);
+    return formatPeriod(label, { redis, circuits, seconds, tally });
   };
   assert.match(
     say("7 s", "killed", 1, ["closed", "open", "half-open"]),
@@ -102,12 +102,12 @@ for (const [name, answers, expected, mark] of verdicts) {
     const tally = new DemoTally();
     for (const [tookMs, stalledMs] of answers)
       tally.add("deny", answerFrom("store"), { tookMs, stalledMs });
-    const text = sayVerdict(tally);
+    const text = describeVerdict(tally);
     assert.deepEqual(
       [KEPT, BUSY, MISSED].filter((pattern) => pattern.test(text)),
       expected,
     );
-    assert.ok(sayPeriod("", { redis: "up", circuits: "", seconds: 1, tally }).endsWith(mark));
+    assert.ok(formatPeriod("", { redis: "up", circuits: "", seconds: 1, tally }).endsWith(mark));
   });
 }
 

@@ -73,11 +73,11 @@ export function summarizeOverride(
   policy: PolicyOptions | undefined,
 ): string {
   const { until } = override;
-  const effect = sayEffect(override, name, policy);
+  const effect = describeEffect(override, name, policy);
   return until === undefined ? effect : `${effect} until ${toIso(toMs(until))}`;
 }
 
-function sayEffect(
+function describeEffect(
   override: OverrideOptions,
   name: string,
   policy: PolicyOptions | undefined,

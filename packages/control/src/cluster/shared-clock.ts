@@ -83,8 +83,8 @@ export class SharedClock {
 }
 
 /** Moves a value into a range if it is clearly outside. A slow answer gives a wide range, and so changes nothing. */
-function adjust(ms: number, leastMs: number, mostMs: number): number {
-  const nearest = Math.min(Math.max(ms, leastMs), mostMs);
+function adjust(ms: number, minMs: number, maxMs: number): number {
+  const nearest = Math.min(Math.max(ms, minMs), maxMs);
   return Math.abs(nearest - ms) > JITTER_MS ? nearest : ms;
 }
 

@@ -285,8 +285,8 @@ export class ThroughRedis implements Cluster, LogReplica {
   async #requireRoom(key: string): Promise<void> {
     const info = String(await this.#send("EVAL", MEMORY, 1, key).catch(() => ""));
     const bytesOf = (name: string) => Number(new RegExp(`^${name}:(\\d+)`, "m").exec(info)?.[1]);
-    const most = bytesOf("maxmemory");
-    if (most > 0 && 100 * bytesOf("used_memory") > HISTORY_PERCENT * most) {
+    const max = bytesOf("maxmemory");
+    if (max > 0 && 100 * bytesOf("used_memory") > HISTORY_PERCENT * max) {
       throw new Error(
         `Redis uses over ${HISTORY_PERCENT} % of its maxmemory, and the rest is reserved for counts: raise ` +
           "maxmemory, or shorten history.keep",

@@ -117,18 +117,18 @@ export function addKeys(a: KeyTally, b: KeyTally): KeyTally {
  * Keeps the keys with the highest scores, and subtracts the next score from them. Otherwise ten seconds of a new key
  * could never displace an hour of an old one. Source: Agarwal et al., "Mergeable summaries", 2012.
  */
-export function trimKeys(tally: PolicyTally, most: typeof TALLY_KEYS): PolicyTally {
+export function trimKeys(tally: PolicyTally, max: typeof TALLY_KEYS): PolicyTally {
   const denied = tally.keys
     .filter((key) => key.denied > 0 || key.shadowDenied)
     .sort((a, b) => b.denialScore - a.denialScore || b.denied - a.denied);
   const used = tally.keys
     .filter((key) => key.units > 0)
     .sort((a, b) => b.useScore - a.useScore || b.units - a.units);
-  const kept = new Set([...denied.slice(0, most.denied), ...used.slice(0, most.used)]);
+  const kept = new Set([...denied.slice(0, max.denied), ...used.slice(0, max.used)]);
   const keys = Array.from(kept, (keyTally) => ({
     ...keyTally,
-    useScore: Math.max(0, keyTally.useScore - (used[most.used]?.useScore ?? 0)),
-    denialScore: Math.max(0, keyTally.denialScore - (denied[most.denied]?.denialScore ?? 0)),
+    useScore: Math.max(0, keyTally.useScore - (used[max.used]?.useScore ?? 0)),
+    denialScore: Math.max(0, keyTally.denialScore - (denied[max.denied]?.denialScore ?? 0)),
   }));
   return { ...tally, keys };
 }
@@ -138,11 +138,11 @@ export const KEY_COUNTS = ["denied", "units", "shadowDenied"] as const;
 export type KeyCountName = (typeof KEY_COUNTS)[number];
 
 /** Returns the keys with the highest count of a kind; by default as many as the answers show. */
-export function highestKeys({ keys }: PolicyTally, count: KeyCountName, most = 20): KeyTally[] {
+export function highestKeys({ keys }: PolicyTally, count: KeyCountName, max = 20): KeyTally[] {
   return keys
     .filter((key) => key[count])
     .sort((a, b) => b[count]! - a[count]! || (a.key < b.key ? -1 : 1))
-    .slice(0, most);
+    .slice(0, max);
 }
 
 /** Returns the figures that the status and the history both show. */

@@ -34,21 +34,21 @@ export class TopKeys {
   add(key: string, hash: number, count: number, requests = 1): number {
     const counts = this.#counts;
     const first = (hash & (this.#sets - 1)) * this.#ways;
-    let least = first;
+    let min = first;
     for (let slot = first; slot < first + this.#ways; slot += 1) {
       if (this.#hashes[slot] === hash && this.#keys[slot] === key) {
         counts[slot]! += count;
         this.#requests[slot]! += requests;
         return slot;
       }
-      if (counts[slot]! < counts[least]!) least = slot;
+      if (counts[slot]! < counts[min]!) min = slot;
     }
-    this.#keys[least] = key;
-    this.#hashes[least] = hash;
-    this.#inherited[least] = counts[least]!;
-    counts[least]! += count;
-    this.#requests[least] = requests;
-    return least;
+    this.#keys[min] = key;
+    this.#hashes[min] = hash;
+    this.#inherited[min] = counts[min]!;
+    counts[min]! += count;
+    this.#requests[min] = requests;
+    return min;
   }
 
   /** Like add(), for denied requests. */
@@ -80,7 +80,7 @@ export class TopKeys {
     for (let slot = 0; slot < this.#keys.length; slot += 1) if (countAt(slot) > 0) slots.push(slot);
     return slots
       .sort((a, b) => countAt(b) - countAt(a))
-      .slice(0, most)
+      .slice(0, max)
       .map((slot) => this.#keys[slot]!);
   }
 

@@ -1,14 +1,14 @@
 // Formats durations, shares and numbers for people.
 
 import type { Cost } from "tidegate";
-import { sayNumber } from "tidegate/internal/options";
+import { formatNumber } from "tidegate/internal/options";
 
-export { sayNumber };
+export { formatNumber };
 
 /**
  * Formats a duration: "812 ms", "12.3 s", "2 m 5 s". Rounds up, so that a caller who waits that long has waited enough.
  */
-export function sayDuration(milliseconds: number): string {
+export function formatDuration(milliseconds: number): string {
   if (milliseconds <= 999) return `${Math.ceil(milliseconds)} ms`;
   if (milliseconds < 60_000) {
     const tenths = Math.ceil(milliseconds / 100);
@@ -30,21 +30,21 @@ export function sayDuration(milliseconds: number): string {
 }
 
 /** Formats a share, 0 to 1, as a percentage: "5 %". */
-export function sayPercent(share: number): string {
+export function formatPercent(share: number): string {
   return `${Number((100 * share).toPrecision(3))} %`;
 }
 
 /** Lists the first five names: "a, b, c, d, e and 2 more". */
-export function sayFirst(names: readonly string[]): string {
+export function listFirstNames(names: readonly string[]): string {
   const shown = names.slice(0, 5).join(", ");
   return names.length > 5 ? `${shown} and ${names.length - 5} more` : shown;
 }
 
 /** Formats a cost: "5", or "1,200 tokens and 2 images". */
-export function sayCost(cost: Cost): string {
-  if (typeof cost === "number") return sayNumber(cost);
+export function formatCost(cost: Cost): string {
+  if (typeof cost === "number") return formatNumber(cost);
   return Object.entries(cost)
-    .map(([unit, amount]) => `${sayNumber(amount)} ${unit}`)
+    .map(([unit, amount]) => `${formatNumber(amount)} ${unit}`)
     .join(" and ");
 }
 

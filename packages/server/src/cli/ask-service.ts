@@ -4,7 +4,7 @@ import { type IncomingMessage, request as requestPlainly } from "node:http";
 import { request as requestSecurely } from "node:https";
 import { text as readText } from "node:stream/consumers";
 import { redactText } from "tidegate-schema";
-import { sayDuration } from "../base/words.ts";
+import { formatDuration } from "../base/words.ts";
 import { CommandError, type Context } from "./context.ts";
 import { distrustError, readCredentials } from "./credentials.ts";
 
@@ -61,7 +61,7 @@ export async function askService(
     return { url: base, status, ok: status < 300, text, body: parseJson(text) };
   } catch (error) {
     if (signal.aborted)
-      throw new CommandError(`${base} did not answer within ${sayDuration(TIMEOUT_MS)}`);
+      throw new CommandError(`${base} did not answer within ${formatDuration(TIMEOUT_MS)}`);
     throw distrustError(base, error as Error) ?? connectionError(base, error as Error);
   }
 }

@@ -3,7 +3,7 @@
 import type { PolicyOptions } from "tidegate";
 import { formatPeerAddress, parseDuration, redactRedisUrl } from "tidegate/internal/options";
 import { summarizeLimits } from "tidegate-control";
-import { sayDuration, sayFirst, sayNumber, sayPercent } from "../base/words.ts";
+import { formatDuration, formatNumber, formatPercent, listFirstNames } from "../base/words.ts";
 import type { Configuration } from "../configuration.ts";
 import { type FrontendName, NAMED_FRONTENDS } from "../frontends/frontends.ts";
 
@@ -14,7 +14,7 @@ const MAX_POLICIES = 12;
 const MAX_CALLERS = 5;
 
 /** Describes the store, without its password. */
-export function sayStore({ store, peers, data }: Configuration, isUnwritable = false): string {
+export function describeStore({ store, peers, data }: Configuration, isUnwritable = false): string {
   if (store !== "memory") return redactRedisUrl(store);
   const memory = peers === undefined ? "memory of this process" : "memory of each node";
   const lost = peers === undefined ? "lost when it stops" : "lost when all stop";
@@ -24,7 +24,7 @@ export function sayStore({ store, peers, data }: Configuration, isUnwritable = f
 }
 
 /** Returns table rows about gossip (the address of this node, its security and its peers) and the region. */
-export function sayPeers(
+export function describePeers(
   { peers, region, host: ownHost }: Configuration,
   port?: number,
 ): TableRow[] {
@@ -35,13 +35,13 @@ export function sayPeers(
     ...(tls.cert === undefined ? [] : ["mutual TLS"]),
     ...(secret === undefined ? [] : ["signed"]),
   ];
-  const others = members === undefined ? `all addresses of ${dns} (DNS)` : sayFirst(members);
+  const others = members === undefined ? `all addresses of ${dns} (DNS)` : listFirstNames(members);
   const ownAddress = formatPeerAddress({ host, port: port ?? peers.port });
   return [["Peers", [`${ownAddress}, ${trust.join(" and ")}`, others]], ...stands];
 }
 
 /** Returns table rows about TLS and the callers; none if they are not configured. */
-export function sayAccess(
+export function describeAccess(
   { access, tls }: Configuration,
   { onlyAdminPort = false } = {},
 ): TableRow[] {
@@ -54,7 +54,7 @@ export function sayAccess(
       !onlyAdminPort || permissions.some((name) => name === "read" || name === "admin"),
   );
   const lines = callers.map(([name, { permissions, policies }]) => {
-    return `${name}: ${permissions.join(", ")} for ${policies ? sayFirst(policies) : "all policies"}`;
+    return `${name}: ${permissions.join(", ")} for ${policies ? listFirstNames(policies) : "all policies"}`;
   });
   if (access !== undefined && callers.length === 0) lines.push("none: every call is rejected");
   return [
@@ -66,7 +66,7 @@ export function sayAccess(
 /**
  * Returns the rows about the policies, and those of the frontends. `addressOf` finds a frontend's address by its name.
  */
-export function sayRules(
+export function describeRules(
   configuration: Configuration,
   addressOf?: (frontend: FrontendName) => string | undefined,
 ): TableRow[] {
@@ -74,14 +74,14 @@ export function sayRules(
     Object.entries(frontend.describe?.(configuration, addressOf?.(name)) ?? {}),
   );
   return [
-    ["Policies", sayPolicies(configuration)],
+    ["Policies", describePolicies(configuration)],
     ...rows.map(([label, lines]) => [label, firstOf(lines, MAX_POLICIES)] as const),
   ];
 }
 
-function firstOf(lines: readonly string[], most: number): string[] {
-  const more = lines.length > most ? [`and ${lines.length - most} more`] : [];
-  return [...lines.slice(0, most), ...more];
+function firstOf(lines: readonly string[], max: number): string[] {
+  const more = lines.length > max ? [`and ${lines.length - max} more`] : [];
+  return [...lines.slice(0, max), ...more];
 }
 
 /** Returns a line for each policy: "api    burst of 100, refilled at 10/s; 1,000 per 1m (default, 2 overrides)". */
@@ -91,30 +91,30 @@ export function sayPolicies(configuration: Configuration): string[] {
   const shown = policies.slice(0, MAX_POLICIES);
   const width = Math.max(...shown.map(([name]) => name.length));
   const lines = shown.map(([name, policy]) => {
-    const details = sayOwn(policy, name === defaultPolicy);
+    const details = describeOwn(policy, name === defaultPolicy);
     return `${name.padEnd(width)}  ${summarizeLimits(policy.limits)}${details}`;
   });
   const more = policies.length - shown.length;
   return more === 0 ? lines : [...lines, `and ${more} more`];
 }
 
-function sayOwn(policy: PolicyOptions, isDefault: boolean): string {
+function describeOwn(policy: PolicyOptions, isDefault: boolean): string {
   const { coordination, maxOvershoot = 0, shadow = false, blockFor, overrides = [] } = policy;
   const count = overrides.length;
   const plans = Object.keys(policy.plans ?? {});
   const words = [
     ...(isDefault ? ["default"] : []),
     ...(coordination === undefined ? [] : [coordination]),
-    ...(maxOvershoot > 0 ? [`up to ${sayPercent(maxOvershoot)} over`] : []),
+    ...(maxOvershoot > 0 ? [`up to ${formatPercent(maxOvershoot)} over`] : []),
     ...(policy.minCredit
-      ? [`a credit of at least ${sayNumber(policy.minCredit)} on each node`]
+      ? [`a credit of at least ${formatNumber(policy.minCredit)} on each node`]
       : []),
-    ...(plans.length === 0 ? [] : [`plans: ${sayFirst(plans)}`]),
+    ...(plans.length === 0 ? [] : [`plans: ${listFirstNames(plans)}`]),
     ...(shadow ? ["shadow: never denies"] : []),
     ...(blockFor === undefined
       ? []
-      : [`a denial blocks for ${sayDuration(parseDuration("blockFor", blockFor))}`]),
-    ...(count === 0 ? [] : [`${sayNumber(count)} override${count === 1 ? "" : "s"}`]),
+      : [`a denial blocks for ${formatDuration(parseDuration("blockFor", blockFor))}`]),
+    ...(count === 0 ? [] : [`${formatNumber(count)} override${count === 1 ? "" : "s"}`]),
   ];
   return words.length === 0 ? "" : ` (${words.join(", ")})`;
 }

@@ -14,7 +14,7 @@ import {
   type PublishedVersion,
 } from "tidegate-control";
 import { type Timers, withoutOverlap } from "tidegate-control/base";
-import { sayFirst } from "../base/words.ts";
+import { listFirstNames } from "../base/words.ts";
 import type { HistorySettings } from "./history/history-settings.ts";
 import type { NodeSettings } from "./node-settings.ts";
 
@@ -57,7 +57,7 @@ export function followApplications(
     const isAlone = isShown && policies.fileHash === NO_POLICIES;
     const isForeign = (name: string) => published.has(name) || isAlone;
     const rejected = await policies.setPublished(published, { isShown, isForeign });
-    const differences = [...published].flatMap(sayDifference);
+    const differences = [...published].flatMap(describeDifference);
     const all = [...unreadable, ...rejected, ...differences];
     if (isShown) problems.set("applications", all.slice(0, MAX_PROBLEMS));
     applied = { state, inForce };
@@ -85,8 +85,8 @@ function mergePolicies(versions: readonly PublishedVersion[]): Map<string, Publi
   const published = new Map<string, PublishedPolicy>();
   for (const name of new Set(versions.flatMap(({ policies }) => Object.keys(policies)))) {
     const all = versions.filter(({ policies }) => Object.hasOwn(policies, name));
-    const leastMs = Math.min(...all.map(({ silentMs }) => silentMs));
-    const last = all.find(({ silentMs }) => silentMs <= leastMs + SILENCE_MS)!;
+    const minMs = Math.min(...all.map(({ silentMs }) => silentMs));
+    const last = all.find(({ silentMs }) => silentMs <= minMs + SILENCE_MS)!;
     const owners = all.some(isRunning) ? all.filter(isRunning) : [last];
     const options = owners[0]!.policies[name]!;
     published.set(name, {
@@ -102,13 +102,16 @@ function mergePolicies(versions: readonly PublishedVersion[]): Map<string, Publi
   return published;
 }
 
-function sayDifference([name, { differs, applications }]: [string, PublishedPolicy]): string[] {
+function describeDifference([name, { differs, applications }]: [
+  string,
+  PublishedPolicy,
+]): string[] {
   if (!differs) return [];
   return [
     applications.length === 1
       ? `the processes of ${applications[0]} have different versions of \`${name}\` in their code, as during a ` +
         "deployment; each follows its own, and the newest is shown"
-      : `${sayFirst(applications)} define \`${name}\` differently, but share its counts and changes; showing the ` +
-        `version from ${applications[0]}; rename one policy, or give each application its own prefix`,
+      : `${listFirstNames(applications)} define \`${name}\` differently, but share its counts and changes; ` +
+        `showing the version from ${applications[0]}; rename one policy, or give each application its own prefix`,
   ];
 }

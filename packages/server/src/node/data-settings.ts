@@ -4,7 +4,7 @@ import { existsSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { flag, optional, type SectionOf, section } from "tidegate-schema";
 import { namesIn } from "../base/names-in.ts";
-import { sayFirst } from "../base/words.ts";
+import { listFirstNames } from "../base/words.ts";
 import { fileName } from "../config/file-name.ts";
 import { DEFAULT_FILE, type LoadOptions } from "../config/find-file.ts";
 import type { ListenSettings } from "../net/listen-settings.ts";
@@ -81,7 +81,7 @@ export async function findUnread(
   if (others.length > 0)
     warnings.push(
       `${folder} is new, so this service starts without saved counts and changes; if you only changed its port, ` +
-        `stop it and replace that folder with the old one: ${sayFirst(others)}`,
+        `stop it and replace that folder with the old one: ${listFirstNames(others)}`,
     );
   return warnings;
 }

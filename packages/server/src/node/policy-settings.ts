@@ -22,9 +22,9 @@ import type { SettingPath } from "../config/settings.ts";
 import {
   coordinationOf,
   coordinationsOf,
+  describeUnusedOptions,
   needsStore,
   type StoreSettings,
-  sayUnusedOptions,
 } from "./store/store-settings.ts";
 
 const EXAMPLE = `{ api: { limits: [${LIMIT_EXAMPLE}] } }`;
@@ -162,7 +162,7 @@ function warnAboutPolicy(
   coordination: CoordinationName,
   loading: Loading,
 ): void {
-  const unused = sayUnusedOptions(options, coordination);
+  const unused = describeUnusedOptions(options, coordination);
   if (unused !== undefined) loading.unused.push(`policies.${name}: ${unused}`);
   const nowMs = toMs(systemTimers.timestamp());
   for (const [index, { until }] of (options.overrides ?? []).entries()) {
@@ -180,8 +180,7 @@ function warnAboutWindows(path: string, limits: readonly Limit[], loading: Loadi
   for (const [index, limit] of limits.entries()) {
     if (limit.algorithm !== "fixed-window" || limit.start === "first-request") continue;
     const days = parseDuration("window", limit.window) / 86_400_000;
-    const [, , period, problem] =
-      PERIODS.find(([least, most]) => days >= least && days <= most) ?? [];
+    const [, , period, problem] = PERIODS.find(([min, max]) => days >= min && days <= max) ?? [];
     if (period === undefined) continue;
     loading.warnings.push(
       `${path}[${index}].window: a fixed window of ${days}d ${problem}; ` +

@@ -13,9 +13,9 @@ import {
   tokenBucket,
 } from "tidegate";
 import { describeLimit } from "tidegate/internal/options";
-import { sayDuration } from "../../src/base/words.ts";
+import { formatDuration } from "../../src/base/words.ts";
 import { writeBanner } from "../../src/cli/serve/banner.ts";
-import { sayPolicies } from "../../src/cli/summary.ts";
+import { describePolicies } from "../../src/cli/summary.ts";
 import { accepted, load, POLICIES } from "../config/support.ts";
 
 const durations: readonly (readonly [number, string])[] = [
@@ -38,7 +38,7 @@ const durations: readonly (readonly [number, string])[] = [
 
 for (const [milliseconds, expected] of durations) {
   test(`formats ${milliseconds} ms as ${expected}`, () => {
-    assert.equal(sayDuration(milliseconds), expected);
+    assert.equal(formatDuration(milliseconds), expected);
   });
 }
 
@@ -98,7 +98,7 @@ test("special options of a policy follow its limits", async () => {
     `store: redis://h\ndefaultPolicy: a\npolicies:\n  a: { ${limits} }\n` +
     `  b: { ${limits}, shadow: true, overrides: [${vip}] }\n` +
     `  cc: { ${limits}, coordination: local, overrides: [${vip}, { key: x, blocked: true }] }\n`;
-  assert.deepEqual(sayPolicies(accepted(await load(text))), [
+  assert.deepEqual(describePolicies(accepted(await load(text))), [
     "a   1 per 1s (default)",
     "b   1 per 1s (shadow: never denies, 1 override)",
     "cc  1 per 1s (local, 2 overrides)",

@@ -4,7 +4,7 @@
 import type { Policy } from "tidegate/internal";
 import { type CompiledLimit, nameOfPart, partOfLimit } from "tidegate/internal";
 import type { Subject } from "../measure/subject.ts";
-import { sayUnits } from "../reports/counts.ts";
+import { formatUnits } from "../reports/counts.ts";
 import type { CheckResult } from "../reports/report.ts";
 import { listFailovers } from "../scenario/faults.ts";
 import type { DecidedRequest } from "../world/simulated-node.ts";
@@ -12,7 +12,7 @@ import type { LeaseReturn } from "../world/simulated-store.ts";
 import { sum } from "../world/sums.ts";
 import { GossipBound } from "./gossip-bound.ts";
 import { type Allowed, accountOf, judge, roundedUp } from "./judge.ts";
-import { keepsUnits, leaseUs, leastRemaining, maxDebt, withOvershoot } from "./lease-allowance.ts";
+import { keepsUnits, leaseUs, maxDebt, minRemaining, withOvershoot } from "./lease-allowance.ts";
 import { findExcess } from "./limit-account.ts";
 import { countSharing, limitInRegion } from "./node-limits.ts";
 
@@ -118,7 +118,7 @@ export class BoundCheck {
       const { policy, key } = requests[0]!;
       missing = Math.max(
         missing,
-        leastRemaining(subject, policy, requests, nowUs) - remaining(policy, key),
+        minRemaining(subject, policy, requests, nowUs) - remaining(policy, key),
       );
     }
     return missing;
@@ -129,7 +129,7 @@ export class BoundCheck {
     const { nodes, faults, clockSkewMs } = this.#subject.scenario;
     const isAlone = nodes === 1 && faults.length === 0 && clockSkewMs === 0;
     if (isAlone && allowedUnits !== idealUnits) {
-      const detail = `one node alone allowed ${sayUnits(allowedUnits)}, the ideal ${sayUnits(idealUnits)}`;
+      const detail = `one node alone allowed ${formatUnits(allowedUnits)}, the ideal ${formatUnits(idealUnits)}`;
       return { check: "bound", held: false, detail };
     }
     return judge(this.#subject, {
@@ -171,7 +171,7 @@ export class BoundCheck {
       histories: [kept, ...earlier],
       excessOf: (limit, requests) =>
         findExcess(limit, requests, { beyond: roundedUp(this.#subject, limit) }),
-      scope: `on all nodes together${this.#sayExceptions(unitsOf(this.allowed) - unitsOf(kept))}`,
+      scope: `on all nodes together${this.#describeExceptions(unitsOf(this.allowed) - unitsOf(kept))}`,
     });
   }
 
@@ -194,7 +194,7 @@ export class BoundCheck {
         const sinceUs = this.#sinceUs.get(part)!;
         return findExcess(bound, requests, { beyond, holdUs: leaseUs(policy), sinceUs });
       },
-      scope: `on all nodes together, plus ${extra}${this.#sayExceptions(sum(lostUnits.values()))}`,
+      scope: `on all nodes together, plus ${extra}${this.#describeExceptions(sum(lostUnits.values()))}`,
     });
   }
 
@@ -209,14 +209,14 @@ export class BoundCheck {
         largest.set(limit, Math.max(units, largest.get(limit) ?? 0));
       }
     }
-    const most = sayUnits(Math.floor(Math.max(0, ...largest.values())));
+    const max = formatUnits(Math.floor(Math.max(0, ...largest.values())));
     const verdict = judge(this.#subject, {
       histories: [this.allowed],
       excessOf: (limit, requests) => {
         const isShared = this.#askedRuns.get(nameOfPart(requests[0]!))!.size > 1;
         return this.#gossipBound.findExcess(limit, requests, isShared);
       },
-      scope: `on nodes that reach each other, plus lag and levelling; the largest excess was ${most}`,
+      scope: `on nodes that reach each other, plus lag and levelling; the largest excess was ${max}`,
     });
     const excesses = Array.from(largest, ([{ algorithm, limit, windowUs }, units]) => {
       return { algorithm, limit, windowMs: windowUs / 1_000, units };
@@ -224,9 +224,9 @@ export class BoundCheck {
     return { ...verdict, excesses };
   }
 
-  #sayExceptions(lostUnits: number): string {
-    const lost = lostUnits === 0 ? "" : `, plus ${sayUnits(lostUnits)} lost in a failover`;
+  #describeExceptions(lostUnits: number): string {
+    const lost = lostUnits === 0 ? "" : `, plus ${formatUnits(lostUnits)} lost in a failover`;
     if (this.#degradedUnits === 0) return lost;
-    return `${lost}; the failure policy allowed ${sayUnits(this.#degradedUnits)} more`;
+    return `${lost}; the failure policy allowed ${formatUnits(this.#degradedUnits)} more`;
   }
 }

@@ -3,7 +3,7 @@
 
 import type { Meter } from "../measure/meter.ts";
 import type { Subject } from "../measure/subject.ts";
-import { sayCount, sayUnits } from "../reports/counts.ts";
+import { formatCount, formatUnits } from "../reports/counts.ts";
 import type { CheckResult } from "../reports/report.ts";
 import type { CheckedFault } from "../scenario/faults.ts";
 import { planOperator } from "../world/operator.ts";
@@ -105,10 +105,12 @@ export class Checkers {
     const counted = this.#subject.scenario.backend ? "recentKeys" : "keys";
     const keys = up.reduce((sum, node) => sum + (node.gossip()?.[counted] ?? 0), 0);
     const isGossip = this.#subject.configuration.gossip !== undefined;
-    const kept = isGossip ? `store ${sayCount(keys, "key")}` : `hold ${sayUnits(units)} in leases`;
+    const kept = isGossip
+      ? `store ${formatCount(keys, "key")}`
+      : `hold ${formatUnits(units)} in leases`;
     const after = `${Math.round(this.idleUs / 1_000_000)} s after the last request`;
     const missing = this.#bound.missingUnits(remaining, this.#time.nowUs);
-    const lack = missing > 0 ? `, ${sayUnits(missing)} missing in the store` : "";
+    const lack = missing > 0 ? `, ${formatUnits(missing)} missing in the store` : "";
     const held = units + keys + missing === 0;
     return { check: "memory", held, detail: `nodes ${kept}${lack}, ${after}` };
   }
@@ -127,8 +129,8 @@ export class Checkers {
     const idleUs = fillUs + FORGETTING_US + (10 + keys / FORGOTTEN_IN_ROUND) * intervalUs;
     const roundsIn = (spanUs: number) => (scenario.nodes * spanUs) / intervalUs;
     // A replay skips most of its duration.
-    const most = Math.max(MAX_ROUNDS, scenario.isReplay ? 0 : 5 * roundsIn(scenario.durationUs));
-    return roundsIn(idleUs) > most ? 0 : idleUs;
+    const max = Math.max(MAX_ROUNDS, scenario.isReplay ? 0 : 5 * roundsIn(scenario.durationUs));
+    return roundsIn(idleUs) > max ? 0 : idleUs;
   }
 
   /** Checks that every request was answered, every denial has a retry time, and every closed limiter has ended. */
@@ -137,9 +139,9 @@ export class Checkers {
     const closing = up.reduce((sum, node) => sum + node.closing, 0);
     const denials = this.#denialsWithoutWait;
     const detail = [
-      `${sayCount(pending, "request")} without an answer at the end`,
-      ...(denials === 0 ? [] : [`${sayCount(denials, "denial")} without a time to retry`]),
-      ...(closing === 0 ? [] : [`${sayCount(closing, "limiter")} still closing`]),
+      `${formatCount(pending, "request")} without an answer at the end`,
+      ...(denials === 0 ? [] : [`${formatCount(denials, "denial")} without a time to retry`]),
+      ...(closing === 0 ? [] : [`${formatCount(closing, "limiter")} still closing`]),
     ];
     return { check: "answers", held: pending + denials + closing === 0, detail: detail.join(", ") };
   }

@@ -13,9 +13,9 @@ const MEASURED_ROUNDS = 10;
 /** Largest relative difference from the ideal. */
 const TOLERANCE = 0.02;
 /** Fewer units are not checked: the result would be mostly chance. */
-const LEAST_UNITS = 1_500;
+const MIN_UNITS = 1_500;
 /** Smaller buckets, in units per node, are not checked: they stay some percent below the ideal even without faults. */
-const LEAST_UNITS_OF_NODE = 10;
+const MIN_UNITS_OF_NODE = 10;
 
 /** A measured time after a partition, with the totals at its start and end. */
 interface RecoverySpan {
@@ -50,10 +50,12 @@ export class ConvergenceCheck {
       const ideal = after.idealUnits - before.idealUnits;
       const allowed = after.allowedUnits - before.allowedUnits;
       const isOver = after.units - before.units > 1.2 * ideal;
-      if (ideal < LEAST_UNITS || !isOver) continue;
+      if (ideal < MIN_UNITS || !isOver) continue;
       const ratio = allowed / ideal;
       const held = Math.abs(ratio - 1) <= TOLERANCE;
-      const when = `${sayS(fromUs)} s to ${sayS(untilUs)} s, after the partition ended at ${sayS(fault.untilUs)} s`;
+      const when =
+        `${formatSeconds(fromUs)} s to ${formatSeconds(untilUs)} s, ` +
+        `after the partition ended at ${formatSeconds(fault.untilUs)} s`;
       const detail = `allowed ${ratio.toFixed(4)} of the ideal from ${when}`;
       const found: CheckResult = { check: "convergence", held, detail };
       if (!held) return { ...found, atMs: fromUs / 1_000 };
@@ -71,7 +73,7 @@ function findRecoverySpans({ scenario, configuration }: Subject): RecoverySpan[]
   const hasRegions = new Set(regions).size > 1;
   const roundUs = 1_000 * (hasRegions ? gossip.regionIntervalMs : gossip.intervalMs);
   const isPromised = limits.every(({ algorithm, limit, windowUs }) => {
-    const isShared = limit >= LEAST_UNITS_OF_NODE * regions.length;
+    const isShared = limit >= MIN_UNITS_OF_NODE * regions.length;
     return algorithm === "token-bucket" && isShared && windowUs >= roundUs;
   });
   if (!isPromised) return [];
@@ -87,6 +89,6 @@ function findRecoverySpans({ scenario, configuration }: Subject): RecoverySpan[]
   });
 }
 
-function sayS(us: number): string {
+function formatSeconds(us: number): string {
   return String(Number((us / 1e6).toFixed(2)));
 }

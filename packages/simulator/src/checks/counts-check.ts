@@ -73,11 +73,11 @@ export function checkCounts(
   const leftAfter = (requests: Allowed[]) =>
     Math.max(limit.limit - sum(requests.map(({ cost }) => cost)), 0);
   for (const [key, allowedOfKey] of Map.groupBy(allowed, ({ key }) => key)) {
-    const least = leftAfter(allowedOfKey);
-    const most = leftAfter(allowedOfKey.filter(isSafe));
+    const min = leftAfter(allowedOfKey);
+    const max = leftAfter(allowedOfKey.filter(isSafe));
     const left = nodes.map((node) => node.remaining(key));
-    const detail = `"${key}" has ${left.join(", ")} units left on the nodes, not ${least} to ${most}`;
-    if (left.some((units) => units !== left[0] || units < least || units > most))
+    const detail = `"${key}" has ${left.join(", ")} units left on the nodes, not ${min} to ${max}`;
+    if (left.some((units) => units !== left[0] || units < min || units > max))
       return { check: "counts", held: false, detail };
   }
   for (const key of operatedKeys) {

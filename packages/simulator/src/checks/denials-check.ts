@@ -3,7 +3,7 @@
 
 import { type CompiledLimit, costOf, unitsOf } from "tidegate/internal";
 import type { Subject } from "../measure/subject.ts";
-import { sayCount } from "../reports/counts.ts";
+import { formatCount } from "../reports/counts.ts";
 import type { CheckResult } from "../reports/report.ts";
 import type { DecidedRequest } from "../world/simulated-node.ts";
 import { type SimulatedRequest, toCheckRequest } from "../world/traffic.ts";
@@ -73,7 +73,7 @@ export class DenialsCheck {
       const excused = this.#findExcused(answers);
       for (const denial of denials) if (!excused.has(denial.request)) beyond.push(denial);
     }
-    const all = sayCount(count, "false denial");
+    const all = formatCount(count, "false denial");
     const [first] = beyond.sort((one, other) => one.atUs - other.atUs);
     if (first === undefined)
       return { check: "denials", held: true, detail: `${all}, none beyond the allowance` };

@@ -7,13 +7,13 @@ import type { DecidedRequest } from "../world/simulated-node.ts";
 import { sum } from "../world/sums.ts";
 
 /** Lowest index that passes. 1 means equal shares; 1 / n means that one of n nodes gets everything. */
-const LEAST = 0.9;
+const MIN = 0.9;
 
 /** Fewer allowed units per node are not checked: the result would be mostly chance. */
-const LEAST_UNITS = 200;
+const MIN_UNITS = 200;
 
 /** Shorter runs, in windows or bucket refills, are not checked: the first window or full bucket would dominate. */
-const LEAST_WINDOWS = 5;
+const MIN_WINDOWS = 5;
 
 /** Records the requested and allowed units of each node. */
 export class FairnessCheck {
@@ -39,15 +39,15 @@ export class FairnessCheck {
     const allowed = this.#allowed;
     const all = sum(asked);
     const isEnough = Math.min(...asked) > 0.8 * Math.max(...asked) && sum(allowed) < 0.9 * all;
-    const isCounted = Math.min(...asked) * (sum(allowed) / all) >= LEAST_UNITS;
+    const isCounted = Math.min(...asked) * (sum(allowed) / all) >= MIN_UNITS;
     if (!this.#areAlike() || !isEnough || !isCounted) return undefined;
     const parts = allowed.map((units, node) => units / asked[node]!);
     const index = sum(parts) ** 2 / (parts.length * sum(parts.map((part) => part ** 2)));
     const detail =
-      `Jain's fairness index of the nodes is ${index.toFixed(3)}, must be at least ${LEAST}; the nodes allowed ` +
+      `Jain's fairness index of the nodes is ${index.toFixed(3)}, must be at least ${MIN}; the nodes allowed ` +
       `${(100 * Math.min(...parts)).toFixed(1)} % to ` +
       `${(100 * Math.max(...parts)).toFixed(1)} % of their load`;
-    return { check: "fairness", held: index >= LEAST, detail };
+    return { check: "fairness", held: index >= MIN, detail };
   }
 
   /** Whether all nodes are in one region and get the same share of every key, without faults. */
@@ -58,7 +58,7 @@ export class FairnessCheck {
     const isSteady = limits.every(({ algorithm }) => algorithm === "token-bucket");
     if (clockSkewMs > 0 && !isSteady) return false;
     // The units that are available at the start go to the first nodes that ask.
-    if (limits.some(({ windowUs }) => durationUs < LEAST_WINDOWS * windowUs)) return false;
+    if (limits.some(({ windowUs }) => durationUs < MIN_WINDOWS * windowUs)) return false;
     const isEven = traffic.every(({ spread, weights }) => {
       return spread !== "by-key" && weights.every((weight) => weight === weights[0]);
     });

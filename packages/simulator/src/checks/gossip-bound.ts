@@ -85,7 +85,7 @@ export class GossipBound {
         isShared && limit.algorithm === "token-bucket" ? LEVELLED * limit.limit + 1 : 0;
       const excess = findExcess(limit, withLag(side, counted), {
         beyond,
-        most: 2 * limit.limit,
+        max: 2 * limit.limit,
       });
       if (excess.units > worst.units) worst = excess;
     }

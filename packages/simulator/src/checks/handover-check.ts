@@ -6,7 +6,7 @@ import type { Subject } from "../measure/subject.ts";
 import type { CheckResult } from "../reports/report.ts";
 import type { DecidedRequest } from "../world/simulated-node.ts";
 import type { LeaseReturn } from "../world/simulated-store.ts";
-import { isCalm, keepsUnits, leaseUs, leastRemaining } from "./lease-allowance.ts";
+import { isCalm, keepsUnits, leaseUs, minRemaining } from "./lease-allowance.ts";
 import { type AllowedRequest, unitsInUse } from "./limit-account.ts";
 
 const DEFAULT_SYNC_MS = 100;
@@ -51,13 +51,13 @@ export class HandoverCheck {
   }
 }
 
-/** Describes a return of units that a node has kept through a pause of more than `mostUs` in the key's requests. */
-function lateReturn(asked: readonly AskedPart[], returns: readonly LeaseReturn[], mostUs: number) {
+/** Describes a return of units that a node has kept through a pause of more than `maxUs` in the key's requests. */
+function lateReturn(asked: readonly AskedPart[], returns: readonly LeaseReturn[], maxUs: number) {
   const leaseOf = (event: AskedPart | LeaseReturn) => `${event.node} ${nameOfPart(event)}`;
   const byLease = Map.groupBy(returns, leaseOf);
   for (const [lease, asks] of Map.groupBy(asked, leaseOf)) {
     for (const [index, { askedUs, node, key }] of asks.entries()) {
-      const dueUs = askedUs + mostUs;
+      const dueUs = askedUs + maxUs;
       if (index + 1 < asks.length && asks[index + 1]!.askedUs <= dueUs) continue;
       const late = byLease
         .get(lease)
@@ -94,7 +94,7 @@ function lateDenial(subject: Subject, asked: readonly AskedPart[]) {
 function unusedAfter(subject: Subject, asked: AskedPart[]) {
   const last = asked.sort((one, other) => one.atUs - other.atUs).at(-1)!;
   const allowed = asked.filter(({ allowed }) => allowed);
-  const units = leastRemaining(subject, last.policy, allowed, last.atUs);
+  const units = minRemaining(subject, last.policy, allowed, last.atUs);
   const all = [...allowed, { ...last, cost: units }];
   const regains = last.policy.limits.some(
     (limit) => unitsInUse(limit, all, last.atUs + REGAINING_US) < unitsInUse(limit, all, last.atUs),

@@ -2,7 +2,7 @@
 
 import type { CompiledLimit, Policy } from "tidegate/internal";
 import type { Subject } from "../measure/subject.ts";
-import { sayCount, sayUnits } from "../reports/counts.ts";
+import { formatCount, formatUnits } from "../reports/counts.ts";
 import type { CheckResult } from "../reports/report.ts";
 import { sum } from "../world/sums.ts";
 import type { GossipOrigin } from "./gossip-bound.ts";
@@ -51,7 +51,7 @@ export function judge({ startUs }: Subject, bound: Bound): CheckResult {
   const accounts = bound.histories.flatMap((history) => [
     ...Map.groupBy(history, accountOf).values(),
   ]);
-  const keys = sayCount(
+  const keys = formatCount(
     new Set(bound.histories.flat().map(({ group, key }) => `${group} ${key}`)).size,
     "key",
   );
@@ -66,7 +66,7 @@ export function judge({ startUs }: Subject, bound: Bound): CheckResult {
       if (units <= worstUnits) continue;
       worstUnits = units;
       const who = policy.fairShare ? "all keys together were" : `${JSON.stringify(key)} was`;
-      const detail = `${who} allowed ${sayUnits(units)} beyond limit ${limitNames[index]}`;
+      const detail = `${who} allowed ${formatUnits(units)} beyond limit ${limitNames[index]}`;
       verdict = { check: "bound", held: false, detail, atMs: (trueUs - startUs) / 1_000 };
     }
   }

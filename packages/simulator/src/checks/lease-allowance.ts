@@ -29,7 +29,7 @@ export function maxDebt(policy: Policy, { limit }: CompiledLimit, nodes: number)
 }
 
 /** Returns the units of a key that must remain in the store when no node holds a lease. */
-export function leastRemaining(
+export function minRemaining(
   { scenario }: Subject,
   policy: Policy,
   requests: readonly AllowedRequest[],

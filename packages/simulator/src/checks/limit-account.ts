@@ -24,7 +24,7 @@ export interface Allowance {
   /** Time of the key's first request, from which on its bucket refills. Default: its first allowed request. */
   readonly sinceUs?: number;
   /** For buckets: units in use beyond this number are forgiven. */
-  readonly most?: number;
+  readonly max?: number;
 }
 
 /** The largest excess over limit and allowance, and the virtual time of the first one. */
@@ -41,8 +41,8 @@ export function findExcess(
 ): Excess {
   let units = 0;
   let trueUs = 0;
-  const { sinceUs = Number.POSITIVE_INFINITY, holdUs = 0, most } = allowance;
-  const used = createUsageCounter(limit, Math.min(requests[0]?.atUs ?? 0, sinceUs), holdUs, most);
+  const { sinceUs = Number.POSITIVE_INFINITY, holdUs = 0, max } = allowance;
+  const used = createUsageCounter(limit, Math.min(requests[0]?.atUs ?? 0, sinceUs), holdUs, max);
   for (const request of requests) {
     const beyond = used(request) - limit.limit - allowance.beyond - (request.beyond ?? 0);
     // Ignore rounding errors: buckets use fractions here, and whole numbers in the limiter.
@@ -69,13 +69,13 @@ export function createUsageCounter(
   limit: CompiledLimit,
   startUs: number,
   holdUs: number,
-  most = Number.POSITIVE_INFINITY,
+  max = Number.POSITIVE_INFINITY,
 ): (request: AllowedRequest) => number {
   switch (limit.algorithm) {
     case "token-bucket":
     case "leaky-bucket":
     case "fair-share":
-      return bucketUse(limit.periodUs / limit.units, startUs, holdUs, most);
+      return bucketUse(limit.periodUs / limit.units, startUs, holdUs, max);
     case "fixed-window":
       return limit.gridUs === 1 ? ownWindowUse(limit.windowUs) : windowUse(limit);
     case "calendar-window":
@@ -93,7 +93,7 @@ export function createUsageCounter(
  * Returns the larger of two counts: the units in use, minus the refill of `holdUs`; and all units ever taken, minus the
  * whole refill since the start.
  */
-function bucketUse(unitUs: number, startUs: number, holdUs: number, most: number) {
+function bucketUse(unitUs: number, startUs: number, holdUs: number, max: number) {
   let total = 0;
   let backUs = 0;
   return ({ atUs, cost }: AllowedRequest) => {
@@ -103,7 +103,7 @@ function bucketUse(unitUs: number, startUs: number, holdUs: number, most: number
     backUs = Math.max(backUs, nowUs) + cost * unitUs;
     const inUse = (backUs - nowUs - holdUs) / unitUs;
     const used = Math.max(inUse, total - nowUs / unitUs);
-    const forgiven = Math.max(used - most, 0);
+    const forgiven = Math.max(used - max, 0);
     total -= forgiven;
     backUs -= forgiven * unitUs;
     return used;

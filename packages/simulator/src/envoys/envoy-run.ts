@@ -138,8 +138,8 @@ export class EnvoyRun {
   }
 
   #verdict(): CheckResult {
-    const most = this.#mostAssigned / this.#limit.perSecond || 0;
-    const detail = `when a share grew, all shares of its key were at most ${most.toFixed(3)} × the limit`;
-    return { check: "bound", held: most <= 1 + 1e-9, detail };
+    const max = this.#mostAssigned / this.#limit.perSecond || 0;
+    const detail = `when a share grew, all shares of its key were at most ${max.toFixed(3)} × the limit`;
+    return { check: "bound", held: max <= 1 + 1e-9, detail };
   }
 }

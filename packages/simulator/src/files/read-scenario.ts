@@ -57,7 +57,10 @@ export function readScenario(
   bytes: Uint8Array,
   load: LoadLog = readFileSync,
 ): ReadScenario | { readonly problems: readonly FileProblem[] } {
-  const file = new YamlFile(name, bytes, { least: SCENARIO_EXAMPLE, maxValues: MAX_VALUES });
+  const file = new YamlFile(name, bytes, {
+    requiredContent: SCENARIO_EXAMPLE,
+    maxValues: MAX_VALUES,
+  });
   if (file.data === undefined) return { problems: file.problems };
   const notes: string[] = [];
   const schema = scenarioFile(load, (note) => notes.push(note));

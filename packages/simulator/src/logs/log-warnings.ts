@@ -1,9 +1,9 @@
 // Describes a log, and warns if a replay of it may mislead.
 
 import { BlockList, isIP } from "node:net";
-import { sayNumber, show } from "tidegate/internal/options";
-import { sayCount, sayShare } from "../reports/counts.ts";
-import { sayLength, sayPeriod } from "../reports/log-times.ts";
+import { formatNumber, show } from "tidegate/internal/options";
+import { formatCount, formatShare } from "../reports/counts.ts";
+import { formatLength, formatPeriod } from "../reports/log-times.ts";
 import { sum } from "../world/sums.ts";
 import type { Log } from "./read-log.ts";
 
@@ -12,7 +12,7 @@ const MANY = 100;
 /** IP addresses look like proxies if so few of them send this share of the requests. */
 const MAX_PRIVATE_PROXIES = 16;
 const MAX_PUBLIC_PROXIES = 4;
-const MOST = 0.9;
+const MAX = 0.9;
 const PRIVATE = /^(10\.|127\.|192\.168\.|172\.(1[6-9]|2\d|3[01])\.|f[cd]\w\w:)/;
 /** Source: https://www.cloudflare.com/ips/. Its Workers also call sites that it does not serve. */
 const CLOUDFLARE = `173.245.48.0/20 103.21.244.0/22 103.22.200.0/22 103.31.4.0/22 141.101.64.0/18 108.162.192.0/18
@@ -33,9 +33,9 @@ export function describeLog(log: Log): string[] {
   const precision = log.hasWholeSeconds ? ", in whole seconds" : "";
   return [
     `Format: ${log.format}`,
-    `Time: ${sayPeriod(log, endMs)} (${sayLength(endMs)}${precision})`,
-    `Read: ${sayCount(requests.length, "request")} of ${sayCount(callers.size, "caller")}`,
-    `Skipped: ${sayNumber(skipped)} of ${sayCount(lines, "line")}`,
+    `Time: ${formatPeriod(log, endMs)} (${formatLength(endMs)}${precision})`,
+    `Read: ${formatCount(requests.length, "request")} of ${formatCount(callers.size, "caller")}`,
+    `Skipped: ${formatNumber(skipped)} of ${formatCount(lines, "line")}`,
   ];
 }
 
@@ -49,18 +49,18 @@ export function* remarksOn(log: Log, name: string): Generator<string> {
   for (const doubt of log.doubts) yield `${name} ${doubt}`;
   const total = log.requests.length;
   if (total <= MANY) return;
-  if (log.callers.size >= MOST * total)
+  if (log.callers.size >= MAX * total)
     yield `nearly every request of ${name} has a key of its own, such as ${show(log.requests[0]!.key)}; check the key`;
   const addresses = [...log.callers]
     .filter(([key]) => isIP(addressOf(key)))
     .sort((a, b) => b[1] - a[1]);
   const requestsOf = (callers: typeof addresses) => sum(callers.map(([, count]) => count));
   const shareOf = (callers: typeof addresses) =>
-    `${sayShare(requestsOf(callers), total)} of the requests of ${name} come from`;
+    `${formatShare(requestsOf(callers), total)} of the requests of ${name} come from`;
   const proxies = [
     addresses.filter(([key]) => PRIVATE.test(key)).slice(0, MAX_PRIVATE_PROXIES),
     addresses.slice(0, MAX_PUBLIC_PROXIES),
-  ].find((callers) => requestsOf(callers) >= MOST * total);
+  ].find((callers) => requestsOf(callers) >= MAX * total);
   const ranges = listRanges(CLOUDFLARE);
   const edges = addresses.filter(([key]) => ranges.check(addressOf(key), familyOf(key)));
   if (requestsOf(edges) >= CLOUDFLARE_SHARE * total)

@@ -1,7 +1,7 @@
 // Measures a configuration and compares it with the ideal.
 
 import type { Decision, Source } from "tidegate";
-import { sayLimits } from "../reports/counts.ts";
+import { describeLimits } from "../reports/counts.ts";
 import type {
   ConfigurationReport,
   StreamReport,
@@ -173,7 +173,7 @@ export class Meter {
     const within = [...this.#keys.values()].filter(({ isWithin }) => isWithin);
     const { units, allowedUnits, idealUnits } = this.units();
     return {
-      limits: sayLimits(this.#subject.configuration.options),
+      limits: describeLimits(this.#subject.configuration.options),
       requests: this.#requests,
       keys: this.#keys.size,
       denied: this.#denied(),

@@ -4,26 +4,26 @@ import type { Limit, PolicyOptions } from "tidegate";
 import { describeLimit } from "tidegate/internal/options";
 
 /** Formats a count: "0 keys", "1 key", "12,727 keys". */
-export function sayCount(count: number, noun: string): string {
+export function formatCount(count: number, noun: string): string {
   return `${count.toLocaleString("en-US")} ${noun}${count === 1 ? "" : "s"}`;
 }
 
 /** Formats units: "1 unit", "2.5 units". */
-export function sayUnits(units: number): string {
-  return sayCount(Number(units.toFixed(2)), "unit");
+export function formatUnits(units: number): string {
+  return formatCount(Number(units.toFixed(2)), "unit");
 }
 
 /** See ConfigurationReport.limits. */
-export function sayLimits({ limits, plans = {}, overrides = [] }: PolicyOptions): string[] {
+export function describeLimits({ limits, plans = {}, overrides = [] }: PolicyOptions): string[] {
   const say = (list: readonly Limit[]) => list.map(describeLimit).join("; ");
   return [
     `Limits: ${say(limits)}`,
     ...Object.entries(plans).map(([plan, planLimits]) => `Plan ${plan}: ${say(planLimits)}`),
-    ...(overrides.length === 0 ? [] : [sayCount(overrides.length, "override")]),
+    ...(overrides.length === 0 ? [] : [formatCount(overrides.length, "override")]),
   ];
 }
 
-export function sayShare(part: number, whole: number): string {
+export function formatShare(part: number, whole: number): string {
   if (part === 0 || whole === 0) return "0 %";
   const percent = (100 * part) / whole;
   return percent < 0.01 ? "< 0.01 %" : `${Number(percent.toPrecision(3))} %`;

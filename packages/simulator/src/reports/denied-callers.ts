@@ -1,24 +1,24 @@
 // Who is denied in a replay, and when. For the terminal and the HTML page.
 
-import { sayNumber, show } from "tidegate/internal/options";
-import { sayCount, sayShare } from "./counts.ts";
-import { sayLength, sayTime } from "./log-times.ts";
+import { formatNumber, show } from "tidegate/internal/options";
+import { formatCount, formatShare } from "./counts.ts";
+import { formatLength, formatTime } from "./log-times.ts";
 import type { ConfigurationReport, Report } from "./report.ts";
 
-export function sayDenied({ denied, requests, keys }: ConfigurationReport): string {
+export function describeDenied({ denied, requests, keys }: ConfigurationReport): string {
   const say = (part: number, all: number, noun: string) =>
-    `${sayNumber(part)} of ${sayCount(all, noun)} (${sayShare(part, all)})`;
+    `${formatNumber(part)} of ${formatCount(all, noun)} (${formatShare(part, all)})`;
   return `Denied: ${say(denied.requests, requests, "request")}, from ${say(denied.keys, keys, "caller")}`;
 }
 
 /** Returns a sentence about the interval with the most denials; none without denials. */
-export function sayPeak(report: Report, { timeline }: ConfigurationReport): string[] {
+export function describePeak(report: Report, { timeline }: ConfigurationReport): string[] {
   const { deniedRequests, intervalMs } = timeline;
   const peak = Math.max(...deniedRequests);
-  const from = sayTime(report, intervalMs * deniedRequests.indexOf(peak));
+  const from = formatTime(report, intervalMs * deniedRequests.indexOf(peak));
   return peak === 0
     ? []
-    : [`Peak: ${sayCount(peak, "denial")} in the ${sayLength(intervalMs)} from ${from}`];
+    : [`Peak: ${formatCount(peak, "denial")} in the ${formatLength(intervalMs)} from ${from}`];
 }
 
 /** Returns a table with its head; no rows without denials. */
@@ -31,11 +31,11 @@ export function listDenied(
     .slice(0, max)
     .map(({ key, denials, requests, firstMs, lastMs }) => [
       /^[!-~]{1,60}$/.test(key) ? key : show(key),
-      `${sayNumber(denials)} of ${sayNumber(requests)}`,
-      sayTime(report, firstMs),
-      sayTime(report, lastMs),
+      `${formatNumber(denials)} of ${formatNumber(requests)}`,
+      formatTime(report, firstMs),
+      formatTime(report, lastMs),
     ]);
   if (denied.keys > rows.length)
-    rows.push([`and ${sayNumber(denied.keys - rows.length)} more`, "", "", ""]);
+    rows.push([`and ${formatNumber(denied.keys - rows.length)} more`, "", "", ""]);
   return rows.length === 0 ? [] : [["Caller", "Denied", "First denial", "Last denial"], ...rows];
 }

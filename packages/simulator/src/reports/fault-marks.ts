@@ -37,7 +37,7 @@ export function placeNames(
 ): FaultName[] {
   const lines: { from: number; to: number }[][] = [];
   return faults.map((fault) => {
-    const words = shorten(sayFault(fault), Math.floor((right - left) / LETTER_WIDTH));
+    const words = shorten(describeFault(fault), Math.floor((right - left) / LETTER_WIDTH));
     const width = words.length * LETTER_WIDTH;
     const from = Math.max(left, Math.min(x(fault.fromMs), right - width));
     const room = { from, to: from + width + BETWEEN_NAMES };
@@ -53,7 +53,7 @@ export function placeNames(
 
 /** Returns the number of lines that the names need. */
 export function linesOf(names: readonly FaultName[]): number {
-  return names.reduce((most, { line = -1 }) => Math.max(most, line + 1), 0);
+  return names.reduce((max, { line = -1 }) => Math.max(max, line + 1), 0);
 }
 
 /** Returns the shaded area and the name of a fault as SVG. */
@@ -71,26 +71,26 @@ export function markFault({ fault, words, x: at, line }: FaultName, plot: Plot):
  * Describes a fault: "store hangs", "crash, node 2", "partition, nodes 1 to 3 and store | 4, 5", "network, loss 0.5".
  * If the store is on no side of a partition between nodes, all nodes reach it.
  */
-export function sayFault(fault: FaultReport): string {
+export function describeFault(fault: FaultReport): string {
   const { nodes, sides, storeSide } = fault;
   const said = [fault.fault.replace("-", " ")];
   if (nodes.length > 0) {
     const groups = (sides ?? [nodes]).map((side, index) => {
-      return `${sayNodes(side)}${index + 1 === storeSide ? " and store" : ""}`;
+      return `${describeNodes(side)}${index + 1 === storeSide ? " and store" : ""}`;
     });
     const all = groups.join(" | ");
     const store = fault.fault === "partition" && sides === undefined ? "store | " : "";
     said.push(`${store}node${nodes.length === 1 ? "" : "s"} ${all}`);
   }
-  return [...said, ...sayOwn(fault)].join(", ");
+  return [...said, ...describeOwn(fault)].join(", ");
 }
 
 /** Returns the time of a fault: "4 s to 6 s", or "4 s" if it has no duration. */
-export function sayWhen({ fromMs, untilMs }: FaultReport): string {
+export function describeWhen({ fromMs, untilMs }: FaultReport): string {
   return `${fromMs / 1_000} s${untilMs > fromMs ? ` to ${untilMs / 1_000} s` : ""}`;
 }
 
-function sayOwn({ lost, forgets, losesMs, network = {}, stepMs }: FaultReport): string[] {
+function describeOwn({ lost, forgets, losesMs, network = {}, stepMs }: FaultReport): string[] {
   const { betweenRegions = {}, ...everywhere } = network;
   const values = (options: object) =>
     Object.entries(options).map(([name, value]) => `${name} ${value}`);
@@ -105,7 +105,7 @@ function sayOwn({ lost, forgets, losesMs, network = {}, stepMs }: FaultReport): 
 }
 
 /** Lists node numbers, and shortens three or more in a row: "1 to 3, 5". */
-function sayNodes(nodes: readonly number[]): string {
+function describeNodes(nodes: readonly number[]): string {
   const rows: number[][] = [];
   for (const node of nodes) {
     if (rows.at(-1)?.at(-1) === node - 1) rows.at(-1)!.push(node);

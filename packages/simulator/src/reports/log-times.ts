@@ -15,19 +15,19 @@ export function localMs({ start }: Recording, atMs: number): number {
 }
 
 /** Returns "2026-01-31 12:00:00", or "day 1 12:00:00". */
-export function sayTime(recording: Recording, atMs: number): string {
+export function formatTime(recording: Recording, atMs: number): string {
   const [date, time] = new Date(localMs(recording, atMs)).toISOString().split(/[T.]/);
   return `${recording.start ? date : `day ${Math.floor(atMs / DAY_MS) + 1}`} ${time}`;
 }
 
 /** Returns the start and the end, with the offset from UTC if the log has one. */
-export function sayPeriod(recording: Recording, endMs: number): string {
+export function formatPeriod(recording: Recording, endMs: number): string {
   const offset = readOffset(recording.start).replace("Z", "");
-  return `${sayTime(recording, 0)} to ${sayTime(recording, endMs)} ${offset}`.trim();
+  return `${formatTime(recording, 0)} to ${formatTime(recording, endMs)} ${offset}`.trim();
 }
 
 /** Returns "90 s", "16.9 h", and so on. */
-export function sayLength(ms: number): string {
+export function formatLength(ms: number): string {
   const units = [
     ["days", DAY_MS],
     ["h", 3_600_000],

@@ -3,7 +3,7 @@
 import { DAY_MS } from "../scenario/blocks.ts";
 import { escapeHtml } from "./escape-html.ts";
 import { linesOf, markFault, NAMES_HEIGHT, type Plot, placeNames, round } from "./fault-marks.ts";
-import { localMs, sayLength, sayTime } from "./log-times.ts";
+import { formatLength, formatTime, localMs } from "./log-times.ts";
 import type { ConfigurationReport, Report } from "./report.ts";
 
 const LEFT = 62;
@@ -29,14 +29,14 @@ export interface ChartOptions {
   /** In pixels, at the full size of its text. */
   readonly width: number;
   /** The result of `highestRate`. */
-  readonly most: number;
+  readonly max: number;
 }
 
 /** Returns the chart as SVG. */
 export function drawChart(
   report: Report,
   configuration: ConfigurationReport,
-  { id, width, most }: ChartOptions,
+  { id, width, max }: ChartOptions,
 ): string {
   const right = width - RIGHT;
   const { durationMs, faults } = report;
@@ -45,9 +45,9 @@ export function drawChart(
   const names = placeNames(faults, { left: LEFT, right, x });
   const top = TOP + NAMES_HEIGHT * Math.max(linesOf(names) - 1, 0);
   const height = top + PLOT_HEIGHT + BOTTOM;
-  const highest = most * 1.05;
+  const highest = max * 1.05;
   const y = (rate: number) => round(top + PLOT_HEIGHT * (1 - rate / highest));
-  const label = `${name}: allowed and ideal units per second over ${sayLength(durationMs)}`;
+  const label = `${name}: allowed and ideal units per second over ${formatLength(durationMs)}`;
   const room = `x="${LEFT}" y="${top}" width="${right - LEFT}" height="${PLOT_HEIGHT}"`;
   const lines = linesOfTime(timeline, durationMs);
   const plot = { left: LEFT, right, top, height: PLOT_HEIGHT, x };
@@ -56,7 +56,7 @@ export function drawChart(
     `<clipPath id="${id}"><rect ${room}/></clipPath>`,
     ...names.map((named) => markFault(named, plot)),
     `<text x="${LEFT - 8}" y="${top - 8}" text-anchor="end">units/s</text>`,
-    ...createTicks(most, 4).map((rate) => drawLevel(rate, y(rate), right)),
+    ...createTicks(max, 4).map((rate) => drawLevel(rate, y(rate), right)),
     ...createTimeTicks(report, Math.min(width / 70, 10)).map(
       ([ms, text]) => `<text x="${x(ms)}" y="${height - 8}" text-anchor="middle">${text}</text>`,
     ),
@@ -157,7 +157,7 @@ function drawBeyond(
 ): string {
   const first = asked.findIndex((rate) => rate > highest);
   if (first < 0) return "";
-  const words = `↑ requested: up to ${sayRate(Math.max(...asked))}/s`;
+  const words = `↑ requested: up to ${formatRate(Math.max(...asked))}/s`;
   const from = x(beginMs(first));
   const place =
     from > (LEFT + right) / 2 ? `x="${from - 10}" text-anchor="end"` : `x="${from + 10}"`;
@@ -174,11 +174,11 @@ function drawFigures(
     const from = x(beginMs(at));
     const place = `x="${from}" y="${top}" width="${round(x(beginMs(at + 1)) - from)}"`;
     const figures = [
-      `requested ${sayRate(asked[at]!)}/s`,
-      `ideal ${sayRate(ideal[at]!)}/s`,
-      `allowed ${sayRate(rate)}/s`,
+      `requested ${formatRate(asked[at]!)}/s`,
+      `ideal ${formatRate(ideal[at]!)}/s`,
+      `allowed ${formatRate(rate)}/s`,
     ];
-    const time = report.isReplay ? sayTime(report, beginMs(at)) : `${beginMs(at) / 1_000} s`;
+    const time = report.isReplay ? formatTime(report, beginMs(at)) : `${beginMs(at) / 1_000} s`;
     const told = `${time}: ${figures.join(", ")}`;
     return `<rect class="hover" ${place} height="${PLOT_HEIGHT}"><title>${told}</title></rect>`;
   });
@@ -186,7 +186,7 @@ function drawFigures(
 
 function drawLevel(rate: number, y: number, right: number): string {
   const line = `<path class="grid" d="M${LEFT} ${y}H${right}"/>`;
-  return `${line}<text x="${LEFT - 8}" y="${y + 4}" text-anchor="end">${sayRate(rate)}</text>`;
+  return `${line}<text x="${LEFT - 8}" y="${y + 4}" text-anchor="end">${formatRate(rate)}</text>`;
 }
 
 /** Steps of a clock, in seconds. */
@@ -210,24 +210,24 @@ function createTimeTicks(report: Report, count: number): [ms: number, label: str
     ms < durationMs - minMs / 4;
     ms += stepMs
   ) {
-    const [date, time] = sayTime(report, ms).split(/ (?=\d\d:)/) as [string, string];
+    const [date, time] = formatTime(report, ms).split(/ (?=\d\d:)/) as [string, string];
     ticks.push([ms, time === "00:00:00" ? date : time.slice(0, stepMs < 60_000 ? 8 : 5)]);
   }
   return ticks;
 }
 
-/** Returns about `count` round numbers, from 0 up to `most` at the highest. */
-export function createTicks(most: number, count: number): number[] {
-  const rough = most / count;
+/** Returns about `count` round numbers, from 0 up to `max` at the highest. */
+export function createTicks(max: number, count: number): number[] {
+  const rough = max / count;
   const power = 10 ** Math.floor(Math.log10(rough));
   const step = [1, 2, 5, 10].map((factor) => factor * power).find((size) => size >= rough)!;
   const ticks: number[] = [];
-  for (let index = 0; index * step <= most * 1.000001; index += 1) {
+  for (let index = 0; index * step <= max * 1.000001; index += 1) {
     ticks.push(Number((index * step).toPrecision(12)));
   }
   return ticks;
 }
 
-function sayRate(rate: number): string {
+function formatRate(rate: number): string {
   return Number(rate.toPrecision(rate >= 1_000 ? 4 : 3)).toLocaleString("en-US");
 }

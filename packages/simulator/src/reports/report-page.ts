@@ -1,9 +1,9 @@
 // Writes a report as one self-contained HTML page, without scripts or external resources.
 
-import { listDenied, sayDenied, sayPeak } from "./denied-callers.ts";
+import { describeDenied, describePeak, listDenied } from "./denied-callers.ts";
 import { escapeHtml } from "./escape-html.ts";
-import { sayFault, sayWhen } from "./fault-marks.ts";
-import { sayLength } from "./log-times.ts";
+import { describeFault, describeWhen } from "./fault-marks.ts";
+import { formatLength } from "./log-times.ts";
 import type { ConfigurationReport, Report } from "./report.ts";
 import { classOfStream, drawChart, highestRate } from "./report-chart.ts";
 import { createRows } from "./report-rows.ts";
@@ -86,9 +86,11 @@ const KEY = [
  */
 export function writePage(report: Report): string {
   const { scenario, seed, faults, configurations } = report;
-  const most = highestRate(report);
+  const max = highestRate(report);
   const title = escapeHtml(scenario);
-  const shownFaults = faults.map((fault) => `${escapeHtml(sayFault(fault))} (${sayWhen(fault)})`);
+  const shownFaults = faults.map(
+    (fault) => `${escapeHtml(describeFault(fault))} (${describeWhen(fault)})`,
+  );
   const { traffic } = configurations[0]!;
   const streams = traffic.map(({ name }, index) => [
     LINE(classOfStream(index)),
@@ -113,7 +115,7 @@ export function writePage(report: Report): string {
 </head>
 <body>
 <h1>${title}</h1>
-<p class="summary">${escapeHtml(report.log ? sayDenied(configurations[0]!) : summarize(report))}</p>
+<p class="summary">${escapeHtml(report.log ? describeDenied(configurations[0]!) : summarize(report))}</p>
 ${[report.log ?? [], report.notes].map(writeLines).join("")}
 <p class="soft">Simulated by tidegate with seed ${seed}.
 ${shownFaults.length === 0 ? "No faults." : `Faults: ${shownFaults.join("; ")}.`}</p>
@@ -121,7 +123,7 @@ ${shownFaults.length === 0 ? "No faults." : `Faults: ${shownFaults.join("; ")}.`
 ${configurations
   .map((configuration, index) => {
     const chart = WIDTHS.map((width) =>
-      drawChart(report, configuration, { id: `plot-${index}-${width}`, width, most }),
+      drawChart(report, configuration, { id: `plot-${index}-${width}`, width, max }),
     ).join("");
     const isExact = report.log !== undefined && index === 0;
     const summary = isExact ? "" : `<p class="soft">${summarizeConfiguration(configuration)}</p>`;
@@ -133,7 +135,7 @@ ${configurations
 <h2>Numbers</h2>
 <div class="scroll">${writeTable(report)}</div>
 ${report.log ? "" : `<h2>Checks</h2>\n<ul class="verdicts">\n${writeVerdicts(report)}\n</ul>`}
-<p class="soft foot">Units per second, in intervals of ${sayLength(configurations[0]!.timeline.intervalMs)}.
+<p class="soft foot">Units per second, in intervals of ${formatLength(configurations[0]!.timeline.intervalMs)}.
 All configurations receive the same requests.
 The same scenario and seed produce the same page. docs/simulation.md explains each row of the table.</p>
 </body>
@@ -152,7 +154,7 @@ function writeDenied(report: Report, configuration: ConfigurationReport, isOpen:
       .map((cell, at) => (line && at ? `<td>${cell}</td>` : `<th>${cell}</th>`));
     return `<tr>${cells.join("")}</tr>`;
   });
-  const title = [sayDenied(configuration), ...sayPeak(report, configuration)].join(". ");
+  const title = [describeDenied(configuration), ...describePeak(report, configuration)].join(". ");
   if (rows.length === 0) return `<p class="foot">${title}</p>`;
   const table = `<table><thead>${rows[0]}</thead>${rows.slice(1).join("\n")}</table>`;
   return `<details${isOpen ? " open" : ""}><summary>${title}</summary><div tabindex="0">${table}</div></details>`;

@@ -1,11 +1,11 @@
-import { sayCount } from "./counts.ts";
-import { sayLength } from "./log-times.ts";
+import { formatCount } from "./counts.ts";
+import { formatLength } from "./log-times.ts";
 import type { ConfigurationReport, Report } from "./report.ts";
 
 /** Returns one sentence with the setup and the conclusion. A failed check is the conclusion, if there is one. */
 export function summarize({ nodes, durationMs, faults, configurations }: Report): string {
   const requests = counted(configurations[0]!.requests, "request");
-  const setup = `${requests} to ${counted(nodes, "node")} in ${sayLength(durationMs)}`;
+  const setup = `${requests} to ${counted(nodes, "node")} in ${formatLength(durationMs)}`;
   return `With ${setup} and ${counted(faults.length, "fault")}, ${conclude(configurations)}.`;
 }
 
@@ -52,5 +52,5 @@ function difference(configuration: ConfigurationReport): string {
 }
 
 function counted(count: number, noun: string): string {
-  return count === 0 ? `no ${noun}s` : sayCount(count, noun);
+  return count === 0 ? `no ${noun}s` : formatCount(count, noun);
 }

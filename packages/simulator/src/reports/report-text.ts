@@ -1,12 +1,12 @@
 // Formats the report of a simulation for a terminal: a table with a column for each configuration. If the terminal is
 // too narrow, the columns are split into several tables.
 
-import { sayCount } from "./counts.ts";
-import { listDenied, sayDenied, sayPeak } from "./denied-callers.ts";
-import { sayFault, sayWhen } from "./fault-marks.ts";
-import { sayPeriod } from "./log-times.ts";
+import { formatCount } from "./counts.ts";
+import { describeDenied, describePeak, listDenied } from "./denied-callers.ts";
+import { describeFault, describeWhen } from "./fault-marks.ts";
+import { formatPeriod } from "./log-times.ts";
 import type { Report } from "./report.ts";
-import { createRows, sayFailures } from "./report-rows.ts";
+import { createRows, describeFailures } from "./report-rows.ts";
 
 const MARGIN = "  ";
 const LISTED_CALLERS = 10;
@@ -15,24 +15,24 @@ const LISTED_CALLERS = 10;
  * Returns the report as text.
  * @param columns width of the terminal. A table always has at least one configuration, even if that is wider.
  * @example
- * console.log(sayReport(report));
+ * console.log(formatReport(report));
  */
-export function sayReport(report: Report, columns: number = Number.POSITIVE_INFINITY): string {
+export function formatReport(report: Report, columns: number = Number.POSITIVE_INFINITY): string {
   const { scenario, nodes, durationMs, seed, faults } = report;
   const length = report.isReplay
-    ? sayPeriod(report, durationMs)
+    ? formatPeriod(report, durationMs)
     : `${durationMs / 1_000} s of traffic`;
   const about = [
     scenario,
-    `${sayCount(nodes, "node")}, ${length}, seed ${seed}`,
-    ...faults.map((fault) => `${sayWhen(fault)}: ${sayFault(fault)}`),
+    `${formatCount(nodes, "node")}, ${length}, seed ${seed}`,
+    ...faults.map((fault) => `${describeWhen(fault)}: ${describeFault(fault)}`),
     "",
   ];
   const [first, ...others] = report.configurations;
   const denials = (report.log ? [first!] : report.configurations).flatMap((configuration) => [
     ...(report.log ? configuration.limits : [configuration.name]),
-    sayDenied(configuration),
-    ...sayPeak(report, configuration),
+    describeDenied(configuration),
+    ...describePeak(report, configuration),
     "",
     ...alignColumns(listDenied(report, configuration, LISTED_CALLERS)),
   ]);
@@ -41,9 +41,9 @@ export function sayReport(report: Report, columns: number = Number.POSITIVE_INFI
   return [
     "",
     ...head.map(indent),
-    ...(report.log && others.length === 0 ? [] : sayTables(report, columns)),
+    ...(report.log && others.length === 0 ? [] : formatTables(report, columns)),
     ...report.notes.map(indent),
-    ...sayFailures(report).map((failure) => `  FAILED ${failure}`),
+    ...describeFailures(report).map((failure) => `  FAILED ${failure}`),
     "",
   ].join("\n");
 }
@@ -58,7 +58,7 @@ function alignColumns(rows: readonly string[][]): string[] {
 }
 
 /** Returns the lines of the tables, with an empty line after each. */
-function sayTables(report: Report, columns: number): string[] {
+function formatTables(report: Report, columns: number): string[] {
   const rows = createRows(report);
   const names = report.configurations.map(({ name }) => name);
   const labelWidth = Math.max(...rows.map(({ label }) => label.length));

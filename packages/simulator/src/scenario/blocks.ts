@@ -49,8 +49,8 @@ export const instant: Schema<string | number> = either(
   withUnit(asWritten<string | number>((_, value) => toUs(value))),
 );
 
-export function createNameSchema(most: number): Schema<string> {
-  return text(`a name of 1 to ${most} characters`, new RegExp(`^[\\s\\S]{1,${most}}$`));
+export function createNameSchema(max: number): Schema<string> {
+  return text(`a name of 1 to ${max} characters`, new RegExp(`^[\\s\\S]{1,${max}}$`));
 }
 
 /** A number whose range depends on other parts. */

@@ -182,8 +182,8 @@ function validateDetails(options: FaultOptions, frame: ScenarioFrame): Partial<C
 
 /** Whether a list has only nodes of the scenario, counted from 1, and none of them twice. */
 function areNodes(nodes: readonly number[], { regions }: ScenarioFrame): boolean {
-  const most = regions?.length ?? Number.POSITIVE_INFINITY;
-  const isNode = (node: number) => Number.isInteger(node) && node >= 1 && node <= most;
+  const max = regions?.length ?? Number.POSITIVE_INFINITY;
+  const isNode = (node: number) => Number.isInteger(node) && node >= 1 && node <= max;
   return nodes.every(isNode) && new Set(nodes).size === nodes.length;
 }
 
@@ -208,7 +208,7 @@ function divide(options: OutputOf<typeof betweenNodes>, frame: ScenarioFrame) {
   const hasEmpty = regions.length > 0 && lists.some((nodes) => nodes.length === 0);
   if (lists.length < 2 || hasEmpty || !areNodes(lists.flat(), frame))
     report({ path: ["sides"], expected: SIDES, got: show(sides) });
-  const bounds = { least: 1, most: Math.max(lists.length, 1), whole: true };
+  const bounds = { min: 1, max: Math.max(lists.length, 1), whole: true };
   const divided = {
     nodes: lists.flat().map((node) => node - 1),
     sides: lists.map((nodes) => nodes.toSorted((one, other) => one - other)),

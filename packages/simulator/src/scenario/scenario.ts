@@ -39,8 +39,8 @@ import {
 
 const MAX_CONFIGURATIONS = 8;
 const MAX_FAULTS = 1_000;
-const DURATION = { range: "of at most 1d", leastMs: 1, mostMs: DAY_MS };
-const CHURN = { range: "from 1m to 1d", leastMs: 60_000, mostMs: DAY_MS };
+const DURATION = { range: "of at most 1d", minMs: 1, maxMs: DAY_MS };
+const CHURN = { range: "from 1m to 1d", minMs: 60_000, maxMs: DAY_MS };
 
 export const SCENARIO_EXAMPLE =
   "{ name: …, duration: 30s, nodes: { count: 5 }, traffic: […], configurations: {…} }";
@@ -50,7 +50,7 @@ const durationIn = (range: typeof DURATION) =>
 
 export function trafficOf(stream: Schema<TrafficOptions>): Schema<readonly TrafficOptions[]> {
   const expected = "a list of 1 to 16 streams of requests";
-  return orElse(list(orElse(stream, {}), expected, { least: 1, most: 16 }), []);
+  return orElse(list(orElse(stream, {}), expected, { min: 1, max: 16 }), []);
 }
 
 export const scenarioEntries = {
@@ -80,7 +80,7 @@ export const scenarioEntries = {
     list(
       orElse<FaultOptions>(fault, { fault: "reload", at: 0 }),
       `a list of at most ${MAX_FAULTS} faults`,
-      { most: MAX_FAULTS },
+      { max: MAX_FAULTS },
     ),
   ),
 };
@@ -146,7 +146,7 @@ export function completeScenario(scenario: Scenario, findings: Findings) {
 
 /** Returns microseconds. */
 function chooseDuration({ duration, traffic }: Scenario, { report, isWrong }: Findings): number {
-  if (isWrong(["duration"])) return toUs(DURATION.mostMs);
+  if (isWrong(["duration"])) return toUs(DURATION.maxMs);
   if (duration !== undefined) return toUs(duration);
   let endUs = 0;
   for (const { requests = [], from = 0, until = 0 } of traffic) {
@@ -159,7 +159,7 @@ function chooseDuration({ duration, traffic }: Scenario, { report, isWrong }: Fi
       path: ["duration"],
       wrong: "is missing: write a duration such as 30s, or replay a log",
     });
-  return endUs > 0 ? 1e6 * Math.ceil(endUs / 1e6) : toUs(DURATION.mostMs);
+  return endUs > 0 ? 1e6 * Math.ceil(endUs / 1e6) : toUs(DURATION.maxMs);
 }
 
 const checkedScenario = convert(

@@ -58,8 +58,8 @@ const generatedKeys: Schema<KeysOptions> = refine(
   },
 );
 const listedKeys = list(requestKey, `a list of 1 to ${MAX_KEYS} keys`, {
-  least: 1,
-  most: MAX_KEYS,
+  min: 1,
+  max: MAX_KEYS,
 });
 
 function validateRequests(field: string, value: unknown): Iterable<ReplayedRequest> {
@@ -72,8 +72,8 @@ function validateStart(field: string, value: unknown): string {
   throw optionError(field, 'a date such as "2026-01-31T12:00:00+01:00"', value);
 }
 
-function costFrom(least: number): Schema<Cost> {
-  const units = whole(least, 1_000 * MILLION);
+function costFrom(min: number): Schema<Cost> {
+  const units = whole(min, 1_000 * MILLION);
   const byUnit = named(createNameSchema(64), units, "{ tokens: 500 }");
   return either((input) => describeKind(input) === "a map", byUnit, units);
 }

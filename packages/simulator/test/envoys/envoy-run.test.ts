@@ -27,8 +27,8 @@ const FAULTS: readonly (readonly [FaultOptions, number, number])[] = [
   [{ fault: "partition", nodes: [2], ...SPAN }, 0.9, 1.4],
 ];
 
-for (const [fault, least, most] of FAULTS) {
-  test(`${fault.fault}: five Envoys allow ${least} to ${most} times the limit`, async () => {
+for (const [fault, min, max] of FAULTS) {
+  test(`${fault.fault}: five Envoys allow ${min} to ${max} times the limit`, async () => {
     for (const seed of isLong ? [1, 2, 3] : [1]) {
       const configurations = {
         quota: { limits, envoys: { count: 5, distribution: "zipf" as const } },
@@ -39,7 +39,7 @@ for (const [fault, least, most] of FAULTS) {
       for (let second = 15; second < 60; second += 5) {
         const part =
           timeline.allowedUnits.slice(2 * second, 2 * second + 10).reduce((a, b) => a + b) / 1_000;
-        assert.ok(part >= least && part <= most, `seed ${seed}, second ${second}: ${part}`);
+        assert.ok(part >= min && part <= max, `seed ${seed}, second ${second}: ${part}`);
       }
     }
   });

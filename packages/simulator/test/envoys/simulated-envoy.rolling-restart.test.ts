@@ -61,7 +61,7 @@ async function run({ demand, every, gap }: Run, seed: number) {
     else allowed[Math.floor(second)]! += 1;
   }
   const sums = allowed.map((_, at) => allowed.slice(at, at + 5).reduce((a, b) => a + b));
-  return { denied: counts.denied / counts.all, most: Math.max(...sums) / (5 * RATE) };
+  return { denied: counts.denied / counts.all, max: Math.max(...sums) / (5 * RATE) };
 }
 
 function connect(node: QuotaNode, envoy: SimulatedEnvoy, time: VirtualTime): EnvoyConnection {
@@ -97,11 +97,8 @@ for (const [every, gap] of [
 ] as const) {
   test(`a rolling restart denies at most 5 % at 80 % of the limit (every ${every} s, gap ${gap} s)`, async () => {
     for (const seed of SEEDS) {
-      const { denied, most } = await run({ demand: 0.8, every, gap }, seed);
-      assert.ok(
-        denied <= 0.05 && most <= 1.1,
-        `seed ${seed}: ${denied} denied, ${most} × the limit`,
-      );
+      const { denied, max } = await run({ demand: 0.8, every, gap }, seed);
+      assert.ok(denied <= 0.05 && max <= 1.1, `seed ${seed}: ${denied} denied, ${max} × the limit`);
     }
   });
 }
@@ -111,8 +108,8 @@ for (const demand of [1, 1.2, 3]) {
     const event = gap === undefined ? "lost streams" : "a rolling restart";
     test(`${event}: at a demand of ${demand}, at most 1.1 times the limit passes in any 5 s`, async () => {
       for (const seed of SEEDS) {
-        const { most } = await run({ demand, every: 10, ...(gap && { gap }) }, seed);
-        assert.ok(most <= 1.1, `seed ${seed}: ${most} × the limit`);
+        const { max } = await run({ demand, every: 10, ...(gap && { gap }) }, seed);
+        assert.ok(max <= 1.1, `seed ${seed}: ${max} × the limit`);
       }
     });
   }

@@ -4,11 +4,11 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { tokenBucket } from "tidegate";
 import { type Report, simulate } from "tidegate-simulator";
-import { linesOf, placeNames, sayFault } from "../../src/reports/fault-marks.ts";
+import { describeFault, linesOf, placeNames } from "../../src/reports/fault-marks.ts";
 import { createTicks } from "../../src/reports/report-chart.ts";
 import { writePage } from "../../src/reports/report-page.ts";
 import { createRows } from "../../src/reports/report-rows.ts";
-import { sayReport } from "../../src/reports/report-text.ts";
+import { formatReport } from "../../src/reports/report-text.ts";
 
 const limits = [tokenBucket({ capacity: 10, refill: "10/s" })];
 const HOSTILE = `<b>"hot" & 'cold'</b>`;
@@ -57,7 +57,7 @@ test("the table has a column for each configuration, and rare rows only if neede
   assert.ok(labels.includes("Decided by fail-open") && labels.includes("Allowed ÷ ideal, one"));
   assert.ok(!labels.includes("Never answered"));
   for (const { values, label } of rows) assert.equal(values.length, 2, label);
-  const said = sayReport(report);
+  const said = formatReport(report);
   assert.match(said, /2 nodes, 3 s of traffic, seed 1/);
   assert.match(said, /2\.9 s: clock step, nodes 1, 2, \+5 ms/);
   assert.match(said, /Coordination +central +local\n/);
@@ -78,7 +78,7 @@ test("figures are formatted: none as 0, large ones with separators", async () =>
 
 test("a narrow terminal gets several tables", async () => {
   const report = await run();
-  const say = (columns: number) => sayReport(report, columns).split("\n");
+  const say = (columns: number) => formatReport(report, columns).split("\n");
   const whole = say(Number.POSITIVE_INFINITY);
   const width = Math.max(...whole.map((line) => line.length));
   assert.deepEqual(say(width), whole);
@@ -103,7 +103,7 @@ function fail(report: Report): Report {
 
 test("the table and the page show each check and its failures", async () => {
   const report = await run();
-  const say = (one: Report) => sayReport(one);
+  const say = (one: Report) => formatReport(one);
   assert.match(say(report), /Check: bound +held +held\n/);
   assert.ok(!say(report).includes("FAILED"));
   assert.match(
@@ -158,16 +158,16 @@ test("the chart works if the ideal allows nothing", async () => {
   });
   assert.equal(report.configurations[0]!.allowedOverIdeal, null);
   assert.ok(!/NaN|Infinity|undefined/.test(writePage(report)));
-  assert.match(sayReport(report), /Allowed ÷ ideal +–/);
+  assert.match(formatReport(report), /Allowed ÷ ideal +–/);
 });
 
-for (const [most, count, ticks] of [
+for (const [max, count, ticks] of [
   [1, 4, [0, 0.5, 1]],
   [40, 10, [0, 5, 10, 15, 20, 25, 30, 35, 40]],
   [1_720, 4, [0, 500, 1_000, 1_500]],
   [0.3, 4, [0, 0.1, 0.2, 0.3]],
 ] as const) {
-  test(`the ticks up to ${most}`, () => assert.deepEqual(createTicks(most, count), ticks));
+  test(`the ticks up to ${max}`, () => assert.deepEqual(createTicks(max, count), ticks));
 }
 
 test("gossip messages are a row of the table", async () => {
@@ -244,7 +244,7 @@ test("the options of a fault are described", async () => {
       { fault: "clock-step", at: "5s", nodes: [1], stepMs: -20 },
     ],
   });
-  assert.deepEqual(faults.map(sayFault), [
+  assert.deepEqual(faults.map(describeFault), [
     "store refuses, comes back empty",
     "store hangs",
     "store hangs, fails over without its last 500 ms",
@@ -259,12 +259,12 @@ test("a partition is described by its sides", () => {
   const nodes = [1, 2, 3, 5, 4];
   const sides = [[1, 2, 3, 5], [4]];
   assert.equal(
-    sayFault({ ...times, nodes, sides, lost: "both" }),
+    describeFault({ ...times, nodes, sides, lost: "both" }),
     "partition, nodes 1 to 3, 5 | 4",
   );
-  assert.match(sayFault({ ...times, nodes, sides, lost: "back" }), / \| 4, back$/);
+  assert.match(describeFault({ ...times, nodes, sides, lost: "back" }), / \| 4, back$/);
   assert.equal(
-    sayFault({ ...times, nodes, sides, storeSide: 2, lost: "both" }),
+    describeFault({ ...times, nodes, sides, storeSide: 2, lost: "both" }),
     "partition, nodes 1 to 3, 5 | 4 and store",
   );
 });

@@ -12,8 +12,8 @@ export interface OptionRule<Value = unknown> {
   /** The valid strings, if there are only a few. */
   readonly choices?: readonly string[];
   /** Bounds of an integer, inclusive. */
-  readonly least?: number;
-  readonly most?: number;
+  readonly min?: number;
+  readonly max?: number;
   /**
    * Checks the option by itself, and returns the value to compute with. `value` is undefined if it is left out.
    * @throws TidegateError INVALID_OPTION with the path `field`.

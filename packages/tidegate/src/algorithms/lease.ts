@@ -23,15 +23,15 @@ export function otherHolds(holds: readonly KeyHold[], node: string, now: number)
 
 /** Returns the units that all limits of a leasable policy have left; below 0 in debt. */
 export function leftOf(limits: readonly CompiledLimit[], keyState: State): number {
-  return limits.reduce((least, limit, index) => {
-    return Math.min(least, limit.limit - consumed(limit, stateOfLimit(limits, keyState, index)));
+  return limits.reduce((min, limit, index) => {
+    return Math.min(min, limit.limit - consumed(limit, stateOfLimit(limits, keyState, index)));
   }, Number.POSITIVE_INFINITY);
 }
 
 /** Returns the microseconds until the first window of a limit ends; Infinity if none does. */
 export function windowLeft(limits: readonly CompiledLimit[], keyState: State): number {
-  return limits.reduce((least, limit, index) => {
-    return Math.min(least, windowEnd(limit, stateOfLimit(limits, keyState, index)) - keyState.now);
+  return limits.reduce((min, limit, index) => {
+    return Math.min(min, windowEnd(limit, stateOfLimit(limits, keyState, index)) - keyState.now);
   }, Number.POSITIVE_INFINITY);
 }
 
@@ -42,7 +42,7 @@ export interface LeaseSize {
   /** Fraction of the unclaimed units to add to the lease, 0 to 1. */
   readonly spare: number;
   /** The most units that the node can use while the lease lasts, added ones included. Default: no maximum. */
-  readonly most?: number;
+  readonly max?: number;
   /** The smallest grant that the node can use. If fewer units are available, it gets none. Default: 0. */
   readonly smallest?: number;
   /** Units that the node keeps. Default: 0. */
@@ -54,31 +54,24 @@ export interface LeaseSize {
 /**
  * Returns the number of units to lease to a node that wants some.
  * @param room units available.
- * @param least the units that the oldest waiting check lacks. It gets them if they are available.
+ * @param min the units that the oldest waiting check lacks. It gets them if they are available.
  * @param demand units that all nodes want, this one included.
  * @param heldByOthers units in the leases of other nodes. Nothing comes on top once they hold as many as are left.
  */
 export function grantOf(
   room: number,
   size: LeaseSize,
-  least: number,
+  min: number,
   demand: number,
   heldByOthers = 0,
 ): number {
-  const {
-    want,
-    spare,
-    most = Number.POSITIVE_INFINITY,
-    smallest = 0,
-    waiting = 0,
-    held = 0,
-  } = size;
+  const { want, spare, max = Number.POSITIVE_INFINITY, smallest = 0, waiting = 0, held = 0 } = size;
   const unclaimed = Math.max(room - demand - heldByOthers, 0);
   const granted =
     room > demand
-      ? Math.min(want + Math.floor(spare * unclaimed), Math.max(want, most))
+      ? Math.min(want + Math.floor(spare * unclaimed), Math.max(want, max))
       : Math.min(want, Math.floor((room * want) / demand));
   if (room < smallest) return 0;
   const awaited = Math.min(waiting - held, want, room);
-  return Math.max(granted, smallest, awaited, room >= least ? least : 0);
+  return Math.max(granted, smallest, awaited, room >= min ? min : 0);
 }

@@ -18,15 +18,15 @@ const NO_LIMIT: readonly unknown[] = [0, -1, Number.POSITIVE_INFINITY, "unlimite
 
 /** A required number of units. `reason` explains the maximum in the error message. */
 export function unitsOption(
-  { most, reason } = { most: MAX_UNITS, reason: "larger counts would not be exact" },
+  { max, reason } = { max: MAX_UNITS, reason: "larger counts would not be exact" },
 ): OptionRule<number> {
   return {
     kind: "integer",
     required: true,
-    least: 1,
-    most,
+    min: 1,
+    max,
     read(field, value) {
-      if (!NO_LIMIT.includes(value)) return positiveInteger(field, value, most, reason);
+      if (!NO_LIMIT.includes(value)) return positiveInteger(field, value, max, reason);
       throw optionError(field, "a positive integer", value, BLOCKED_OR_UNLIMITED);
     },
   };

@@ -51,7 +51,7 @@ function describeOne({ algorithm: name, ...written }: Limit): string {
   const algorithm: Algorithm = DEFINITIONS[name as AlgorithmName];
   const values = readOptions(name, algorithm.options, written);
   const formatted = Object.entries(algorithm.options).map(([option, { kind }]) => {
-    return [option, sayValue(kind, values[option])];
+    return [option, formatValue(kind, values[option])];
   });
   const compiled = algorithm.compile(values, written);
   const words: AlgorithmWords = WORDS[name as AlgorithmName];
@@ -59,11 +59,11 @@ function describeOne({ algorithm: name, ...written }: Limit): string {
   return words.describe(Object.fromEntries(formatted), compiled) + (remarks && ` (${remarks})`);
 }
 
-function sayValue(kind: OptionRule["kind"], value: unknown): string {
+function formatValue(kind: OptionRule["kind"], value: unknown): string {
   if (value === undefined) return "";
-  if (kind === "rate") return sayRate(value as Rate);
-  if (kind === "duration") return sayLength(value as number);
-  return kind === "integer" ? sayNumber(value as number) : String(value);
+  if (kind === "rate") return formatRate(value as Rate);
+  if (kind === "duration") return formatLength(value as number);
+  return kind === "integer" ? formatNumber(value as number) : String(value);
 }
 
 const UNITS_US = [
@@ -74,22 +74,22 @@ const UNITS_US = [
 ] as const;
 
 /** Formats a whole number with commas: "1,000". */
-export function sayNumber(number: number): string {
+export function formatNumber(number: number): string {
   // Not toLocaleString(), whose first call takes 40 ms.
   return String(number).replace(/\B(?=(\d{3})+$)/g, ",");
 }
 
 /** Formats a rate, if possible per second, minute, hour or day: "10/s". */
-function sayRate({ units, periodUs }: Rate): string {
+function formatRate({ units, periodUs }: Rate): string {
   for (const [unit, microseconds] of UNITS_US) {
     const count = (units * microseconds) / periodUs;
-    if (count >= 1 && Number.isInteger(count)) return `${sayNumber(count)}/${unit}`;
+    if (count >= 1 && Number.isInteger(count)) return `${formatNumber(count)}/${unit}`;
   }
-  return `${sayNumber(units)}/${sayLength(periodUs)}`;
+  return `${formatNumber(units)}/${formatLength(periodUs)}`;
 }
 
 /** Formats a duration of whole milliseconds in the largest unit that needs no fraction: "15m". */
-function sayLength(microseconds: number): string {
+function formatLength(microseconds: number): string {
   const found = UNITS_US.findLast(([, length]) => microseconds % length === 0);
   const [unit, length] = found ?? ["ms", 1_000];
   return `${microseconds / length}${unit}`;

@@ -16,7 +16,7 @@ import type { Group, TakeWaiter } from "../ports/store.ts";
 import { createSystemId } from "../runtime/system.ts";
 
 /** The pauses for units that may come back at any time, as permits do. */
-const LEAST_POLL_MS = 3;
+const MIN_POLL_MS = 3;
 const FIRST_POLL_MS = 20;
 /** If a large request dies, smaller ones yield to it for one pause at most. */
 const LARGE_PAUSE_MS = 1_000;
@@ -105,7 +105,7 @@ export function reserveQueuePositions(
 ): TakeWaiter {
   const { id, waitedMs, keepMs, deniedMs = 0 } = hint;
   validateId(id);
-  const toUs = (ms = 0, mostMs: number) => Math.round(1_000 * Math.min(Math.max(ms, 0), mostMs));
+  const toUs = (ms = 0, maxMs: number) => Math.round(1_000 * Math.min(Math.max(ms, 0), maxMs));
   for (const [index, { parts }] of requests.entries())
     for (const part of parts)
       if (part.cost > 0 && !part.policy.shadow) part.keepUs ||= toUs(keepMs[index], MAX_KEEP_MS);
@@ -122,25 +122,25 @@ export function restMsOf(
   { retryAfterMs }: Decision,
   random: Random,
 ): number {
-  const mostMs = Math.min(Math.max(waitedMs, 0) / 6, 20 * (retryAfterMs ?? 0), LARGE_PAUSE_MS);
-  return Math.floor((mostMs * (1 + random.next())) / 2);
+  const maxMs = Math.min(Math.max(waitedMs, 0) / 6, 20 * (retryAfterMs ?? 0), LARGE_PAUSE_MS);
+  return Math.floor((maxMs * (1 + random.next())) / 2);
 }
 
 class Pace {
   /** How long the waiter expects to pause if it is denied now. */
-  keepMs = LEAST_POLL_MS;
+  keepMs = MIN_POLL_MS;
   /** Also bounded because a reset or a raised limit may end the wait early. */
-  readonly #mostMs: number;
+  readonly #maxMs: number;
 
   /** @param isLarge whether the request is a list, or has another cost than 1. */
   constructor(isLarge: boolean) {
-    this.#mostMs = isLarge ? LARGE_PAUSE_MS : MAX_KEEP_MS;
+    this.#maxMs = isLarge ? LARGE_PAUSE_MS : MAX_KEEP_MS;
   }
 
   /** Returns the pause for a wait that is exact. If it is longer than expected, the position must be renewed early. */
   sleep({ retryAfterMs }: Decision): number {
-    const pauseMs = Math.min(retryAfterMs!, this.#mostMs, this.keepMs + 0.8 * LATE_MS);
-    this.keepMs = Math.min(Math.max(retryAfterMs! - pauseMs, LEAST_POLL_MS), this.#mostMs);
+    const pauseMs = Math.min(retryAfterMs!, this.#maxMs, this.keepMs + 0.8 * LATE_MS);
+    this.keepMs = Math.min(Math.max(retryAfterMs! - pauseMs, MIN_POLL_MS), this.#maxMs);
     return pauseMs;
   }
 
@@ -166,7 +166,7 @@ class Pace {
     const aheadMs = Math.min(deniedMs, waitedMs - HEAD_START_MS);
     // A longer pause must end when the others begin to yield.
     const dueMs = aheadMs < 0 ? Math.min(-aheadMs, FIRST_POLL_MS) : Math.sqrt(aheadMs) / 2;
-    const pauseMs = isWoken ? deniedMs + FIRST_POLL_MS : Math.max(dueMs, LEAST_POLL_MS);
+    const pauseMs = isWoken ? deniedMs + FIRST_POLL_MS : Math.max(dueMs, MIN_POLL_MS);
     this.keepMs = Math.min(pauseMs, retryAfterMs!, LARGE_PAUSE_MS);
     return this.keepMs;
   }

@@ -30,7 +30,7 @@ export function combineShared(decisions: readonly (Decision | undefined)[], rank
 export function combineKnown(decisions: readonly (Decision | undefined)[], rank: Rank): Decision {
   let bound = decisions.find(Boolean)!;
   if (decisions.length === 1) return bound;
-  let least = Number.POSITIVE_INFINITY;
+  let min = Number.POSITIVE_INFINITY;
   let delayMs = 0;
   let soft = false;
   let nearLimit = false;
@@ -40,11 +40,11 @@ export function combineKnown(decisions: readonly (Decision | undefined)[], rank:
     if (decision === undefined) continue;
     const ownRank = rank(decision, index);
     const isBound = decision.allowed
-      ? bound.allowed && ownRank < least
+      ? bound.allowed && ownRank < min
       : bound.allowed || waitOf(decision) > waitOf(bound);
     if (isBound) {
       bound = decision;
-      least = ownRank;
+      min = ownRank;
     }
     delayMs = Math.max(delayMs, decision.delayMs);
     soft ||= decision.soft;
@@ -60,14 +60,14 @@ const DEGRADED: readonly Source[] = ["fail-open", "fallback", "fail-closed"];
 /** Gives a decision the degraded source of the other parts of its request, if they have one. */
 export function withDegraded(decision: Decision, parts: readonly Decision[]): Decision {
   if (decision.source === "fallback" || !isCounted(decision)) return decision;
-  let least = DEGRADED.length;
+  let min = DEGRADED.length;
   for (const { source, allowed } of parts) {
     if (source === decision.source) continue;
     // A shadow policy must not turn a denial by a limit into one for an outage.
     const rank = DEGRADED.indexOf(source === "fail-closed" && allowed ? "fail-open" : source);
-    if (rank >= 0) least = Math.min(least, rank);
+    if (rank >= 0) min = Math.min(min, rank);
   }
-  return least === DEGRADED.length ? decision : { ...decision, source: DEGRADED[least]! };
+  return min === DEGRADED.length ? decision : { ...decision, source: DEGRADED[min]! };
 }
 
 function waitOf({ retryAfterMs }: Decision): number {

@@ -10,7 +10,7 @@ export {
   type AlgorithmDescription,
   type AlgorithmOption,
   describeLimit,
-  sayNumber,
+  formatNumber,
 } from "../algorithms/words.ts";
 export { createBlocked } from "../decisions/decision.ts";
 export { type FieldPath, type FieldProblem, formatPath, messageOf, reasonOf } from "../errors.ts";

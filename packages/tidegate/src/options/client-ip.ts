@@ -13,7 +13,7 @@ export const DEFAULT_IPV6_PREFIX = 64;
  * @throws TidegateError INVALID_OPTION with `field`, unless it is a whole number from 32 to 128.
  */
 export function validateIpv6Prefix(field: FieldName, value: unknown): number {
-  return validateNumber(field, value, { least: 32, most: 128, whole: true });
+  return validateNumber(field, value, { min: 32, max: 128, whole: true });
 }
 
 /**

@@ -74,15 +74,15 @@ export function parseDuration(field: FieldName, value: unknown): number {
 /** Allowed range of a duration, inclusive. `range` describes it in the error, such as "from 10ms to 10s". */
 export interface DurationBounds {
   readonly range: string;
-  readonly leastMs?: number;
-  readonly mostMs: number;
+  readonly minMs?: number;
+  readonly maxMs: number;
 }
 
 /** Parses a duration, and throws if it is out of the range. */
 export function validateDuration(field: FieldName, value: unknown, bounds: DurationBounds): number {
-  const { range, leastMs = 1, mostMs } = bounds;
+  const { range, minMs = 1, maxMs } = bounds;
   const milliseconds = parseDuration(field, value);
-  if (milliseconds >= leastMs && milliseconds <= mostMs) return milliseconds;
+  if (milliseconds >= minMs && milliseconds <= maxMs) return milliseconds;
   throw optionError(field, `a duration ${range}`, value);
 }
 

@@ -46,17 +46,17 @@ export function positiveInteger(
 
 /** Allowed range of a number, inclusive. `whole` allows integers only. */
 export interface NumberBounds {
-  readonly least: number;
-  readonly most: number;
+  readonly min: number;
+  readonly max: number;
   readonly whole?: boolean;
 }
 
 /** Returns `value` if it is a number in the range. */
 export function validateNumber(field: FieldName, value: unknown, bounds: NumberBounds): number {
-  const { least, most, whole = false } = bounds;
-  const isInRange = typeof value === "number" && value >= least && value <= most;
+  const { min, max, whole = false } = bounds;
+  const isInRange = typeof value === "number" && value >= min && value <= max;
   if (isInRange && (!whole || Number.isInteger(value))) return value;
-  const expected = `${whole ? "a whole number" : "a number"} from ${least} to ${most}`;
+  const expected = `${whole ? "a whole number" : "a number"} from ${min} to ${max}`;
   throw optionError(field, expected, value);
 }
 
@@ -187,18 +187,18 @@ export function nearest(
 
 /**
  * Returns the number of edits from `a` to `b`: insertions, deletions, substitutions, and swaps of two neighbours. The
- * result is exact up to `most`.
+ * result is exact up to `max`.
  */
-function editDistance(a: string, b: string, most: number): number {
+function editDistance(a: string, b: string, max: number): number {
   let same = 0;
   while (same < a.length && a[same] === b[same]) same += 1;
   const from = a.slice(same);
   const to = b.slice(same);
   if (from === "" || to === "") return from.length + to.length;
-  if (most <= 0) return 1;
+  if (max <= 0) return 1;
   const isSwapped = from[0] === to[1] && from[1] === to[0];
   const skip = (some: number, others: number) => {
-    return 1 + editDistance(from.slice(some), to.slice(others), most - 1);
+    return 1 + editDistance(from.slice(some), to.slice(others), max - 1);
   };
-  return Math.min(skip(1, 0), skip(0, 1), skip(1, 1), isSwapped ? skip(2, 2) : most + 1);
+  return Math.min(skip(1, 0), skip(0, 1), skip(1, 1), isSwapped ? skip(2, 2) : max + 1);
 }

@@ -60,8 +60,8 @@ export function validateFetchOptions(options: LimitFetchOptions): void {
   // Only with a key does the defaultPolicy apply. It must not hide a misspelled name.
   if (typeof policy !== "function")
     limiter.describe(policy!, policy === undefined ? "any" : undefined);
-  validateNumber("retries", retries, { least: 0, most: 10, whole: true });
-  validateNumber("deniedStatus", deniedStatus, { least: 400, most: 599, whole: true });
+  validateNumber("retries", retries, { min: 0, max: 10, whole: true });
+  validateNumber("deniedStatus", deniedStatus, { min: 400, max: 599, whole: true });
   for (const name of FUNCTIONS)
     if (options[name] !== undefined) requireFunction(name, options[name]);
 }

@@ -45,7 +45,7 @@ class Traffic {
   pausedUntil = 0;
 }
 
-export const UP_TO_A_DAY = { leastMs: 1, mostMs: 86_400_000, range: "from 1ms to 1d" };
+export const UP_TO_A_DAY = { minMs: 1, maxMs: 86_400_000, range: "from 1ms to 1d" };
 export const PAUSED = "The API has asked for a pause.";
 const MAX_KEYS = 10_000;
 const MAX_QUOTAS = 16;
@@ -103,8 +103,8 @@ export class Pauses {
             // A reset that was rounded down can be in the past.
             if (resetAfterMs === 0 && remaining === 0) return SHORTEST_PAUSE_MS;
             // A reset of exactly maxPause must not cause a warning.
-            const mostMs = Math.max(resetAfterMs, this.#maxPauseMs);
-            return Math.min(refills.get(id)?.waitMs(quota, missing) ?? resetAfterMs, mostMs);
+            const maxMs = Math.max(resetAfterMs, this.#maxPauseMs);
+            return Math.min(refills.get(id)?.waitMs(quota, missing) ?? resetAfterMs, maxMs);
           });
           return Math.max(0, ...waits);
         };
@@ -215,17 +215,17 @@ export class Pauses {
   readonly #report = (error: unknown): void => void reportError(this.#options, error, undefined);
 }
 
-/** Returns the entry for a name, which may be new. Beyond `most` entries, the least recently used one is dropped. */
+/** Returns the entry for a name, which may be new. Beyond `max` entries, the least recently used one is dropped. */
 function touch<Name, Entry>(
   map: Map<Name, Entry>,
   name: Name,
   Kind: new () => Entry,
-  most: number,
+  max: number,
 ): Entry {
   const entry = map.get(name) ?? new Kind();
   map.delete(name);
   map.set(name, entry);
-  if (map.size > most) map.delete(map.keys().next().value!);
+  if (map.size > max) map.delete(map.keys().next().value!);
   return entry;
 }
 

@@ -85,7 +85,7 @@ export function readWaitMs(headers: Headers, nowMs: number): number {
 }
 
 function longest(waits: readonly number[]): number {
-  return waits.reduce((most, wait) => (wait > most ? wait : most), 0);
+  return waits.reduce((max, wait) => (wait > max ? wait : max), 0);
 }
 
 /**

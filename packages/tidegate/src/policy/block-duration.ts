@@ -46,7 +46,7 @@ function readLength(duration: unknown): number {
 function readHeader(text: unknown, nowMs: number): number {
   // "1,5" and "1,000" may be one number.
   if (typeof text !== "string" || /\d,\d/.test(text)) return Number.NaN;
-  return splitHeader(text).reduce((most, value) => Math.max(most, readHeaderTime(value, nowMs)), 0);
+  return splitHeader(text).reduce((max, value) => Math.max(max, readHeaderTime(value, nowMs)), 0);
 }
 
 function shortened(duration: unknown) {

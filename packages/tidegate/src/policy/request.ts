@@ -182,10 +182,10 @@ export function validateKey(key: unknown): string {
   throw textError("key", MAX_KEY_LENGTH, key);
 }
 
-function textError(field: FieldName, most: number, value: unknown): TidegateError {
+function textError(field: FieldName, max: number, value: unknown): TidegateError {
   const isLong = typeof value === "string" && value.length > 0;
   const got = isLong ? `${value.length} characters` : show(value);
-  const expected = `a string of 1 to ${most} characters`;
+  const expected = `a string of 1 to ${max} characters`;
   return invalid({ path: pathOf(field), expected, got }, "INVALID_REQUEST");
 }
 

@@ -38,8 +38,8 @@ function partOfBucket(
 ): BucketLimit {
   const { name, soft } = limit;
   // Larger products are inexact. The rate is then rounded, never up.
-  const most = Math.max(Math.floor(2 ** 52 / (capacity * limit.units)), 1);
-  const scale = Math.min(most / weight, 1);
+  const max = Math.max(Math.floor(2 ** 52 / (capacity * limit.units)), 1);
+  const scale = Math.min(max / weight, 1);
   const periodUs = Math.min(Math.ceil(limit.periodUs * whole * scale), MAX_FILL_US);
   const units = limit.units * Math.max(Math.floor(weight * scale), 1);
   return bucketOf({ capacity, units, periodUs, name, soft });

@@ -108,19 +108,19 @@ function happenings(
 /** The longest time for which a cost within the limit is denied: without clock steps, and with them. */
 const LONGEST: Record<
   Algorithm,
-  (limit: CompiledLimit, now: number) => { usual: number; most: number }
+  (limit: CompiledLimit, now: number) => { usual: number; max: number }
 > = {
-  "token-bucket": ({ windowUs }) => ({ usual: windowUs, most: windowUs }),
-  "leaky-bucket": ({ windowUs }) => ({ usual: windowUs, most: windowUs }),
-  "fixed-window": ({ windowUs }) => ({ usual: windowUs, most: 2 * windowUs }),
-  "sliding-window": ({ windowUs }) => ({ usual: 2 * windowUs, most: 3 * windowUs }),
-  "sliding-log": ({ windowUs }) => ({ usual: windowUs, most: 2 * windowUs }),
+  "token-bucket": ({ windowUs }) => ({ usual: windowUs, max: windowUs }),
+  "leaky-bucket": ({ windowUs }) => ({ usual: windowUs, max: windowUs }),
+  "fixed-window": ({ windowUs }) => ({ usual: windowUs, max: 2 * windowUs }),
+  "sliding-window": ({ windowUs }) => ({ usual: 2 * windowUs, max: 3 * windowUs }),
+  "sliding-log": ({ windowUs }) => ({ usual: windowUs, max: 2 * windowUs }),
   "calendar-window": (limit, now) => {
     assert.ok(limit.algorithm === "calendar-window");
     const boundaries = limit.calendar.boundariesAround(now);
-    return { usual: boundaries[2]! - now, most: boundaries[3]! - now };
+    return { usual: boundaries[2]! - now, max: boundaries[3]! - now };
   },
-  concurrency: ({ windowUs }) => ({ usual: windowUs, most: windowUs }),
+  concurrency: ({ windowUs }) => ({ usual: windowUs, max: windowUs }),
 };
 
 for (const algorithm of ALGORITHMS) {
@@ -133,10 +133,10 @@ for (const algorithm of ALGORITHMS) {
         stepsArbitrary,
         (limit, traffic, steps) => {
           happenings(limit, traffic, steps, (key, now) => {
-            const { usual, most } = LONGEST[algorithm](numbersOf(limit), now);
+            const { usual, max } = LONGEST[algorithm](numbersOf(limit), now);
             for (const cost of [1, numbersOf(limit).limit]) {
               const wait = key.waitUs(now, cost);
-              assert.ok(wait <= most, `${wait} of ${most}`);
+              assert.ok(wait <= max, `${wait} of ${max}`);
               if (wait > 0) seen.denied += 1;
               if (wait > usual) seen.longer += 1;
             }
@@ -216,7 +216,7 @@ const FLOODS: [Algorithm, (limit: number, forward: number, back: number) => numb
   ["sliding-log", (limit, forward) => (1 + forward) * limit],
 ];
 
-for (const [algorithm, mostOf] of FLOODS) {
+for (const [algorithm, maxOf] of FLOODS) {
   test(`${algorithm}: no flood: within a window, each clock step allows at most the normal amount more`, () => {
     const seen = { steps: 0, beyond: 0 };
     fc.assert(
@@ -242,10 +242,10 @@ for (const [algorithm, mostOf] of FLOODS) {
               count(events[first]!, -1);
             }
             const { cost, forward, back } = span;
-            const most = mostOf(numbersOf(limit).limit, forward, back);
-            assert.ok(cost <= most, `${cost} of ${most}, ${forward} forward, ${back} back`);
+            const max = maxOf(numbersOf(limit).limit, forward, back);
+            assert.ok(cost <= max, `${cost} of ${max}, ${forward} forward, ${back} back`);
             seen.steps += forward + back;
-            if (cost > mostOf(numbersOf(limit).limit, 0, 0)) seen.beyond += 1;
+            if (cost > maxOf(numbersOf(limit).limit, 0, 0)) seen.beyond += 1;
           }
         },
       ),

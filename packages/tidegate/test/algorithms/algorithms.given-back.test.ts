@@ -24,11 +24,11 @@ for (const algorithm of ALGORITHMS) {
           const before = key.peek(0);
           if (turn % 3 === 0) {
             const { decision } = key.refund(cost);
-            const most = Math.min(numbersOf(limit).limit, before.remaining + cost);
+            const max = Math.min(numbersOf(limit).limit, before.remaining + cost);
             if (!gives) assert.deepEqual(decision, before);
             // Of a counter it may be units of the window before, which count in part.
-            else if (algorithm === "sliding-window") assert.ok(decision.remaining <= most);
-            else assert.equal(decision.remaining, most);
+            else if (algorithm === "sliding-window") assert.ok(decision.remaining <= max);
+            else assert.equal(decision.remaining, max);
             assert.ok(
               decision.remaining >= before.remaining &&
                 decision.remaining <= numbersOf(limit).limit,

@@ -157,9 +157,9 @@ test("calendar window: a local day, week or month allows at most the limit, any 
           perWindow.set(name, (perWindow.get(name) ?? 0) + cost);
         }
         for (const [name, sum] of perWindow) assert.ok(sum <= rule.limit, `${sum} in ${name}`);
-        const most = busiestSpan(allowed, SHORTEST_US[rule.per]);
-        assert.ok(most <= 2 * rule.limit);
-        if (most > rule.limit) beyond += 1;
+        const max = busiestSpan(allowed, SHORTEST_US[rule.per]);
+        assert.ok(max <= 2 * rule.limit);
+        if (max > rule.limit) beyond += 1;
         if (allowed.some(({ at }) => isOdd(numbersOf(limit), at))) odd += 1;
       },
     ),

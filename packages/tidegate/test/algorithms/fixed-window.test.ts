@@ -78,9 +78,9 @@ test("fixed window: each window allows at most the limit, any span of n windows 
       }
       for (const sum of perWindow.values()) assert.ok(sum <= rule.limit);
       for (const windows of [1, 2, 5]) {
-        const most = busiestSpan(allowed, windows * numbersOf(limit).windowUs);
-        assert.ok(most <= (windows + 1) * rule.limit, `${most} in ${windows} windows`);
-        if (windows === 1 && most > rule.limit) beyond += 1;
+        const max = busiestSpan(allowed, windows * numbersOf(limit).windowUs);
+        assert.ok(max <= (windows + 1) * rule.limit, `${max} in ${windows} windows`);
+        if (windows === 1 && max > rule.limit) beyond += 1;
       }
     }),
     { numRuns: 600 },

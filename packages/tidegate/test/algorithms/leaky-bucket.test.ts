@@ -217,8 +217,8 @@ test("leaky bucket: at most `queue` units wait, and a cost of 1 is denied only i
 
 test("leaky bucket: one leaves at once and `queue` wait, spaced by exactly the rate; a large cost leaves whole", () => {
   fc.assert(
-    fc.property(ruleArbitrary, fc.integer({ min: 1, max: 200 }), (rule, most) => {
-      const capacity = Math.min(rule.capacity, most);
+    fc.property(ruleArbitrary, fc.integer({ min: 1, max: 200 }), (rule, max) => {
+      const capacity = Math.min(rule.capacity, max);
       const burst = { windows: 0, units: 0, aligned: false, us: 0, share: 0, cost: 1 };
       const one = departuresOf({ ...rule, capacity }, [{ ...burst, times: capacity + 1 }]);
       assert.equal(one.departures.length, capacity);

@@ -14,11 +14,11 @@ import { numbersOf } from "../support/numbers-of.ts";
 const TABLE: [
   room: number,
   want: number,
-  least: number,
+  min: number,
   demand: number,
   spare: number,
   grant: number,
-  most?: number,
+  max?: number,
 ][] = [
   // Enough for all: the full request, and a part of the unclaimed units.
   [100, 10, 1, 10, 0, 10],
@@ -43,15 +43,15 @@ const TABLE: [
 ];
 
 test("a grant depends on room, want, least, demand and spare", () => {
-  for (const [room, want, least, demand, spare, expected, most = Infinity] of TABLE) {
-    const said = `${room} ${want} ${least} ${demand} ${spare}`;
-    assert.equal(grantOf(room, { want, spare, most }, least, demand), expected, said);
+  for (const [room, want, min, demand, spare, expected, max = Infinity] of TABLE) {
+    const said = `${room} ${want} ${min} ${demand} ${spare}`;
+    assert.equal(grantOf(room, { want, spare, max }, min, demand), expected, said);
   }
 });
 
 const units = fc.integer({ min: 1, max: MAX_UNITS });
 
-test("a grant is at most the room, at least `least` if available, and all of `want` if possible", () => {
+test("a grant is at most the room, at least `min` if available, and all of `want` if possible", () => {
   fc.assert(
     fc.property(
       fc.nat(MAX_UNITS),
@@ -60,12 +60,12 @@ test("a grant is at most the room, at least `least` if available, and all of `wa
       fc.nat(10_000_000_000),
       fc.double({ min: 0, max: 1, noNaN: true }),
       (room, want, of, others, spare) => {
-        const least = Math.min(of, want);
-        const granted = grantOf(room, { want, spare }, least, want + others);
+        const min = Math.min(of, want);
+        const granted = grantOf(room, { want, spare }, min, want + others);
         assert.ok(Number.isInteger(granted) && granted >= 0 && granted <= room);
-        if (room >= least) assert.ok(granted >= least);
+        if (room >= min) assert.ok(granted >= min);
         if (room >= want + others) assert.ok(granted >= want);
-        else assert.ok(granted <= Math.max(want, least));
+        else assert.ok(granted <= Math.max(want, min));
       },
     ),
     { numRuns: sized(2_000) },
@@ -74,7 +74,7 @@ test("a grant is at most the room, at least `least` if available, and all of `wa
 
 test("consecutive grants never exceed the room, for any nodes", () => {
   const asks = fc.array(
-    fc.record({ want: units, least: units, spare: fc.constantFrom(0, 0.25, 1) }),
+    fc.record({ want: units, min: units, spare: fc.constantFrom(0, 0.25, 1) }),
     {
       maxLength: 50,
     },
@@ -83,9 +83,9 @@ test("consecutive grants never exceed the room, for any nodes", () => {
     fc.property(fc.nat(MAX_UNITS), asks, (start, all) => {
       let room = start;
       let demand = 0;
-      for (const { want, least, spare } of all) {
+      for (const { want, min, spare } of all) {
         demand += want;
-        room -= grantOf(room, { want, spare }, Math.min(least, want), demand);
+        room -= grantOf(room, { want, spare }, Math.min(min, want), demand);
         assert.ok(room >= 0);
       }
     }),

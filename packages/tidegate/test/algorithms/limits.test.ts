@@ -62,12 +62,12 @@ for (const [algorithm, { options }] of Object.entries(ALGORITHMS)) {
     const examples = Object.entries(options).map(([name, { example }]) => [name, example]);
     const limit = { algorithm, ...Object.fromEntries(examples) };
     assert.match(describeLimit(limit), /^(about )?\d/);
-    for (const [field, { required, least, most }] of Object.entries(options)) {
+    for (const [field, { required, min, max }] of Object.entries(options)) {
       const check = (value: unknown) => () => validateLimit({ ...limit, [field]: value });
       if (required) assert.throws(check(undefined), { field });
       else check(undefined)();
-      if (least !== undefined) assert.throws(check(least - 1), { field });
-      if (most !== undefined) assert.throws(check(most + 1), { field });
+      if (min !== undefined) assert.throws(check(min - 1), { field });
+      if (max !== undefined) assert.throws(check(max + 1), { field });
     }
   });
 }

@@ -111,9 +111,9 @@ test("sliding log: any span allows at most the limit, and a request within it is
         else if (cost <= rule.limit) denied += 1;
         assert.equal(decision.remaining, rule.limit - used - (decision.allowed ? cost : 0));
       });
-      const most = busiestSpan(allowed, numbersOf(limit).windowUs);
-      assert.ok(most <= rule.limit, `${most} of ${rule.limit}`);
-      if (most === rule.limit) full += 1;
+      const max = busiestSpan(allowed, numbersOf(limit).windowUs);
+      assert.ok(max <= rule.limit, `${max} of ${rule.limit}`);
+      if (max === rule.limit) full += 1;
     }),
     { numRuns: 600 },
   );
@@ -160,8 +160,8 @@ const actsArbitrary = fc.array(
 );
 
 /** Checks the invariants of a log. */
-function checkLog({ log, numbers }: OpenKey, most: number) {
-  assert.ok(log.size <= most, `${log.size} entries of ${most}`);
+function checkLog({ log, numbers }: OpenKey, max: number) {
+  assert.ok(log.size <= max, `${log.size} entries of ${max}`);
   let sum = 0;
   for (let index = 0; index < log.size; index += 1) {
     assert.ok(log.unitsAt(index) >= 1);
@@ -232,7 +232,7 @@ test("sliding log: never more entries than units, plus one for debt, for random 
         const key = createOpenKey(slidingLog(rule));
         const taken: number[] = [];
         let now = START_US;
-        let most = 0;
+        let max = 0;
         traffic.forEach((burst, index) => {
           const kind = acts[index]!;
           now = instantOf(burst, key.limit, now);
@@ -243,8 +243,8 @@ test("sliding log: never more entries than units, plus one for debt, for random 
             // A log in debt has one entry more. Under a lowered limit it still has the entries of the old one, and
             // loses them over time.
             const debt = key.numbers[0]! > numbersOf(key.limit).limit ? 1 : 0;
-            checkLog(key, Math.max(numbersOf(key.limit).limit + debt, most));
-            most = key.log.size;
+            checkLog(key, Math.max(numbersOf(key.limit).limit + debt, max));
+            max = key.log.size;
             if (key.log.size === numbersOf(key.limit).limit) filled += 1;
             if (key.numbers[0]! > numbersOf(key.limit).limit) inDebt += 1;
             now += kind === "take" ? 1 : 0;

@@ -140,7 +140,7 @@ test("sliding window: a span exceeds the limit only if the end of the earlier wi
 });
 
 test("sliding window: a span can reach L + floor(P f) to the microsecond, and so 2 L - 1", () => {
-  let most = 0;
+  let max = 0;
   fc.assert(
     fc.property(
       ruleArbitrary,
@@ -161,12 +161,12 @@ test("sliding window: a span can reach L + floor(P f) to the microsecond, and so
         const rest = rule.limit - before + gone;
         assert.ok(rest === 0 || key.take(last, rest));
         assert.equal(key.take(last, 1), false, "and no more");
-        if (before + rest === 2 * rule.limit - 1) most += 1;
+        if (before + rest === 2 * rule.limit - 1) max += 1;
       },
     ),
     { numRuns: 1_000 },
   );
-  assert.ok(most > 40, `${most} histories reached 2 L - 1`);
+  assert.ok(max > 40, `${max} histories reached 2 L - 1`);
 });
 
 test("sliding window: after even traffic any span allows at most the limit", () => {
@@ -214,14 +214,14 @@ test("sliding window: after even traffic any span allows at most the limit", () 
 /** Returns when a log of the allowed requests has room for `cost` again. */
 function logAllowsAt(
   allowed: readonly AllowedRequest[],
-  most: number,
+  max: number,
   now: number,
   windowUs: number,
 ) {
   let at = now;
   let used = unitsBetween(allowed, now - windowUs + 1, now + 1);
   for (const one of allowed) {
-    if (used <= most) break;
+    if (used <= max) break;
     if (one.at <= now - windowUs) continue;
     used -= one.cost;
     at = one.at + windowUs;

@@ -68,7 +68,7 @@ function usesOf(limit: Limit, history: Steps): Use[] {
 }
 
 /** The most units that lie in one span of `windowUs`. */
-function mostIn(uses: readonly Use[], isTogether: (first: Use, other: Use) => boolean): number {
+function maxIn(uses: readonly Use[], isTogether: (first: Use, other: Use) => boolean): number {
   const sums = uses.map((first) => {
     const together = uses.filter((other) => isTogether(first, other));
     return together.reduce((sum, { units }) => sum + units, 0);
@@ -105,9 +105,9 @@ test("a fixed window and a log of 10 never allow more than 10", () => {
   fc.assert(
     fc.property(steps, (history) => {
       const window = usesOf(fixedWindow({ limit: 10, window: "1s" }), history);
-      assert.ok(mostIn(window, sameWindow) <= 10);
+      assert.ok(maxIn(window, sameWindow) <= 10);
       const log = usesOf(slidingLog({ limit: 10, window: "1s" }), history);
-      assert.ok(mostIn(log, within) <= 10);
+      assert.ok(maxIn(log, within) <= 10);
     }),
     { numRuns: sized(10_000) },
   );

@@ -62,7 +62,7 @@ const { configurations } = await simulate({
 assert.deepEqual(configurations[0].allowedOverIdeal, 1);
 console.log("tidegate-simulator");
 
-assert.throws(() => validateNumber("size", 9, { least: 1, most: 5 }), {
+assert.throws(() => validateNumber("size", 9, { min: 1, max: 5 }), {
   field: "size",
   message: "size must be a number from 1 to 5, got 9",
 });

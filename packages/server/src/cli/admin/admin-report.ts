@@ -1,7 +1,7 @@
 // Formats the answers of the admin API for a terminal.
 
 import { toLocal, toMs } from "tidegate-control/base";
-import { printable, sayDuration, sayFirst, sayNumber } from "../../base/words.ts";
+import { formatDuration, formatNumber, listFirstNames, printable } from "../../base/words.ts";
 import type {
   ChangeEntry,
   ChangeList,
@@ -22,15 +22,15 @@ export function writeExplanation(explanation: Explanation): string {
     ["Key", [`${quote(key)} in ${policy}`]],
     ["History", [...(explanation.gaps ?? []), explanation.historyNote ?? []].flat()],
     ["Plan", plan === undefined ? [] : [plan]],
-    ["Limits", sayLimits(explanation)],
+    ["Limits", describeLimits(explanation)],
     [
       "Override",
-      override ? [`${quote(override.key)}: ${override.summary}`, sayOrigin(override)] : [],
+      override ? [`${quote(override.key)}: ${override.summary}`, describeOrigin(override)] : [],
     ],
-    ["Denial", denial ? sayDenial(denial) : []],
+    ["Denial", denial ? describeDenial(denial) : []],
     ["Node", [`${node}, revision ${revision}${file}`, explanation.freshness]],
   ]);
-  return `${explanation.recent ? sayRecent(explanation, explanation.recent) : summary}\n\n${table}`;
+  return `${explanation.recent ? describeRecent(explanation, explanation.recent) : summary}\n\n${table}`;
 }
 
 /** Lists the keys that are or were denied, or overridden, and names the other policies. The asked key is last. */
@@ -41,27 +41,27 @@ export function writeExplanations(all: readonly Explanation[]): string {
     .filter((explanation) => !usual.includes(explanation))
     .map((explanation) => {
       const { policy, key, recent, summary } = explanation;
-      const lines = recent ? sayRecent(explanation, recent).split(/\n+/) : [summary];
+      const lines = recent ? describeRecent(explanation, recent).split(/\n+/) : [summary];
       return [
         policy,
         key === all.at(-1)!.key ? lines : [`As a part of ${quote(key)}:`, ...lines],
       ] as const;
     });
-  const sayUsual = (title: string, isUnused?: true) => {
+  const describeUsual = (title: string, isUnused?: true) => {
     const names = usual.filter((other) => other.isUnused === isUnused).map(({ policy }) => policy);
-    return names.length > 0 ? [`${title}: ${sayFirst(names)}.`] : [];
+    return names.length > 0 ? [`${title}: ${listFirstNames(names)}.`] : [];
   };
   return [
     ...all.slice(-1).map(({ key }) => `The key ${quote(key)} in all policies:\n`),
     ...(rows.length > 0 ? [writeTable(rows)] : []),
-    ...sayUsual("Allowed, with no recorded denials"),
-    ...sayUsual("No counts for this exact key", true),
+    ...describeUsual("Allowed, with no recorded denials"),
+    ...describeUsual("No counts for this exact key", true),
     ...new Set(all.flatMap(({ gaps = [] }) => gaps)),
     "For the limits of one policy: tidegate explain POLICY KEY\n",
   ].join("\n");
 }
 
-function sayRecent({ summary }: Explanation, recent: RecentDenials): string {
+function describeRecent({ summary }: Explanation, recent: RecentDenials): string {
   return [
     `Since ${recent.since}, ${recent.summary.replace("At least", "at least")}`,
     ...(recent.remedy ? [recent.remedy] : []),
@@ -84,7 +84,7 @@ export function writePolicies({ revision, policies }: PolicyList): string {
         [
           `${summary} (${coordination})`,
           ...plans,
-          ...(origin || code ? [sayOrigin({ origin, code })] : []),
+          ...(origin || code ? [describeOrigin({ origin, code })] : []),
           ...(difference ? [`${difference}, until \`tidegate policy revert ${name}\``] : []),
           ...(code?.isRunning === false ? ["no process with this policy is connected"] : []),
         ],
@@ -105,9 +105,9 @@ export function writeOverrides({
     .flatMap(({ name, overrides, total }) => [
       ...overrides.map(
         ({ key, summary, origin, code }) =>
-          [name, [`${quote(key)}: ${summary}`, sayOrigin({ origin, code })]] as const,
+          [name, [`${quote(key)}: ${summary}`, describeOrigin({ origin, code })]] as const,
       ),
-      [name, sayRest(total - overrides.length)] as const,
+      [name, describeRest(total - overrides.length)] as const,
     ])
     .filter(([, lines]) => lines.length > 0);
   return rows.length === 0
@@ -120,52 +120,65 @@ export function writeChanges({ changes, total }: ChangeList): string {
     const conflict = change.conflict
       ? ["conflict: replaced by a change from the other side of a partition"]
       : [];
-    return [`#${change.revision}`, [sayChange(change), sayAuthor(change), ...conflict]] as const;
+    return [
+      `#${change.revision}`,
+      [describeChange(change), describeAuthor(change), ...conflict],
+    ] as const;
   });
   return rows.length === 0
     ? "No changes.\n"
-    : writeTable([...rows, ["", sayRest(total - rows.length)]]);
+    : writeTable([...rows, ["", describeRest(total - rows.length)]]);
 }
 
-function sayRest(count: number): string[] {
-  return count > 0 ? [`${sayNumber(count)} more; pass --search or --first`] : [];
+function describeRest(count: number): string[] {
+  return count > 0 ? [`${formatNumber(count)} more; pass --search or --first`] : [];
 }
 
 export function writeChange(change: ChangeEntry, details = ""): string {
   const undo = change.canUndo
     ? `To undo it: tidegate undo ${change.revision} --reason "..."\n`
     : "";
-  return `Change #${change.revision}: ${sayChange(change)}\n${details}${undo}`;
+  return `Change #${change.revision}: ${describeChange(change)}\n${details}${undo}`;
 }
 
-function sayChange({ kind, policy, key, summary, undoesRevision }: ChangeEntry): string {
+function describeChange({ kind, policy, key, summary, undoesRevision }: ChangeEntry): string {
   const target = key === undefined ? policy : `of ${quote(key)} in ${policy}`;
   return `${kind} ${target}: ${summary}${undoesRevision === undefined ? "" : ` (undoes #${undoesRevision})`}`;
 }
 
-function sayOrigin({ origin, code }: Pick<PolicyEntry, "origin" | "code">): string {
+function describeOrigin({ origin, code }: Pick<PolicyEntry, "origin" | "code">): string {
   if (origin === undefined)
-    return code ? `from the code of ${sayFirst(code.applications)}` : "from the configuration file";
-  return `change #${origin.revision}, ${sayAuthor(origin)}`;
+    return code
+      ? `from the code of ${listFirstNames(code.applications)}`
+      : "from the configuration file";
+  return `change #${origin.revision}, ${describeAuthor(origin)}`;
 }
 
-function sayAuthor({ at, author, caller, reason }: Origin): string {
+function describeAuthor({ at, author, caller, reason }: Origin): string {
   return `by ${author}${author === caller ? "" : ` (as ${caller})`} at ${at}: ${reason}`;
 }
 
-function sayLimits({ limits }: Explanation): string[] {
+function describeLimits({ limits }: Explanation): string[] {
   return limits.map(({ name, remaining, limit, resetAfterMs, summary, fairShare }) => {
-    const full = resetAfterMs === 0 ? "" : `, full again in ${sayDuration(resetAfterMs)}`;
-    const left = fairShare ? "left for this key" : `of ${sayNumber(limit)} left`;
-    return `${name}: ${sayNumber(remaining)} ${left}${full} (${summary})`;
+    const full = resetAfterMs === 0 ? "" : `, full again in ${formatDuration(resetAfterMs)}`;
+    const left = fairShare ? "left for this key" : `of ${formatNumber(limit)} left`;
+    return `${name}: ${formatNumber(remaining)} ${left}${full} (${summary})`;
   });
 }
 
-function sayDenial({ at, node, revision, limitName, remaining, limit, source }: Denial): string[] {
+function describeDenial({
+  at,
+  node,
+  revision,
+  limitName,
+  remaining,
+  limit,
+  source,
+}: Denial): string[] {
   const left =
     limit === 0
       ? "the key was blocked"
-      : `${limitName} had ${sayNumber(remaining)} of ${sayNumber(limit)} left`;
+      : `${limitName} had ${formatNumber(remaining)} of ${formatNumber(limit)} left`;
   const reason = source === "overload" ? "the node was overloaded" : left;
   return [
     `at ${at}, by ${node} at revision ${revision}`,

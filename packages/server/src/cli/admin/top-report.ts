@@ -1,6 +1,12 @@
 // Formats the traffic and the nodes of a service for a terminal.
 
-import { DENIAL_WORDS, printable, sayDuration, sayNumber, sayPercent } from "../../base/words.ts";
+import {
+  DENIAL_WORDS,
+  formatDuration,
+  formatNumber,
+  formatPercent,
+  printable,
+} from "../../base/words.ts";
 import type { History, PolicyHistory, RankedKey } from "../../node/history-resources.ts";
 import type { NodeStatus, ServiceStatus } from "../../node/resources.ts";
 import { writeTable } from "../summary.ts";
@@ -54,25 +60,31 @@ function writePolicy(traffic: TopTraffic["policies"][number], first: number): st
     );
   };
   const figures = [
-    `${sayNumber(allowed)} allowed`,
-    `${sayNumber(denied)} denied (${sayPercent(denied / (allowed + denied || 1))})`,
-    ...(shadowDenied > 0 ? [`${sayNumber(shadowDenied)} allowed only by shadow mode`] : []),
-    ...(degraded > 0 ? [`${sayNumber(degraded)} answered without the store`] : []),
-    distinctKeys === 1 ? "one key" : `about ${sayNumber(distinctKeys)} keys`,
+    `${formatNumber(allowed)} allowed`,
+    `${formatNumber(denied)} denied (${formatPercent(denied / (allowed + denied || 1))})`,
+    ...(shadowDenied > 0 ? [`${formatNumber(shadowDenied)} allowed only by shadow mode`] : []),
+    ...(degraded > 0 ? [`${formatNumber(degraded)} answered without the store`] : []),
+    distinctKeys === 1 ? "one key" : `about ${formatNumber(distinctKeys)} keys`,
   ];
   const limits = Object.entries(deniedBy).sort(([, a], [, b]) => b - a);
   // The only limit of a policy has the policy's name.
   if (limits.length === 1 && limits[0]![0] === policy) limits.pop();
   return `${policy}: ${figures.join(", ")}\n${writeTable([
     ["Denied by", align(limits.map(([name, count]) => [count, DENIAL_WORDS.get(name) ?? name]))],
-    ["Most denied", ranking(traffic.mostDenied, denied, (ranked) => sayDenied(ranked, policy))],
+    [
+      "Most denied",
+      ranking(traffic.mostDenied, denied, (ranked) => describeDenied(ranked, policy)),
+    ],
     ["Shadow would deny", ranking(traffic.mostShadowDenied, shadowDenied)],
     ["Most units", ranking(traffic.mostUsed)],
   ])}`;
 }
 
-function sayDenied({ key, limitName = "", cost = 1, since }: RankedKey, policy: string): string {
-  const costs = cost === 1 ? "" : `, at a cost of ${sayNumber(cost)}`;
+function describeDenied(
+  { key, limitName = "", cost = 1, since }: RankedKey,
+  policy: string,
+): string {
+  const costs = cost === 1 ? "" : `, at a cost of ${formatNumber(cost)}`;
   const start = since ? `, since ${since}` : "";
   const words = DENIAL_WORDS.get(limitName);
   const by = words ? ` (${words})` : limitName === policy ? "" : ` by ${limitName}`;
@@ -80,8 +92,8 @@ function sayDenied({ key, limitName = "", cost = 1, since }: RankedKey, policy: 
 }
 
 function align(rows: readonly (readonly [count: number, text: string])[]): string[] {
-  const width = Math.max(...rows.map(([count]) => sayNumber(count).length));
-  return rows.map(([count, text]) => `${sayNumber(count).padStart(width)}  ${text}`);
+  const width = Math.max(...rows.map(([count]) => formatNumber(count).length));
+  return rows.map(([count, text]) => `${formatNumber(count).padStart(width)}  ${text}`);
 }
 
 export function writeNodes({
@@ -90,11 +102,11 @@ export function writeNodes({
   degraded,
 }: Omit<ServiceStatus, "traffic">): string {
   const warnings = degraded.map((line) => `${line}\n`).join("");
-  const table = writeTable(nodes.map((node) => [node.name, sayNode(node)]));
+  const table = writeTable(nodes.map((node) => [node.name, describeNode(node)]));
   return `${warnings}${warnings && "\n"}${table}\nDeployment: ${deployment}\n`;
 }
 
-function sayNode(node: NodeStatus): string[] {
+function describeNode(node: NodeStatus): string[] {
   const { version, startedAt, store, readiness, revision, fileHash, problems } = node;
   const { ready, draining, gossip } = readiness;
   const written = node.isDashboard
@@ -107,7 +119,7 @@ function sayNode(node: NodeStatus): string[] {
     `store ${store}: ${readiness.store}`,
     ...(gossip
       ? [
-          `gossip: ${gossip.reachable} of ${gossip.nodes} nodes, ${sayDuration(gossip.lagMs)} behind at most`,
+          `gossip: ${gossip.reachable} of ${gossip.nodes} nodes, ${formatDuration(gossip.lagMs)} behind at most`,
         ]
       : []),
     ...problems.map((problem) => `problem: ${problem}`),

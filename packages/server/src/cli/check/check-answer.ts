@@ -2,7 +2,7 @@
 
 import { type Cost, type Decision, isCounted, type Source } from "tidegate";
 import { MAX_UNITS } from "tidegate/internal/options";
-import { sayCost, sayDuration, sayNumber, sayPercent } from "../../base/words.ts";
+import { formatCost, formatDuration, formatNumber, formatPercent } from "../../base/words.ts";
 
 /** The sources that a sentence names. */
 const SOURCES: Partial<Record<Source, string>> = {
@@ -19,63 +19,65 @@ export function isDecision(body: unknown): body is Decision {
 }
 
 /** Returns a sentence, and a line for each limit if there are several. */
-export function sayDecision(decision: Decision, cost: Cost = 1): string {
+export function describeDecision(decision: Decision, cost: Cost = 1): string {
   const { allowed, limits = [] } = decision;
-  const lines = limits.map((limit) => `\n  ${limit.name}: ${sayLeft(limit)}${sayReset(limit)}`);
-  const sentence = allowed ? sayAllowed(decision) : sayDenied(decision, cost);
+  const lines = limits.map(
+    (limit) => `\n  ${limit.name}: ${describeRemaining(limit)}${describeReset(limit)}`,
+  );
+  const sentence = allowed ? describeAllowed(decision) : describeDenied(decision, cost);
   return sentence + (lines.length > 1 ? lines.join("") : "");
 }
 
-function sayAllowed(decision: Decision): string {
+function describeAllowed(decision: Decision): string {
   const { delayMs, soft, nearLimit, shadow, source, crossed = [] } = decision;
-  if (!isCounted(decision)) return `allowed, ${SOURCES[source]} (${sayWhose(decision)})`;
+  if (!isCounted(decision)) return `allowed, ${SOURCES[source]} (${describeOwner(decision)})`;
   const parts = [
-    delayMs > 0 ? `allowed after a wait of ${sayDuration(delayMs)}` : "allowed",
+    delayMs > 0 ? `allowed after a wait of ${formatDuration(delayMs)}` : "allowed",
     soft && "above a soft limit",
     shadow && "only because the policy is in shadow mode",
     SOURCES[source],
-    isUnlimited(decision) ? "no limit" : sayLeft(decision),
+    isUnlimited(decision) ? "no limit" : describeRemaining(decision),
     nearLimit && !shadow && "near the limit",
     ...crossed.map(
-      (crossing) => `reached ${sayPercent(crossing.threshold)} of ${crossing.limitName}`,
+      (crossing) => `reached ${formatPercent(crossing.threshold)} of ${crossing.limitName}`,
     ),
   ];
-  return `${parts.filter(Boolean).join(", ")}${sayReset(decision)} (${sayWhose(decision)})`;
+  return `${parts.filter(Boolean).join(", ")}${describeReset(decision)} (${describeOwner(decision)})`;
 }
 
-function sayDenied(decision: Decision, cost: Cost): string {
+function describeDenied(decision: Decision, cost: Cost): string {
   const { retryAfterMs, resetAfterMs, limit } = decision;
-  const of = sayWhose(decision);
+  const of = describeOwner(decision);
   if (isBlocked(decision)) {
     const endMs = retryAfterMs ?? resetAfterMs;
-    const end = endMs === 0 ? "" : ` for ${sayDuration(endMs)}`;
-    const above = `; after that, ${sayCost(cost)} is above its limits`;
+    const end = endMs === 0 ? "" : ` for ${formatDuration(endMs)}`;
+    const above = `; after that, ${formatCost(cost)} is above its limits`;
     return `denied, the key is blocked${end}${retryAfterMs === null && endMs > 0 ? above : ""} (${of})`;
   }
   if (retryAfterMs === null) {
-    const above = `${sayCost(cost)} is above the limit of ${sayNumber(limit)}`;
+    const above = `${formatCost(cost)} is above the limit of ${formatNumber(limit)}`;
     return `denied, and retrying will not help: ${above} (${of})`;
   }
   const parts = [
     "denied",
     SOURCES[decision.source],
     decision.onlyHeld && "the units it needs are reserved for now",
-    `retry in ${sayDuration(retryAfterMs)}`,
+    `retry in ${formatDuration(retryAfterMs)}`,
   ];
-  const left = isCounted(decision) ? `: ${sayLeft(decision)}` : "";
+  const left = isCounted(decision) ? `: ${describeRemaining(decision)}` : "";
   return `${parts.filter(Boolean).join(", ")} (${of}${left})`;
 }
 
-function sayReset({ resetAfterMs }: Pick<Decision, "resetAfterMs">): string {
-  return resetAfterMs > 0 ? `, full again in ${sayDuration(resetAfterMs)}` : "";
+function describeReset({ resetAfterMs }: Pick<Decision, "resetAfterMs">): string {
+  return resetAfterMs > 0 ? `, full again in ${formatDuration(resetAfterMs)}` : "";
 }
 
-function sayLeft({ remaining, limit }: Pick<Decision, "remaining" | "limit">): string {
-  return `${sayNumber(remaining)} of ${sayNumber(limit)} remaining`;
+function describeRemaining({ remaining, limit }: Pick<Decision, "remaining" | "limit">): string {
+  return `${formatNumber(remaining)} of ${formatNumber(limit)} remaining`;
 }
 
 /** Returns the policy, and the limit if it has a name of its own. */
-function sayWhose(decision: Decision): string {
+function describeOwner(decision: Decision): string {
   const { policy, limitName } = decision;
   const own = limitName === policy || isBlocked(decision) || isUnlimited(decision);
   return own ? policy : `${policy}, ${limitName}`;

@@ -4,7 +4,7 @@
 import type { Cost } from "tidegate";
 import { askService, rejectionError } from "../ask-service.ts";
 import { type Context, EXIT } from "../context.ts";
-import { isDecision, sayDecision } from "./check-answer.ts";
+import { describeDecision, isDecision } from "./check-answer.ts";
 
 /** The arguments and options of `tidegate check`. */
 export interface CheckArguments {
@@ -31,7 +31,7 @@ export async function check(options: CheckArguments, context: Context): Promise<
   });
   const { ok, body, text } = response;
   if (!ok || !isDecision(body)) throw rejectionError(response);
-  const said = `${peek ? "would be " : ""}${sayDecision(body, cost)}`;
+  const said = `${peek ? "would be " : ""}${describeDecision(body, cost)}`;
   context.stdout.write(`${options.json ? text : said}\n`);
   return body.allowed ? EXIT.ok : EXIT.failed;
 }

@@ -8,7 +8,13 @@ import { type Configuration, loadConfiguration } from "../../configuration.ts";
 import { toRedisOptions } from "../../node/store/store-settings.ts";
 import { CommandError, type Context, EXIT } from "../context.ts";
 import { reportProblems, reportWarnings } from "../report-problems.ts";
-import { sayAccess, sayPeers, sayRules, sayStore, writeTable } from "../summary.ts";
+import {
+  describeAccess,
+  describePeers,
+  describeRules,
+  describeStore,
+  writeTable,
+} from "../summary.ts";
 
 const PING_MS = 10_000;
 
@@ -36,10 +42,10 @@ export async function checkConfig(
         [`${host}, ports ${ports.http} (HTTP), ${ports.grpc} (gRPC), ${ports.admin} (admin)`],
       ],
       ...(configuration.socket ? [["Socket", [configuration.socket]] as const] : []),
-      ["Store", [sayStore(configuration)]],
-      ...sayAccess(configuration),
-      ...sayPeers(configuration),
-      ...sayRules(configuration),
+      ["Store", [describeStore(configuration)]],
+      ...describeAccess(configuration),
+      ...describePeers(configuration),
+      ...describeRules(configuration),
       ...(variables.length === 0 ? [] : [["Set by", [variables.join(", ")]] as const]),
     ]),
   );
@@ -64,7 +70,7 @@ async function pingRedis(configuration: Configuration): Promise<void> {
       throw new Error(`no answer within ${PING_MS} ms`);
   } catch (error) {
     throw new CommandError(
-      `the store ${sayStore(configuration)} is unavailable: ${reasonOf(error)}`,
+      `the store ${describeStore(configuration)} is unavailable: ${reasonOf(error)}`,
       "Correct its settings. If Redis is down, leave out --ping; with Helm, set upgradeCheck.redis=false.",
     );
   } finally {

@@ -27,7 +27,7 @@ interface LoggedCaller {
 /** Each rung is just enough for this share of the callers. */
 const QUANTILES = [0.5, 0.75, 0.9, 0.95, 0.99, 0.999, 1];
 const ROUND_NUMBERS = [1, 1.5, 2, 3, 5, 7, 10];
-const MOST_LISTED = 10;
+const MAX_LISTED = 10;
 
 /** Returns the caller of each request. A lookup by key in each replay would take as long as the algorithms. */
 export function findCallers({ requests }: Log, windowMs: number): LoggedCaller[] {
@@ -93,7 +93,7 @@ export async function replayLadder(
     const hitFirst = [...denials]
       .filter(([caller]) => !hit.has(caller))
       .sort((a, b) => b[1] - a[1])
-      .slice(0, MOST_LISTED)
+      .slice(0, MAX_LISTED)
       .map(([{ key, requests }, denied]) => ({ key, requests, denied }));
     for (const caller of denials.keys()) hit.add(caller);
     rungs.push({ units, limit, deniedCallers: denials.size, deniedRequests, hitFirst });

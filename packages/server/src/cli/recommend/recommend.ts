@@ -3,7 +3,7 @@
 import type { Limit } from "tidegate";
 import { messageOf, parseDuration, validateName } from "tidegate/internal/options";
 import type { LogFields } from "tidegate-simulator";
-import { printable, sayDuration, sayNumber, sayPercent } from "../../base/words.ts";
+import { formatDuration, formatNumber, formatPercent, printable } from "../../base/words.ts";
 import { quote } from "../admin/admin-report.ts";
 import { CommandError, type Context, EXIT } from "../context.ts";
 import { openLog } from "../open-log.ts";
@@ -88,14 +88,15 @@ function commandOf(policy: string, { limit }: Rung): string {
 
 function writeLadder(result: Recommendation, { algorithm, window, deny }: RecommendFlags): string {
   const { requests, callers, durationMs, ladder, recommended, command, simulateCommand } = result;
-  const share = (part: number, all: number) => `${sayPercent(part / all)} (${sayNumber(part)})`;
+  const share = (part: number, all: number) =>
+    `${formatPercent(part / all)} (${formatNumber(part)})`;
   const rows = [
     [`  per ${window}`, "callers denied", "requests denied", "hit first at this limit"],
     ...ladder.flatMap(({ units, deniedCallers, deniedRequests, hitFirst }) => {
       const [first = "", ...others] = hitFirst.slice(0, 3).map((caller) => {
-        return `${quote(caller.key)}: ${sayNumber(caller.denied)} of ${sayNumber(caller.requests)}`;
+        return `${quote(caller.key)}: ${formatNumber(caller.denied)} of ${formatNumber(caller.requests)}`;
       });
-      const label = `${units === recommended ? ">" : " "} ${sayNumber(units)}`;
+      const label = `${units === recommended ? ">" : " "} ${formatNumber(units)}`;
       return [
         [label, share(deniedCallers, callers), share(deniedRequests, requests), first],
         ...others.map((other) => ["", "", "", other]),
@@ -108,11 +109,13 @@ function writeLadder(result: Recommendation, { algorithm, window, deny }: Recomm
   const advice =
     recommended === null
       ? `None of these limits denies ${bound}. Pass higher ones in --ladder, or raise --deny.`
-      : `${sayNumber(recommended)} per ${window} is the lowest of these limits that denies ${bound}.\n` +
+      : `${formatNumber(recommended)} per ${window} is the lowest of these limits that denies ${bound}.\n` +
         `Look at its share of requests: busy callers may be your best customers.\n` +
         `To try it on live traffic, create a shadow policy and check it along with the current one:\n\n` +
         `  ${command}\n\nTo see who is denied, and when:\n\n  ${simulateCommand}`;
-  const head = `${sayNumber(requests)} requests of ${sayNumber(callers)} callers in ${sayDuration(durationMs)}`;
+  const head =
+    `${formatNumber(requests)} requests of ${formatNumber(callers)} callers ` +
+    `in ${formatDuration(durationMs)}`;
   const table = lines.map((line) => line.trimEnd()).join("\n");
   return `${head}, against a ${algorithm} for each caller:\n\n${table}\n\n${advice}\n`;
 }

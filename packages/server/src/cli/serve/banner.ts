@@ -4,7 +4,13 @@ import { formatPeerAddress } from "tidegate/internal/options";
 import { ANONYMOUS, createCaller } from "../../access/caller.ts";
 import type { Configuration } from "../../configuration.ts";
 import type { Service } from "../../service.ts";
-import { sayAccess, sayPeers, sayRules, sayStore, writeTable } from "../summary.ts";
+import {
+  describeAccess,
+  describePeers,
+  describeRules,
+  describeStore,
+  writeTable,
+} from "../summary.ts";
 
 /** The contents of a banner. */
 export interface BannerFacts {
@@ -46,10 +52,13 @@ export function writeBanner(facts: BannerFacts): string {
     ["gRPC", [authority(grpc)]],
     ["Admin", [`${scheme}://${authority(admin)} (dashboard)`]],
     ["Metrics", [`${scheme}://${authority(admin)}/metrics`]],
-    ["Store", [`${sayStore(configuration, facts.isUnwritable)}${down}`]],
-    ...sayAccess(configuration),
-    ...sayPeers(configuration, addresses.peers?.port),
-    ...sayRules(configuration, (frontend) => addresses[frontend] && authority(addresses[frontend])),
+    ["Store", [`${describeStore(configuration, facts.isUnwritable)}${down}`]],
+    ...describeAccess(configuration),
+    ...describePeers(configuration, addresses.peers?.port),
+    ...describeRules(
+      configuration,
+      (frontend) => addresses[frontend] && authority(addresses[frontend]),
+    ),
     ["From", [file ?? "no file: example policies"]],
   ]);
   const plain = configuration.tls.cert ? "" : " -plaintext";
@@ -79,9 +88,9 @@ function writeDashboardBanner({
   const down = storeAnswers ? "" : ", not reachable yet (see the log)";
   const table = writeTable([
     ["Open", [`${configuration.tls.cert ? "https" : "http"}://${authority(addresses.admin)}`]],
-    ["Redis", [sayStore(configuration) + down]],
+    ["Redis", [describeStore(configuration) + down]],
     ["Prefix", [configuration.redis.prefix]],
-    ...sayAccess(configuration, { onlyAdminPort: true }),
+    ...describeAccess(configuration, { onlyAdminPort: true }),
     ["From", file ? [file] : []],
   ]);
   return `

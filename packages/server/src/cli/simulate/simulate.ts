@@ -6,6 +6,7 @@ import { dirname, resolve } from "node:path";
 import { didYouMean, messageOf } from "tidegate/internal/options";
 import { whyUnreadable } from "tidegate-schema";
 import {
+  formatReport,
   listScenarios,
   loadLog,
   loadShippedScenario,
@@ -13,7 +14,6 @@ import {
   type Report,
   readScenario,
   simulate as runScenario,
-  sayReport,
   writePage,
 } from "tidegate-simulator";
 import { printable } from "../../base/words.ts";
@@ -49,13 +49,13 @@ const WRITERS = {
 export async function simulate(options: SimulateFlags, context: Context): Promise<number> {
   const { stdout, stderr, directory } = context;
   if (options.list === true) {
-    stdout.write(sayList());
+    stdout.write(formatList());
     return EXIT.ok;
   }
   const run = options.limit || options.policy ? replayLog : runFile;
   const result = await run(options.scenario!, options, context);
   if (result === undefined) return EXIT.unusable;
-  stdout.write(sayReport(result.report, stdout.columns).replace(/[^\n]+/g, printable));
+  stdout.write(formatReport(result.report, stdout.columns).replace(/[^\n]+/g, printable));
   const report = { ...result.report, notes: [...result.warnings, ...result.report.notes] };
   let code = exitCode(report);
   for (const format of ["json", "html"] as const) {
@@ -92,7 +92,7 @@ export function exitCode({ configurations }: Report): number {
   return isHeld ? EXIT.ok : EXIT.failed;
 }
 
-function sayList(): string {
+function formatList(): string {
   const names = listScenarios();
   const width = Math.max(...names.map((name) => name.length));
   const lines = names.map((name) => {

@@ -30,10 +30,10 @@ export function requirePermission({ caller, permission }: AdminCall, policy: str
 export function findPolicy(call: AdminCall, name: string) {
   const policy = call.node.control.policies.byName.get(requirePermission(call, name));
   if (policy !== undefined) return policy;
-  throw new ProblemError("unknown-policy", sayUnknown(call, name), "policy");
+  throw new ProblemError("unknown-policy", describeUnknown(call, name), "policy");
 }
 
-function sayUnknown(call: AdminCall, name: string): string {
+function describeUnknown(call: AdminCall, name: string): string {
   const {
     configuration: { applications },
     control: { policies },

@@ -73,7 +73,7 @@ export function* planEdits(
         other && isBlockedSince(other, written) && untilOf(written!) > nowMs ? undefined : other;
       const isFree = top ? isOwn(top, by) : written === null || isPlanOnly(written);
       if (isFree || by.revision !== undefined) edits.push(editOf("override", value));
-      else keep(`${sayOrigin(top, isCode)}. To replace it, review it and pass its revision`);
+      else keep(`${describeOrigin(top, isCode)}. To replace it, review it and pass its revision`);
       continue;
     }
     // A key that gets a plan, or leaves, loses the limits that this author gave it before.
@@ -82,7 +82,7 @@ export function* planEdits(
       edits.push(editOf("plan", value));
     if (value === null && written !== null)
       keep(
-        `${sayOrigin(undefined, isCode)}, and stays until you edit the ${isCode ? "code" : "file"}`,
+        `${describeOrigin(undefined, isCode)}, and stays until you edit the ${isCode ? "code" : "file"}`,
       );
   }
   return edits;
@@ -113,7 +113,7 @@ function isOwn({ author, caller, after }: Change, by: Authorship): boolean {
   return author === by.author && caller === by.caller && !(after as OverrideDefinition).blocked;
 }
 
-function sayOrigin(change: Change | undefined, isCode: boolean): string {
+function describeOrigin(change: Change | undefined, isCode: boolean): string {
   return change
     ? `was set by ${change.author}: ${change.summary} (${change.reason})`
     : `is from the ${isCode ? "code" : "configuration file"}`;

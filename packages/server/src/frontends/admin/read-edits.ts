@@ -94,7 +94,7 @@ export const MAX_OVERRIDES = 1_000;
 /** Its items are checked later, in slices. */
 const unread = withRun(override, (input) => input);
 const batchOf = <Item>(item: Schema<Item>, name: string, description: string) =>
-  optional(list(item, `a list of at most ${MAX_OVERRIDES} ${name}`, { most: MAX_OVERRIDES }), {
+  optional(list(item, `a list of at most ${MAX_OVERRIDES} ${name}`, { max: MAX_OVERRIDES }), {
     description,
   });
 

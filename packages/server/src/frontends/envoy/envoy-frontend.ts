@@ -1,7 +1,7 @@
 // The Envoy frontend: its rate limit service and its quota service, on the gRPC port.
 
 import type { KeyForm } from "tidegate-control";
-import { sayFirst } from "../../base/words.ts";
+import { listFirstNames } from "../../base/words.ts";
 import type { Frontend } from "../frontend.ts";
 import { joinedForm, type KeyPart, singleForm } from "../key-forms.ts";
 import { proxyProblems } from "../proxy-policy.ts";
@@ -13,7 +13,7 @@ import {
   type PolicyUse,
 } from "./check-envoy.ts";
 import { type DescriptorRule, type EnvoySection, envoySchema } from "./envoy-settings.ts";
-import { findQuotaWarnings, sayQuotas } from "./quota/quota-rules.ts";
+import { describeQuotas, findQuotaWarnings } from "./quota/quota-rules.ts";
 import { XdsLimits } from "./xds/xds-limits.ts";
 
 export const envoyFrontend: Frontend<typeof envoySchema> = {
@@ -26,10 +26,10 @@ export const envoyFrontend: Frontend<typeof envoySchema> = {
   describe(settings) {
     const names = Object.keys(settings.envoy?.domains ?? {});
     const Envoy =
-      names.length > 0 ? [`rate limit service on the gRPC port, for ${sayFirst(names)}`] : [];
+      names.length > 0 ? [`rate limit service on the gRPC port, for ${listFirstNames(names)}`] : [];
     const { url, nodeId } = settings.envoy?.xds ?? {};
     const xDS = url ? [`limits for Envoy from ${url}, as the node ${nodeId}`] : [];
-    return { Envoy, xDS, Quotas: sayQuotas(settings) };
+    return { Envoy, xDS, Quotas: describeQuotas(settings) };
   },
   keyForms({ envoy }) {
     const domains = Object.entries(envoy?.domains ?? {}).flatMap(([name, domain]) => {

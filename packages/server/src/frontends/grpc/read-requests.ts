@@ -214,8 +214,8 @@ function withRequest(reader: WireReader, path: string, requests: CheckRequest[] 
   return requests;
 }
 
-function requireRoom(field: string, list: readonly unknown[], most: number): void {
-  if (list.length === most) throw new WireError(`${field} must be at most ${most}, got more`);
+function requireRoom(field: string, list: readonly unknown[], max: number): void {
+  if (list.length === max) throw new WireError(`${field} must be at most ${max}, got more`);
 }
 
 /** @throws TidegateError INVALID_REQUEST if the JSON is no list of limits. */

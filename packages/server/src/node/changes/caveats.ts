@@ -11,7 +11,7 @@ import type {
   PolicyDefinition,
 } from "tidegate-control";
 import { NO_POLICIES, policyUnder, removedIds } from "tidegate-control";
-import { sayUnusedOptions } from "../store/store-settings.ts";
+import { describeUnusedOptions } from "../store/store-settings.ts";
 
 /** Names the limits and units of an override that its policy lacks. They may be misspelt. */
 export function findAdded(
@@ -50,7 +50,7 @@ export function findCaveat(
       return `the ${unit} is new to this policy, so check that requests name it in their cost`;
     const id = findOverridden(policies.byName.get(policy), options);
     if (id) return `overrides of the limit "${id}" replace nothing now, so set them again`;
-    return sayUnusedOptions(options, policies.coordinationOf(options));
+    return describeUnusedOptions(options, policies.coordinationOf(options));
   }
   const [added] = findAdded(policies, { kind, policy }, value);
   if (added?.includes("/"))

@@ -229,7 +229,7 @@ function* rejectTooMany(log: ChangeLog, changes: readonly Change[], nowMs: numbe
   const added = changes.filter(({ isSet }) => isSet);
   if (added.length === 0) return;
   const areBlocks = added.every(({ after }) => (after as OverrideDefinition).blocked);
-  const most = areBlocks ? MAX_WITH_BLOCKS_BYTES : MAX_IN_FORCE_BYTES;
+  const max = areBlocks ? MAX_WITH_BLOCKS_BYTES : MAX_IN_FORCE_BYTES;
   const sizeInForce = (change: Change | undefined) =>
     change && endOf(change) > nowMs ? sizeOf(change) : 0;
   let bytes = 0;
@@ -238,7 +238,7 @@ function* rejectTooMany(log: ChangeLog, changes: readonly Change[], nowMs: numbe
     yield;
   }
   // The log also has the history, so only a large one needs a count.
-  for (const change of log.bytes + bytes > most ? log.changes : []) {
+  for (const change of log.bytes + bytes > max ? log.changes : []) {
     if (log.latest(change) === change) bytes += sizeInForce(change);
     yield;
   }
@@ -247,9 +247,9 @@ function* rejectTooMany(log: ChangeLog, changes: readonly Change[], nowMs: numbe
     log.latest({ kind: "policy", policy })?.isSet;
   const names =
     added[0]!.kind === "policy" ? [...new Set([...log.policies(), added[0]!.policy])] : [];
-  if (bytes <= most && names.filter(isPolicy).length <= MAX_POLICIES) return;
+  if (bytes <= max && names.filter(isPolicy).length <= MAX_POLICIES) return;
   const detail =
-    `Changes made at run time are limited to ${most / 2 ** 20} MiB and ${MAX_POLICIES} policies. Move them to the ` +
+    `Changes made at run time are limited to ${max / 2 ** 20} MiB and ${MAX_POLICIES} policies. Move them to the ` +
     "configuration file (`tidegate policy export`), and then remove them.";
   throw new ProblemError("conflict", detail);
 }

@@ -39,7 +39,7 @@ export class RecentBatches {
 
   /** Call it with the changes that the log has received. */
   arrived(changes: readonly Change[]): void {
-    const first = changes.reduce((least, { at }) => (at < least ? at : least), "z");
+    const first = changes.reduce((min, { at }) => (at < min ? at : min), "z");
     const later = [...this.#batches].filter(({ at }) => at > first);
     if (later.length === 0) return;
     for (const change of changes) this.#late.add(change);

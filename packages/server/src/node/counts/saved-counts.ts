@@ -40,7 +40,7 @@ const SLICE_MS = 3;
 const LATE_MS = 700;
 const LATE_SHARES = 6;
 /** Spares small stores a snapshot every few seconds. */
-const LEAST_GROWTH_BYTES = 8 * 2 ** 20;
+const MIN_GROWTH_BYTES = 8 * 2 ** 20;
 /** Counts are synced and moved from the log into the main file this often. */
 const SYNC_EVERY_MS = 5_000;
 /** An idle service records the time this often. */
@@ -215,7 +215,7 @@ export class SavedCounts {
 
   #beginSnapshotIfDue(): void {
     const { generation } = this.#options.database;
-    const hasDoubled = this.#changedBytes > this.#base.bytes + LEAST_GROWTH_BYTES;
+    const hasDoubled = this.#changedBytes > this.#base.bytes + MIN_GROWTH_BYTES;
     const isDue = hasDoubled || this.store.needsSnapshot || this.#gossip?.needsSnapshot;
     if (generation === this.#base.generation && (this.#snapshot || !isDue)) return;
     this.#snapshot = this.#pages("snapshot");

@@ -18,7 +18,7 @@ const entries = {
     otherwise: "`true`",
     description: "whether the node records the [history](admin.md#what-happened-last-night)",
   }),
-  keep: optional(duration({ range: "from 1h to 7d", leastMs: 3_600_000, mostMs: 604_800_000 }), {
+  keep: optional(duration({ range: "from 1h to 7d", minMs: 3_600_000, maxMs: 604_800_000 }), {
     otherwise: "`7d`",
     description: "how long the history is kept, `1h` to `7d`",
   }),

@@ -1,7 +1,7 @@
 // The limits of `explain` for a policy of an application. The numbers of this node may not be those of its processes.
 
 import type { PublishedPolicy } from "tidegate-control";
-import { sayFirst } from "../../base/words.ts";
+import { listFirstNames } from "../../base/words.ts";
 import type { Explanation } from "../resources.ts";
 import type { ServiceNode } from "../service-node.ts";
 
@@ -10,7 +10,7 @@ export function explainCode(node: ServiceNode, explanation: Explanation): Explan
   const { policies } = node.control;
   const published = policies.published.get(explanation.policy);
   if (published === undefined) return explanation;
-  const names = sayFirst(published.applications);
+  const names = listFirstNames(published.applications);
   const code = policies.codeOf(explanation.policy);
   if (code === undefined) {
     const note = `This policy is from the configuration file. The one in the code of ${names} may differ.`;

@@ -12,7 +12,7 @@ import {
 import { describeLimit, hasTrait, writtenLimits } from "tidegate/internal/options";
 import { rememberedChoice } from "tidegate/internal/service";
 import { toIso } from "tidegate-control/base";
-import { sayCost, sayDuration, sayNumber } from "../../base/words.ts";
+import { formatCost, formatDuration, formatNumber } from "../../base/words.ts";
 import type { History } from "../history-resources.ts";
 import type { Explanation, Outlook, OverrideEntry } from "../resources.ts";
 import type { ServiceNode } from "../service-node.ts";
@@ -66,7 +66,7 @@ export async function explain(
   const { retryAfterMs, source } = decision;
   const misfit = policies.findMisfit(request.policy, request.key, false);
   const note = misfit === undefined ? "" : ` This key cannot come from ${misfit}.`;
-  const block = isFixed ? "" : await sayHiddenBlock(node, request, decision);
+  const block = isFixed ? "" : await describeHiddenBlock(node, request, decision);
   const outlook = buildOutlook(decision, present);
   const isShare = outlook.limits.some(
     (limit) => limit.fairShare && limit.name === decision.limitName,
@@ -109,12 +109,16 @@ function hasNoCounts({ allowed, shadow, source }: Decision, { limits }: Outlook)
 }
 
 /** A decision names only the longest wait. A request without a cost waits for nothing but a block. */
-async function sayHiddenBlock({ limiter }: ServiceNode, request: CheckRequest, decision: Decision) {
+async function describeHiddenBlock(
+  { limiter }: ServiceNode,
+  request: CheckRequest,
+  decision: Decision,
+) {
   if ((decision.allowed && !decision.shadow) || decision.limit === 0) return "";
   const { limit, resetAfterMs } = await limiter.peek({ ...request, cost: 0 });
   if (limit > 0) return "";
   return (
-    ` The key is also blocked for ${sayDuration(resetAfterMs)}, ${BLOCKERS}. Raising the limit will not lift the ` +
+    ` The key is also blocked for ${formatDuration(resetAfterMs)}, ${BLOCKERS}. Raising the limit will not lift the ` +
     "block."
   );
 }
@@ -148,7 +152,7 @@ function summarize(decision: Decision, reason: string): string {
   const wait =
     retryAfterMs === null
       ? "Retrying will not help"
-      : `Allowed again in ${sayDuration(retryAfterMs)}`;
+      : `Allowed again in ${formatDuration(retryAfterMs)}`;
   return `Denied: ${reason}. ${wait}.`;
 }
 
@@ -167,12 +171,12 @@ function describeReason(
   if (!isCounted(decision))
     return `the policy ${decision.allowed ? "allows" : "denies"} requests while the store is unavailable`;
   if (limit === 0) return `the key is blocked, ${BLOCKERS}`;
-  const about = remaining === 0 ? "nothing" : `about ${sayNumber(remaining)}`;
-  const units = `${lacksUnits && remaining > 0 ? "at most " : ""}${sayNumber(remaining)}`;
+  const about = remaining === 0 ? "nothing" : `about ${formatNumber(remaining)}`;
+  const units = `${lacksUnits && remaining > 0 ? "at most " : ""}${formatNumber(remaining)}`;
   const left = isShare
     ? `the fair share "${limitName}" has ${about} left for this key`
-    : `the ${soft ? "soft " : ""}limit "${limitName}" has ${units} of ${sayNumber(limit)} left`;
-  return cost === 1 ? left : `${left}, and the request costs ${sayCost(cost)}`;
+    : `the ${soft ? "soft " : ""}limit "${limitName}" has ${units} of ${formatNumber(limit)} left`;
+  return cost === 1 ? left : `${left}, and the request costs ${formatCost(cost)}`;
 }
 
 function describeFreshness(
@@ -191,7 +195,7 @@ function describeFreshness(
   if (coordination === "hybrid")
     return "Read from the store just now. Units that other nodes have leased count as used.";
   const { reachable, nodes, lagMs } = node.readiness.check().gossip!;
-  return `From the counts of ${reachable} of ${nodes} nodes, at most ${sayDuration(lagMs)} old.`;
+  return `From the counts of ${reachable} of ${nodes} nodes, at most ${formatDuration(lagMs)} old.`;
 }
 
 /** Fair shares and limits with permits allow no fixed number of units in a window. */

@@ -18,7 +18,7 @@ import {
   unpack,
 } from "tidegate-control";
 import { inSlices, mapSteps, type Steps, toIso, toMs } from "tidegate-control/base";
-import { sayFirst } from "../../base/words.ts";
+import { listFirstNames } from "../../base/words.ts";
 import { changesIn, findEvents, MAX_CHANGES } from "../history/events.ts";
 import type { History, PolicyHistory } from "../history-resources.ts";
 import type { ServiceNode } from "../service-node.ts";
@@ -81,7 +81,7 @@ export async function readHistory(node: ServiceNode, asked: HistoryQuestion): Pr
   const { events: ofNodes, silent } = findEvents(spans, { fromMs: firstMs, knownMs, nowMs });
   if (silent.length > 0)
     gaps.add(
-      `Requests may be missing: ${sayFirst(silent)} crashed, or could not write the history.`,
+      `Requests may be missing: ${listFirstNames(silent)} crashed, or could not write the history.`,
     );
   const events = [...ofNodes, ...changes]
     .filter(({ at, until, kind }) => {

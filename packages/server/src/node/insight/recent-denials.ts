@@ -1,7 +1,7 @@
 // The denials that a key has really had, in numbers and in words.
 
 import type { Cost } from "tidegate";
-import { sayCost, sayNumber } from "../../base/words.ts";
+import { formatCost, formatNumber } from "../../base/words.ts";
 import type { History, RankedKey } from "../history-resources.ts";
 import type { RecentDenials } from "../resources.ts";
 
@@ -43,9 +43,10 @@ export function describeMissingDenials({ key, policies }: History): string | und
   const lost = policies[0]?.deniedWithoutKey ?? 0;
   const notes = [
     shadowed > 0 &&
-      `Without shadow mode, ${sayNumber(shadowed)} of its requests would have been denied.`,
+      `Without shadow mode, ${formatNumber(shadowed)} of its requests would have been denied.`,
     lost > 0 &&
-      `The history did not record the key for ${sayNumber(lost)} of the policy's denials; some may belong to this key.`,
+      `The history did not record the key for ${formatNumber(lost)} of the policy's denials; ` +
+        `some may belong to this key.`,
   ];
   return notes.filter(Boolean).join(" ") || undefined;
 }
@@ -60,9 +61,9 @@ export function recentDenials(
   const known = Object.hasOwn(REASONS, limitName) ? REASONS[limitName] : undefined;
   const limit = limits.find(({ name }) => name === limitName);
   const reason = known ? `because ${known[0]}` : `by the limit "${limitName}"`;
-  const costs = cost === 1 ? "" : `, at a cost of ${sayCost(deniedCost(key, limits))}`;
+  const costs = cost === 1 ? "" : `, at a cost of ${formatCost(deniedCost(key, limits))}`;
   const isExact = policies[0]!.deniedWithoutKey === 0 && gaps.length === 0;
-  const count = `${isExact ? "" : "At least "}${sayNumber(denied)}`;
+  const count = `${isExact ? "" : "At least "}${formatNumber(denied)}`;
   const denial = key.isMixed ? "denied, mostly" : "denied";
   const summary = `${count} ${denied === 1 ? "request was" : "requests were"} ${denial} ${reason}${costs}.`;
   const facts = { denied, allowed, limitName, cost, since, summary };

@@ -10,7 +10,7 @@ import {
   REPORT_FORMAT,
 } from "tidegate-control";
 import { createSlicer, inSlices, mapSteps } from "tidegate-control/base";
-import { sayFirst } from "../../base/words.ts";
+import { listFirstNames } from "../../base/words.ts";
 import type { ClusterStatus, NodeStatus } from "../resources.ts";
 import type { NodeReport, ServiceNode } from "../service-node.ts";
 import { showTraffic } from "./show-traffic.ts";
@@ -51,7 +51,7 @@ export async function collectStatus(node: ServiceNode): Promise<StatusView> {
   const traffic = await inSlices(steps, node.timers);
   if (unknownNodes.length > 0)
     degraded.push(
-      `The state and traffic of ${sayFirst(unknownNodes)} are unknown: no reports are arriving.`,
+      `The state and traffic of ${listFirstNames(unknownNodes)} are unknown: no reports are arriving.`,
     );
   for (const { status } of reports.filter(({ isOverloaded }) => isOverloaded)) {
     degraded.push(
@@ -81,7 +81,7 @@ export async function collectStatus(node: ServiceNode): Promise<StatusView> {
       .map(({ policy }) => `\`${policy}\``);
     if (outage.length === 0 && affected.length > 0) {
       outage.push(
-        `In the last minute, ${sayFirst(affected)} answered some requests without Redis.`,
+        `In the last minute, ${listFirstNames(affected)} answered some requests without Redis.`,
       );
     }
     return { ...common, degraded: [...outage, ...degraded], traffic: shown };
@@ -96,7 +96,9 @@ function nameDeployment({ control: { policies, changes } }: ServiceNode): string
     [...policies.published.values()].flatMap((code) => code.applications),
   );
   const redis = home?.replace(/^.*?:\/\/| tidegate$/g, "");
-  return [sayFirst([...applications].sort()), redis, digestOf(secret)].filter(Boolean).join(" · ");
+  return [listFirstNames([...applications].sort()), redis, digestOf(secret)]
+    .filter(Boolean)
+    .join(" · ");
 }
 
 /** The effect of each onStoreFailure, for one policy and for several. */
@@ -122,8 +124,9 @@ function describeOutage(
   const since = times.length > 0 ? ` since ${times.sort()[0]}` : "";
   const shards = [...new Set(cut.flatMap(openOf).map((circuit) => circuit.node))];
   const isPart = !shards.includes("") && shards.length > 0;
-  const where = cut.length < nodes.length ? ` for ${sayFirst(cut.map(({ name }) => name))}` : "";
-  const what = isPart ? `Redis at ${sayFirst(shards)}` : "Redis";
+  const where =
+    cut.length < nodes.length ? ` for ${listFirstNames(cut.map(({ name }) => name))}` : "";
+  const what = isPart ? `Redis at ${listFirstNames(shards)}` : "Redis";
   const { policies } = node.control;
   const stored = [...policies.byName].filter(
     ([name, { definition }]) =>
@@ -136,7 +139,9 @@ function describeOutage(
           (definition.shadow ? "allow" : (definition.onStoreFailure ?? "allow")) === mode,
       )
       .map(([name]) => `\`${name}\``);
-    return names.length === 0 ? [] : `${sayFirst(names)} ${names.length > 1 ? several : singular}`;
+    return names.length === 0
+      ? []
+      : `${listFirstNames(names)} ${names.length > 1 ? several : singular}`;
   });
   const effect = effects.join("; ") || "no policy uses it";
   return [

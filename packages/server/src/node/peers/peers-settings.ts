@@ -34,7 +34,7 @@ function validateAddress(field: string, value: unknown): string {
 }
 
 const address = checked(validateAddress, { type: "string" });
-const interval = duration({ range: "from 10ms to 1m", leastMs: 10, mostMs: 60_000 });
+const interval = duration({ range: "from 10ms to 1m", minMs: 10, maxMs: 60_000 });
 
 /** At least 16 characters, without the spaces around them. */
 const SECRET = /\s*[^\s,][^,]{14,}[^\s,]\s*/.source;
@@ -75,7 +75,7 @@ const peers = {
     otherwise: "see below",
   }),
   members: optional(
-    list(address, `a list of 1 to 1024 addresses such as ${MEMBERS}`, { least: 1, most: 1_024 }),
+    list(address, `a list of 1 to 1024 addresses such as ${MEMBERS}`, { min: 1, max: 1_024 }),
     {
       description:
         "all nodes, as `host:port`; the default port is 8083. [Other nodes are rejected](gossip.md#adding-a-node)",

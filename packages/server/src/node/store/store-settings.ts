@@ -237,7 +237,7 @@ function checkRedis(settings: WithPolicies, loading: Loading): void {
  * Returns a sentence if a policy has a timeout for a store, and its coordination uses none. `onStoreFailure` has an
  * effect even then: clients follow it while the service is unavailable.
  */
-export function sayUnusedOptions(
+export function describeUnusedOptions(
   options: PolicyOptions,
   coordination: CoordinationName,
 ): string | undefined {

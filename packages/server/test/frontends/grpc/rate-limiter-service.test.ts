@@ -137,8 +137,8 @@ test("a batch of more than 1,000 is rejected", async (context) => {
     code: status.INVALID_ARGUMENT,
     details: "requests must be at most 1000, got more",
   });
-  const most = await grpc.call("CheckLimits", { requests: requests.slice(1) });
-  assert.equal((most.decisions as unknown[]).length, 1_000);
+  const max = await grpc.call("CheckLimits", { requests: requests.slice(1) });
+  assert.equal((max.decisions as unknown[]).length, 1_000);
 });
 
 test("money in billionths: costs and limits above 2^32 are exact over gRPC and HTTP", async (context) => {

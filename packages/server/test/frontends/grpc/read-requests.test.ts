@@ -306,11 +306,11 @@ test("errors name the problem", () => {
 });
 
 test("the largest batch is read, and one more request is rejected", () => {
-  for (const [name, read, most] of [
+  for (const [name, read, max] of [
     ["CheckLimitsRequest", decodeBatchRequest, 1_000],
     ["CheckLimitRequest", decodeCheckRequest, 256],
   ] as const) {
-    const requests = Array.from({ length: most }, (_, index) => ({ policy: "a", key: `${index}` }));
+    const requests = Array.from({ length: max }, (_, index) => ({ policy: "a", key: `${index}` }));
     const bytes = encode(name, { requests });
     const answer: Decoded<unknown> = read(bytes);
     const value = "value" in answer ? answer.value : answer.wrong;
@@ -318,7 +318,7 @@ test("the largest batch is read, and one more request is rejected", () => {
       ...requests,
     ]);
     const more = Buffer.concat([bytes, encode(name, { requests: [{}] })]);
-    assert.deepEqual(read(more), { wrong: `requests must be at most ${most}, got more` });
+    assert.deepEqual(read(more), { wrong: `requests must be at most ${max}, got more` });
   }
 });
 

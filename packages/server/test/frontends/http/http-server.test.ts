@@ -320,8 +320,8 @@ test("an invalid request gets a problem that names the field", async (context) =
     assert.match(problem.detail, detail, what);
   }
   assert.equal(({} as { cost?: unknown }).cost, undefined);
-  const most = await http("POST", "/v1/check", at(65_536));
-  assert.equal(most.status, 200);
+  const max = await http("POST", "/v1/check", at(65_536));
+  assert.equal(max.status, 200);
 });
 
 test("a body with another content type is a 415", async (context) => {

@@ -58,11 +58,8 @@ test("the service has each route of the document, with its method", async (conte
 });
 
 test("the document has the limits of the service", () => {
-  const most = (name: string) => openApi.components.schemas[name]!.properties.requests!.maxItems;
-  assert.deepEqual(
-    [most("CheckEachRequest"), most("CheckRequest")],
-    [MAX_BATCH, MAX_LIST_REQUESTS],
-  );
+  const max = (name: string) => openApi.components.schemas[name]!.properties.requests!.maxItems;
+  assert.deepEqual([max("CheckEachRequest"), max("CheckRequest")], [MAX_BATCH, MAX_LIST_REQUESTS]);
 });
 
 test("every reference resolves, and every example matches its schema", () => {

@@ -152,7 +152,7 @@ function readStart(period: CalendarPeriod, value: unknown): CalendarStart | unde
     case "week":
       return validateWord("startsOn", value, WEEKDAYS);
     case "month":
-      return validateNumber("startsOn", value, { least: 1, most: 31, whole: true });
+      return validateNumber("startsOn", value, { min: 1, max: 31, whole: true });
     case "year":
       if (typeof value === "string" && DAY_OF_YEAR.test(value)) return value;
       throw optionError("startsOn", 'month and day of each year, such as "04-01"', value);

@@ -23,7 +23,7 @@ export const CONCURRENCY = defineAlgorithm({
   holdsPermits: true,
   options: {
     limit: unitsOption({
-      most: MAX_ENTRIES,
+      max: MAX_ENTRIES,
       reason: "each permit needs memory",
     }),
     ttl: DURATION,

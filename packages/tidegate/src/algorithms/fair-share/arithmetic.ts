@@ -57,14 +57,14 @@ function keepsSpent({ guaranteed }: FairShareLimit, spent: number): boolean {
 }
 
 /** Returns the amounts of the rule, at `now`. */
-function read(limit: FairShareLimit, { numbers, at, now }: State, leastSize = 0) {
+function read(limit: FairShareLimit, { numbers, at, now }: State, minSize = 0) {
   const { guaranteed } = limit;
   const taken = numbers[at + TAKEN]!;
   const tag = numbers[at + TAG]!;
   const whole = limit.limit * SCALE;
   const used = leftAfter(limit, taken - numbers[at + RETURNED]!, now - numbers[at + FILLED_AT]!);
   const capacity = now < numbers[at + RESERVED_UNTIL]! ? whole * 0.75 : whole;
-  const size = Math.max(numbers[at + SIZE]!, leastSize);
+  const size = Math.max(numbers[at + SIZE]!, minSize);
   const idleUs = keepsSpent(limit, numbers[at + SPENT]!) ? 0 : now - numbers[at + CHANGED_AT]!;
   return {
     whole,

@@ -30,9 +30,9 @@ const NO_RATE = { units: 0, periodUs: 1 };
 
 export const FAIR_SHARE = defineAlgorithm({
   options: {
-    capacity: optional(unitsOption({ most: 1e9, reason: "larger shares would not be exact" })),
+    capacity: optional(unitsOption({ max: 1e9, reason: "larger shares would not be exact" })),
     refill: optional(RATE),
-    weight: optional(unitsOption({ most: 1_000, reason: "smaller shares would not be exact" })),
+    weight: optional(unitsOption({ max: 1_000, reason: "smaller shares would not be exact" })),
     guaranteed: optional(RATE),
     name: NAME_OR_ID,
     unit: NAME,

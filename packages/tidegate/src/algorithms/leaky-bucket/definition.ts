@@ -22,7 +22,7 @@ export interface LeakyBucketOptions<Unit extends string = string> extends NamedO
   readonly queue: number;
 }
 
-const QUEUE = { least: 0, most: MAX_UNITS - 1 };
+const QUEUE = { min: 0, max: MAX_UNITS - 1 };
 
 // Not leasable: a single node cannot compute the delay of a request.
 export const LEAKY_BUCKET = defineAlgorithm({

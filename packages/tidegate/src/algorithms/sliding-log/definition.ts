@@ -14,7 +14,7 @@ export const SLIDING_LOG = defineAlgorithm({
   options: {
     ...WINDOW_OPTIONS,
     limit: unitsOption({
-      most: MAX_ENTRIES,
+      max: MAX_ENTRIES,
       reason: "each unit can need its own memory; a sliding-window allows more",
     }),
   },

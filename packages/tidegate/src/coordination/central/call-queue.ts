@@ -17,7 +17,7 @@ export const HEAVY = 2;
 const IN_FLIGHT = 500;
 /** A distant store needs more in flight for the same rate, and its callers have longer timeouts. */
 const IN_FLIGHT_PER_MS = 10;
-const MOST_IN_FLIGHT = 2_500;
+const MAX_IN_FLIGHT = 2_500;
 /** Weight in flight from which calls queue in the store itself. With less, a late answer means a slow store. */
 const BUSY_IN_FLIGHT = 100;
 /**
@@ -93,7 +93,7 @@ export class CallQueue implements Load {
 
   get #maxInFlight(): number {
     const scaled = IN_FLIGHT_PER_MS * this.#options.shortestTimeoutMs();
-    return Math.min(Math.max(scaled, IN_FLIGHT), MOST_IN_FLIGHT);
+    return Math.min(Math.max(scaled, IN_FLIGHT), MAX_IN_FLIGHT);
   }
 
   get #isBusy(): boolean {

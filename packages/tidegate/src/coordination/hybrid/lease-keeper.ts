@@ -210,12 +210,12 @@ export class LeaseKeeper {
     lease.dropAnswered();
     const request = lease.createRequest(this.#options.id, now);
     this.#reportLost(lease, now);
-    const { ask, least } = request;
+    const { ask, min } = request;
     if (ask.want === 0 && ask.backs.length === 0) {
       lease.isRequested = false;
       return;
     }
-    const part = { policy: lease.policy, key: lease.key, cost: least };
+    const part = { policy: lease.policy, key: lease.key, cost: min };
     const handled = Promise.resolve(this.#options.store.run({ kind: "lease", part, ask })).then(
       (outcome) => this.#onGrant(lease, request, outcome),
       (error) => this.#onFailure(lease, request, error),

@@ -68,7 +68,7 @@ export type LeaseWaiter = PendingCall<WaitingCheck, Decision> | WaitingPart;
 export interface SentLeaseRequest {
   readonly ask: LeaseRequest;
   /** Units that the oldest waiting check lacks; 1 if none waits. 0 if no units are wanted. */
-  readonly least: number;
+  readonly min: number;
   /** Units that all waiting checks lack together. May exceed the limit. */
   readonly missing: number;
   /** On this node's clock, in microseconds. */
@@ -236,7 +236,7 @@ export class Lease {
       want,
       smallest: this.#smallest(held),
       spare: yields ? 0 : this.policy.leaseFraction,
-      most: want + this.#spare(now),
+      max: want + this.#spare(now),
       keepUs: 4 * lastsUs,
       held,
       waiting,
@@ -244,7 +244,7 @@ export class Lease {
     };
     return {
       ask,
-      least: Math.min(Math.max(missing, 1), want),
+      min: Math.min(Math.max(missing, 1), want),
       missing: waiting - held,
       requestedAt: now,
       lastsUs,

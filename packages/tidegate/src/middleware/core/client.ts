@@ -70,7 +70,7 @@ export function headersKey(
       trustProxy,
       remedy,
     );
-  validateNumber("trustProxy", trustProxy, { least: 1, most: 16, whole: true });
+  validateNumber("trustProxy", trustProxy, { min: 1, max: 16, whole: true });
   const address = forwardedAddress(headers.get("x-forwarded-for") ?? "", trustProxy);
   const key = addressKey(address, validateIpv6Prefix("ipv6Prefix", ipv6Prefix));
   if (key !== undefined) return key;

@@ -129,7 +129,7 @@ export function validateSettings(
     version: version === true ? HEADER_VERSIONS.at(-1) : version || undefined,
     legacyHeaders: validateSwitch("legacyHeaders", options.legacyHeaders, ["unix-time"]),
     ipv6Prefix: validateIpv6Prefix("ipv6Prefix", options.ipv6Prefix ?? DEFAULT_IPV6_PREFIX),
-    trustProxy: validateNumber("trustProxy", trustProxy, { least: 0, most: 16, whole: true }),
+    trustProxy: validateNumber("trustProxy", trustProxy, { min: 0, max: 16, whole: true }),
     warn: options.onWarning ?? emitWarning,
   };
 }

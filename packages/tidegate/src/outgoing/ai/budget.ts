@@ -133,12 +133,12 @@ export class Budget {
       const [isComplete, failure] = await ended.promise;
       sent?.end();
       for (const [code, message] of meter.differences(isComplete)) this.warn(code, message);
-      const { likely, least } = this.#costOf(meter.measure(isComplete, failure), call, price);
+      const { likely, min } = this.#costOf(meter.measure(isComplete, failure), call, price);
       // The unknown part of a call stays as it was reserved.
       const used = costs.map((reserved) =>
         mapUnits(likely, (amount, unit) =>
           reserved[unit]! < estimate[unit]!
-            ? Math.max(Math.min(amount, reserved[unit]!), least[unit]!)
+            ? Math.max(Math.min(amount, reserved[unit]!), min[unit]!)
             : amount,
         ),
       );
@@ -165,7 +165,7 @@ export class Budget {
   }
 
   /** @param before the price of the estimate. It applies if `prices` fails or has none for the usage. */
-  #costOf({ likely, least }: CallTokens, call: ModelCall, before: Price | undefined) {
+  #costOf({ likely, min }: CallTokens, call: ModelCall, before: Price | undefined) {
     const priceAfter = (usage: TokenUsage) => {
       let price = before;
       this.#guard(() => (price = findPrice(this.#options.prices, call, usage) ?? before));
@@ -175,7 +175,7 @@ export class Budget {
       return price;
     };
     const cost = computeCallCost(likely, priceAfter);
-    return { likely: cost, least: least === likely ? cost : computeCallCost(least, priceAfter) };
+    return { likely: cost, min: min === likely ? cost : computeCallCost(min, priceAfter) };
   }
 
   #rejectUnpriced({ model }: ModelCall, policies: PolicyDescription[]): DeniedCall | undefined {
@@ -219,8 +219,8 @@ function fit(estimate: CallCost, policies: PolicyDescription[]): CallCost[] {
     const cost = { ...common };
     for (const { unit = "", limit, soft, algorithm } of limits) {
       // A fair share gives a new key only a part of its bucket, if other keys are active.
-      const most = algorithm === "fair-share" ? Math.ceil(limit / 4) : limit;
-      if (!soft && cost[unit]! > most) cost[unit] = most;
+      const max = algorithm === "fair-share" ? Math.ceil(limit / 4) : limit;
+      if (!soft && cost[unit]! > max) cost[unit] = max;
     }
     return cost;
   });

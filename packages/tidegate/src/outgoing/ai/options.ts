@@ -154,5 +154,5 @@ export function validatePrice(model: string, price: Price): void {
   validateOptions(["prices", model], price, KINDS);
   for (const kind of KINDS)
     if (price[kind] !== undefined || kind === "input" || kind === "output")
-      validateNumber(["prices", model, kind], price[kind], { least: 0, most: 1_000_000 });
+      validateNumber(["prices", model, kind], price[kind], { min: 0, max: 1_000_000 });
 }

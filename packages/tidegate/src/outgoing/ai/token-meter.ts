@@ -41,7 +41,7 @@ export interface CallTokens {
   /** Those to charge. */
   readonly likely: Tokens;
   /** Those to charge also if the reservation was lowered below them. The rest of `likely` is the estimate. */
-  readonly least: Tokens;
+  readonly min: Tokens;
 }
 
 /**
@@ -97,7 +97,7 @@ export class TokenMeter {
 
   measure(isComplete: boolean, failure: Failure | undefined): CallTokens {
     const quoted = countByCharacters(outputIn(failure));
-    if (quoted === 0 && isFree(failure)) return { likely: {}, least: {} };
+    if (quoted === 0 && isFree(failure)) return { likely: {}, min: {} };
     const { call, bound, isStream } = this.#asked;
     const usage = this.#usage;
     const mayHide = mayHideOutput(call.body, [call.model, this.#model]);
@@ -105,14 +105,14 @@ export class TokenMeter {
     if (this.#isWhole(isComplete)) {
       const input = usage.input || MARGIN * this.estimate.input;
       const output = this.#isOutputReported ? usage.output : this.#withMargin(seen);
-      const least = { ...usage, input, output };
+      const min = { ...usage, input, output };
       const usedMaximum = this.#finishReason === "length" && bound !== undefined;
       const keepsEstimate = !this.#isOutputReported && (mayHide || usedMaximum);
-      return { least, likely: keepsEstimate ? this.#withEstimate(least) : least };
+      return { min, likely: keepsEstimate ? this.#withEstimate(min) : min };
     }
     const output = Math.max(seen, this.#counted, quoted);
     // Before the first text, the provider may still reject the input.
-    const least = {
+    const min = {
       ...usage,
       input: usage.input || (output > 0 ? this.estimate.input : 0),
       output,
@@ -121,8 +121,8 @@ export class TokenMeter {
     const { unansweredCost = isStream && !mayHide ? "input" : "estimate" } = this.#options;
     const isUnanswered = output === 0 && failure !== undefined && failure.statusCode !== 200;
     if (isUnanswered && unansweredCost === "input")
-      return { least, likely: { input: this.estimate.input } };
-    return { least, likely: this.#withEstimate(least) };
+      return { min, likely: { input: this.estimate.input } };
+    return { min, likely: this.#withEstimate(min) };
   }
 
   /** Returns a warning for each difference between the request, the report and the output. */
@@ -166,13 +166,13 @@ export class TokenMeter {
     );
   }
 
-  #withEstimate(least: Tokens): Tokens {
+  #withEstimate(min: Tokens): Tokens {
     const { input, output, audioOutput } = this.estimate;
     return {
-      ...least,
-      input: least.input || input,
-      output: Math.max(least.output ?? 0, output),
-      audioOutput: least.audioOutput ?? audioOutput,
+      ...min,
+      input: min.input || input,
+      output: Math.max(min.output ?? 0, output),
+      audioOutput: min.audioOutput ?? audioOutput,
     };
   }
 }

@@ -9,7 +9,7 @@ import type { LeaseCommand, Outcome } from "../../ports/store.ts";
 import { hasBucket, type MemoryKeys } from "./memory-keys.ts";
 
 export function grantLease(keys: MemoryKeys, { part, ask }: LeaseCommand, now: number): Outcome {
-  const { policy, key, cost: least } = part;
+  const { policy, key, cost: min } = part;
   for (const back of ask.backs) {
     // Later than that, the ledger may have lost the refunds that the marks depend on.
     if (now - back.takenAt > ask.keepUs && hasBucket(policy)) continue;
@@ -23,7 +23,7 @@ export function grantLease(keys: MemoryKeys, { part, ask }: LeaseCommand, now: n
   const others = otherHolds(ledger.holds, node, now);
   const blockedUs = blockedFor(state);
   const room = blockedUs > 0 ? 0 : Math.max(leftOf(policy.limits, state), 0);
-  const units = want > 0 ? grantOf(room, ask, least, others.demand + want, others.held) : 0;
+  const units = want > 0 ? grantOf(room, ask, min, others.demand + want, others.held) : 0;
   const held = unspent + units - (unspent + units < waiting ? 0 : waiting);
   // The hold lasts while units may be given back, or else while the demand counts.
   const keepUs = unspent + units > 0 ? Math.max(ask.keepUs, DEMAND_US) : want > 0 ? DEMAND_US : 0;
@@ -33,7 +33,7 @@ export function grantLease(keys: MemoryKeys, { part, ask }: LeaseCommand, now: n
     units > 0 ? takeFrom(policy.limits, state, { cost: units }, ledger.refunds) : undefined;
   if (units > 0) location.table.choose(location.slot, policy.choice);
   // The decision shows the wait for the request's cost, after the grant.
-  const wait = Math.max(peek(policy.limits, state, least, waits), blockedUs);
+  const wait = Math.max(peek(policy.limits, state, min, waits), blockedUs);
   if (inserted && units === 0) location.table.remove(location.slot);
   const lease = {
     units,
@@ -43,7 +43,7 @@ export function grantLease(keys: MemoryKeys, { part, ask }: LeaseCommand, now: n
     numbers: state.numbers.slice(state.at, state.at + policy.width),
   };
   const decision = createDecision(policy, key, state, {
-    cost: least,
+    cost: min,
     wait,
     waits,
     blockedUs,

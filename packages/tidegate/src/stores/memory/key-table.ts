@@ -288,7 +288,7 @@ export class KeyTable {
    */
   victim(random: Random, now: number, isKept: (slot: number) => unknown): number | undefined {
     let victim: number | undefined;
-    let least = Number.POSITIVE_INFINITY;
+    let min = Number.POSITIVE_INFINITY;
     // Most slots are free after large keys have replaced small ones.
     const draws = EVICTION_SAMPLES * Math.min(this.keys.length / (this.size + 1), 16);
     for (let sample = 0; sample < draws; sample += 1) {
@@ -296,10 +296,10 @@ export class KeyTable {
       if (this.keys[slot] === undefined) continue;
       const resetAfter = this.resetAfter(slot, now);
       // Reading the keys of all samples would take a third of the time of a new key.
-      if (resetAfter >= least || this.isShared(slot) || isKept(slot)) continue;
+      if (resetAfter >= min || this.isShared(slot) || isKept(slot)) continue;
       if (resetAfter === 0 || !this.isLimited(slot, now)) {
         victim = slot;
-        least = resetAfter;
+        min = resetAfter;
       }
     }
     return victim;

@@ -7,8 +7,8 @@ import type { Part, TakeWaiter } from "../../ports/store.ts";
 import { Records, type Remembered, recordName } from "./records.ts";
 
 /** The range of the wait of a request that yields, in microseconds. */
-const LEAST_YIELD_US = 5_000;
-const MOST_YIELD_US = 100_000;
+const MIN_YIELD_US = 5_000;
+const MAX_YIELD_US = 100_000;
 
 export interface OldestWaiter extends Remembered<OldestWaiter> {
   readonly id: string;
@@ -30,7 +30,7 @@ export class OldestWaiters {
     if (oldest === undefined || oldest.id === id) return 0;
     if (oldest.since + oldest.headStartUs >= now - waitedUs) return 0;
     const backUs = oldest.expiresAt - 1_000 * LATE_MS - now;
-    return Math.min(Math.max(backUs, LEAST_YIELD_US), MOST_YIELD_US);
+    return Math.min(Math.max(backUs, MIN_YIELD_US), MAX_YIELD_US);
   }
 
   /** Whether another limiter has recorded a waiter for a part that is at least as old. */

@@ -184,8 +184,8 @@ export function isShortLease(command: Command | undefined): command is LeaseComm
 
 /** Returns a lease request as lua/leases.lua reads it. */
 export function leaseText({ part, ask }: LeaseCommand): string {
-  const { node, want, most = -1, spare, keepUs, held = 0, waiting = 0, smallest = 0 } = ask;
-  return `l${nodeLetters(node)}${want},${part.cost},${most},${spare},${keepUs},${held},${waiting},${smallest}`;
+  const { node, want, max = -1, spare, keepUs, held = 0, waiting = 0, smallest = 0 } = ask;
+  return `l${nodeLetters(node)}${want},${part.cost},${max},${spare},${keepUs},${held},${waiting},${smallest}`;
 }
 
 const letters = new Map<string, string>();

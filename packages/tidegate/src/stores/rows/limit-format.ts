@@ -60,11 +60,11 @@ function encodeWords(limit: CompiledLimit): unknown[] {
 }
 
 function parseWords(
-  [kind, rule = "", most, , softness, ...more]: string[],
+  [kind, rule = "", max, , softness, ...more]: string[],
   name: string | undefined,
 ) {
   const algorithm = kind as CompiledLimit["algorithm"];
-  const limit = Number(most);
+  const limit = Number(max);
   const soft = softness === "soft";
   const [, first, second] = rule.split(",");
   const numbers = more.map(Number);

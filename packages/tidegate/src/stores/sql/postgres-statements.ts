@@ -9,8 +9,8 @@ import { TRANSACTION_MS } from "./row-database.ts";
  * The wait for rows that were skipped before. It is short, because the node's other calls wait too. It grows with the
  * age of a call, so the oldest calls stay in the server's queue while younger ones leave it.
  */
-const LEAST_WAIT_MS = 25;
-const MOST_WAIT_MS = 250;
+const MIN_WAIT_MS = 25;
+const MAX_WAIT_MS = 250;
 const WAIT_SHARE = 0.25;
 /** The server must give up before the store does: an abandoned statement would keep its connection. */
 const STATEMENT_MS = 0.8 * TRANSACTION_MS;
@@ -109,7 +109,7 @@ export class PostgresTable {
         ORDER BY name COLLATE "C" FOR UPDATE;
       EXCEPTION WHEN query_canceled OR lock_not_available THEN NULL; END $$`;
     const settings = `set_config('tidegate.names', $1, true), set_config('statement_timeout', $2, true)`;
-    const waitMs = Math.min(Math.max(Math.round(WAIT_SHARE * ageMs), LEAST_WAIT_MS), MOST_WAIT_MS);
+    const waitMs = Math.min(Math.max(Math.round(WAIT_SHARE * ageMs), MIN_WAIT_MS), MAX_WAIT_MS);
     return [[`SELECT ${settings}`, names.join("\n"), `${waitMs}`], [block]];
   }
 
@@ -129,10 +129,10 @@ export class PostgresTable {
     return [`DELETE FROM ${this.#quoted} WHERE ${isOneOf(names)}`, names.join("\n")];
   }
 
-  sweep(most: number, now: number): Statement {
+  sweep(max: number, now: number): Statement {
     const sql = `DELETE FROM ${this.#quoted} WHERE name = ANY(ARRAY(SELECT name FROM ${this.#quoted}
       WHERE expires < $1 ORDER BY expires LIMIT $2 FOR UPDATE SKIP LOCKED))`;
-    return [sql, `${Math.floor(now / 1_000_000)}`, `${most}`];
+    return [sql, `${Math.floor(now / 1_000_000)}`, `${max}`];
   }
 }
 

@@ -222,12 +222,12 @@ test("the second window contains the instant; all have their nominal length, exc
   everywhere((period, zone, nowUs, startsOn) => {
     const boundaries = createCalendar(period, zone, startsOn).boundariesAround(nowUs);
     assert.ok(boundaries[1]! <= nowUs && nowUs < boundaries[2]!);
-    const [least, most] = LENGTHS_DAYS[period];
+    const [min, max] = LENGTHS_DAYS[period];
     for (let index = 1; index < 5; index += 1) {
       const lengthUs = boundaries[index]! - boundaries[index - 1]!;
       assert.ok(lengthUs > 0);
-      assert.ok(lengthUs >= least * DAY_US - 25 * HOUR_US, `${lengthUs}`);
-      assert.ok(lengthUs <= most * DAY_US + 25 * HOUR_US, `${lengthUs}`);
+      assert.ok(lengthUs >= min * DAY_US - 25 * HOUR_US, `${lengthUs}`);
+      assert.ok(lengthUs <= max * DAY_US + 25 * HOUR_US, `${lengthUs}`);
     }
   });
 });

@@ -22,7 +22,7 @@ import {
 import { createGuardedLimiter } from "./guarded-limiter.ts";
 
 /** Returns the most units that a limit may allow between two instants, both included. */
-function mostOf(limit: Limit, units: number, fromUs: number, toUs: number): number {
+function maxOf(limit: Limit, units: number, fromUs: number, toUs: number): number {
   switch (limit.algorithm) {
     case "token-bucket":
     case "leaky-bucket":
@@ -92,8 +92,8 @@ for (const name of ALGORITHMS) {
         const { allowed, endUs } = allowedBy(limit, nodes, traffic.slice(0, 8), first);
         // In each window or refill. If there are more nodes than units, each node has one.
         const units = Math.max(numbersOf(limit).limit, nodes);
-        const most = mostOf(limit, units, START_US, endUs) + nodes;
-        assert.ok(allowed <= most, `${allowed} of ${most}`);
+        const max = maxOf(limit, units, START_US, endUs) + nodes;
+        assert.ok(allowed <= max, `${allowed} of ${max}`);
       }),
       { numRuns: 60 },
     );
@@ -132,9 +132,9 @@ test("a node that started during the outage has the expected share", async () =>
 
 /** The rows of docs/failures.md. A step has the number of connected nodes, and how many of them are then cut off. */
 const OUTAGES = [
-  { name: "one of two nodes", nodes: 2, steps: [[2, 1]], most: 1.5 },
-  { name: "two of three nodes", nodes: 3, steps: [[3, 2]], most: 1 + 2 / 3 },
-  { name: "all nodes", nodes: 3, steps: [[3, 3]], most: 2 },
+  { name: "one of two nodes", nodes: 2, steps: [[2, 1]], max: 1.5 },
+  { name: "two of three nodes", nodes: 3, steps: [[3, 2]], max: 1 + 2 / 3 },
+  { name: "all nodes", nodes: 3, steps: [[3, 3]], max: 2 },
   {
     name: "one node after another",
     nodes: 3,
@@ -143,11 +143,11 @@ const OUTAGES = [
       [2, 1],
       [1, 1],
     ],
-    most: 1 + 1 / 3 + 1 / 2 + 1,
+    max: 1 + 1 / 3 + 1 / 2 + 1,
   },
 ] as const;
 
-for (const { name, nodes, steps, most } of OUTAGES) {
+for (const { name, nodes, steps, max } of OUTAGES) {
   test(`trap 52: a key gets the limit and one share for each node that is cut off: ${name}`, async () => {
     const limits = [fixedWindow({ limit: 60, window: "1h" })];
     const policies = { api: { limits, onStoreFailure: "share" } } as const;
@@ -178,6 +178,6 @@ for (const { name, nodes, steps, most } of OUTAGES) {
       for (const one of connected.splice(0, cut)) await one.goDown("api", "other");
     }
     await flood();
-    assert.equal(allowed, Math.round(60 * most));
+    assert.equal(allowed, Math.round(60 * max));
   });
 }

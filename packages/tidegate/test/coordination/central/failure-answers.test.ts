@@ -148,11 +148,11 @@ test("fail-open allows up to the limits and denies nothing, for any limits", () 
       fc.array(hardLimit, { minLength: 1, maxLength: 4 }).map(nameTwins),
       fc.boolean(),
       (many, more) => {
-        const least = Math.min(...many.map(numbersOf).map(({ limit }) => limit));
+        const min = Math.min(...many.map(numbersOf).map(({ limit }) => limit));
         for (const onStoreFailure of ["allow", "deny"] as const) {
           const policy = policyOf(onStoreFailure, { limits: many });
           const decision = answers.decide(
-            { policy, key: "k", cost: least + (more ? 1 : 0) },
+            { policy, key: "k", cost: min + (more ? 1 : 0) },
             true,
             300,
           );

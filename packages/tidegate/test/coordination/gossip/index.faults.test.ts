@@ -50,8 +50,8 @@ test("in steady overload all nodes together allow the limit in every second", {
   const ideal = idealOf(cluster, []);
   const load = loadOf(1_200, keys);
   await ask(cluster, load, 4_000, ideal);
-  const { units, ideal: most, worstSecond, idealSecond } = await ask(cluster, load, 8_000, ideal);
-  assert.ok(Math.abs(units / most - 1) <= 0.01, `${units} of ${most}`);
+  const { units, ideal: max, worstSecond, idealSecond } = await ask(cluster, load, 8_000, ideal);
+  assert.ok(Math.abs(units / max - 1) <= 0.01, `${units} of ${max}`);
   assert.ok(worstSecond / idealSecond <= 1.04, `${worstSecond} of ${idealSecond} in a second`);
 });
 
@@ -207,8 +207,8 @@ test("clock skew and a clock step do not affect buckets, and hardly affect windo
   for (const step of [-7_200_000_000, 90_000_000, 20 * 60_000_000]) {
     skews[1]! += step;
     const { units } = await ask(cluster, load, 10_000);
-    const most = 10 * RATE + CAPACITY;
-    assert.ok(units >= 9.5 * RATE && units <= most, `${units} after a step of ${step}`);
+    const max = 10 * RATE + CAPACITY;
+    assert.ok(units >= 9.5 * RATE && units <= max, `${units} after a step of ${step}`);
   }
   for (let node = 0; node < 5; node += 1) await take(cluster, node, 20, "minute");
   await cluster.pass(500);

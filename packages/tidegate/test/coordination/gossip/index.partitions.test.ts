@@ -48,8 +48,8 @@ async function requireHealed(cluster: Cluster, load: ReturnType<typeof loadOf>):
   // A debt is the capacity at most, and repaid in the time that takes to fill. Meanwhile a round may allow some units
   // twice, before the nodes agree.
   const repaying = await ask(cluster, load, (1_000 * CAPACITY) / RATE + 500);
-  const most = 1.5 * RATE + 1.1 * CAPACITY;
-  assert.ok(repaying.units <= most, `${repaying.units} of ${most} while it is repaid`);
+  const max = 1.5 * RATE + 1.1 * CAPACITY;
+  assert.ok(repaying.units <= max, `${repaying.units} of ${max} while it is repaid`);
   const { units } = await ask(cluster, load, 10_000);
   assert.ok(Math.abs(units / (10 * RATE) - 1) <= 0.02, `${units} of ${10 * RATE} when healed`);
   for (const { status } of cluster.nodes) {
@@ -72,8 +72,8 @@ for (const [name, sides] of Object.entries(SIDES)) {
       await ask(cluster, load, 2_000);
       const { units } = await ask(cluster, load, 20_000);
       const asked = 20 * 500;
-      const most = sides.length * (CAPACITY + 20 * RATE);
-      assert.ok(units <= most, `${units} of ${most}`);
+      const max = sides.length * (CAPACITY + 20 * RATE);
+      assert.ok(units <= max, `${units} of ${max}`);
       // A side with more than one node gets more requests than the limit, so it can use its whole part.
       const wanted = sides.reduce((sum, side) => sum + Math.min(side.length * 100, RATE), 0) * 20;
       assert.ok(units >= 0.93 * Math.min(wanted, asked), `${units} of ${wanted} wanted`);
@@ -89,9 +89,9 @@ for (const [name, sides] of Object.entries(SIDES)) {
       cluster.weather.sides = sides;
       const { units } = await ask(cluster, load, 20_000);
       // The silence is noticed after four rounds and the lag of one.
-      const most = CAPACITY + 20 * RATE + 0.5 * RATE * (sides.length - 1);
-      assert.ok(units <= most, `${units} of ${most}`);
-      assert.ok(units >= 0.7 * 20 * RATE, `${units} of ${most}`);
+      const max = CAPACITY + 20 * RATE + 0.5 * RATE * (sides.length - 1);
+      assert.ok(units <= max, `${units} of ${max}`);
+      assert.ok(units >= 0.7 * 20 * RATE, `${units} of ${max}`);
       await requireHealed(cluster, load);
     }
   });
@@ -100,7 +100,7 @@ for (const [name, sides] of Object.entries(SIDES)) {
 test('a window in a partition: "full" allows it at most once per side, "share" once in total', {
   skip: onlyLong,
 }, async () => {
-  for (const [partition, most] of [
+  for (const [partition, max] of [
     ["full", 600],
     ["share", 330],
   ] as const) {
@@ -110,7 +110,7 @@ test('a window in a partition: "full" allows it at most once per side, "share" o
     cluster.weather.sides = SIDES["two sides"];
     const { units } = await ask(cluster, load, 20_000);
     const all = before.units + units;
-    assert.ok(all <= most && all >= 200, `${partition}: ${all} of ${most}`);
+    assert.ok(all <= max && all >= 200, `${partition}: ${all} of ${max}`);
     cluster.weather.sides = [];
     await cluster.pass(1_000);
     const healed = await ask(cluster, load, 3_000);
@@ -144,9 +144,9 @@ test("a one-way partition allows no more than a full one, and heals", {
     const far = new Set(["node-3", "node-4"]);
     cluster.weather.blocks = (from, to) => far.has(from) && !far.has(to);
     const { units } = await ask(cluster, load, 20_000);
-    const most = (partition === "full" ? 2 : 1) * (CAPACITY + 20 * RATE) + RATE;
-    assert.ok(units <= most, `${partition}: ${units} of ${most}`);
-    assert.ok(units >= 0.9 * 20 * RATE * (partition === "full" ? 1 : 0.8), `${units} of ${most}`);
+    const max = (partition === "full" ? 2 : 1) * (CAPACITY + 20 * RATE) + RATE;
+    assert.ok(units <= max, `${partition}: ${units} of ${max}`);
+    assert.ok(units >= 0.9 * 20 * RATE * (partition === "full" ? 1 : 0.8), `${units} of ${max}`);
     await requireHealed(cluster, load);
   }
 });
@@ -162,8 +162,8 @@ test("if the sides change during a partition, the worst split bounds the allowed
     cluster.weather.sides = sides;
     units += (await ask(cluster, load, 5_000)).units;
   }
-  const most = [2, 3, 5, 1].reduce((sum, sides) => sum + sides * (CAPACITY + 5 * RATE), 0);
-  assert.ok(units <= most, `${units} of ${most}`);
+  const max = [2, 3, 5, 1].reduce((sum, sides) => sum + sides * (CAPACITY + 5 * RATE), 0);
+  assert.ok(units <= max, `${units} of ${max}`);
   await requireHealed(cluster, load);
 });
 

@@ -69,7 +69,7 @@ export async function ask(
   };
   for (const node of nodes) next(node);
   await cluster.pass(milliseconds);
-  const worst = (list: readonly number[]) => list.reduce((most, one) => Math.max(most, one), 0);
+  const worst = (list: readonly number[]) => list.reduce((max, one) => Math.max(max, one), 0);
   const [worstSecond, idealSecond] = [worst(seconds), worst(idealSeconds)];
   return { units, ideal: idealUnits, worstSecond, idealSecond, byNode };
 }

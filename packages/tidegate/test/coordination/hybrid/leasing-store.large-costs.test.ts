@@ -18,7 +18,7 @@ async function flood(nodes: HybridNodes, ms: number): Promise<number> {
   return units;
 }
 
-for (const [limit, least] of [
+for (const [limit, min] of [
   [tokenBucket({ capacity: 10, refill: "2/s" }), 45],
   [fixedWindow({ limit: 23, window: "5s" }), 80],
   [slidingWindow({ limit: 23, window: "5s" }), 80],
@@ -27,7 +27,7 @@ for (const [limit, least] of [
     test(`a flood of ${asList ? "lists" : "checks"} on three nodes uses up the limit: ${limit.algorithm}`, async () => {
       const nodes = createHybridNodes([limit], {}, { count: 3, asList });
       const units = await flood(nodes, 20_000);
-      assert.ok(units >= least, `${units} units`);
+      assert.ok(units >= min, `${units} units`);
       await nodes.close();
     });
   }

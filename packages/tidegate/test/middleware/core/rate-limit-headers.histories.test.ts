@@ -208,9 +208,9 @@ function check(
   const isFutile = (decision.retryAfterMs ?? Number.POSITIVE_INFINITY) > 20 * 86_400_000;
   assert.equal(headers["X-Should-Retry"], isFutile ? "false" : undefined);
   if (isFutile) {
-    const most = decision.retryAfterMs === null ? 0 : 20 * 86_400;
-    assert.equal(Number(headers["Retry-After"] ?? 0), most);
-    assert.ok(Number(t ?? 0) <= most);
+    const max = decision.retryAfterMs === null ? 0 : 20 * 86_400;
+    assert.equal(Number(headers["Retry-After"] ?? 0), max);
+    assert.ok(Number(t ?? 0) <= max);
     return [];
   }
   const peeks = t === undefined ? [] : checkMore(description, decision, t);

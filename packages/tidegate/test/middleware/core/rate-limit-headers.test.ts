@@ -322,8 +322,8 @@ describe("rateLimitHeaders", () => {
       }),
       described({ algorithm: "fixed-window", limit: 1e18, windowMs: 1e21 }),
     );
-    const most = 999_999_999_999_999;
-    assert.deepEqual(only(headers["RateLimit-Policy"]), ["api", { q: most, w: most }]);
-    assert.deepEqual(only(headers.RateLimit), ["api", { r: 0, t: most }]);
+    const max = 999_999_999_999_999;
+    assert.deepEqual(only(headers["RateLimit-Policy"]), ["api", { q: max, w: max }]);
+    assert.deepEqual(only(headers.RateLimit), ["api", { r: 0, t: max }]);
   });
 });

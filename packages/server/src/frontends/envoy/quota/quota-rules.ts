@@ -2,7 +2,7 @@
 
 import type { Limit, PolicyOptions } from "tidegate";
 import { createPolicy, effectText, writtenLimits } from "tidegate/internal/options";
-import { sayNumber } from "../../../base/words.ts";
+import { formatNumber } from "../../../base/words.ts";
 import type { LimiterSettings } from "../../../node/policy-settings.ts";
 import type { EnvoySettings, QuotaRule } from "../envoy-settings.ts";
 
@@ -22,16 +22,16 @@ export function matchQuota(
 }
 
 /** With less for each Envoy, buckets are so small that much of the limit stays unused. */
-const LEAST_PER_SECOND = 2;
-const HINT = `below ${LEAST_PER_SECOND}/s per Envoy, a call per request fits better`;
+const MIN_PER_SECOND = 2;
+const HINT = `below ${MIN_PER_SECOND}/s per Envoy, a call per request fits better`;
 const ONLY_FOR_CHECKS = ["blockFor", "onStoreFailure", "partition", "thresholds"] as const;
 
 type Quotas = EnvoySettings & LimiterSettings;
 
 /** Returns a line for each policy with quotas. */
-export function sayQuotas(settings: Quotas): string[] {
+export function describeQuotas(settings: Quotas): string[] {
   return buildQuotaPolicies(settings).map(({ name, envoys }) => {
-    return `${name}: ${envoys < 2 ? "too low to share" : `for up to ${sayNumber(envoys)} Envoys`}; ${HINT}`;
+    return `${name}: ${envoys < 2 ? "too low to share" : `for up to ${formatNumber(envoys)} Envoys`}; ${HINT}`;
   });
 }
 
@@ -75,7 +75,7 @@ function buildQuotaPolicies({ envoy, policies, region = "" }: Quotas) {
     return {
       name,
       options,
-      envoys: Math.floor((1e6 * limit) / Math.max(1, windowUs - 1) / LEAST_PER_SECOND),
+      envoys: Math.floor((1e6 * limit) / Math.max(1, windowUs - 1) / MIN_PER_SECOND),
     };
   });
 }

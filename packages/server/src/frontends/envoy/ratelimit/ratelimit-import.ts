@@ -57,7 +57,7 @@ export class RatelimitImport {
   /** Adds a file, and returns its problems. Files with the same domain are merged. */
   add(name: string, bytes: Uint8Array): FileProblem[] {
     const options = {
-      least: "`domain`",
+      requiredContent: "`domain`",
       maxBytes: 8 * 2 ** 20,
       maxValues: 500_000,
       isLenient: () => true,

@@ -50,11 +50,8 @@ const rateLimit = refine(
         path: [],
         wrong: "must have either a unit, such as unit: minute, or unlimited: true",
       });
-    const most = Math.floor(CENTURY_SECONDS / (unit?.seconds ?? 1));
-    attempt(
-      () => validateNumber("unit_multiplier", times, { least: 1, most, whole: true }),
-      report,
-    );
+    const max = Math.floor(CENTURY_SECONDS / (unit?.seconds ?? 1));
+    attempt(() => validateNumber("unit_multiplier", times, { min: 1, max, whole: true }), report);
     const selfIndex = replaces.findIndex((other) => other.name === name);
     if (selfIndex !== -1)
       report({

@@ -50,15 +50,15 @@ export function evictKeys(context: NodeContext, telemetry?: InternalTelemetry): 
   const { keys, random, policyOf } = context;
   while (keys.isFull) {
     let victim = 0;
-    let least = Number.POSITIVE_INFINITY;
+    let min = Number.POSITIVE_INFINITY;
     for (let sample = 0; sample < EVICTION_SAMPLES; sample += 1) {
       const index = Math.floor(random.next() * keys.active.length);
       const loss = lossOf(keys.active[index]!, context);
-      if (loss < least) {
+      if (loss < min) {
         victim = index;
-        least = loss;
+        min = loss;
       }
-      if (least < SMALL_LOSS && keys.active[victim]!.unpublished === 0) break;
+      if (min < SMALL_LOSS && keys.active[victim]!.unpublished === 0) break;
     }
     const key = keys.active[victim]!;
     const policy = policyOf(key.counted);

@@ -47,7 +47,7 @@ export function countingStore(options: InMemoryOptions = {}) {
   const { keys } = memory;
   // Peers get a single count for all limits. Use the limit with the longest window, where an error would last longest.
   memory.commands.keys.usedOf = ({ limits }, key) => {
-    const longest = limits.reduce((most, limit) => (limit.windowUs > most.windowUs ? limit : most));
+    const longest = limits.reduce((max, limit) => (limit.windowUs > max.windowUs ? limit : max));
     return consumed(longest, stateOfLimit(limits, key, limits.indexOf(longest)));
   };
 

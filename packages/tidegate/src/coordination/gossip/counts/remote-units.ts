@@ -179,7 +179,7 @@ export function addRemoteUnits(
     const present = units.present[index]!;
     if (present < 0) give(limit, state, -present, Number.POSITIVE_INFINITY);
     if (present > 0) {
-      const beyond = consumed(limit, state) + present - mostRepaid(limit);
+      const beyond = consumed(limit, state) + present - maxRepaid(limit);
       forgiven = Math.max(forgiven, Math.min(beyond, present));
       charge(limit, state, present);
     }
@@ -192,7 +192,7 @@ export function addRemoteUnits(
 }
 
 /** Returns the count up to which a limit repays an overshoot. Fixed and calendar windows start at 0 again. */
-function mostRepaid({ algorithm, limit }: CompiledLimit): number {
+function maxRepaid({ algorithm, limit }: CompiledLimit): number {
   if (algorithm === "sliding-window") return MAX_COUNT;
   return algorithm === "token-bucket" ? 2 * limit : limit;
 }

@@ -305,7 +305,7 @@ function updateGroup(
 }
 
 function oldest(peers: readonly PeerRecord[]): number {
-  return peers.reduce((least, { asOf }) => Math.min(least, asOf), Number.POSITIVE_INFINITY);
+  return peers.reduce((min, { asOf }) => Math.min(min, asOf), Number.POSITIVE_INFINITY);
 }
 
 /**

@@ -119,7 +119,7 @@ export class RemoteUsage {
    * Levels may refer to old limits: 100% of 10 is not 100% of 1,000. So no more than the forgiven units are added.
    */
   restoreForgiven(key: ActiveKey, policy: Policy): void {
-    const { forgiven: most, forgivenOf: register, counted } = key;
+    const { forgiven: max, forgivenOf: register, counted } = key;
     if (register === undefined) return;
     key.forgiven = 0;
     key.forgivenOf = undefined;
@@ -130,7 +130,7 @@ export class RemoteUsage {
     policy.limits.forEach((limit, index) => {
       const used = state ? consumed(limit, stateOfLimit(policy.limits, state, index)) : 0;
       const units = Math.ceil(this.#inUse(register, policy, index)) - used;
-      this.#units.present[index] = isWindow(limit) ? 0 : Math.min(Math.max(units, 0), most);
+      this.#units.present[index] = isWindow(limit) ? 0 : Math.min(Math.max(units, 0), max);
     });
     store.addRemoteUnits(policy, counted, this.#units);
   }

@@ -280,9 +280,9 @@ export class Replica {
   /** Returns the node to remove if there are too many: an obsolete one, or else the one with the oldest counts. */
   #leastUseful(): NodeState {
     const others = [...this.#nodes.values()].filter((node) => node !== this.own);
-    return others.reduce((least, node) => {
-      if (node.isObsolete !== least.isObsolete) return node.isObsolete ? node : least;
-      return node.asOf < least.asOf ? node : least;
+    return others.reduce((min, node) => {
+      if (node.isObsolete !== min.isObsolete) return node.isObsolete ? node : min;
+      return node.asOf < min.asOf ? node : min;
     });
   }
 }

@@ -105,12 +105,12 @@ export class SavedGossip implements SavedLines {
     const savedOf = ({ instance }: NodeState) => this.#versions.get(instance) ?? 0;
     let due = replica.listed().map((node) => {
       const unsaved = node.version - Math.max(savedOf(node), node.lowWatermark);
-      return { node, most: node.version + LATER_WRITES * unsaved };
+      return { node, max: node.version + LATER_WRITES * unsaved };
     });
-    const isDue = ({ node, most }: (typeof due)[number]) =>
+    const isDue = ({ node, max }: (typeof due)[number]) =>
       !node.isForgotten &&
       replica.find(node.instance) === node &&
-      savedOf(node) < Math.min(node.version, most);
+      savedOf(node) < Math.min(node.version, max);
     while (due.some(isDue)) {
       const line = this.#line("next");
       due = due.filter(isDue);

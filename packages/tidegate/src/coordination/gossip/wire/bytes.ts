@@ -112,9 +112,9 @@ export class ByteWriter {
     this.length += this.#bytes.write(value, this.length, encoding);
   }
 
-  #makeRoom(least: number): void {
-    if (this.length + least <= this.#bytes.length) return;
-    const bytes = Buffer.alloc(Math.max(2 * this.#bytes.length, this.length + least));
+  #makeRoom(min: number): void {
+    if (this.length + min <= this.#bytes.length) return;
+    const bytes = Buffer.alloc(Math.max(2 * this.#bytes.length, this.length + min));
     bytes.set(this.written);
     this.#bytes = bytes;
   }
@@ -175,34 +175,34 @@ export class ByteReader {
     if (length > 0) this.raw(length);
   }
 
-  /** Reads a number of entries, at most `most`, and checks that the remaining bytes can hold them. */
-  count(most: number, bytesEach: number): number {
+  /** Reads a number of entries, at most `max`, and checks that the remaining bytes can hold them. */
+  count(max: number, bytesEach: number): number {
     const value = this.number();
-    if (value > most || value * bytesEach > this.left)
+    if (value > max || value * bytesEach > this.left)
       throw new MalformedMessage("too many entries");
     return value;
   }
 
-  /** Reads a string of at most `most` UTF-16 code units. */
-  string(most: number): string {
+  /** Reads a string of at most `max` UTF-16 code units. */
+  string(max: number): string {
     const size = this.number();
     const isWide = size % 2 === 1;
     const length = Math.floor(size / 2);
     const bytes = isWide ? 2 * length : length;
-    if (bytes > Math.min(3 * most, this.left)) throw new MalformedMessage("a string is too long");
+    if (bytes > Math.min(3 * max, this.left)) throw new MalformedMessage("a string is too long");
     const text = isWide
       ? Buffer.from(this.raw(bytes)).toString("utf16le")
       : decode(this.raw(bytes));
-    if (text.length > most) throw new MalformedMessage("a string is too long");
+    if (text.length > max) throw new MalformedMessage("a string is too long");
     return text;
   }
 
   /** Reads a string of repeatedString(). */
-  repeatedString(most: number): string {
+  repeatedString(max: number): string {
     const number = this.number();
-    if (number === 0) this.#strings.push(this.string(most));
+    if (number === 0) this.#strings.push(this.string(max));
     const text = number === 0 ? this.#strings.at(-1) : this.#strings[number - 1];
-    if (text === undefined || text.length > most)
+    if (text === undefined || text.length > max)
       throw new MalformedMessage("unknown number of a string");
     return text;
   }

@@ -204,8 +204,7 @@ function parseLimits(text: string): CompiledLimit[] {
 }
 
 function isValid(limit: CompiledLimit): boolean {
-  const isWhole = (number: number, least: number) =>
-    Number.isSafeInteger(number) && number >= least;
+  const isWhole = (number: number, min: number) => Number.isSafeInteger(number) && number >= min;
   if (!DEFINITIONS[limit.algorithm].leasable || !isWhole(limit.limit, 0)) return false;
   if (!("unitsMax" in limit))
     return isWhole(limit.windowUs, 1) && (!("gridUs" in limit) || limit.gridUs === limit.windowUs);
