@@ -53,6 +53,8 @@ export interface RedisStoreOptions extends SharedStoreOptions {
    * Returns the password for a `url`, if it changes, such as a token that expires. It is called for each attempt to
    * connect, so cache a token that is costly to get. If it throws or takes two seconds, the last password is tried.
    * @example
+   * import type { RedisStoreOptions } from "tidegate/redis";
+   *
    * const options: RedisStoreOptions = { url: "rediss://app@host", password: () => process.env.REDIS_TOKEN! };
    */
   readonly password?: (() => string | Promise<string>) | undefined;
