@@ -120,8 +120,8 @@ function* trim(step: Step, level: number, startMs: number): Steps<Step> {
     .toSorted((a, b) => Number(isFault(b)) - Number(isFault(a)))
     .concat(step.spans.filter(isShortJob))
     .slice(0, MAX_SPANS >> halvings);
-  const most = LEVELS[level - halvings]!;
-  const tallies = yield* mapSteps(busiest, (tally) => trimKeys(tally, most));
+  const max = LEVELS[level - halvings]!;
+  const tallies = yield* mapSteps(busiest, (tally) => trimKeys(tally, max));
   const isCut = tallies.length < step.tallies.length || spans.length < needed.length;
   return { ...step, tallies, spans, level, isCut: isCut || step.isCut };
 }

@@ -74,7 +74,7 @@ export class TopKeys {
   }
 
   /** Returns the keys with the highest counts, not including inherited ones. */
-  highest(most: number): string[] {
+  highest(max: number): string[] {
     const countAt = (slot: number) => this.#counts[slot]! - this.#inherited[slot]!;
     const slots: number[] = [];
     for (let slot = 0; slot < this.#keys.length; slot += 1) if (countAt(slot) > 0) slots.push(slot);

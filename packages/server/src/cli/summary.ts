@@ -85,7 +85,7 @@ function firstOf(lines: readonly string[], max: number): string[] {
 }
 
 /** Returns a line for each policy: "api    burst of 100, refilled at 10/s; 1,000 per 1m (default, 2 overrides)". */
-export function sayPolicies(configuration: Configuration): string[] {
+export function describePolicies(configuration: Configuration): string[] {
   const { defaultPolicy } = configuration;
   const policies = Object.entries(configuration.policies);
   const shown = policies.slice(0, MAX_POLICIES);

@@ -71,9 +71,9 @@ export class Register {
     return this.#windows.length / 3;
   }
 
-  /** Returns when the writer stops using this register: after its time to live or `leastUs`, whichever is longer. */
-  expiresAt(leastUs: number): number {
-    return this.updatedAt + Math.max(1_000_000 * 2 ** this.life, leastUs);
+  /** Returns when the writer stops using this register: after its time to live or `minUs`, whichever is longer. */
+  expiresAt(minUs: number): number {
+    return this.updatedAt + Math.max(1_000_000 * 2 ** this.life, minUs);
   }
 
   /** Returns how much of a limit all nodes together had used, as that node counted it: in percent, 255 at most. */

@@ -57,8 +57,8 @@ export function measureAvailability(
     const state = stateOfLimit(limits, keyState, index);
     advance(limit, state);
     // A window's count may exceed its limit by any amount, so cap the reported debt at one full limit.
-    const least = isWindow(limit) ? -limit.limit : Number.NEGATIVE_INFINITY;
-    const remaining = Math.max(limit.limit - consumed(limit, state), least);
+    const min = isWindow(limit) ? -limit.limit : Number.NEGATIVE_INFINITY;
+    const remaining = Math.max(limit.limit - consumed(limit, state), min);
     const refill = refillOf(limit, state, spanUs);
     into.remaining = Math.min(into.remaining, remaining);
     into.surplus = Math.min(into.surplus, remaining - LOW_PART * limit.limit - LOW_ROUNDS * refill);

@@ -82,8 +82,8 @@ export class PeerLink {
 
   #sendQueued(): void {
     // After a failure, probe with a single request. A frozen peer would otherwise pile up four connections per retry.
-    const most = this.#failures === 0 ? MAX_IN_FLIGHT : 1;
-    while (this.#queue.length > 0 && this.#inFlight.size < most) {
+    const max = this.#failures === 0 ? MAX_IN_FLIGHT : 1;
+    while (this.#queue.length > 0 && this.#inFlight.size < max) {
       const delivery = this.#deliver(this.#queue.shift()!).then(() => {
         this.#inFlight.delete(delivery);
         this.#sendQueued();

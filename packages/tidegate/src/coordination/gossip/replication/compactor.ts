@@ -16,7 +16,7 @@ const FEW_KEYS = 2_000;
  * Compaction stops waiting for peers if the counted keys use MOST of the memory, or use a LARGE_PART of it while the
  * memory is FULL.
  */
-const MOST = 0.7;
+const MAX_SHARE = 0.7;
 const LARGE_PART = 0.25;
 const FULL = 0.9;
 
@@ -45,7 +45,7 @@ export class Compactor {
   /** Call it in each round. `peers` are the addresses of the expected and the reachable nodes. */
   run(peers: readonly string[], now: number): void {
     const { keys, cluster, horizonUs, retentionUs } = this.#context;
-    const isForced = keys.room < 1 || keys.fill >= (keys.totalFill >= FULL ? LARGE_PART : MAX);
+    const isForced = keys.room < 1 || keys.fill >= (keys.totalFill >= FULL ? LARGE_PART : MAX_SHARE);
     const idleUs = isForced || keys.size > FEW_KEYS ? MIN_IDLE_HORIZONS * horizonUs : retentionUs;
     const until = Math.min(now - idleUs, isForced ? now : cluster.stableAsOf - horizonUs);
     // If the memory is overfull, compact the peers' registers too: a peer with more memory would not close them.
