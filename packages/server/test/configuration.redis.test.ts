@@ -4,13 +4,14 @@ import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { fileURLToPath } from "node:url";
 import type { Environment } from "../src/config/environment.ts";
 import { loadConfiguration } from "../src/configuration.ts";
 import { accepted, load, POLICIES, rejected } from "./config/support.ts";
 import { serveFiles } from "./frontends/envoy/support.ts";
 
 const FILES = new URL("../../../test/fixtures/tls/nodes/", import.meta.url);
-const path = (name: string) => new URL(`${name}.pem`, FILES).pathname;
+const path = (name: string) => fileURLToPath(new URL(`${name}.pem`, FILES));
 const pem = (name: string) => readFileSync(path(name), "utf8");
 const STORE = "store: rediss://h\n";
 

@@ -61,7 +61,9 @@ export async function startWith(context: TestContext, files: DataFiles = {}, set
     policies: POLICIES,
     ...settings,
   });
-  const clock = configuration.peers ? runningClock() : manualClock(new Date(START));
+  // A node that reads files must not start before the time at which they were written.
+  const laterMs = Object.keys(files).length > 0 ? 60_000 : 0;
+  const clock = configuration.peers ? runningClock(laterMs) : manualClock(new Date(START));
   const { timers } = createClock(START);
   const started = await startNode(context, configuration, { clock, timers });
   const node = { ...started, ...adminOf(started.service.addresses.admin.port, TOKEN) };

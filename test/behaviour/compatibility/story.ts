@@ -8,8 +8,8 @@ import type { Clock, Limiter, PolicyOptions } from "tidegate";
 export const START = "2027-02-02T12:00:00.000Z";
 
 /** Gossip needs a clock that runs. No unit returns during a test. */
-export function runningClock(): Clock {
-  const startMs = Date.parse(START) - performance.now();
+export function runningClock(laterMs = 0): Clock {
+  const startMs = Date.parse(START) + laterMs - performance.now();
   return { now: () => Math.floor(1_000 * (startMs + performance.now())) };
 }
 

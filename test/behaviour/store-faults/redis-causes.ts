@@ -10,7 +10,7 @@ export const REDIS_CAUSES = {
   async permission({ server: { client } }) {
     const set = (rule: string) => client.call("ACL", "SETUSER", "default", rule);
     await set("-time");
-    return { reason: /lacks a permission.*ACL LOG/, repair: () => set("+time") };
+    return { reason: /forbids TIME.*grant \+time/, repair: () => set("+time") };
   },
   async readOnly({ server: { client } }) {
     await client.replicaof("127.0.0.1", 1);

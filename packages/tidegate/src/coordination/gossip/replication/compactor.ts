@@ -45,7 +45,8 @@ export class Compactor {
   /** Call it in each round. `peers` are the addresses of the expected and the reachable nodes. */
   run(peers: readonly string[], now: number): void {
     const { keys, cluster, horizonUs, retentionUs } = this.#context;
-    const isForced = keys.room < 1 || keys.fill >= (keys.totalFill >= FULL ? LARGE_PART : MAX_SHARE);
+    const isForced =
+      keys.room < 1 || keys.fill >= (keys.totalFill >= FULL ? LARGE_PART : MAX_SHARE);
     const idleUs = isForced || keys.size > FEW_KEYS ? MIN_IDLE_HORIZONS * horizonUs : retentionUs;
     const until = Math.min(now - idleUs, isForced ? now : cluster.stableAsOf - horizonUs);
     // If the memory is overfull, compact the peers' registers too: a peer with more memory would not close them.
