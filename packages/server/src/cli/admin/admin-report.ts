@@ -17,7 +17,7 @@ import { writeTable } from "../summary.ts";
 
 export function writeExplanation(explanation: Explanation): string {
   const { summary, policy, key, plan, override, denial, node, revision, fileHash } = explanation;
-  const file = explanation.code ? "" : `, file ${fileHash}`;
+  const file = explanation.code ? "" : `, policy hash ${fileHash}`;
   const table = writeTable([
     ["Key", [`${quote(key)} in ${policy}`]],
     ["History", [...(explanation.gaps ?? []), explanation.historyNote ?? []].flat()],
