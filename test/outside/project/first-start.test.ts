@@ -79,7 +79,8 @@ test("a killed install heals; two starts at once install only the service, once,
   const killed = start(["scripts/start.mjs"]);
   await eventually(() => assert.ok(existsSync(at("node_modules/.service/node_modules/pino"))));
   await killed.stop("SIGKILL");
-  const services = await Promise.all([serve(), serve()]);
+  // A second service on the same database would refuse to start.
+  const services = await Promise.all([serve(), serve({ TIDEGATE_DATA_DIRECTORY: "" })]);
   assert.deepEqual(
     services
       .map(({ output }) => output)
