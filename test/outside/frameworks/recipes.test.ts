@@ -34,7 +34,7 @@ const VERSIONS = {
 const NODE = "node --conditions=@tidegate/source";
 const TSC =
   "tsc --noEmit --strict --skipLibCheck --allowImportingTsExtensions --module nodenext --types node " +
-  `--typeRoots ${ROOT}node_modules/@types --customConditions @tidegate/source *.ts`;
+  `--typeRoots "${ROOT}node_modules/@types" --customConditions @tidegate/source *.ts`;
 const CALL_VERSION_1 = `
 import { Client } from "@modelcontextprotocol/sdk/client/index.js";
 import { InMemoryTransport } from "@modelcontextprotocol/sdk/inMemory.js";
@@ -145,7 +145,7 @@ for (const name of ["better-auth", "bullmq", "mcp", "socket-io", "trpc"]) {
   test(`the claims of the recipes about ${name} are true`, async () => {
     const file = `${name}.mjs`;
     copyFileSync(join(import.meta.dirname, "claims", file), join(installed.directory, file));
-    await installed.run(`REDIS_PORT=${redis.port} NODE_PATH=${ROOT}node_modules ${NODE} ${file}`);
+    await installed.run(`REDIS_PORT=${redis.port} NODE_PATH="${ROOT}node_modules" ${NODE} ${file}`);
   });
 }
 

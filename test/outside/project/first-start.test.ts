@@ -80,7 +80,7 @@ test("a killed install heals; two starts at once install only the service, once,
   await eventually(() => assert.ok(existsSync(at("node_modules/.service/node_modules/pino"))));
   await killed.stop("SIGKILL");
   // A second service on the same database would refuse to start.
-  const services = await Promise.all([serve(), serve({ TIDEGATE_DATA_DIRECTORY: "" })]);
+  const services = await Promise.all([serve(), serve({ TIDEGATE_DATA_DIRECTORY: at("second") })]);
   assert.deepEqual(
     services
       .map(({ output }) => output)
