@@ -29,8 +29,8 @@ export async function startProxies(servicePort: number, tlsFiles: string) {
       server {
         listen 127.0.0.1:${port};
         listen 127.0.0.1:${tlsPort} ssl;
-        ssl_certificate ${tlsFiles}certificate.pem;
-        ssl_certificate_key ${tlsFiles}key.pem;
+        ssl_certificate "${tlsFiles}certificate.pem";
+        ssl_certificate_key "${tlsFiles}key.pem";
         keepalive_requests 3;
         location / { ${pass} }
         location /limited/ { ${pass} limit_req zone=calls; limit_req_log_level info; }
