@@ -61,7 +61,7 @@ for (const [algorithm, { options }] of Object.entries(ALGORITHMS)) {
   test(`${algorithm}: the examples make a limit, and exactly the required options are needed`, () => {
     const examples = Object.entries(options).map(([name, { example }]) => [name, example]);
     const limit = { algorithm, ...Object.fromEntries(examples) };
-    assert.match(describeLimit(limit), /^(about )?\d/);
+    assert.match(describeLimit(limit), /^(about |burst of )?\d/);
     for (const [field, { required, min, max }] of Object.entries(options)) {
       const check = (value: unknown) => () => validateLimit({ ...limit, [field]: value });
       if (required) assert.throws(check(undefined), { field });
