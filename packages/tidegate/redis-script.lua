@@ -30,12 +30,12 @@ do
           requests = requests or {}
           local request2 = requests[costs]
           if not request2 then
-            local node, want, least, most, spare, keepUs, held, waiting, smallest = string.match(costs, '^l(........)(%d+),(%d+),(-?%d+),([^,]+),(%d+),(%d+),(%d+),(%d+)$')
+            local node, want, minUnits, maxUnits, spare, keepUs, held, waiting, smallest = string.match(costs, '^l(........)(%d+),(%d+),(-?%d+),([^,]+),(%d+),(%d+),(%d+),(%d+)$')
             if not node then
               request = nil
               break
             end
-            request2 = { node = node, want = tonumber(want), least = tonumber(least), most = tonumber(most), spare = tonumber(spare), keepUs = tonumber(keepUs), held = tonumber(held), waiting = tonumber(waiting), smallest = tonumber(smallest) }
+            request2 = { node = node, want = tonumber(want), minUnits = tonumber(minUnits), maxUnits = tonumber(maxUnits), spare = tonumber(spare), keepUs = tonumber(keepUs), held = tonumber(held), waiting = tonumber(waiting), smallest = tonumber(smallest) }
             requests[costs] = request2
           end
           request = request2
@@ -80,8 +80,8 @@ do
               local ceiling = (s_2 - rest) / units
               local product = ceiling * part
               local part2 = product % units
-              local most = ceiling * whole + (product - part2) / units
-              if untilFullUs > most or untilFullUs == most and rest > part2 then s_1, s_2 = now + most, ceiling * units + part2 end
+              local maxUs = ceiling * whole + (product - part2) / units
+              if untilFullUs > maxUs or untilFullUs == maxUs and rest > part2 then s_1, s_2 = now + maxUs, ceiling * units + part2 end
             until true
             do
               local used
@@ -395,18 +395,18 @@ do
         reply[start + 2] = others
         local granted
         repeat
-          local want, least, most = request.want, request.least, request.most
+          local want, minUnits, maxUnits = request.want, request.minUnits, request.maxUnits
           if want == 0 or room <= 0 or room < request.smallest then
             granted = 0
             break
           end
           local unclaimed = room > total + others and room - total - others or 0
           local granted2 = room > total and want + math.floor(request.spare * unclaimed) or math.floor(room * want / total)
-          if most >= 0 and granted2 > most and granted2 > want then granted2 = most > want and most or want end
+          if maxUnits >= 0 and granted2 > maxUnits and granted2 > want then granted2 = maxUnits > want and maxUnits or want end
           local awaited = request.waiting - request.held
           if awaited > want then awaited = want end
           if granted2 < awaited then granted2 = awaited < room and awaited or room end
-          if granted2 < least and room >= least then granted2 = least end
+          if granted2 < minUnits and room >= minUnits then granted2 = minUnits end
           granted = granted2 < request.smallest and request.smallest or granted2
         until true
         if granted > 0 then
@@ -449,8 +449,8 @@ do
                 local ceiling = (s_2 - rest) / units
                 local product = ceiling * part
                 local part2 = product % units
-                local most = ceiling * whole + (product - part2) / units
-                if untilFullUs > most or untilFullUs == most and rest > part2 then s_1, s_2 = now + most, ceiling * units + part2 end
+                local maxUs = ceiling * whole + (product - part2) / units
+                if untilFullUs > maxUs or untilFullUs == maxUs and rest > part2 then s_1, s_2 = now + maxUs, ceiling * units + part2 end
               until true
               local us
               repeat
@@ -825,8 +825,8 @@ do
               local ceiling = (s_2 - rest) / units
               local product = ceiling * part
               local part2 = product % units
-              local most = ceiling * whole + (product - part2) / units
-              if untilFullUs > most or untilFullUs == most and rest > part2 then s_1, s_2 = now + most, ceiling * units + part2 end
+              local maxUs = ceiling * whole + (product - part2) / units
+              if untilFullUs > maxUs or untilFullUs == maxUs and rest > part2 then s_1, s_2 = now + maxUs, ceiling * units + part2 end
             until true
             local us
             repeat
@@ -1204,8 +1204,8 @@ do
             local ceiling = (s_2 - rest) / units
             local product = ceiling * part
             local part2 = product % units
-            local most = ceiling * whole + (product - part2) / units
-            if untilFullUs > most or untilFullUs == most and rest > part2 then s_1, s_2 = now + most, ceiling * units + part2 end
+            local maxUs = ceiling * whole + (product - part2) / units
+            if untilFullUs > maxUs or untilFullUs == maxUs and rest > part2 then s_1, s_2 = now + maxUs, ceiling * units + part2 end
           until true
           local us
           repeat
@@ -1740,7 +1740,7 @@ if nextKey or list and list[nextCommand] then
                   local policy, s, old, ledger = state.policy, state.s, state.value, state.ledger
                   if policy.common then s[1], s[2], s[3], s[4], s[5] = 0, 0, 0, 0, 0 end
                   local head, ends, tail, unused = policy.header, now, not ledger and state.ended or '', F[7](policy, s) -- unusedFrom
-                  if state.extras ~= policy.extras then head, ends = F[129](state) end -- headOf
+                  if state.extras ~= policy.extras then head, ends = F[129](state) end -- buildHead
                   if ledger and now < ledger.ends then
                     local holds, refunds = ledger.holds, ledger.refunds or ''
                     if refunds ~= '' and type(refunds) ~= 'string' then refunds = F[140](refunds, policy) end -- refundsText
@@ -1899,7 +1899,7 @@ if nextKey or list and list[nextCommand] then
                 end
                 F[18] = function(state, us) -- keepRefunds
                   if not state.policy.hasBucket then return nil end
-                  local ledger = F[21](state) -- ledgerOf
+                  local ledger = F[21](state) -- openLedger
                   if now + us > ledger.ends then ledger.ends = now + us end
                   return ledger.refunds
                 end
@@ -1929,14 +1929,14 @@ if nextKey or list and list[nextCommand] then
                   state.ledger = { ends = ends, resetAt = resetAt, holds = holds, refunds = to <= #value and string.sub(value, to) }
                   return ends
                 end
-                F[21] = function(state) -- ledgerOf
+                F[21] = function(state) -- openLedger
                   local ledger = state.ledger or { ends = 0, resetAt = 0, holds = '', refunds = false }
                   if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[139](state, ledger.refunds) end -- readRefunds
                   state.ledger = ledger
                   return ledger
                 end
                 F[22] = function(state, since, ends, ttlUs, units) -- changeHold
-                  local ledger = state.ledger or F[21](state) -- ledgerOf
+                  local ledger = state.ledger or F[21](state) -- openLedger
                   local holds, isAdded = F[23](ledger.holds, 1, #ledger.holds, since, ends, ttlUs, units) -- withHold
                   ledger.holds = holds
                   if isAdded and ends > ledger.ends then ledger.ends = ends end
@@ -1999,9 +1999,9 @@ if nextKey or list and list[nextCommand] then
                   if not actual or actual == cost then return end
                   local state = F[4](list[i]) -- stateOf
                   if actual > cost then return F[67](state, actual - cost) end -- charge
-                  local layout = rules == state.policy.rules and state.policy or F[114](rules) -- layoutOf
+                  local layout = rules == state.policy.rules and state.policy or F[114](rules) -- parseLayout
                   if not layout then return end
-                  local marks, lacking = F[30](layout, cost, number, flags, from) -- receiptOf
+                  local marks, lacking = F[30](layout, cost, number, flags, from) -- readReceipt
                   if layout ~= state.policy then marks, lacking = F[115](layout, state.policy, cost, marks, lacking) end -- carryReceipt
                   F[68](state, cost - actual, at, marks, lacking) -- giveBack
                 end
@@ -2028,7 +2028,7 @@ if nextKey or list and list[nextCommand] then
                   if not ends then return call('SETRANGE', key, '0', status) end
                   call('SET', key, values[number], 'PX', string.format('%d', (ends - now) / 1000 + 1 + 1000))
                 end
-                F[30] = function(policy, cost, number, flags, from) -- receiptOf
+                F[30] = function(policy, cost, number, flags, from) -- readReceipt
                   local value, marks, lacking = values[number], { 0 }, flags % 4 >= 2 and {}
                   for i = 1, #policy.limits do
                     if lacking then
@@ -2071,8 +2071,8 @@ if nextKey or list and list[nextCommand] then
                   local ceiling = (b - rest) / units
                   local product = ceiling * limit.part
                   local part = product % units
-                  local most = ceiling * limit.whole + (product - part) / units
-                  if untilFullUs > most or untilFullUs == most and rest > part then s[at], s[at + 1] = now + most, ceiling * units + part end
+                  local maxUs = ceiling * limit.whole + (product - part) / units
+                  if untilFullUs > maxUs or untilFullUs == maxUs and rest > part then s[at], s[at + 1] = now + maxUs, ceiling * units + part end
                 end, wait = function(limit, s, at, cost)
                   local spare, untilFullUs = limit.capacity - cost, s[at] - now
                   if spare < 0 then return 2 ^ 1024 end
@@ -2618,8 +2618,8 @@ if nextKey or list and list[nextCommand] then
                 end
                 return finish - left - now
               end, take = F[59], charge = function(limit, s, at, units) -- takeCount
-                local most = 4000000000000000 - F[52](limit, s, at) -- consumedOfWindow
-                s[at + 1] = s[at + 1] + math.max(math.min(units, most), 0)
+                local maxUnits = 4000000000000000 - F[52](limit, s, at) -- consumedOfWindow
+                s[at + 1] = s[at + 1] + math.max(math.min(units, maxUnits), 0)
               end, give = function(limit, s, at, units, takenAt)
                 local left = units
                 if takenAt >= s[at] then
@@ -2730,7 +2730,7 @@ if nextKey or list and list[nextCommand] then
             end
           elseif n <= 68 then
             F[68] = function(state, units, takenAt, marks, lacking, isUndone) -- giveBack
-              local ledger = state.ledger and F[21](state) -- ledgerOf
+              local ledger = state.ledger and F[21](state) -- openLedger
               if ledger and takenAt <= ledger.resetAt then return false end
               local limits, s, kinds, ats = state.limits, state.s, state.policy.kinds, state.policy.ats
               for i = 1, #limits do
@@ -2918,9 +2918,9 @@ if nextKey or list and list[nextCommand] then
               requests = requests or {}
               local request = requests[text]
               if not request then
-                local node, want, least, most, spare, keepUs, held, waiting, smallest = string.match(text, '^l(........)(%d+),(%d+),(-?%d+),([^,]+),(%d+),(%d+),(%d+),(%d+)$')
+                local node, want, minUnits, maxUnits, spare, keepUs, held, waiting, smallest = string.match(text, '^l(........)(%d+),(%d+),(-?%d+),([^,]+),(%d+),(%d+),(%d+),(%d+)$')
                 if not node then return nil end
-                request = { node = node, want = tonumber(want), least = tonumber(least), most = tonumber(most), spare = tonumber(spare), keepUs = tonumber(keepUs), held = tonumber(held), waiting = tonumber(waiting), smallest = tonumber(smallest) }
+                request = { node = node, want = tonumber(want), minUnits = tonumber(minUnits), maxUnits = tonumber(maxUnits), spare = tonumber(spare), keepUs = tonumber(keepUs), held = tonumber(held), waiting = tonumber(waiting), smallest = tonumber(smallest) }
                 requests[text] = request
               end
               return request
@@ -2944,20 +2944,20 @@ if nextKey or list and list[nextCommand] then
             end
           end
         elseif n <= 83 then
-          F[83] = function(room, request, demand, heldByOthers) -- grantOf
-            local want, least, most = request.want, request.least, request.most
+          F[83] = function(room, request, demand, heldByOthers) -- computeGrant
+            local want, minUnits, maxUnits = request.want, request.minUnits, request.maxUnits
             if want == 0 or room <= 0 or room < request.smallest then return 0 end
             local unclaimed = room > demand + heldByOthers and room - demand - heldByOthers or 0
             local granted = room > demand and want + math.floor(request.spare * unclaimed) or math.floor(room * want / demand)
-            if most >= 0 and granted > most and granted > want then granted = most > want and most or want end
+            if maxUnits >= 0 and granted > maxUnits and granted > want then granted = maxUnits > want and maxUnits or want end
             local awaited = request.waiting - request.held
             if awaited > want then awaited = want end
             if granted < awaited then granted = awaited < room and awaited or room end
-            if granted < least and room >= least then granted = least end
+            if granted < minUnits and room >= minUnits then granted = minUnits end
             return granted < request.smallest and request.smallest or granted
           end
         else
-          F[84] = function(request, granted) -- holdOf
+          F[84] = function(request, granted) -- packHold
             local units = request.held + granted
             if units == 0 and request.want == 0 then return '', 0 end
             local last = now + (units > 0 and request.keepUs > 1000000 and request.keepUs or 1000000)
@@ -3246,8 +3246,8 @@ if nextKey or list and list[nextCommand] then
           end
         elseif n <= 101 then
           if n <= 100 then
-            F[100] = function(state, name, window, least, amount) -- addToTally
-              local ledger, start, id, kept, total = F[21](state), now - now % window, string.sub(name .. '        ', 1, 8), '', least -- ledgerOf
+            F[100] = function(state, name, window, minTotal, amount) -- addToTally
+              local ledger, start, id, kept, total = F[21](state), now - now % window, string.sub(name .. '        ', 1, 8), '', minTotal -- openLedger
               for position = 1, #ledger.holds, 40 do
                 local at, want, _2, ends, node = unpackNumbers('<ddddc8', ledger.holds, position)
                 if node == id and at == start and ends == start + window then total = math.max(total, want) end
@@ -3404,7 +3404,7 @@ if nextKey or list and list[nextCommand] then
             F[148](state.policy) -- nameLimits
             local limits, s, isInForce, arrivals = state.limits, {}, {}, ''
             local continued = F[107](counts, limits) -- continuedCounts
-            local absent, merged = F[128](state) -- absentOf
+            local absent, merged = F[128](state) -- loadAbsent
             for _2, count in ipairs(absent) do
               if F[103](count) > now then counts[#counts + 1] = count end -- endOf
             end
@@ -3450,7 +3450,7 @@ if nextKey or list and list[nextCommand] then
             return s, after
           end
         else
-          F[114] = function(rules) -- layoutOf
+          F[114] = function(rules) -- parseLayout
             local counts = F[127](rules .. '|' .. string.rep('\000', 512), 1, '') -- readCounts
             local layout = { counts = counts, limits = {}, marks = {}, width = 0 }
             for i, count in ipairs(counts or {}) do
@@ -3528,10 +3528,10 @@ if nextKey or list and list[nextCommand] then
                 kinds[i].advance(limits[i], state.s, ats[i])
                 room = math.min(room, limits[i].capacity - kinds[i].consumed(limits[i], state.s, ats[i]))
               end
-              local ledger = F[21](state) -- ledgerOf
+              local ledger = F[21](state) -- openLedger
               local demand, held, holds = F[82](ledger.holds, 1, #ledger.holds, request) -- otherHolds
-              local granted = F[83](room, request, demand, held) -- grantOf
-              local hold, ends = F[84](request, granted) -- holdOf
+              local granted = F[83](room, request, demand, held) -- computeGrant
+              local hold, ends = F[84](request, granted) -- packHold
               ledger.holds, ledger.ends = holds .. hold, math.max(ledger.ends, ends)
               local refunds = granted > 0 and ledger.refunds
               if granted > 0 then F[15](state, granted) end -- takeFrom
@@ -3551,7 +3551,7 @@ if nextKey or list and list[nextCommand] then
             end
           elseif n <= 120 then
             F[120] = function(i) -- reset
-              local ledger = F[21](F[4](list[i])) -- ledgerOf, stateOf
+              local ledger = F[21](F[4](list[i])) -- openLedger, stateOf
               ledger.resetAt, ledger.holds, ledger.ends = now, '', math.max(ledger.ends, now + 86400000000)
               values[list[i]], states[list[i]] = false, nil
               F[4](list[i]).ledger = ledger -- stateOf
@@ -3619,7 +3619,7 @@ if nextKey or list and list[nextCommand] then
               if not ids then return nil end
               local counts = {}
               for id in string.gmatch(ids, '[^;]+') do
-                local limit, i = F[147](id), #counts + 1 -- limitOf
+                local limit, i = F[147](id), #counts + 1 -- parseLimit
                 local s = limit and i <= 64 and #text >= at - 1 + 8 * limit.width and F[6](limit.width, text, at) -- readNumbers
                 if not s then return nil end
                 at = at + 8 * limit.width
@@ -3630,7 +3630,7 @@ if nextKey or list and list[nextCommand] then
             end
           end
         elseif n <= 128 then
-          F[128] = function(state) -- absentOf
+          F[128] = function(state) -- loadAbsent
             local extras = F[125](state) -- ownExtras
             if not extras.absent then
               extras.merged = #extras.text > 24 and F[6](3, extras.text, 1) or { 0, 0, 0 } -- readNumbers
@@ -3640,7 +3640,7 @@ if nextKey or list and list[nextCommand] then
             return extras.absent, extras.merged
           end
         else
-          F[129] = function(state) -- headOf
+          F[129] = function(state) -- buildHead
             local extras, policy = state.extras, state.policy
             local ends = extras.blockedUntil > extras.absentUntil and extras.blockedUntil or extras.absentUntil
             if ends == 0 and extras.choice == policy.choice then return policy.header, 0 end
@@ -3736,16 +3736,16 @@ if nextKey or list and list[nextCommand] then
       elseif n <= 139 then
         F[139] = function(state, value) -- readRefunds
           local width = (#value - 8) / 8
-          local numbers, all, n2, most = width > 0 and F[6](width, value, 9) or {}, {}, 1, 0 -- readNumbers
+          local numbers, all, n2, maxPassed = width > 0 and F[6](width, value, 9) or {}, {}, 1, 0 -- readNumbers
           while numbers[n2 + 1] and numbers[n2 + 1] % 1 == 0 and n2 + 1 + 2 * numbers[n2 + 1] <= width do
             local last = n2 + 1 + 2 * numbers[n2 + 1]
             local refunds = { passed = numbers[n2], list = { unpack(numbers, n2 + 2, last) } }
-            all[#all + 1], n2, most = refunds, last + 1, math.max(most, F[133](refunds, 0)) -- positionOf
+            all[#all + 1], n2, maxPassed = refunds, last + 1, math.max(maxPassed, F[133](refunds, 0)) -- positionOf
           end
           if #all == #state.limits and string.sub(value, 1, 8) == F[138](state.policy) then return all end -- idOf
           all = {}
           for i = 1, #state.limits do
-            all[i] = { passed = most, list = {} }
+            all[i] = { passed = maxPassed, list = {} }
           end
           return all
         end
@@ -3765,7 +3765,7 @@ if nextKey or list and list[nextCommand] then
         if n <= 141 then
           F[141] = function(state, action, permit) -- onAnyPermit
             local isHeld = state.policy.hasPermits and F[69](state, action, permit) ~= nil -- onPermit
-            for _2, count in ipairs(state.extras.absentUntil > now and F[128](state) or {}) do -- absentOf
+            for _2, count in ipairs(state.extras.absentUntil > now and F[128](state) or {}) do -- loadAbsent
               local isDone, units = pcall(function()
                 if count.limit.kind ~= 'cc' then return nil end
                 if action ~= 'find' then F[3]('cc').advance(count.limit, count.s, 1) end -- kindOf
@@ -3835,7 +3835,7 @@ if nextKey or list and list[nextCommand] then
         end
       end
     elseif n <= 147 then
-      F[147] = function(text) -- limitOf
+      F[147] = function(text) -- parseLimit
         local rule = string.match(string.match(text, '^(.*)#%d+$') or text, '[^=~]*$')
         local kind, first, second = string.match(rule, '^(%l%l),(%d+),(%d+)$')
         if not kind then kind, first = string.match(rule, '^(%l%l),(%d+)$') end
@@ -3871,4 +3871,4 @@ elseif mayPack and filled < 7000 then return pack(string.rep('<d', filled), unpa
 return reply
 
 -- Written by `npm run lua`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script c8bf77e822ec5527594b917276d1c3ff8a177bcb and "user_script:12", see line 12.
+-- If an error of Redis names the script 19aad7b19fcee7647f233eeec310eb90dd94be51 and "user_script:12", see line 12.

@@ -72,13 +72,13 @@ export class YamlFile {
   /** Returns a problem of `data` with its message, and with the position of `at`. */
   locate(problem: SchemaProblem, at = problem.path): FileProblem {
     const { path, atKey, repeats } = problem;
-    const first = repeats ? `, first in line ${this.positionOf(repeats).line}` : "";
+    const first = repeats ? `, first in line ${this.findPosition(repeats).line}` : "";
     const message = describeProblem(path.length > 0 ? problem : { ...problem, path: ["the file"] });
-    return { message: message + first, position: this.positionOf(at, atKey) };
+    return { message: message + first, position: this.findPosition(at, atKey) };
   }
 
   /** Returns the position of the value at a path, or of its key. If the file lacks it, that of its nearest parent. */
-  positionOf(path: Path, atKey = false): Position {
+  findPosition(path: Path, atKey = false): Position {
     let parent = this.#root;
     let found = this.#root;
     for (const key of path) {
@@ -172,18 +172,18 @@ export class YamlFile {
   #build(node: NodeId, path: Path): unknown {
     if (!this.#spend(node, path.length)) return null;
     const { type } = this.#events[node]!;
-    if (type === EVENT_ID.SCALAR) return this.#scalarOf(node);
+    if (type === EVENT_ID.SCALAR) return this.#parseScalar(node);
     const convert = (name: string | number, { value }: Nodes) =>
       this.#convert(value, [...path, name]);
     if (type === EVENT_ID.SEQUENCE)
       return Array.from(this.#ownEntries(node), (entry) => convert(...entry));
     return Object.fromEntries(
-      Array.from(this.#entriesOf(node, path), (entry) => [entry[0], convert(...entry)]),
+      Array.from(this.#collectEntries(node, path), (entry) => [entry[0], convert(...entry)]),
     );
   }
 
   /** Returns undefined for a map or a list. */
-  #scalarOf(node: NodeId): string | Unquoted | null | undefined {
+  #parseScalar(node: NodeId): string | Unquoted | null | undefined {
     const event = this.#events[node]!;
     if (event.type !== EVENT_ID.SCALAR) return undefined;
     const source = getScalarValue(this.#text, event);
@@ -193,7 +193,7 @@ export class YamlFile {
   }
 
   /** Returns the entries of a map, with those that its merge key adds. */
-  #entriesOf(map: NodeId, path: Path): ReadonlyMap<string | number, Nodes> {
+  #collectEntries(map: NodeId, path: Path): ReadonlyMap<string | number, Nodes> {
     const ownEntries = this.#ownEntries(map, (key, name, first) => {
       if (name === undefined)
         return this.#add(key, "a key must be a string, and not a map, a list or an alias");
@@ -221,7 +221,10 @@ export class YamlFile {
       return [...(this.#entries.get(value) ?? [])];
     });
     const all = [...new Map([...inherited, ...ownEntries])];
-    this.#entries.set(map, new Map(all.filter(([, { value }]) => this.#scalarOf(value) !== null)));
+    this.#entries.set(
+      map,
+      new Map(all.filter(([, { value }]) => this.#parseScalar(value) !== null)),
+    );
     return this.#entries.get(map)!;
   }
 

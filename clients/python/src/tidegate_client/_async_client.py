@@ -13,7 +13,7 @@ from ._batches import abandon, decide_in_batch
 from ._busy_keys import name_of
 from ._callers import bytes_of
 from ._client import Client, Requests, advance, duration
-from ._decision import Cost, Decision, Fields, Json, OnFailure, Settlement, TidegateError, body_of, present
+from ._decision import Cost, Decision, Fields, Json, OnFailure, Settlement, TidegateError, build_body, present
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -98,11 +98,11 @@ class AsyncClient:
         self, policy: Requests, key: str | None = None, *, id: str | None = None, **fields: Unpack[Fields]
     ) -> Decision:
         """See Client.check(). Concurrent checks of a policy share a request."""
-        return await decide_in_batch(self._sync, "check", body_of(policy, key, fields) | present(id=id))
+        return await decide_in_batch(self._sync, "check", build_body(policy, key, fields) | present(id=id))
 
     async def peek(self, policy: str, key: str, **fields: Unpack[Fields]) -> Decision:
         """See Client.peek()."""
-        body = body_of(policy, key, fields)
+        body = build_body(policy, key, fields)
         return await hold(self._sync, body, lambda: self._sync._decide("peek", body))
 
     extend = awaitable(Client.extend, is_urgent=True)
@@ -134,7 +134,7 @@ class AsyncClient:
         self, policy: Requests, key: str | None = None, *, ttl: float | None = None, **fields: Unpack[Fields]
     ) -> AbstractAsyncContextManager[Decision]:
         """See Client.reserve()."""
-        body = body_of(policy, key, fields) | present(ttl=duration(ttl))
+        body = build_body(policy, key, fields) | present(ttl=duration(ttl))
         return self._holding(lambda: hold(self._sync, body, lambda: self._sync._decide("reserve", body)))
 
     def schedule(
@@ -147,7 +147,7 @@ class AsyncClient:
         **fields: Unpack[Fields],
     ) -> AbstractAsyncContextManager[Decision]:
         """See Client.schedule()."""
-        body = body_of(policy, key, fields) | present(ttl=duration(ttl))
+        body = build_body(policy, key, fields) | present(ttl=duration(ttl))
 
         async def find_turn() -> Decision:
             woken, loop = asyncio.Event(), asyncio.get_running_loop()

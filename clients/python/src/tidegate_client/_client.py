@@ -28,7 +28,7 @@ from ._decision import (
     TidegateError,
     UnavailableError,
     Usage,
-    body_of,
+    build_body,
     present,
     read_decision,
     read_usage,
@@ -116,17 +116,17 @@ class Client:
         self, policy: Requests, key: str | None = None, *, id: str | None = None, **fields: Unpack[Fields]
     ) -> Decision:
         """Takes the cost if the request is allowed. A repetition with the same id is charged once."""
-        return self._decide("check", body_of(policy, key, fields) | present(id=id))
+        return self._decide("check", build_body(policy, key, fields) | present(id=id))
 
     def peek(self, policy: str, key: str, **fields: Unpack[Fields]) -> Decision:
         """Returns the decision of a check, and takes nothing."""
-        return self._decide("peek", body_of(policy, key, fields))
+        return self._decide("peek", build_body(policy, key, fields))
 
     def reserve(
         self, policy: Requests, key: str | None = None, *, ttl: float | None = None, **fields: Unpack[Fields]
     ) -> AbstractContextManager[Decision]:
         """Takes an estimate and permits if the request is allowed, and settles them when the block ends."""
-        body = body_of(policy, key, fields) | present(ttl=duration(ttl))
+        body = build_body(policy, key, fields) | present(ttl=duration(ttl))
         return self._holding(lambda: self._decide("reserve", body))
 
     def schedule(
@@ -139,7 +139,7 @@ class Client:
         **fields: Unpack[Fields],
     ) -> AbstractContextManager[Decision]:
         """Like reserve(), but waits for a turn. It is denied if no wait of up to `max_wait` helps."""
-        body = body_of(policy, key, fields) | present(ttl=duration(ttl))
+        body = build_body(policy, key, fields) | present(ttl=duration(ttl))
 
         def abandon(turn: Decision) -> None:
             # Not in the background: a forked worker that is terminated waits for no thread, and skips atexit.
@@ -184,16 +184,16 @@ class Client:
 
     def usage(self, policy: str, key: str, **choice: Unpack[Choice]) -> Usage:
         """Returns the true counts of a key, or raises UnavailableError."""
-        return read_usage(self._own.remote.call("usage", body_of(policy, key, choice))[1]["result"])
+        return read_usage(self._own.remote.call("usage", build_body(policy, key, choice))[1]["result"])
 
     def usage_all(self, requests: Sequence[CheckRequest]) -> list[Usage]:
         """Returns the usage of any number of keys."""
-        bodies = [body_of(requests[at : at + MAX_LIST], None, {}) for at in range(0, len(requests), MAX_LIST)]
+        bodies = [build_body(requests[at : at + MAX_LIST], None, {}) for at in range(0, len(requests), MAX_LIST)]
         return [read_usage(one) for body in bodies for one in self._own.remote.call("usage", body)[1]["result"]]
 
     def refund(self, policy: str, key: str, *, id: str | None = None, **fields: Unpack[Fields]) -> Decision:
         """Returns the units that were taken last. In an outage, "local" changes the client's own count."""
-        body = body_of(policy, key, fields) | present(id=id)
+        body = build_body(policy, key, fields) | present(id=id)
         try:
             return read_decision(self._own.remote.call("refund", body)[1])
         except UnavailableError as error:
@@ -201,7 +201,7 @@ class Client:
 
     def reset(self, policy: str, key: str, **choice: Unpack[Choice]) -> None:
         """Clears the counts of a key, releases its permits and ends its block. In an outage, see refund()."""
-        body = body_of(policy, key, choice)
+        body = build_body(policy, key, choice)
         try:
             self._change_key("reset", body)
         except UnavailableError as error:
@@ -212,7 +212,7 @@ class Client:
 
     def block(self, policy: str, key: str, seconds: float | str, **choice: Unpack[Choice]) -> None:
         """Denies a key on all nodes. `seconds` may be the text of a Retry-After, which blocks for a day at most."""
-        self._change_key("block", body_of(policy, key, choice) | {"duration": duration(seconds)})
+        self._change_key("block", build_body(policy, key, choice) | {"duration": duration(seconds)})
 
     def ping(self) -> None:
         """Raises TidegateError unless an endpoint answers."""

@@ -202,13 +202,13 @@ def present(**fields: object) -> Json:
     return {name: value for name, value in fields.items() if value is not None}
 
 
-def body_of(policy: str | Sequence[CheckRequest], key: str | None, fields: Mapping[str, Any]) -> Json:
+def build_body(policy: str | Sequence[CheckRequest], key: str | None, fields: Mapping[str, Any]) -> Json:
     """Returns the body of a request or a list. The client tests it itself, so that an outage hides no mistake."""
     if not isinstance(policy, str):
         if not 0 < len(policy) <= MAX_LIST or key is not None or fields:
             raise TidegateError(f"requests must be 1 to {MAX_LIST}, each with its own key and fields")
         rests = [{name: value for name, value in one.items() if name not in ("policy", "key")} for one in policy]
-        return {"requests": [body_of(one["policy"], one["key"], rests[at]) for at, one in enumerate(policy)]}
+        return {"requests": [build_body(one["policy"], one["key"], rests[at]) for at, one in enumerate(policy)]}
     if unknown := fields.keys() - Fields.__optional_keys__:
         raise TidegateError(f"a request may have cost, plan and limits, got {sorted(unknown)}")
     validate_key(key)

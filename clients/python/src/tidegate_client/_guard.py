@@ -9,7 +9,7 @@ from typing import Any, Generic, Required, TypedDict, TypeVar
 
 from ._address import address_key
 from ._client import Client
-from ._decision import Cost, Decision, Json, Limits, body_of
+from ._decision import Cost, Decision, Json, Limits, build_body
 from ._fallback import retry_advice
 
 T = TypeVar("T")
@@ -96,7 +96,7 @@ class Guard(Generic[R]):
             # Starlette's TestClient has this name in place of an address.
             peer = "127.0.0.1" if peer == "testclient" else peer
             key = address_key(trusted[0] if self.trust_proxy and forwarded_for else peer, self.ipv6_prefix)
-        return body_of(self.policy, str(key) if type(key) is int else key, values)
+        return build_body(self.policy, str(key) if type(key) is int else key, values)
 
 
 @dataclass
@@ -129,7 +129,7 @@ def message_of(status: int, retry_after: float | None) -> str:
     return f"{reason}. {retry_advice(retry_after)}"
 
 
-def denial_of(decision: Decision, accept: str = "") -> tuple[int, dict[str, str], bytes]:
+def build_denial(decision: Decision, accept: str = "") -> tuple[int, dict[str, str], bytes]:
     """Returns a page for the Accept header of a browser, or else a problem document."""
     assert decision.problem is not None
     if "text/html" in accept and "json" not in accept:

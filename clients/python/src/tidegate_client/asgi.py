@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable, MutableMapping
 from typing import Any, Unpack
 
 from ._async_client import AsyncClient, guard_request
-from ._guard import Guard, Options, denial_of, validate_client
+from ._guard import Guard, Options, build_denial, validate_client
 
 __all__ = ["RateLimitMiddleware"]
 
@@ -29,7 +29,7 @@ class RateLimitMiddleware:
         decision = await guard_request(self._client._sync, call)
         scope.setdefault("state", {})["rate_limit"] = decision
         if not decision.allowed:
-            status, headers, body = denial_of(decision, dict(scope["headers"]).get(b"accept", b"").decode("latin-1"))
+            status, headers, body = build_denial(decision, dict(scope["headers"]).get(b"accept", b"").decode("latin-1"))
             await send({"type": "http.response.start", "status": status, "headers": encoded(headers)})
             return await send({"type": "http.response.body", "body": body})
 

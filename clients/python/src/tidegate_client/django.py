@@ -13,7 +13,7 @@ from django.http import HttpRequest, HttpResponse
 from ._async_client import guard_request
 from ._client import Client
 from ._decision import Decision, Json
-from ._guard import Guard, Options, Visit, denial_of, validate_client
+from ._guard import Guard, Options, Visit, build_denial, validate_client
 from .wsgi import addresses_of
 
 __all__ = ["rate_limit"]
@@ -28,12 +28,12 @@ def rate_limit(client: Client, **options: Unpack[Options[HttpRequest]]) -> Calla
     for name in guard.async_names():
         setattr(guard, name, async_to_sync(getattr(guard, name)))
 
-    def body_of(request: HttpRequest) -> Json | None:
+    def build_body(request: HttpRequest) -> Json | None:
         return guard.body(request, *addresses_of(request.META))
 
     def decorate(view: View) -> View:
         def limited(request: HttpRequest, *args: Any, **kwargs: Any) -> Any:
-            if not (call := body_of(request)):
+            if not (call := build_body(request)):
                 return view(request, *args, **kwargs)
             if not (decision := record(request, client._guard(call))):
                 return denial(request, decision)
@@ -47,7 +47,7 @@ def rate_limit(client: Client, **options: Unpack[Options[HttpRequest]]) -> Calla
 
         async def async_limited(request: HttpRequest, *args: Any, **kwargs: Any) -> Any:
             # In a thread, `request.user` may ask the database.
-            if not (call := await sync_to_async(body_of)(request)):
+            if not (call := await sync_to_async(build_body)(request)):
                 return await view(request, *args, **kwargs)
             if not (decision := record(request, await guard_request(client, call))):
                 return denial(request, decision)
@@ -76,7 +76,7 @@ def unwrapped(request: HttpRequest) -> HttpRequest:
 
 
 def denial(request: HttpRequest, decision: Decision) -> HttpResponse:
-    status, headers, body = denial_of(decision, request.headers.get("accept", ""))
+    status, headers, body = build_denial(decision, request.headers.get("accept", ""))
     return HttpResponse(body, status=status, headers=headers)
 
 

@@ -9,7 +9,7 @@ from fastapi.requests import HTTPConnection
 
 from ._async_client import AsyncClient, guard_request
 from ._decision import Decision
-from ._guard import Guard, Options, denial_of, validate_client
+from ._guard import Guard, Options, build_denial, validate_client
 from .asgi import addresses_of
 
 __all__ = ["DeniedError", "rate_limit", "send_denial"]
@@ -26,7 +26,7 @@ class DeniedError(HTTPException):
 
 async def send_denial(request: Request, error: DeniedError) -> Response:
     """Sends the denial of the middlewares: FastAPI(exception_handlers={DeniedError: send_denial})."""
-    status, headers, body = denial_of(error.decision, request.headers.get("accept", ""))
+    status, headers, body = build_denial(error.decision, request.headers.get("accept", ""))
     return Response(body, status, headers)
 
 

@@ -7,7 +7,7 @@ from typing import Unpack, cast
 from flask import Blueprint, Flask, Request, Response, after_this_request, g, request
 
 from ._client import Client
-from ._guard import Guard, Options, Visit, denial_of, validate_client
+from ._guard import Guard, Options, Visit, build_denial, validate_client
 from .wsgi import addresses_of, ending
 
 __all__ = ["limit_requests"]
@@ -32,7 +32,7 @@ def limit_requests(app: Flask | Blueprint, client: Client, **options: Unpack[Opt
             return None
         decision = g.rate_limit = client._guard(call)
         if not decision.allowed:
-            status, headers, body = denial_of(decision, request.headers.get("accept", ""))
+            status, headers, body = build_denial(decision, request.headers.get("accept", ""))
             return Response(body, status, headers)
         visit = Visit(client, decision)
         g.setdefault("tidegate_visits", []).append(visit)

@@ -9,7 +9,7 @@ from typing import Any, Unpack, cast
 from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
 
 from ._client import Client
-from ._guard import Guard, Options, Visit, denial_of, validate_client
+from ._guard import Guard, Options, Visit, build_denial, validate_client
 
 __all__ = ["RateLimitMiddleware"]
 
@@ -28,7 +28,7 @@ class RateLimitMiddleware:
             return self._app(environ, start_response)
         decision = environ["tidegate.rate_limit"] = self._client._guard(call)
         if not decision.allowed:
-            status, headers, denial = denial_of(decision, environ.get("HTTP_ACCEPT", ""))
+            status, headers, denial = build_denial(decision, environ.get("HTTP_ACCEPT", ""))
             start_response(f"{status} {HTTPStatus(status).phrase}", list(headers.items()))
             return [denial]
         visit = Visit(self._client, decision)

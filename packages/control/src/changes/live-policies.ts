@@ -228,7 +228,7 @@ export class LivePolicies {
   }
 
   /** Returns the change that has set the override in force for a key; undefined if it is from the file. */
-  changeOf(policy: string, key: string): Change | undefined {
+  findChange(policy: string, key: string): Change | undefined {
     const build = this.#builds.get(policy);
     const written = build?.file?.overrides.get(canonicalKey(key));
     if (build === undefined || build.policy?.overrides.get(key) === written) return undefined;

@@ -252,11 +252,11 @@ export class PolicyBuild {
 
   /** Returns the override that results from the file's and from those changes that fit. */
   #join(written: OverrideOptions | undefined, changes: KeyChanges): OverrideOptions | undefined {
-    const plan = changes.plan && this.#overrideOf(changes.plan);
+    const plan = changes.plan && this.#validateOverride(changes.plan);
     const inFile = written?.blocked && this.file!.overrides.get(canonicalKey(written.key));
     const isBlocked =
       inFile && changes.other && isBlockedSince(changes.other, defineOverride(inFile));
-    const other = isBlocked ? undefined : changes.other && this.#overrideOf(changes.other);
+    const other = isBlocked ? undefined : changes.other && this.#validateOverride(changes.other);
     const joined = layered(written, plan, other);
     try {
       // The limits were not checked with this plan yet.
@@ -272,7 +272,7 @@ export class PolicyBuild {
    * Returns the override that a change sets, or undefined if it does not fit the policy. Reports a problem in that
    * case, and also if no forward auth endpoint or Envoy rule builds its key.
    */
-  #overrideOf(change: Change): OverrideOptions | undefined {
+  #validateOverride(change: Change): OverrideOptions | undefined {
     const override = optionsOf(change);
     const { key, plan } = override;
     // A reload may remove the plan of 100,000 keys. An error for each would hold up all changes for seconds.

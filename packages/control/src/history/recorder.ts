@@ -114,7 +114,7 @@ export class Recorder {
     const tallies = isAsked(sinceMs) && (await inSlices(telemetry.tallies(), timers));
     const parts = this.#parts.filter(({ minuteMs }) => isAsked(minuteMs));
     // After a rotation, these tallies are in a part already.
-    if (tallies && sinceMs === this.#sinceMs) parts.push(this.#partOf(tallies));
+    if (tallies && sinceMs === this.#sinceMs) parts.push(this.#buildPart(tallies));
     let failure: string | undefined;
     const names = starts.map((atMs) => nameOf(stepMs, atMs));
     const packed = await (asksStore ? store.get(names) : Promise.resolve([])).catch((error) => {
@@ -127,7 +127,7 @@ export class Recorder {
       const all = [stored];
       for (const part of parts) {
         if (startOf(part.minuteMs, stepMs) === atMs && !this.#isIn(stored, part))
-          all.push(await this.#stepOf(part));
+          all.push(await this.#buildStep(part));
       }
       steps.push(all.length === 1 ? stored : await inSlices(addSteps(all), timers));
     }
@@ -155,7 +155,7 @@ export class Recorder {
     try {
       for (let part = this.#parts[0]; part !== undefined; part = this.#parts[0]) {
         part.isSent = true;
-        const step = await this.#stepOf(part);
+        const step = await this.#buildStep(part);
         const packed = await pack(step, this.#options.timers);
         for (const { stepMs } of TIERS)
           await this.#write({ stepMs, startMs: startOf(part.minuteMs, stepMs) }, step, packed);
@@ -203,7 +203,7 @@ export class Recorder {
   }
 
   #record(tallies: readonly PolicyTally[]): void {
-    const part = this.#partOf(tallies);
+    const part = this.#buildPart(tallies);
     const hasEnded = this.#spans.some((span) => span.isOver);
     this.#spans = this.#spans.filter((span) => !span.isOver);
     this.#sinceMs = this.#now();
@@ -217,7 +217,7 @@ export class Recorder {
     if (this.#parts.length > MAX_PARTS) this.#parts.shift();
   }
 
-  #partOf(tallies: readonly PolicyTally[]): HistoryPart {
+  #buildPart(tallies: readonly PolicyTally[]): HistoryPart {
     const { settings, timers } = this.#options;
     const sinceMs = this.#sinceMs;
     for (const span of this.#spans) if (!span.isOver) span.seenMs = this.#now();
@@ -248,7 +248,7 @@ export class Recorder {
     return pack(await inSlices(addSteps(steps), timers), timers, startMs);
   }
 
-  async #stepOf(part: HistoryPart): Promise<Step> {
+  async #buildStep(part: HistoryPart): Promise<Step> {
     return {
       ...(await trafficOf(part)),
       spans: part.spans,

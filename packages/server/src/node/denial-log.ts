@@ -108,14 +108,14 @@ export class DenialLog {
     this.#byKey.clear();
     this.#repeats = [];
     this.#skipped = 0;
-    const steps = mapSteps(sample, (line) => printable(JSON.stringify(this.#fieldsOf(line))));
+    const steps = mapSteps(sample, (line) => printable(JSON.stringify(this.#buildFields(line))));
     const lines = await inSlices(steps, timers);
     if (skipped > 0) lines.push(JSON.stringify({ time: timers.timestamp(), skipped }));
     if (!(await this.#append(`${lines.join("\n")}\n`)))
       this.#skipped += sample.reduce((sum, line) => sum + countOf(line), skipped);
   }
 
-  #fieldsOf({ denial, id }: SampledLine): object {
+  #buildFields({ denial, id }: SampledLine): object {
     const { at: time, policy, key } = denial;
     if ("count" in denial) return { time, policy, key, source: "quota", count: denial.count };
     const { limitName, limit, cost, source, node } = denial;

@@ -69,7 +69,7 @@ export function readScenario(
   const seen = new Set<string>();
   for (const problem of problems) {
     const { path, ...parts } = problem;
-    const identity = JSON.stringify([file.positionOf(path), path.at(-1), parts]);
+    const identity = JSON.stringify([file.findPosition(path), path.at(-1), parts]);
     if (!seen.has(identity)) file.problems.push(file.locate(problem));
     seen.add(identity);
   }

@@ -77,7 +77,7 @@ export class Meter {
     this.#time = time;
     this.#ideal = createIdeal(subject, time, (request, allowed) => {
       if (allowed) this.#allowedByIdeal(request);
-      else this.#countOf(request.key).isWithin = false;
+      else this.#getOrCreateCount(request.key).isWithin = false;
     });
     this.#shares = new FairShares(subject);
     this.#traffic = traffic.map(({ name }) => ({
@@ -107,7 +107,7 @@ export class Meter {
     const { atUs, key, units, stream } = request;
     this.#requests += 1;
     this.#reportProgress();
-    const count = this.#countOf(key);
+    const count = this.#getOrCreateCount(key);
     count.requests += 1;
     count.waiting += units;
     this.#traffic[stream]!.units += units;
@@ -117,7 +117,7 @@ export class Meter {
   }
 
   #allowedByIdeal({ atUs, key, units, stream }: SimulatedRequest): void {
-    this.#countOf(key).ideal += units;
+    this.#getOrCreateCount(key).ideal += units;
     this.#traffic[stream]!.idealUnits += units;
     this.#intervals.add("idealUnits", atUs, units);
     addTo(this.#seconds.ideal, Math.floor(atUs / 1e6), units);
@@ -129,7 +129,7 @@ export class Meter {
     { allowed, source }: Pick<Decision, "allowed" | "source">,
   ): void {
     const nowUs = this.#time.nowUs - this.#subject.startUs;
-    const count = this.#countOf(key);
+    const count = this.#getOrCreateCount(key);
     count.waiting -= units;
     this.#latency.add(nowUs - atUs);
     addTo(this.#sources, source, 1);
@@ -152,7 +152,7 @@ export class Meter {
   /** Counts a request that will never be answered. */
   lost({ key, units }: SimulatedRequest): void {
     this.#lost += 1;
-    this.#countOf(key).waiting -= units;
+    this.#getOrCreateCount(key).waiting -= units;
   }
 
   /** Units requested, allowed, and allowed by the ideal so far. */
@@ -166,7 +166,7 @@ export class Meter {
 
   /** Whether the ideal has allowed all requests of a key so far. */
   isWithin(key: string): boolean {
-    return this.#countOf(key).isWithin;
+    return this.#getOrCreateCount(key).isWithin;
   }
 
   measured(): Measured {
@@ -221,7 +221,7 @@ export class Meter {
     };
   }
 
-  #countOf(key: string): KeyUnits {
+  #getOrCreateCount(key: string): KeyUnits {
     let count = this.#keys.get(key);
     if (count === undefined) {
       count = {

@@ -209,7 +209,7 @@ export class SimulatedNode {
     const { store, backend, witness } = this.#options;
     const connection = this.#connection;
     const asked = toCheckRequest(request);
-    const parts = this.#partsOf(request);
+    const parts = this.#buildParts(request);
     const answered = (decision: Decision, decidedUs: number, endUs?: number) => {
       this.#pending.delete(request);
       witness.answered({ request, decision, node: this, life, parts, endUs, decidedUs });
@@ -236,7 +236,7 @@ export class SimulatedNode {
     });
   }
 
-  #partsOf(request: SimulatedRequest): Part[] {
+  #buildParts(request: SimulatedRequest): Part[] {
     const { key, plan, cost } = toCheckRequest(request);
     const { used = cost } = request.traffic;
     const { policies = [] } = this.#options.configuration.limitsOf(key, plan, this.clockUs) ?? {};

@@ -58,7 +58,7 @@ export interface LeaseSize {
  * @param demand units that all nodes want, this one included.
  * @param heldByOthers units in the leases of other nodes. Nothing comes on top once they hold as many as are left.
  */
-export function grantOf(
+export function computeGrant(
   room: number,
   size: LeaseSize,
   min: number,

@@ -137,7 +137,7 @@ export class Counter {
     key: readonly unknown[],
     rule: HitRule,
   ): Promise<Decision & { readonly hits: number }> {
-    const request = this.#requestOf(key, rule);
+    const request = this.#buildRequest(key, rule);
     let decision = await this.#limiter[method](request).catch(this.#ignoreOutage);
     if (decision === undefined || decision.source === "fail-open") {
       if (this.#options.onStoreFailure === "error")
@@ -155,7 +155,7 @@ export class Counter {
   }
 
   async reset(key: readonly unknown[]): Promise<void> {
-    const request = { policy: this.#name, key: this.#keyOf(key) };
+    const request = { policy: this.#name, key: this.#buildKey(key) };
     await this.#limiter.reset(request).catch(this.#ignoreOutage);
   }
 
@@ -171,11 +171,11 @@ export class Counter {
       throw error;
   };
 
-  #keyOf(parts: readonly unknown[]): string {
+  #buildKey(parts: readonly unknown[]): string {
     return JSON.stringify([this.#options.prefix, ...parts.map(String)]);
   }
 
-  #requestOf(key: readonly unknown[], rule: HitRule): CheckRequest {
+  #buildRequest(key: readonly unknown[], rule: HitRule): CheckRequest {
     const { windowMs, limit, slides, cost = 1, blockMs = 0 } = rule;
     if (this.#limits.size + this.#blockingPolicies.size >= MAX_RULES) {
       // The counts stay in the store.
@@ -190,7 +190,7 @@ export class Counter {
       this.#limiter.setPolicy(policy, { ...this.#policy, blockFor: durationOf(blockMs) });
       this.#blockingPolicies.add(policy);
     }
-    return { policy, key: this.#keyOf(key), cost, limits: this.#limits.get(numbers)! };
+    return { policy, key: this.#buildKey(key), cost, limits: this.#limits.get(numbers)! };
   }
 }
 

@@ -53,9 +53,9 @@ export function fastifyRateLimitStore(options: DropInOptions): FastifyRateLimitS
     readonly #scope: string;
     /** Undefined if a function chooses it. Only then is the argument read: before version 10, that is `max`. */
     readonly #windowMs: number | undefined;
-    readonly incr = this.#callOf("check");
-    readonly read = this.#callOf("peek");
-    readonly decr = this.#callOf("refund");
+    readonly incr = this.#createCountFunction("check");
+    readonly read = this.#createCountFunction("peek");
+    readonly decr = this.#createCountFunction("refund");
 
     constructor(settings: PluginSettings) {
       for (const field of ["continueExceeding", "exponentialBackoff"] as const) {
@@ -75,7 +75,7 @@ export function fastifyRateLimitStore(options: DropInOptions): FastifyRateLimitS
       return new TidegateStore(settings);
     }
 
-    #callOf(method: "check" | "peek" | "refund"): CountFunction {
+    #createCountFunction(method: "check" | "peek" | "refund"): CountFunction {
       const count = async (key: string, chosenMs: unknown) => {
         const windowMs = this.#windowMs ?? hostNumber("timeWindow", chosenMs);
         const { hits, resetAfterMs } = await counter.call(method, [this.#scope, key], { windowMs });

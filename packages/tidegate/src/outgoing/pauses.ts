@@ -80,8 +80,8 @@ export class Pauses {
     const call: SentCall = {
       follow: async (response, backoffMs = 0) => {
         call.end();
-        const quotas = this.#quotasOf(response);
-        const { isDenied, waitMs } = this.#verdictOf(response, quotas);
+        const quotas = this.#readQuotas(response);
+        const { isDenied, waitMs } = this.#readVerdict(response, quotas);
         // A late response describes a window that is over, if the API has served a call from after its reset.
         const current = quotas.filter(
           ({ resetAfterMs }) => sentAt + resetAfterMs > traffic.servedAt,
@@ -121,7 +121,7 @@ export class Pauses {
   }
 
   /** Returns whether the API has denied the call, and the wait that it asks of all calls, or 0. */
-  #verdictOf({ status, headers }: ResponseHead, quotas: readonly StatedQuota[]) {
+  #readVerdict({ status, headers }: ResponseHead, quotas: readonly StatedQuota[]) {
     const isDenied = status === 429 || status === this.#options.deniedStatus;
     if (!isDenied && status !== 403 && status !== 503) return { isDenied, waitMs: 0 };
     const statedMs = readWaitMs(headers, nowMs());
@@ -136,7 +136,7 @@ export class Pauses {
     return { isDenied: isDenied || (status === 403 && isLimited), waitMs };
   }
 
-  #quotasOf({ status, headers }: ResponseHead): readonly StatedQuota[] {
+  #readQuotas({ status, headers }: ResponseHead): readonly StatedQuota[] {
     // A response from a cache has the numbers of an earlier call.
     if (Number(headers.get("age")) > 0) return [];
     try {

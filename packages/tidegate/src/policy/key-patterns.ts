@@ -81,7 +81,7 @@ export class KeyPatterns<Entry> {
 
   #setPattern(pattern: string, entry: Entry | undefined): void {
     const [before = "", after = ""] = pattern.split("*");
-    const shape = this.#shapeOf(before.length, after.length);
+    const shape = this.#getOrCreateShape(before.length, after.length);
     hashPieces(before + after, before.length, after.length);
     const hash = joinedHash(before.length, after.length);
     const same = shape.patterns.get(hash) ?? [];
@@ -94,7 +94,7 @@ export class KeyPatterns<Entry> {
   }
 
   /** Returns the shape; adds it if it is new. */
-  #shapeOf(before: number, after: number): Shape<Entry> {
+  #getOrCreateShape(before: number, after: number): Shape<Entry> {
     const known = this.#shapes.find((shape) => shape.before === before && shape.after === after);
     if (known !== undefined) return known;
     const shape = { before, after, patterns: new Map<number, Pattern<Entry>[]>() };

@@ -172,7 +172,7 @@ export function withCrossings(
 }
 
 /** Like buildOutcome(), for a command that took nothing. */
-export function standingOf(
+export function buildUntakenOutcome(
   parts: readonly Part[],
   answers: readonly PartAnswer[],
   { done, at, source }: { readonly done: boolean; readonly at: number; readonly source: Source },

@@ -6,7 +6,7 @@ import { calendarWindow, fixedWindow, type Limit, slidingWindow, tokenBucket } f
 import { fc } from "tidegate-test-support/fast-check";
 import { sized } from "tidegate-test-support/size";
 import { advance, take } from "../../src/algorithms/dispatch.ts";
-import { grantOf, leftOf, windowLeft } from "../../src/algorithms/lease.ts";
+import { computeGrant, leftOf, windowLeft } from "../../src/algorithms/lease.ts";
 import { createState, mapLimits } from "../../src/algorithms/state.ts";
 import { MAX_UNITS } from "../../src/options/options.ts";
 import { numbersOf } from "../support/numbers-of.ts";
@@ -45,7 +45,7 @@ const TABLE: [
 test("a grant depends on room, want, least, demand and spare", () => {
   for (const [room, want, min, demand, spare, expected, max = Infinity] of TABLE) {
     const said = `${room} ${want} ${min} ${demand} ${spare}`;
-    assert.equal(grantOf(room, { want, spare, max }, min, demand), expected, said);
+    assert.equal(computeGrant(room, { want, spare, max }, min, demand), expected, said);
   }
 });
 
@@ -61,7 +61,7 @@ test("a grant is at most the room, at least `min` if available, and all of `want
       fc.double({ min: 0, max: 1, noNaN: true }),
       (room, want, of, others, spare) => {
         const min = Math.min(of, want);
-        const granted = grantOf(room, { want, spare }, min, want + others);
+        const granted = computeGrant(room, { want, spare }, min, want + others);
         assert.ok(Number.isInteger(granted) && granted >= 0 && granted <= room);
         if (room >= min) assert.ok(granted >= min);
         if (room >= want + others) assert.ok(granted >= want);
@@ -85,7 +85,7 @@ test("consecutive grants never exceed the room, for any nodes", () => {
       let demand = 0;
       for (const { want, min, spare } of all) {
         demand += want;
-        room -= grantOf(room, { want, spare }, Math.min(min, want), demand);
+        room -= computeGrant(room, { want, spare }, Math.min(min, want), demand);
         assert.ok(room >= 0);
       }
     }),

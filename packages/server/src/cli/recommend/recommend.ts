@@ -67,7 +67,7 @@ async function evaluate(file: string, flags: RecommendFlags, context: Context) {
     durationMs,
     ladder,
     recommended: chosen?.units ?? null,
-    command: chosen ? commandOf(policy, chosen) : null,
+    command: chosen ? formatCommand(policy, chosen) : null,
     simulateCommand: chosen ? writeSimulateCommand(file, flags, chosen) : null,
   };
 }
@@ -81,7 +81,7 @@ function writeSimulateCommand(file: string, flags: LogFields, { limit }: Rung): 
   return `tidegate simulate ${inShell(file)} --limit "${writeLimit(limit)}"${fields.join("")}`;
 }
 
-function commandOf(policy: string, { limit }: Rung): string {
+function formatCommand(policy: string, { limit }: Rung): string {
   const options = `--shadow --limit "${writeLimit(limit)}" --reason "recommended from a log"`;
   return `tidegate policy set ${policy}-trial ${options}`;
 }

@@ -93,7 +93,7 @@ export function repeatable(batch: Batch, policies: LivePolicies): Omit<RecentBat
   const json = new TextEncoder().encode(JSON.stringify({ ...batch, revision: undefined }));
   return {
     bytes: json.length + OBJECT_BYTES,
-    editsOf: (log, nowMs) =>
+    buildEdits: (log, nowMs) =>
       planEdits(JSON.parse(new TextDecoder().decode(json)), { log, policies }, nowMs, []),
   };
 }
@@ -101,7 +101,7 @@ export function repeatable(batch: Batch, policies: LivePolicies): Omit<RecentBat
 export function repeatableRemoval(edit: Edit & Authorship): Omit<RecentBatch, "at"> {
   return {
     bytes: JSON.stringify(edit).length + OBJECT_BYTES,
-    *editsOf(log, nowMs) {
+    *buildEdits(log, nowMs) {
       yield;
       return log.inForce(edit, nowMs) ? [edit] : [];
     },

@@ -120,7 +120,7 @@ function* lasting(
   const policy = policies.byName.get(name);
   for (const override of policy ? overridesAt(policy, nowMs) : []) {
     const { key } = override;
-    const cover = override.until === undefined ? undefined : policies.changeOf(name, key);
+    const cover = override.until === undefined ? undefined : policies.findChange(name, key);
     if (cover?.kind !== "override") {
       yield override;
       continue;

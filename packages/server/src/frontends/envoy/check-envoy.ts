@@ -57,7 +57,7 @@ export async function completeEnvoy(settings: EnvoySettings & LimiterSettings, l
   const { readRatelimitFiles } = await import("./ratelimit/ratelimit-files.ts");
   const keepsExtras = loading.sources.translated !== undefined;
   const imported = readRatelimitFiles(files, (name) => loading.watch(name), keepsExtras);
-  const position = loading.sources.file?.positionOf(["envoy", "files"]);
+  const position = loading.sources.file?.findPosition(["envoy", "files"]);
   for (const problem of imported.problems) loading.problems.push({ position, ...problem });
   for (const warning of imported.warnings) loading.warnings.push(warning);
   for (const name of Object.keys(envoy.domains).filter((domain) => imported.domains.has(domain)))

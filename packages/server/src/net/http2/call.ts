@@ -263,7 +263,7 @@ export class Http2Stream implements ServerCall, Outgoing {
     let at = 0;
     while (this.#isReading && this.#length - at >= PREFIX_BYTES) {
       const size = bytes.readUInt32BE(at + 1);
-      const rejection = this.#rejectionOf(bytes[at]!, size);
+      const rejection = this.#findRejection(bytes[at]!, size);
       if (rejection !== undefined) {
         const fallback = rejection.code === STATUS.resourceExhausted && this.head.method?.fallback;
         if (fallback) this.reply(fallback(rejection.details));
@@ -293,7 +293,7 @@ export class Http2Stream implements ServerCall, Outgoing {
   }
 
   /** Decides by the prefix of a message whether to collect and decompress it. */
-  #rejectionOf(flag: number, size: number): CallStatus | undefined {
+  #findRejection(flag: number, size: number): CallStatus | undefined {
     if (size > this.#maxBytes) {
       const details = `a message must have at most ${this.#maxBytes} bytes, got ${size}`;
       return { code: STATUS.resourceExhausted, details };

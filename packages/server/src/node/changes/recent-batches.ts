@@ -12,7 +12,7 @@ export interface RecentBatch {
   readonly at: string;
   readonly bytes: number;
   /** Returns the edits for the keys that differ now. */
-  editsOf(log: ChangeLog, nowMs: number): Steps<(Edit & Authorship)[]>;
+  buildEdits(log: ChangeLog, nowMs: number): Steps<(Edit & Authorship)[]>;
 }
 
 /** Room for about 200,000 keys. */
@@ -54,7 +54,7 @@ export class RecentBatches {
       const { at } = batch;
       try {
         await shared.update(function* (log) {
-          const edits = (yield* batch.editsOf(log, nowMs)).filter((edit) => {
+          const edits = (yield* batch.buildEdits(log, nowMs)).filter((edit) => {
             const last = log.latest(edit);
             return last !== undefined && late.has(last) && last.at < at && at > log.compactedAt;
           });

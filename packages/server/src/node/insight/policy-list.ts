@@ -43,7 +43,7 @@ export function showOverride(
   name: string,
   override: OverrideOptions,
 ): OverrideEntry {
-  const change = policies.changeOf(name, override.key);
+  const change = policies.findChange(name, override.key);
   return {
     key: override.key,
     ...defineOverride(override),

@@ -42,8 +42,8 @@ local function slidingWindow()
     end,
     take = takeCount,
     charge = function(limit, s, at, units)
-      local most = MAX_COUNT - consumedOfWindow(limit, s, at)
-      s[at + 1] = s[at + 1] + max(min(units, most), 0)
+      local maxUnits = MAX_COUNT - consumedOfWindow(limit, s, at)
+      s[at + 1] = s[at + 1] + max(min(units, maxUnits), 0)
     end,
     give = function(limit, s, at, units, takenAt)
       local left = units

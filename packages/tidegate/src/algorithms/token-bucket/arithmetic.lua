@@ -66,9 +66,9 @@ local function tokenBucket()
       local ceiling = (b - rest) / units
       local product = ceiling * limit.part
       local part = product % units
-      local most = ceiling * limit.whole + (product - part) / units
-      if untilFullUs > most or (untilFullUs == most and rest > part) then
-        s[at], s[at + 1] = now + most, ceiling * units + part
+      local maxUs = ceiling * limit.whole + (product - part) / units
+      if untilFullUs > maxUs or (untilFullUs == maxUs and rest > part) then
+        s[at], s[at + 1] = now + maxUs, ceiling * units + part
       end
     end,
     wait = function(limit, s, at, cost)

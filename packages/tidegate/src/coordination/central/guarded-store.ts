@@ -308,7 +308,7 @@ export class GuardedStore implements PolicyStore {
 
   /** Like #decideKnown(), for a take. */
   #takeKnown({ command, circuit }: RoutedTake, down: boolean): Outcome | undefined {
-    const denial = this.#denialOf(command, down);
+    const denial = this.#findDenial(command, down);
     return denial ?? (down ? this.#answers.take(command, circuit.untilProbeMs) : undefined);
   }
 
@@ -334,7 +334,8 @@ export class GuardedStore implements PolicyStore {
     fallback: (routed, error) => {
       const outcome =
         error === OVERLOADED
-          ? (this.#denialOf(routed.command, true) ?? shed(routed.command.parts, this.#clock.now()))
+          ? (this.#findDenial(routed.command, true) ??
+            shed(routed.command.parts, this.#clock.now()))
           : this.#takeKnown(routed, true)!;
       if (routed.wasSent && this.#users > 0 && !this.#store.isServerless)
         this.#late.add(routed.command);
@@ -362,7 +363,7 @@ export class GuardedStore implements PolicyStore {
   /**
    * Returns a cached denial of any part. Undefined if the store may have a record, or must charge or record a waiter.
    */
-  #denialOf(take: TakeCommand, down: boolean): Outcome | undefined {
+  #findDenial(take: TakeCommand, down: boolean): Outcome | undefined {
     if (this.#denials.isEmpty || mayBeRecorded(take)) return undefined;
     if ((take.chargeDenied || take.parts.some(({ keepUs }) => keepUs)) && !down) return undefined;
     const now = this.#clock.now();

@@ -35,7 +35,7 @@ export class LateTakes {
     this.#unanswered.get(take)?.();
     this.#unanswered.delete(take);
     if (!holdsFreshPermit(take) && !(wasDenied && take.record?.fresh)) return undefined;
-    return settlementOf(take, wasDenied ? 0 : undefined);
+    return buildSettlement(take, wasDenied ? 0 : undefined);
   }
 
   stop(): void {
@@ -47,7 +47,7 @@ export class LateTakes {
     const cancel = this.#timer.after(
       PAUSE_MS,
       async () => {
-        const isSent = await this.#send(settlementOf(take, 0)).catch(() => undefined);
+        const isSent = await this.#send(buildSettlement(take, 0)).catch(() => undefined);
         if (this.#unanswered.delete(take) && !isSent && leftMs > PAUSE_MS)
           this.#plan(take, leftMs - PAUSE_MS);
       },
@@ -61,7 +61,7 @@ function holdsFreshPermit({ isOnce, permit, parts }: TakeCommand): boolean {
   return !!isOnce && permit !== undefined && parts.some(({ policy }) => policy.hasPermits);
 }
 
-function settlementOf({ parts, record, permit }: TakeCommand, used: 0 | undefined): HeldCommand {
+function buildSettlement({ parts, record, permit }: TakeCommand, used: 0 | undefined): HeldCommand {
   const id = record?.id ?? permit!;
   return { kind: "settle", parts: parts.map((part) => ({ ...part, used })), id };
 }

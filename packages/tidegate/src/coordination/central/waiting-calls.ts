@@ -99,7 +99,7 @@ export class WaitingCalls<Call> {
     position.sequence = this.#sequence++;
     position.arrival = this.#arrival;
     const { rank } = position.keys;
-    this.#listOf(rank).insertAfter(this.#newest[rank], position);
+    this.#getOrCreateList(rank).insertAfter(this.#newest[rank], position);
     this.#newest[rank] = position;
     position.isWaiting = true;
     this.size += 1;
@@ -138,7 +138,7 @@ export class WaitingCalls<Call> {
     for (const [index, position] of all.entries()) {
       const { keys } = position;
       if (keys !== all[index - 1]?.keys) keys.rank = this.#rankOf(keys);
-      const list = this.#listOf(keys.rank);
+      const list = this.#getOrCreateList(keys.rank);
       list.insertAfter(list.last, position);
     }
   }
@@ -161,7 +161,7 @@ export class WaitingCalls<Call> {
     return Math.min(rank, MAX_RANK);
   }
 
-  #listOf(rank: number): LinkedList<Position<Call>> {
+  #getOrCreateList(rank: number): LinkedList<Position<Call>> {
     while (this.#ranks.length <= rank) this.#ranks.push(new LinkedList());
     return this.#ranks[rank]!;
   }

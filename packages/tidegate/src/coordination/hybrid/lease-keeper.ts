@@ -79,7 +79,7 @@ export class LeaseKeeper {
   }
 
   /** Returns the lease of a key. Creates one if there is none, or if the policy's limits have changed. */
-  leaseOf(policy: Policy, key: string, now: number): Lease {
+  getOrCreateLease(policy: Policy, key: string, now: number): Lease {
     const known = this.#leases.find(policy.name, key);
     if (known !== undefined && isSamePolicy(known.policy, policy)) {
       if (policy.timeoutMs > known.policy.timeoutMs) known.policy = policy;

@@ -73,7 +73,7 @@ export class LeasingStore implements PolicyStore {
     // An override may have limits that only the store can decide.
     if (!policy.leasable || cost === 0) return undefined;
     const now = this.#clock.now();
-    return this.#spend(this.#keeper.leaseOf(policy, key, now), cost, now, cost);
+    return this.#spend(this.#keeper.getOrCreateLease(policy, key, now), cost, now, cost);
   }
 
   /** @param demand units to add to the key's demand if the lease decides; 0 after a wait, which counted them. */
@@ -201,7 +201,7 @@ export class LeasingStore implements PolicyStore {
     const now = this.#clock.now();
     if (!policy.leasable) this.#giveBack(policy, key, now);
     if (!policy.leasable || isNever(policy, cost)) return this.#store.check({ policy, key, cost });
-    const lease = this.#keeper.leaseOf(policy, key, now);
+    const lease = this.#keeper.getOrCreateLease(policy, key, now);
     lease.demand.add(cost, now);
     return this.#keeper.isRare(lease, now)
       ? this.#store.check({ policy, key, cost })

@@ -114,7 +114,7 @@ export class Guard<Request extends object, Response> {
     return (request, response) => {
       const visit = this.#begin(request);
       const key = keyOf(request);
-      const cost = typeof key === "string" ? this.#costOf(request) : undefined;
+      const cost = typeof key === "string" ? this.#resolveCost(request) : undefined;
       if (typeof key !== "string" || typeof cost !== "number")
         return this.#count(request, response, [policy], [key], cost);
       const question = createQuestion(limiter, { policy, key: validateKey(key), cost });
@@ -167,7 +167,7 @@ export class Guard<Request extends object, Response> {
         undefined;
       const units = given ?? (await valueFor<Cost, Request>(cost, request, policy, () => 1));
       validateCost(units);
-      return this.#questionOf({
+      return this.#buildQuestion({
         policy,
         key: valid[index]!,
         cost: units,
@@ -179,7 +179,7 @@ export class Guard<Request extends object, Response> {
   }
 
   /** As with forward auth, a caller whose plan does not exist is neither locked out nor unlimited. */
-  #questionOf(request: Question["request"]): Question {
+  #buildQuestion(request: Question["request"]): Question {
     try {
       return createQuestion(this.#options.limiter, request);
     } catch (error) {
@@ -191,7 +191,7 @@ export class Guard<Request extends object, Response> {
   }
 
   /** For the fast path, whose cost is not by policy. */
-  #costOf(request: Request): Later<Cost> {
+  #resolveCost(request: Request): Later<Cost> {
     const cost = (this.#options.cost ?? 1) as ByRequest<Cost, [Request]>;
     const units = typeof cost === "function" ? cost(request) : cost;
     if (!(units instanceof Object && "then" in units)) validateCost(units);
@@ -231,7 +231,7 @@ export class Guard<Request extends object, Response> {
     if (this.#options.limiter.connecting === undefined)
       return this.#conclude(request, response, asked, decision);
     // A client of the service receives the override of a key only with its decision. The override may have a queue.
-    const questions = asked.map((entry) => this.#questionOf(entry.request));
+    const questions = asked.map((entry) => this.#buildQuestion(entry.request));
     if (decision.delayMs > 0 && !("id" in decision)) {
       const exchange = this.#framework.exchange(request, response);
       await new Promise<void>((resolve) => systemTimer.after(decision.delayMs, resolve));

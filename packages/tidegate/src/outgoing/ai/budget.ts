@@ -133,7 +133,7 @@ export class Budget {
       const [isComplete, failure] = await ended.promise;
       sent?.end();
       for (const [code, message] of meter.differences(isComplete)) this.warn(code, message);
-      const { likely, min } = this.#costOf(meter.measure(isComplete, failure), call, price);
+      const { likely, min } = this.#computeCost(meter.measure(isComplete, failure), call, price);
       // The unknown part of a call stays as it was reserved.
       const used = costs.map((reserved) =>
         mapUnits(likely, (amount, unit) =>
@@ -165,7 +165,7 @@ export class Budget {
   }
 
   /** @param before the price of the estimate. It applies if `prices` fails or has none for the usage. */
-  #costOf({ likely, min }: CallTokens, call: ModelCall, before: Price | undefined) {
+  #computeCost({ likely, min }: CallTokens, call: ModelCall, before: Price | undefined) {
     const priceAfter = (usage: TokenUsage) => {
       let price = before;
       this.#guard(() => (price = findPrice(this.#options.prices, call, usage) ?? before));

@@ -47,7 +47,7 @@ function addToTally(
   { name, windowUs, min, amount }: { name: string; windowUs: number; min: number; amount: number },
   now: number,
 ): number {
-  const ledger = keys.ledgerOf(part, now);
+  const ledger = keys.openLedger(part, now);
   const at = now - (now % windowUs);
   const until = at + windowUs;
   const last = ledger.holds.find((hold) => hold.node === name && hold.at === at);

@@ -3,7 +3,7 @@
 import { peek } from "../../algorithms/decide.ts";
 import { blockedFor } from "../../algorithms/extras.ts";
 import { takeFrom } from "../../algorithms/key-state.ts";
-import { DEMAND_US, grantOf, leftOf, otherHolds, windowLeft } from "../../algorithms/lease.ts";
+import { computeGrant, DEMAND_US, leftOf, otherHolds, windowLeft } from "../../algorithms/lease.ts";
 import { createDecision } from "../../decisions/decision.ts";
 import type { LeaseCommand, Outcome } from "../../ports/store.ts";
 import { hasBucket, type MemoryKeys } from "./memory-keys.ts";
@@ -18,12 +18,12 @@ export function grantLease(keys: MemoryKeys, { part, ask }: LeaseCommand, now: n
   const [located] = keys.locate([part], now);
   const { state, waits, location, inserted } = located!;
   peek(policy.limits, state, 0, waits);
-  const ledger = keys.ledgerOf(part, now);
+  const ledger = keys.openLedger(part, now);
   const { node, want, held: unspent = 0, waiting = 0 } = ask;
   const others = otherHolds(ledger.holds, node, now);
   const blockedUs = blockedFor(state);
   const room = blockedUs > 0 ? 0 : Math.max(leftOf(policy.limits, state), 0);
-  const units = want > 0 ? grantOf(room, ask, min, others.demand + want, others.held) : 0;
+  const units = want > 0 ? computeGrant(room, ask, min, others.demand + want, others.held) : 0;
   const held = unspent + units - (unspent + units < waiting ? 0 : waiting);
   // The hold lasts while units may be given back, or else while the demand counts.
   const keepUs = unspent + units > 0 ? Math.max(ask.keepUs, DEMAND_US) : want > 0 ? DEMAND_US : 0;

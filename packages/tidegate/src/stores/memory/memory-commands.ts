@@ -17,7 +17,7 @@ import type {
   Part,
   TakeCommand,
 } from "../../ports/store.ts";
-import { buildOutcome, type PartAnswer, standingOf } from "../part-answer.ts";
+import { buildOutcome, buildUntakenOutcome, type PartAnswer } from "../part-answer.ts";
 import { identifyRequest, limitsOf, needsRecords, reusedId } from "../request-identity.ts";
 import { type KeySpace, SWEEP_EVERY } from "./key-space.ts";
 import { hasBucket, MemoryKeys } from "./memory-keys.ts";
@@ -99,7 +99,10 @@ export class MemoryCommands {
     const chosen = policy.choice === "" ? extrasOf(state).choice : "";
     const blockedUntil = blockedUs && now + blockedUs;
     const usage = { limits, blockedUntil, chosen, source: "local" } as const;
-    return { ...standingOf([part], [answer], { done: true, at: now, source: "local" }), usage };
+    return {
+      ...buildUntakenOutcome([part], [answer], { done: true, at: now, source: "local" }),
+      usage,
+    };
   }
 
   #take(command: TakeCommand, now: number): Outcome {
@@ -163,7 +166,7 @@ export class MemoryCommands {
       if (!done) recorded.status = "denied";
       this.records.set(recorded, now);
     }
-    return standingOf(parts, answers, { done, at: now, source: "local" });
+    return buildUntakenOutcome(parts, answers, { done, at: now, source: "local" });
   }
 
   /** Repeats a recorded answer. It becomes a denial if its units were given back, or if its permit has ended. */
@@ -192,7 +195,10 @@ export class MemoryCommands {
       // A denial stays a denial until its record ends, even if there is room by now.
       return { ...answer, wait: done ? 0 : Math.max(answer.wait, known.expiresAt - now) };
     });
-    return { ...standingOf(parts, answers, { done, at: known.at, source: "local" }), held };
+    return {
+      ...buildUntakenOutcome(parts, answers, { done, at: known.at, source: "local" }),
+      held,
+    };
   }
 
   /** Returns the permit that ends first, of those that the parts hold under an id. */
@@ -296,7 +302,7 @@ export class MemoryCommands {
   /** Returns the state of keys, as a peek at a cost of 0 does. */
   #standing(parts: readonly Part[], done: boolean, now: number): Outcome {
     const answers = parts.map((part) => this.keys.peek(part, 0, now));
-    return standingOf(parts, answers, { done, at: now, source: "local" });
+    return buildUntakenOutcome(parts, answers, { done, at: now, source: "local" });
   }
 }
 

@@ -72,13 +72,13 @@ export class MemoryKeys {
   /** Keeps the refunds of a key while a receipt may be used. Returns the refunds so far, if it has a token bucket. */
   keepRefunds(part: Part, us: number, now: number): readonly Refunds[] | undefined {
     if (!hasBucket(part.policy)) return undefined;
-    const ledger = this.ledgerOf(part, now);
+    const ledger = this.openLedger(part, now);
     this.ledgers.remember(ledger, us, now);
     return ledger.refunds;
   }
 
   /** Finds a key's ledger, or creates one. Remember it afterwards. */
-  ledgerOf({ policy, key }: Part, now: number): KeyLedger {
+  openLedger({ policy, key }: Part, now: number): KeyLedger {
     return this.ledgers.find(policy, key, now) ?? this.ledgers.create(policy, key);
   }
 
@@ -93,7 +93,7 @@ export class MemoryKeys {
 
   /** Changes the hold of a reservation, unless the key was reset after `takenAt`. */
   changeHold(part: Part, change: HoldChange, takenAt: number, now: number): void {
-    const ledger = this.ledgerOf(part, now);
+    const ledger = this.openLedger(part, now);
     const holds = takenAt > ledger.resetAt ? changeHolds(ledger.holds, change, now) : ledger.holds;
     this.ledgers.remember({ ...ledger, holds }, change.held > 0 ? change.ends - now : 0, now);
   }
@@ -139,7 +139,7 @@ export class MemoryKeys {
 
   /** Removes a key. Units taken before can no longer be given back. */
   reset(part: Part, now: number): void {
-    const ledger = this.ledgerOf(part, now);
+    const ledger = this.openLedger(part, now);
     this.space.remove(part.policy, part.key);
     this.ledgers.remember({ ...ledger, resetAt: now, holds: [] }, 1_000 * MAX_RECORD_MS, now);
   }

@@ -10,10 +10,10 @@ import { type Crossing, findCrossings, type KeyLevels } from "../../policy/cross
 import type { Command, Outcome, Part } from "../../ports/store.ts";
 import {
   buildOutcome,
+  buildUntakenOutcome,
   type NumberReader,
   next,
   readPart,
-  standingOf,
   withCrossings,
 } from "../part-answer.ts";
 
@@ -94,7 +94,11 @@ function readOutcome(
   const answers = parts.map(({ policy, cost }) => readPart(reply, policy, cost, now));
   for (const { state } of answers) states.push(state);
   if (kind === "take") return buildOutcome(parts, answers, now, "store");
-  const outcome = standingOf(parts, answers, { done: status === DONE, at: now, source: "store" });
+  const outcome = buildUntakenOutcome(parts, answers, {
+    done: status === DONE,
+    at: now,
+    source: "store",
+  });
   if (kind === "usage") {
     const holds = Array.from({ length: next(reply) }, () => {
       return { at: next(reply), held: next(reply), until: Number.POSITIVE_INFINITY };
@@ -134,7 +138,7 @@ function readRepeated(
   if (status > HELD_ALREADY && kind === "take")
     return { ...buildOutcome(parts, answers, at, "store"), held };
   const done = status !== DENIED_BEFORE && status !== RECORDED_DENIAL;
-  return { ...standingOf(parts, answers, { done, at, source: "store" }), held };
+  return { ...buildUntakenOutcome(parts, answers, { done, at, source: "store" }), held };
 }
 
 /** Reads the answer to a lease request. Its decision shows the wait for the request's cost. */

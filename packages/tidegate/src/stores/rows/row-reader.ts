@@ -97,7 +97,7 @@ export class RowReader {
     const policy = storedPolicy(name, this.#limits[index]!);
     const numbers = unpackNumbers(packed);
     const table = keys.tableOf(policy);
-    const slots = this.#slotsOf(table, steps);
+    const slots = this.#growSlots(table, steps);
     for (let count = 0, saved = 0; count < names.length; count += 1) {
       const key = names[count]!;
       const at = count * policy.width;
@@ -120,7 +120,7 @@ export class RowReader {
   }
 
   /** Returns the known slots of a table, with room for those of a row. A plain array with such gaps is slow. */
-  #slotsOf(table: KeyTable, steps: readonly number[]): Int32Array {
+  #growSlots(table: KeyTable, steps: readonly number[]): Int32Array {
     const known = this.#slots.get(table) ?? new Int32Array();
     let last = 0;
     for (const step of steps) last += step;

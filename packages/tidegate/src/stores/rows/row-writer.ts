@@ -133,7 +133,7 @@ export class RowWriter {
       this.#weight += pushNumbers(group.numbers, limits, state) / 2;
     }
     for (const [limits, { keys, numbers, steps }] of plain)
-      this.#add(["p", policy, keys, this.#indexOf(limits), packNumbers(numbers), steps]);
+      this.#add(["p", policy, keys, this.#internLimits(limits), packNumbers(numbers), steps]);
     return next;
   }
 
@@ -142,14 +142,14 @@ export class RowWriter {
     const state = table.wholeOf(slot, 0);
     const numbers: number[] = [];
     pushNumbers(numbers, limits, state);
-    const row: KeyRow = ["k", policy, key, this.#indexOf(limits), numbers];
+    const row: KeyRow = ["k", policy, key, this.#internLimits(limits), numbers];
     if (state.entries || state.extras) row.push(0, this.#entries(state.entries));
     if (state.extras) row[7] = this.#extras(extrasOf(state));
     this.#add(row);
   }
 
   /** Adds the ledger of a key, or its absence. */
-  ledgerOf(policy: Policy, key: string): void {
+  addLedger(policy: Policy, key: string): void {
     const name = recordName(policy.name, key, "");
     const ledger = this.#memory.commands.keys.ledgers.records.find(name, 0);
     if (ledger === undefined) this.#add(["h", name]);
@@ -176,7 +176,7 @@ export class RowWriter {
     const saved = parts.map(({ policy, key, cost, answer }): SavedPart => {
       const numbers: number[] = [];
       writePart(numbers, policy, answer);
-      const limits = this.#indexOf(policy.limits);
+      const limits = this.#internLimits(policy.limits);
       return [[policy.name, limits, policy.identity, policy.choice], key, cost, numbers];
     });
     const times: [number, number, number] = [at, ttlUs, expiresAt];
@@ -203,7 +203,7 @@ export class RowWriter {
     this.#weight += weight;
   }
 
-  #indexOf(limits: readonly CompiledLimit[]): number {
+  #internLimits(limits: readonly CompiledLimit[]): number {
     return this.#limits.get(limits) ?? this.#limits.set(limits, this.#limits.size).size - 1;
   }
 
@@ -245,7 +245,7 @@ export class RowWriter {
       [merged.units, merged.from, merged.until],
       absentUntil,
       absent.map(({ id, limit, numbers, entries }) => {
-        return [id, this.#indexOf([limit]), [...numbers], this.#entries(entries)];
+        return [id, this.#internLimits([limit]), [...numbers], this.#entries(entries)];
       }),
       arrivals,
     ];

@@ -80,7 +80,7 @@ export class QuotaService implements GrpcService {
     return {
       message: (bytes) => {
         messages.received += 1;
-        const usages = this.#usagesOf(call, Buffer.from(bytes), known);
+        const usages = this.#readUsages(call, Buffer.from(bytes), known);
         counted = stream.report(usages).catch((error) => this.#reject(call, error));
         return counted;
       },
@@ -98,7 +98,7 @@ export class QuotaService implements GrpcService {
   }
 
   /** @param known the protocol needs the domain only in the first message. */
-  *#usagesOf(call: ServerCall, bytes: Buffer, known: { domain: string }) {
+  *#readUsages(call: ServerCall, bytes: Buffer, known: { domain: string }) {
     const { access, node } = this.#context;
     known.domain ||= readDomain(bytes);
     const { domain } = known;

@@ -143,7 +143,7 @@ export class RatelimitImport {
   #warnAbout(rule: RatelimitRule, path: Path, file: YamlFile | undefined): void {
     for (const key of EXTRAS) {
       if ((rule[key] ?? false) === false || this.#warnings.has(key)) continue;
-      const position = file?.positionOf([...path, key], true);
+      const position = file?.findPosition([...path, key], true);
       const message = `${key} has no effect: only \`tidegate ratelimit\` uses it`;
       this.#warnings.set(key, formatProblem({ message, position }));
     }

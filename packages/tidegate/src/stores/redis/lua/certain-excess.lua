@@ -1,10 +1,10 @@
 -- Decides whether a denial may start a block. Twin of memory/certain-excess.ts, which says how.
 
-local pack, unpackNumbers, sub, max, now, HOLD, HOLD_SIZE, MAX_HOLDS, HELD_RETRY_US, ledgerOf, heldOf, NO_NODE = ...
+local pack, unpackNumbers, sub, max, now, HOLD, HOLD_SIZE, MAX_HOLDS, HELD_RETRY_US, openLedger, heldOf, NO_NODE = ...
 
--- Raises the tally of a clock-aligned window to `least`, adds `amount`, and returns it.
-local function addToTally(state, name, window, least, amount)
-  local ledger, start, id, kept, total = ledgerOf(state), now - now % window, sub(name .. NO_NODE, 1, 8), '', least
+-- Raises the tally of a clock-aligned window to `minTotal`, adds `amount`, and returns it.
+local function addToTally(state, name, window, minTotal, amount)
+  local ledger, start, id, kept, total = openLedger(state), now - now % window, sub(name .. NO_NODE, 1, 8), '', minTotal
   for position = 1, #ledger.holds, HOLD_SIZE do
     local at, want, _, ends, node = unpackNumbers(HOLD, ledger.holds, position)
     if node == id and at == start and ends == start + window then total = max(total, want) end

@@ -1,7 +1,7 @@
 -- Converts the state of a key to other limits, and loses no count. Twin of algorithms/changed-limits.ts.
 
 local ceil, max, min, call, LARGEST, now, kindOf, carryUnits, raiseBucket, drop, SKIP_ALL, nameLimits,
-  readCounts, absentOf, catchUp, arrive, readNumbers, pack = ...
+  readCounts, loadAbsent, catchUp, arrive, readNumbers, pack = ...
 
 -- Maximum number of absent counts of a key. Further ones are merged.
 local MAX_ABSENT = 16
@@ -112,7 +112,7 @@ local function carryOver(state, position)
   nameLimits(state.policy)
   local limits, s, isInForce, arrivals = state.limits, {}, {}, ''
   local continued = continuedCounts(counts, limits)
-  local absent, merged = absentOf(state)
+  local absent, merged = loadAbsent(state)
   for _, count in ipairs(absent) do
     if endOf(count) > now then counts[#counts + 1] = count end
   end
@@ -159,7 +159,7 @@ local function carryOver(state, position)
 end
 
 -- Returns the layout of earlier rules, as a policy has it, and their empty counts; nil if they are malformed.
-local function layoutOf(rules)
+local function parseLayout(rules)
   local counts = readCounts(rules .. '|' .. string.rep('\0', 8 * 64), 1, '')
   local layout = { counts = counts, limits = {}, marks = {}, width = 0 }
   for i, count in ipairs(counts or {}) do
@@ -186,4 +186,4 @@ local function carryReceipt(layout, policy, cost, marks, lacking)
   return newMarks, newLacking
 end
 
-return carryOver, layoutOf, carryReceipt
+return carryOver, parseLayout, carryReceipt

@@ -2,8 +2,8 @@
 -- so change both sides.
 
 local now, max, min, call, given, list, nextKey, nextCommand, policyOf, readPolicy, readLeaseRequest, otherHolds,
-  FIRST_POLICY, grantOf, holdOf, changeHold, heldOf, reply, NEVER, blockedFor, block, positionTaken, ledgerOf, states,
-  stateOf, writeState, peekState, peek, takeFrom, giveBack, commons, readCommon, writeCommons, readRecord,
+  FIRST_POLICY, computeGrant, packHold, changeHold, heldOf, reply, NEVER, blockedFor, block, positionTaken, openLedger,
+  states, stateOf, writeState, peekState, peek, takeFrom, giveBack, commons, readCommon, writeCommons, readRecord,
   partText, writeRecord, changeRecord, filled, push, answerStanding, repeatAnswer, take, takeShare, takeOrCharge,
   settle, extend, addLevels, pushLevels, values, AT_THEIR_COSTS = ...
 
@@ -60,10 +60,10 @@ local function lease(state, text, returned)
     kinds[i].advance(limits[i], state.s, ats[i])
     room = min(room, limits[i].capacity - kinds[i].consumed(limits[i], state.s, ats[i]))
   end
-  local ledger = ledgerOf(state)
+  local ledger = openLedger(state)
   local demand, held, holds = otherHolds(ledger.holds, 1, #ledger.holds, request)
-  local granted = grantOf(room, request, demand, held)
-  local hold, ends = holdOf(request, granted)
+  local granted = computeGrant(room, request, demand, held)
+  local hold, ends = packHold(request, granted)
   ledger.holds, ledger.ends = holds .. hold, max(ledger.ends, ends)
   local refunds = granted > 0 and ledger.refunds
   if granted > 0 then takeFrom(state, granted) end
@@ -82,7 +82,7 @@ end
 
 -- Clears a key. Its ledger stays, so that units taken before cannot be given back.
 local function reset(i)
-  local ledger = ledgerOf(stateOf(list[i]))
+  local ledger = openLedger(stateOf(list[i]))
   ledger.resetAt, ledger.holds, ledger.ends = now, '', max(ledger.ends, now + RECORD_US)
   -- Reading the key as missing also deletes its logs and permits.
   values[list[i]], states[list[i]] = false, nil

@@ -7,7 +7,7 @@
 -- numbers for the arrival of each limit in force. It is read only if the limits change.
 -- The choice and "@" come last, before the rules.
 
-local min, pack, match, sub, now, limitOf, readNumbers = ...
+local min, pack, match, sub, now, parseLimit, readNumbers = ...
 
 -- Bytes before the text of the absent counts.
 local EXTRAS_SIZE = 33
@@ -45,7 +45,7 @@ local function readCounts(text, position, key)
   if not ids then return nil end
   local counts = {}
   for id in string.gmatch(ids, '[^;]+') do
-    local limit, i = limitOf(id), #counts + 1
+    local limit, i = parseLimit(id), #counts + 1
     local s = limit and i <= 64 and #text >= at - 1 + 8 * limit.width and readNumbers(limit.width, text, at)
     if not s then return nil end
     at = at + 8 * limit.width
@@ -56,7 +56,7 @@ local function readCounts(text, position, key)
 end
 
 -- Returns the absent counts of a key, to change them, and its merged count: { units, from, until }.
-local function absentOf(state)
+local function loadAbsent(state)
   local extras = ownExtras(state)
   if not extras.absent then
     extras.merged = #extras.text > 24 and readNumbers(3, extras.text, 1) or { 0, 0, 0 }
@@ -67,7 +67,7 @@ local function absentOf(state)
 end
 
 -- Returns the text before the numbers of a state, and the instant from which it is of no use.
-local function headOf(state)
+local function buildHead(state)
   local extras, policy = state.extras, state.policy
   local ends = extras.blockedUntil > extras.absentUntil and extras.blockedUntil or extras.absentUntil
   if ends == 0 and extras.choice == policy.choice then return policy.header, 0 end
@@ -102,4 +102,4 @@ local function choose(state)
   if state.extras.isShared then state.extras = state.policy.extras else state.extras.choice = state.policy.choice end
 end
 
-return NO_EXTRAS, readExtras, readCounts, absentOf, headOf, blockedFor, block, choose
+return NO_EXTRAS, readExtras, readCounts, loadAbsent, buildHead, blockedFor, block, choose

@@ -1,7 +1,7 @@
 -- Operations on all limits of one key, and their answers. Twin of algorithms/key-state.ts and memory-keys.ts.
 
 local max, min, now, reply, filled, NEVER, blockedFor, choose, positionOf, positionTaken, instantOf, addRefund,
-  ledgerOf, readRefunds, heldOf, publish, waitForSlot = ...
+  openLedger, readRefunds, heldOf, publish, waitForSlot = ...
 
 -- Flags of the answer for a part. stores/part-answer.ts documents its numbers.
 local TAKEN, DETAILS, HAS_PERMIT, HAS_HOLD, BEHIND = 1, 2, 4, 8, 16
@@ -65,7 +65,7 @@ end
 -- A receipt has, by limit, the marks and optionally the units that it gave less than the cost. Returns false if the key
 -- was reset after the units were taken.
 local function giveBack(state, units, takenAt, marks, lacking, isUndone)
-  local ledger = state.ledger and ledgerOf(state)
+  local ledger = state.ledger and openLedger(state)
   if ledger and takenAt <= ledger.resetAt then return false end
   local limits, s, kinds, ats = state.limits, state.s, state.policy.kinds, state.policy.ats
   for i = 1, #limits do
@@ -93,7 +93,7 @@ end
 -- Keeps the refunds of a key while a receipt may be used. Returns the refunds so far, if there are any.
 local function keepRefunds(state, us)
   if not state.policy.hasBucket then return nil end
-  local ledger = ledgerOf(state)
+  local ledger = openLedger(state)
   if now + us > ledger.ends then ledger.ends = now + us end
   return ledger.refunds
 end

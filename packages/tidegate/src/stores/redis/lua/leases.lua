@@ -17,12 +17,13 @@ local function readLeaseRequest(text)
   requests = requests or {}
   local request = requests[text]
   if not request then
-    local node, want, least, most, spare, keepUs, held, waiting, smallest =
+    local node, want, minUnits, maxUnits, spare, keepUs, held, waiting, smallest =
       match(text, '^l(........)(%d+),(%d+),(-?%d+),([^,]+),(%d+),(%d+),(%d+),(%d+)$')
     if not node then return nil end
     request = {
-      node = node, want = tonumber(want), least = tonumber(least), most = tonumber(most), spare = tonumber(spare),
-      keepUs = tonumber(keepUs), held = tonumber(held), waiting = tonumber(waiting), smallest = tonumber(smallest),
+      node = node, want = tonumber(want), minUnits = tonumber(minUnits), maxUnits = tonumber(maxUnits),
+      spare = tonumber(spare), keepUs = tonumber(keepUs), held = tonumber(held), waiting = tonumber(waiting),
+      smallest = tonumber(smallest),
     }
     requests[text] = request
   end
@@ -49,22 +50,22 @@ local function otherHolds(value, first, last, request)
 end
 
 -- Comparisons are faster than calls of min and max.
-local function grantOf(room, request, demand, heldByOthers)
-  local want, least, most = request.want, request.least, request.most
+local function computeGrant(room, request, demand, heldByOthers)
+  local want, minUnits, maxUnits = request.want, request.minUnits, request.maxUnits
   if want == 0 or room <= 0 or room < request.smallest then return 0 end
   local unclaimed = room > demand + heldByOthers and room - demand - heldByOthers or 0
   local granted = room > demand and want + floor(request.spare * unclaimed) or floor(room * want / demand)
-  if most >= 0 and granted > most and granted > want then granted = most > want and most or want end
+  if maxUnits >= 0 and granted > maxUnits and granted > want then granted = maxUnits > want and maxUnits or want end
   local awaited = request.waiting - request.held
   if awaited > want then awaited = want end
   if granted < awaited then granted = awaited < room and awaited or room end
-  if granted < least and room >= least then granted = least end
+  if granted < minUnits and room >= minUnits then granted = minUnits end
   return granted < request.smallest and request.smallest or granted
 end
 
 -- Returns the node's hold after a grant, and its end: it lasts while units may be given back, or else while the demand
 -- counts. Returns '' and 0 if the node has none.
-local function holdOf(request, granted)
+local function packHold(request, granted)
   local units = request.held + granted
   if units == 0 and request.want == 0 then return '', 0 end
   local last = now + (units > 0 and request.keepUs > DEMAND_US and request.keepUs or DEMAND_US)
@@ -72,4 +73,4 @@ local function holdOf(request, granted)
   return pack(HOLD, now, request.want, units, last, request.node), last
 end
 
-return readLeaseRequest, otherHolds, grantOf, holdOf
+return readLeaseRequest, otherHolds, computeGrant, packHold

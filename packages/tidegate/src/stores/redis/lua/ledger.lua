@@ -27,13 +27,13 @@ local function loadLedger(state, position)
     return ends
   end
   local holds = from < to and sub(value, from, to - 1) or ''
-  -- The refunds stay a string until ledgerOf() is called.
+  -- The refunds stay a string until openLedger() is called.
   state.ledger = { ends = ends, resetAt = resetAt, holds = holds, refunds = to <= #value and sub(value, to) }
   return ends
 end
 
 -- Returns the ledger of a key, to change it. If there is none, creates one.
-local function ledgerOf(state)
+local function openLedger(state)
   local ledger = state.ledger or { ends = 0, resetAt = 0, holds = '', refunds = false }
   if ledger.refunds and type(ledger.refunds) == 'string' then
     ledger.refunds = readRefunds(state, ledger.refunds)
@@ -44,10 +44,10 @@ end
 
 -- Like withHold(), for the state of a key.
 local function changeHold(state, since, ends, ttlUs, units)
-  local ledger = state.ledger or ledgerOf(state)
+  local ledger = state.ledger or openLedger(state)
   local holds, isAdded = withHold(ledger.holds, 1, #ledger.holds, since, ends, ttlUs, units)
   ledger.holds = holds
   if isAdded and ends > ledger.ends then ledger.ends = ends end
 end
 
-return HOLD, HOLD_SIZE, MAX_HOLDS, loadLedger, ledgerOf, changeHold
+return HOLD, HOLD_SIZE, MAX_HOLDS, loadLedger, openLedger, changeHold

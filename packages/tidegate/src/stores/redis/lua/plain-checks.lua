@@ -2,7 +2,7 @@
 -- missing or of the same limits. Most calls have nothing else. Twin of algorithms/decide.ts.
 
 local pack, unpackNumbers, find, LARGEST, NEVER, now, given, list, values, reply, filled, write, HOLD_SIZE,
-  FIRST_POLICY, readLeaseRequest, otherHolds, grantOf, holdOf, readHolds, withHold, partText, writeRecord, TAKEN,
+  FIRST_POLICY, readLeaseRequest, otherHolds, computeGrant, packHold, readHolds, withHold, partText, writeRecord, TAKEN,
   HAS_HOLD, tokenBucket, slidingWindow, fixedWindow, calendarWindow = ...
 
 -- The forms of a limit's numbers in the reply, see main.lua.
@@ -130,14 +130,14 @@ local function leaseKey(from, position, text)
   if ends > before then before = ends end
   local demand, held, holds = otherHolds(value, first, last, request)
   reply[start + 2] = held
-  local granted = grantOf(room, request, demand, held)
+  local granted = computeGrant(room, request, demand, held)
   if granted > 0 then
     filled = start + 2
     local taken, isAllowed, _, later = decideKey(from, value, granted, { form = LEASE, isTaking = true })
     if not isAllowed then filled = start return false end
     new, unused, reply[start + 1] = taken, later, 2 * granted
   end
-  local hold, lasts = holdOf(request, granted)
+  local hold, lasts = packHold(request, granted)
   holds = holds .. hold
   if ends > lasts then lasts = ends end
   if now < lasts then new = new .. pack('<ddd', lasts, resetAt, #holds / HOLD_SIZE) .. holds end

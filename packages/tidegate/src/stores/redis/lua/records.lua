@@ -52,7 +52,7 @@ local function readPart(number, position)
 end
 
 -- Returns the receipt in the answer for a part of the same rules, as giveBack() takes it.
-local function receiptOf(policy, cost, number, flags, from)
+local function readReceipt(policy, cost, number, flags, from)
   local value, marks, lacking = values[number], { 0 }, flags % (2 * DETAILS) >= DETAILS and {}
   for i = 1, #policy.limits do
     if lacking then
@@ -65,4 +65,4 @@ local function receiptOf(policy, cost, number, flags, from)
   return marks, lacking
 end
 
-return readRecord, partText, writeRecord, changeRecord, readPart, receiptOf
+return readRecord, partText, writeRecord, changeRecord, readPart, readReceipt

@@ -64,15 +64,15 @@ end
 -- rules each limit gets the largest sum; carry() in memory/key-ledgers.ts says why.
 local function readRefunds(state, value)
   local width = (#value - 8) / 8
-  local numbers, all, n, most = width > 0 and readNumbers(width, value, 9) or {}, {}, 1, 0
+  local numbers, all, n, maxPassed = width > 0 and readNumbers(width, value, 9) or {}, {}, 1, 0
   while numbers[n + 1] and numbers[n + 1] % 1 == 0 and n + 1 + 2 * numbers[n + 1] <= width do
     local last = n + 1 + 2 * numbers[n + 1]
     local refunds = { passed = numbers[n], list = { unpack(numbers, n + 2, last) } }
-    all[#all + 1], n, most = refunds, last + 1, max(most, positionOf(refunds, 0))
+    all[#all + 1], n, maxPassed = refunds, last + 1, max(maxPassed, positionOf(refunds, 0))
   end
   if #all == #state.limits and sub(value, 1, 8) == idOf(state.policy) then return all end
   all = {}
-  for i = 1, #state.limits do all[i] = { passed = most, list = {} } end
+  for i = 1, #state.limits do all[i] = { passed = maxPassed, list = {} } end
   return all
 end
 

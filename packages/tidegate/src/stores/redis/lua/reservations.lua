@@ -1,7 +1,7 @@
 -- Settles and extends reservations: their records and their permits. Twin of memory/memory-commands.ts.
 
-local now, list, kindOf, absentOf, layoutOf, carryReceipt, policyOf, states, stateOf, peekState, TAKEN, HAS_PERMIT,
-  charge, giveBack, keepRefunds, onPermit, readRecord, changeRecord, readPart, receiptOf, answerStanding, HAS_HOLD,
+local now, list, kindOf, loadAbsent, parseLayout, carryReceipt, policyOf, states, stateOf, peekState, TAKEN, HAS_PERMIT,
+  charge, giveBack, keepRefunds, onPermit, readRecord, changeRecord, readPart, readReceipt, answerStanding, HAS_HOLD,
   changeHold, unpackNumbers, values = ...
 
 -- For `isExtended` of eachReserved().
@@ -45,9 +45,9 @@ local function settlePart(i, number, at, _, rules, cost, flags, from)
   if not actual or actual == cost then return end
   local state = stateOf(list[i])
   if actual > cost then return charge(state, actual - cost) end
-  local layout = rules == state.policy.rules and state.policy or layoutOf(rules)
+  local layout = rules == state.policy.rules and state.policy or parseLayout(rules)
   if not layout then return end
-  local marks, lacking = receiptOf(layout, cost, number, flags, from)
+  local marks, lacking = readReceipt(layout, cost, number, flags, from)
   if layout ~= state.policy then marks, lacking = carryReceipt(layout, state.policy, cost, marks, lacking) end
   giveBack(state, cost - actual, at, marks, lacking)
 end
@@ -55,7 +55,7 @@ end
 -- Like onPermit(), but also for the limits that are not in force. Returns whether any limit held the permit.
 local function onAnyPermit(state, action, permit)
   local isHeld = state.policy.hasPermits and onPermit(state, action, permit) ~= nil
-  for _, count in ipairs(state.extras.absentUntil > now and absentOf(state) or {}) do
+  for _, count in ipairs(state.extras.absentUntil > now and loadAbsent(state) or {}) do
     -- The caller cannot declare this Redis key, and Kvrocks refuses to write it. The permit then ends with its ttl.
     local isDone, units = pcall(function()
       if count.limit.kind ~= 'cc' then return nil end

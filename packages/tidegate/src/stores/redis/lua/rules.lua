@@ -29,7 +29,7 @@ end
 
 -- Reads a limit without a capacity from its text. Returns nil for any other string: values of other programs must not
 -- be misread. The kinds of later versions begin with their count of numbers, as "3xy,…", and get no `kind`.
-local function limitOf(text)
+local function parseLimit(text)
   local rule = match(match(text, '^(.*)#%d+$') or text, '[^=~]*$')
   local kind, first, second = match(rule, '^(%l%l),(%d+),(%d+)$')
   if not kind then kind, first = match(rule, '^(%l%l),(%d+)$') end
@@ -55,4 +55,4 @@ local function nameLimits(policy)
   for i = 1, nextText and #policy.limits or 0 do named(policy.limits[i], nextText()) end
 end
 
-return limitOf, nameLimits
+return parseLimit, nameLimits

@@ -2,8 +2,8 @@
 -- the numbers of all limits, those of limit i from policy.ats[i] on; its `value` in Redis, if there is any; an instant
 -- `before` that its expiry covers, or 0; its `extras`; and its `ledger`, if it has one.
 
-local pack, find, sub, call, now, values, write, policyOf, readNumbers, drop, NO_EXTRAS, readExtras, headOf, carryOver,
-  HOLD_SIZE, loadLedger, refundsText, reply = ...
+local pack, find, sub, call, now, values, write, policyOf, readNumbers, drop, NO_EXTRAS, readExtras, buildHead,
+  carryOver, HOLD_SIZE, loadLedger, refundsText, reply = ...
 
 -- By position in KEYS: the state of each key once a command may have changed it, and its state for peeks.
 local states, peeked = { nil }, {}
@@ -90,7 +90,7 @@ local function writeState(state)
   -- A key does not store its copy of the common numbers, so a denial writes nothing.
   if policy.common then s[1], s[2], s[3], s[4], s[5] = 0, 0, 0, 0, 0 end
   local head, ends, tail, unused = policy.header, now, not ledger and state.ended or '', unusedFrom(policy, s)
-  if state.extras ~= policy.extras then head, ends = headOf(state) end
+  if state.extras ~= policy.extras then head, ends = buildHead(state) end
   if ledger and now < ledger.ends then
     local holds, refunds = ledger.holds, ledger.refunds or ''
     if refunds ~= '' and type(refunds) ~= 'string' then refunds = refundsText(refunds, policy) end
