@@ -307,12 +307,8 @@ async function remove(call: EditCall, target: ChangeTarget): Promise<ChangeEntry
   const { changes, policies } = call.node.control;
   const removal = repeatableRemoval({ ...target, value: null, ...call.by });
   const [stored] = await updateAndRemember(call, removal, function* (log) {
-    return yield* toChanges(
-      log,
-      yield* removal.buildEdits(log, nowOf(call)),
-      policies,
-      nowOf(call),
-    );
+    const edits = yield* removal.buildEdits(log, nowOf(call));
+    return yield* toChanges(log, edits, policies, nowOf(call));
   });
   if (stored === undefined) throw nothingToRemove(changes.log, target, policies, nowOf(call));
   return showChange(changes.log, stored);
