@@ -3,7 +3,7 @@
 export { type ReadScenario, readScenario } from "./files/read-scenario.ts";
 export { type LoadLog, loadLog } from "./files/replayed-logs.ts";
 export { listScenarios, loadShippedScenario } from "./files/shipped-scenarios.ts";
-export { describeLog, remarksOn } from "./logs/log-warnings.ts";
+export { remarksOn } from "./logs/log-warnings.ts";
 export type { Log, LogFields } from "./logs/read-log.ts";
 export type {
   CheckResult,

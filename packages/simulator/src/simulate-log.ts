@@ -28,6 +28,8 @@ export interface LogQuestion extends SimulateOptions {
   /** Whether each caller stays on one node. */
   readonly sticky?: boolean | undefined;
   readonly seed?: number | undefined;
+  /** Receives the description of the log before the replay, which may take long. */
+  readonly onStart: (description: readonly string[]) => void;
 }
 
 /** For a policy without one. */
@@ -42,6 +44,8 @@ const NOTABLE_SHARE = 0.02;
  */
 export async function simulateLog(log: Log, question: LogQuestion): Promise<Report> {
   const { name, nodes, sticky, seed = 1, onProgress } = question;
+  const description = describeLog(log);
+  question.onStart(description);
   const notes: string[] = [];
   const policy = fitPolicy(question.policy, notes);
   const unit = chooseUnit(policy.limits, question.cost, notes);
@@ -106,7 +110,7 @@ export async function simulateLog(log: Log, question: LogQuestion): Promise<Repo
   return {
     ...report,
     nodes: nodes ?? 1,
-    log: describeLog(log),
+    log: description,
     notes,
     configurations: [...report.configurations, ...others],
   };

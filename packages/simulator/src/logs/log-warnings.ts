@@ -23,10 +23,7 @@ const CLOUDFLARE_SHARE = 0.1;
 const REMEDY =
   'log the IP address of the client, or choose another key, such as the field "forwarded"';
 
-/**
- * Returns lines with the format, the time span, the requests, the callers and the skipped lines.
- * @internal
- */
+/** Returns lines with the format, the time span, the requests, the callers and the skipped lines. */
 export function describeLog(log: Log): string[] {
   const { requests, callers, skipped, lines } = log;
   const endMs = requests.at(-1)!.atMs;

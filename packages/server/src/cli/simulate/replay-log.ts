@@ -3,7 +3,7 @@
 import { basename } from "node:path";
 import { type CoordinationName, type PolicyOptions, TidegateError } from "tidegate";
 import { compilePolicy, messageOf, unknownName } from "tidegate/internal/options";
-import { describeLog, type LogFields, simulateLog } from "tidegate-simulator";
+import { type LogFields, simulateLog } from "tidegate-simulator";
 import { parseLimit } from "../admin/limit-option.ts";
 import { CommandError, type Context } from "../context.ts";
 import { openLog } from "../open-log.ts";
@@ -29,17 +29,13 @@ export async function replayLog(file: string, flags: LogFlags, context: Context)
     throw new CommandError(`${flags.sticky ? "--sticky" : "--coordination"} needs --nodes`);
   const policy = flags.limit ? parseLimits(flags.limit) : await findPolicy(flags, context);
   const { log, warnings } = await openLog(file, flags, context);
-  context.stdout.write(
-    `\n${describeLog(log)
-      .map((line) => `  ${line}\n`)
-      .join("")}`,
-  );
   const report = await withProgress(context.stderr, (onProgress) =>
     simulateLog(log, {
       ...flags,
       name: basename(file),
       policy,
       coordinations: flags.coordination,
+      onStart: (lines) => context.stdout.write(`\n${lines.map((line) => `  ${line}\n`).join("")}`),
       onProgress,
     }),
   ).catch((error) => {
