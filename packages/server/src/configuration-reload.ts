@@ -144,7 +144,7 @@ export function* findRejections(
   const more = removed.length > MAX_PATHS ? " and more" : "";
   return [
     `it removes ${removed.slice(0, MAX_PATHS).join(", ")}${more}, and may be half written; ` +
-      `it applies when it has not changed for ${SETTLE_MS / 1_000}s, or on SIGHUP`,
+      `it will be applied once it has not changed for ${SETTLE_MS / 1_000}s, or on SIGHUP`,
   ];
 }
 

@@ -127,7 +127,11 @@ export async function startWithFrontends(
     node.readiness.startDraining();
     if (delayMs) await new Promise<void>((resolve) => timers.after(delayMs, resolve));
     const clean = await within(timeoutMs, timers, drainFrontends(timeoutMs));
-    if (!clean) logger.warn({ timeoutMs }, "calls in flight were cut off");
+    if (!clean)
+      logger.warn(
+        { timeoutMs },
+        "calls in flight were cut off, because they did not finish within drain.timeout",
+      );
     await close();
     logger.info({ clean }, "stopped");
   }

@@ -215,7 +215,7 @@ test("a drain cuts off the calls after its timeout", async (context) => {
   );
   assert.deepEqual(messages(log).slice(-3), [
     "draining",
-    "calls in flight were cut off",
+    "calls in flight were cut off, because they did not finish within drain.timeout",
     "stopped",
   ]);
   assert.deepEqual(log.lines.at(-1)!.fields, { clean: false });

@@ -76,7 +76,7 @@ function reportEdit(limiter: Limiter, name: string, changed: readonly string[]):
     });
   const message =
     `The singleton "${name}" has new policies (${policies}). ` +
-    "If that was no edit, two limiters have this name: give each its own.";
+    "If you did not just edit them, two limiters have this name: give each its own.";
   contextOf(limiter).warn({ code: "TIDEGATE_SINGLETON_REPLACED", message });
 }
 

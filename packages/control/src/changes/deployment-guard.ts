@@ -5,8 +5,9 @@ import type { LogPage } from "../cluster/cluster.ts";
 import type { ChangeLog } from "./change-log.ts";
 
 const FOREIGN =
-  "this Redis may belong to another deployment, so this node exchanges no changes with it. To follow it, restart the " +
-  "node without its saved changes. If it is the right Redis and has lost them, run `tidegate copy-changes`";
+  "this Redis may belong to another deployment, so this node exchanges no changes with it. To switch to that " +
+  "deployment, restart the node without its saved changes. If this is the right Redis and it has lost the " +
+  "changes, run `tidegate copy-changes`";
 
 /** A new Redis may run beside the one that it replaces for this long, as in a rolling update. */
 const OVERLAP_MS = 300_000;

@@ -15,7 +15,7 @@ export class Overload {
   #recentIntervals = 0;
 
   constructor(logger: Logger, metrics: MetricRegistry) {
-    const begun = "overloaded: shed calls or connections";
+    const begun = "overloaded: denying some calls or closing connections";
     this.#log = createConditionLog(logger, begun, "no longer overloaded");
     metrics.add(() => [
       {

@@ -68,8 +68,8 @@ export async function findUnread(
   const warnings: string[] = [];
   if (existsSync(join(folder, MIGRATED)))
     warnings.push(
-      `${folder} was migrated to Redis, so its counts and changes are out of date; set store, or delete its file ` +
-        `"${MIGRATED}" to go on without Redis`,
+      `${folder} was migrated to Redis, so its counts and changes are out of date; set store to that Redis, or ` +
+        `delete the file "${MIGRATED}" in that folder to continue without Redis`,
     );
   const old = OLD_FILES.filter((name) => existsSync(join(folder, name)));
   if (old.length > 0)

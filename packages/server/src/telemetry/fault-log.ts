@@ -13,7 +13,10 @@ const QUIET_MS = 10_000;
  */
 export function createFaultLog(logger: Logger, timers: Timers): (error: unknown) => void {
   const storeFault = seldom(timers, (error: TidegateError, leftOut) => {
-    logger.warn({ reason: reasonOf(error), leftOut }, "the store could not decide");
+    logger.warn(
+      { reason: reasonOf(error), leftOut },
+      "a call failed because the store is unavailable",
+    );
   });
   const fault = seldom(timers, (error: unknown, leftOut) => {
     logger.error({ err: error, leftOut }, "internal error: a call failed");

@@ -39,8 +39,8 @@ test("store failures are separate warnings without a stack", () => {
   assert.deepEqual(
     warnings.map(({ message, fields }) => [message, fields]),
     [
-      ["the store could not decide", { reason: "READONLY", leftOut: 0 }],
-      ["the store could not decide", { reason: "OOM", leftOut: 2 }],
+      ["a call failed because the store is unavailable", { reason: "READONLY", leftOut: 0 }],
+      ["a call failed because the store is unavailable", { reason: "OOM", leftOut: 2 }],
     ],
   );
 });

@@ -199,7 +199,7 @@ export class Pauses {
     if (askedMs > pauseMs) {
       const message =
         `An API asked for a pause of ${askedMs / 1_000} s. Calls for the policy "${key.policy ?? "default"}" ` +
-        `resume after ${pauseMs / 1_000} s. If the API is right, raise maxPause.`;
+        `resume after ${pauseMs / 1_000} s instead. To wait as long as the API asks, raise maxPause.`;
       reportOnce(onWarning, "TIDEGATE_MAX_PAUSE", message, key.policy);
     }
     try {

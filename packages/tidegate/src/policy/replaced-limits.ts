@@ -85,6 +85,6 @@ export function unmatchedWarning(policy: string, lost?: string) {
   const message = lost
     ? `Policy ${policy} no longer has the limit "${lost}", so its overrides replace nothing. Set them again.`
     : `An override of policy ${policy} has no effect on a request, because it matches none of the request's limits. ` +
-      "If it should apply, give it the name or the period of one, or set only: true.";
+      "To apply it, give its limit the name or period of the limit to replace, or set only: true to replace all.";
   return { code: "TIDEGATE_OVERRIDE_UNMATCHED", message } as const;
 }

@@ -19,7 +19,7 @@ export function findUnevenSplit({ base, limits, names }: LimitSet) {
     const message =
       `The regions of policy ${base.name} cannot split its limit ${show(names[index])} of ${limit.limit}: they ` +
       `allow ${parts.join(" + ")} = ${total}. Move that limit to a policy without regions, on a store that all ` +
-      "regions share, or choose a limit that the weights divide.";
+      "regions share, or choose a limit that the weights split into whole numbers.";
     return { code: "TIDEGATE_UNEVEN_SPLIT", message };
   }
   return undefined;

@@ -44,7 +44,7 @@ export async function moveCounts(database: Database, { redis, prefix, warn }: Ta
   await Promise.all(Array.from({ length: KEYS_IN_FLIGHT }, work));
   if (totals.shared > 0)
     warn(
-      `${database.path} has counts that keys shared while the memory was full; they are not moved`,
+      `${database.path} has counts that several keys shared while the memory was full; those counts are not moved`,
     );
   return totals;
 }

@@ -190,7 +190,7 @@ export const VARIABLES: Readonly<Record<string, Row>> = {
       // In Go, 0 is no timeout.
       const ms = parseGoDuration(text) || Number.POSITIVE_INFINITY;
       if (ms > MAX_TIMEOUT_MS)
-        warn(`is too long: a check waits ${MAX_TIMEOUT_MS} ms for Redis at most`);
+        warn(`is too long: a check waits at most ${MAX_TIMEOUT_MS} ms for Redis`);
       return `${Math.min(ms, MAX_TIMEOUT_MS)}ms`;
     },
   },

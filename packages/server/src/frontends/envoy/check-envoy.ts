@@ -108,8 +108,8 @@ export function withImported(
 
 const MIXED =
   "limits both requests and a unit, in a domain with chargeDenied. If the cost comes after the response, the " +
-  "request is counted only then, so parallel and failed requests pass. Use two policies with two descriptors " +
-  "(docs/envoy.md#costs-after-the-response)";
+  "request is only counted then, so parallel and failed requests are not limited. " +
+  "Use two policies with two descriptors (docs/envoy.md#costs-after-the-response)";
 
 function mixesUnits({ policies }: LimiterSettings, { policy, setting }: PolicyUse): boolean {
   if (setting !== "policy" || !Object.hasOwn(policies, policy)) return false;

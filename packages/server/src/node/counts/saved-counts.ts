@@ -153,9 +153,9 @@ export class SavedCounts {
     const longStop = times && this.clock.beginLoad(times);
     if (longStop === undefined) return;
     const remedy = await database.copy(".backup").then(
-      (backup) => `stop the service, correct it, and copy ${backup} to ${database.path}`,
+      (backup) => `stop the service, correct the clock, and copy ${backup} to ${database.path}`,
       (error) =>
-        `correct it, and restore a backup; the service could not make one (${messageOf(error)})`,
+        `correct it, and restore your own backup, because the service could not make one (${messageOf(error)})`,
     );
     logger.warn({}, `${longStop}, so some may have expired; if the clock is wrong, ${remedy}`);
   }
@@ -297,7 +297,7 @@ export class SavedCounts {
     if (isRecent && this.#fault)
       problems.push(
         `some counts may be lost, because ${database.path} is damaged (${this.#fault}); the rest was loaded, and a ` +
-          "copy has the ending .damaged",
+          "copy of the file was kept with the suffix .damaged",
       );
     if (isRecent && this.clock.problem) problems.push(this.clock.problem);
     this.#watcher?.report(problems);

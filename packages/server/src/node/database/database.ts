@@ -55,8 +55,8 @@ export class Database {
       if (generation !== this.generation)
         logger?.warn(
           { file: path },
-          "the database was deleted, replaced or damaged, so its history is lost; writing the counts and changes " +
-            "again. To restore a backup, stop the service first",
+          "the database was deleted, replaced or damaged, so its history is lost; saving the counts and changes " +
+            "from memory to a new one. To restore a backup, stop the service first",
         );
       this.generation = generation;
       this.path = path;

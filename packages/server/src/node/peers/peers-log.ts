@@ -10,7 +10,7 @@ const ADVICE: Readonly<Record<string, string>> = {
   "too-large": "a node with a larger gossip.maxMessageSize, or another program",
   malformed: "probably not a Tidegate node",
   unlisted:
-    "a node of another cluster, or a new node that peers.members or peers.dns does not have yet",
+    "a node of another cluster, or a new node that is not yet listed in peers.members or peers.dns",
 };
 
 const UNLISTED_REMEDY =

@@ -70,7 +70,7 @@ test("a service waits for a frozen peer, and is then ready over HTTP and gRPC wi
     lines.filter((line) => /(slow|no) peers/.test(line)),
     [
       "waiting for the counts of slow peers",
-      "gave up waiting for slow peers: ready without all their counts",
+      "gave up waiting for slow peers: accepting requests although some of their counts are missing",
     ],
   );
   await service.drain();

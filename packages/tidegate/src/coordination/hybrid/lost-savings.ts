@@ -35,7 +35,8 @@ export class LostSavings {
     const limits = policy.limits.map(({ algorithm, limit }) => `${algorithm} of ${limit}`);
     const hasLog = policy.limits.some(({ algorithm }) => algorithm === "sliding-log");
     const message =
-      `Policy ${name} is "hybrid", but the store decides each request under these limits: ${limits.join(", ")}. ` +
+      `Policy ${name} is "hybrid", but every request needs a call to the store, because these limits cannot be ` +
+      `leased: ${limits.join(", ")}. ` +
       (hasLog ? "A sliding window of up to 20 is counted as a log. " : "") +
       'Use token buckets, or coordination "central".';
     this.#telemetry?.onWarning?.({ code: "TIDEGATE_NO_SAVING", message });
@@ -52,8 +53,9 @@ export class LostSavings {
     const name = addName(this.#reported.record, policy);
     if (name === undefined) return;
     const message =
-      `Policy ${name} is "hybrid", but the store decides each reservation and each check with an id. With ` +
-      'refundWhen, every request is a reservation. Use plain checks for most requests, or coordination "central".';
+      `Policy ${name} is "hybrid", but each reservation and each check with an id still needs a call to the store. ` +
+      "With refundWhen, every request is a reservation. " +
+      'Use plain checks for most requests, or coordination "central".';
     this.#telemetry?.onWarning?.({ code: "TIDEGATE_NO_SAVING", message });
   }
 }

@@ -43,7 +43,7 @@ const otherVersion = (format: string): Warning => ({
   code: "TIDEGATE_OTHER_VERSION",
   message:
     `Another version of Tidegate has counts in this Redis, in format ${format}. This one reads only ${KEY_VERSION}, ` +
-    "so each version allows the whole limit. Run one version on all nodes.",
+    "so the two versions count separately, and together can exceed the limit. Run one version on all nodes.",
 });
 
 /** In place of a watch, a serverless store writes one mark in each process. Never rejects. */

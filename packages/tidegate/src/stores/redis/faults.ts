@@ -45,7 +45,7 @@ function findRemedy(reason: string, cluster: boolean): string | undefined {
     return "TLS failed; check rediss:// and the option tls (redis.tls in the service): ca, name, cert and key";
   }
   if (isOtherProtocol(reason))
-    return "the server is no Redis; check the port, and whether it needs rediss://";
+    return "the server does not speak the Redis protocol; check the port, and whether it needs rediss://";
   if (/^no connection \(the connection is closed\)|\bECONNRESET\b/.test(reason)) {
     return (
       "the server closed the connection; if it always does, it may need rediss://, or be a proxy that rejects a " +

@@ -343,8 +343,8 @@ export class InRedis implements RemoteStore {
     if (this.#hasWarnedOfNodes || !lacksPermission(reason)) return;
     this.#hasWarnedOfNodes = true;
     const message =
-      `The nodes cannot be counted: ${reason}. Until you grant it, onStoreFailure "share" divides limits by ` +
-      "expectedNodes or the last count, which may be wrong, and maxOvershoot gives no credit.";
+      `The nodes cannot be counted: ${reason}. Until you grant that permission, maxOvershoot gives no credit, ` +
+      'and onStoreFailure "share" divides limits by expectedNodes or by the last known number of nodes.';
     this.#listeners.warn({ code: "TIDEGATE_NODES_NOT_COUNTED", message });
   }
 

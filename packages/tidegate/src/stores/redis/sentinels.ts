@@ -36,8 +36,8 @@ export function followSentinels(
     primary = `${client.stream.remoteAddress}:${client.stream.remotePort}`;
     if (before === undefined || before === primary) return;
     const message =
-      `The Redis primary has changed from ${before} to ${primary}. Counts that the new one had not received are ` +
-      "lost, and their units may be allowed again.";
+      `The Redis primary has changed from ${before} to ${primary}. Counts that had not been replicated are ` +
+      "lost, so some keys may exceed their limit.";
     warn({ code: "TIDEGATE_REDIS_FAILOVER", message });
   });
   const switched = (_channel: string, text: string) => {

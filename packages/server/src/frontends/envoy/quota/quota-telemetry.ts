@@ -29,7 +29,10 @@ export class QuotaTelemetry {
   #showProblems(node: QuotaNode | undefined): void {
     const { failure, overflows = 0 } = node ?? {};
     if (failure)
-      this.problem("log", `quota shares cannot move between nodes: ${messageOf(failure.cause)}`);
+      this.problem(
+        "log",
+        `cannot rebalance Envoy's quota shares between nodes: ${messageOf(failure.cause)}`,
+      );
     if (overflows > this.#overflows)
       this.problem("full", "the memory for quota buckets is full; new ones get equal shares");
     this.#overflows = overflows;

@@ -36,8 +36,8 @@ const INEXACT: Warning = {
   code: "TIDEGATE_COUNTS_MERGED",
   message:
     "Nodes that were cut off from each other could not add up their counts, because their memory was full or they " +
-    "did not list each other as members. Each key now has the higher of its counts, so some units are available " +
-    "again. Raise maxBytes (maxMemory), and keep unreachable nodes in the members.",
+    "did not list each other as members. Each key now has the higher of its counts instead of their sum, so it may " +
+    "exceed its limit. Raise maxBytes (maxMemory in the service), and keep unreachable nodes in the list of members.",
 };
 
 const UNUSED = { count: undefined, unpublished: 0, registers: [] };

@@ -14,8 +14,8 @@ const SLACK_BYTES = 65_536;
 const OTHER_VERSION: Warning = {
   code: "TIDEGATE_OTHER_VERSION",
   message:
-    "A node sends gossip in the format of another version of Tidegate. Its messages are rejected, so each version " +
-    "allows the whole limit. Run one version on all nodes.",
+    "A node sends gossip in the format of another version of Tidegate. Its messages are rejected, so the nodes " +
+    "of each version count separately, and together can exceed the limit. Run one version on all nodes.",
 };
 
 export interface SignedTransport extends Pick<Transport, "send" | "close"> {
