@@ -32,7 +32,7 @@ async function delay(url: string, roundTripMs: number): Promise<string> {
 }
 
 console.log(
-  'Each user may send 100 requests, and 10 a second. "lease" and "fallback" are answers from memory.',
+  'Each user may send a burst of 100, and then 10 a second. "lease" and "fallback" are answers from memory.',
 );
 const redis = await startOwnRedis();
 const regions = await Promise.all(

@@ -39,7 +39,7 @@ app.get("/", (req, res) => {
 });
 
 app.get("/report", (_req, res) => {
-  res.json({ report: "five units dear" });
+  res.json({ report: "This report cost five units." });
 });
 
 app.get("/healthz", (_req, res) => {

@@ -19,7 +19,7 @@ const policy = {
 } as const;
 
 console.log(
-  "Five nodes send notifications for ten seconds. Each user may get 100 at once, and 10 a second.",
+  "Five nodes send notifications for ten seconds. Each user may get a burst of 100, and then 10 a second.",
 );
 const { url } = await startOwnRedis();
 const nodes = await Promise.all([1, 2, 3, 4, 5].map(() => startNode({ policy, redis: url })));

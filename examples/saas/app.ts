@@ -31,8 +31,8 @@ export interface Customer {
 export interface SaasOptions {
   readonly customers: readonly Customer[];
   readonly sendMail: (customer: string, text: string) => void;
-  /** Tests leave the store out, and pass a manual clock. */
-  readonly store?: Store;
+  /** Without a store, the counts are in memory. */
+  readonly store?: Store | undefined;
   readonly clock?: Clock;
 }
 
@@ -94,7 +94,6 @@ export function createSaas({ customers, sendMail, store, clock }: SaasOptions) {
   const limiter = createLimiter({
     store,
     clock,
-    coordination: "central",
     policies: {
       api: { limits: FREE, thresholds: { month: ["80%", "100%"] }, onStoreFailure: "local" },
       exports: { limits: allowance(), onStoreFailure: "deny" },

@@ -1,4 +1,4 @@
-// Starts the small SaaS on a Redis. From the repository's root:
+// Starts the small SaaS. Without a Redis, it counts in memory. From the repository's root:
 //
 //   npm run example -- saas [PORT] [REDIS_URL]
 
@@ -8,12 +8,12 @@ import type { AddressInfo } from "node:net";
 import { redisStore } from "tidegate/redis";
 import { type Customer, createSaas } from "./app.ts";
 
-const [port = "3000", redisUrl = "redis://127.0.0.1:6379"] = process.argv.slice(2);
+const [port = "3000", redisUrl] = process.argv.slice(2);
 const ada: Customer = { id: "ada", token: randomUUID(), plan: "free", credits: 5 };
 const { app, lastMonth } = createSaas({
   customers: [ada, { id: "grace", token: randomUUID(), plan: "pro", credits: 50 }],
   sendMail: (customer, text) => console.log(`Mail to ${customer}: ${text}`),
-  store: redisStore({ url: redisUrl, prefix: "saas" }),
+  store: redisUrl ? redisStore({ url: redisUrl, prefix: "saas" }) : undefined,
 });
 console.log("Requests of last month:", Object.fromEntries(await lastMonth()));
 

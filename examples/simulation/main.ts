@@ -5,15 +5,15 @@
 import { tokenBucket } from "tidegate";
 import { type ConfigurationOptions, simulate } from "tidegate-simulator";
 
-const limits = [tokenBucket({ capacity: 200, refill: "5/s" })];
+const limits = [tokenBucket({ capacity: 20, refill: "5/s" })];
 const central: ConfigurationOptions = { limits, coordination: "central" };
 
 const { configurations } = await simulate({
   name: "a Redis that is down for three seconds, and comes back without its last second",
   duration: "30s",
   nodes: { count: 4 },
-  // Fifty users at 20/s each. They use up their saved units before Redis fails.
-  traffic: [{ rate: 1_000, keys: { count: 50 } }],
+  // Ten users at 100/s each. They use up their bursts before Redis fails.
+  traffic: [{ rate: 1_000, keys: { count: 10 } }],
   configurations: {
     allow: { ...central, onStoreFailure: "allow" },
     deny: { ...central, onStoreFailure: "deny" },
@@ -24,10 +24,14 @@ const { configurations } = await simulate({
   faults: [{ fault: "store-hangs", at: "12s", for: "3s", loses: "1s" }],
 });
 
+process.stdout.write(
+  "Ten users flood four nodes for 30 s. Redis hangs for 3 s, and loses the counts of its last second.\n" +
+    "Four rows show central with each onStoreFailure. The last shows hybrid with an overshoot.\n\n",
+);
 for (const { name, allowedOverIdeal, storeCalls, requests, latencyMs } of configurations) {
   const calls = (storeCalls / requests).toFixed(2);
   process.stdout.write(
-    `${name.padEnd(8)} allows ${allowedOverIdeal!.toFixed(3)} of the ideal units, ` +
+    `${name.padEnd(8)} allows ${allowedOverIdeal!.toFixed(3)} times the limit, ` +
       `calls Redis ${calls} times per request, decides 99 % within ${latencyMs.p99} ms\n`,
   );
 }

@@ -56,8 +56,8 @@ test("simulation: prints a line for each configuration, and no broken promise", 
   skip: onlyLong,
 }, async (context) => {
   const lines = await run(context, "simulation");
-  const figures = lines.map((line) => {
-    const found = /^(\w+) +allows (\d\.\d{3}) of .* calls Redis (\d\.\d\d) times/.exec(line);
+  const figures = lines.slice(lines.indexOf("") + 1).map((line) => {
+    const found = /^(\w+) +allows (\d\.\d{3}) times .* calls Redis (\d\.\d\d) times/.exec(line);
     assert.ok(found !== null, line);
     return [found[1]!, Number(found[2]), Number(found[3])] as const;
   });
@@ -66,8 +66,9 @@ test("simulation: prints a line for each configuration, and no broken promise", 
     ["allow", "deny", "local", "share", "hybrid"],
   );
   const [allow, deny, local, share, hybrid] = figures;
-  assert.ok(local![1] > share![1], "the whole limit on each node allows more than a share");
-  assert.ok(allow![1] > deny![1], "fail-open allows more than deny");
+  assert.ok(local![1] > 1.25 * share![1], "the whole limit on each node allows more than a share");
+  assert.ok(allow![1] > 1.25 * local![1], "fail-open allows more than counting in memory");
+  assert.ok(share![1] > deny![1], "a share allows more than deny");
   assert.ok(deny![1] > 1, "units lost by the failover are allowed again");
   assert.ok(hybrid![2] < deny![2] / 2, "credit needs few calls");
 });

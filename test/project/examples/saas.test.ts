@@ -9,7 +9,10 @@ import { fileURLToPath } from "node:url";
 import { manualClock } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { onlyLong } from "tidegate-test-support/size";
 import { type Customer, createSaas } from "../../../examples/saas/app.ts";
+
+const SERVER = fileURLToPath(new URL("../../../examples/saas/server.ts", import.meta.url));
 
 /** Returns the calls of a customer. */
 function visit(url: string, token: string) {
@@ -95,13 +98,25 @@ test("the customer comes from the login, and from no other header", async (conte
   assert.match(await (await fetch(url, { headers: { cookie } })).text(), /Usage of grace/);
 });
 
+test("the server starts without a Redis", { skip: onlyLong }, async (context) => {
+  const child = spawn(process.execPath, ["--conditions=@tidegate/source", SERVER, "0"]);
+  context.after(() => child.kill("SIGKILL"));
+  let output = "";
+  for (const stream of [child.stdout, child.stderr]) stream.on("data", (text) => (output += text));
+  const [, url, token] = await eventually(
+    () => /(\S+)\/login\/(\S+)/.exec(output) ?? assert.fail(output),
+  );
+  const { call, page } = visit(url!, token!);
+  await call("/api/forecast");
+  assert.match(await page(), /1 of 100 used/);
+});
+
 test("on Redis, the page shows the true count, or none during an outage", {
   skip: withoutRedis,
 }, async (context) => {
   const redis = await startRedis();
   context.after(() => redis.stop());
-  const file = fileURLToPath(new URL("../../../examples/saas/server.ts", import.meta.url));
-  const child = spawn(process.execPath, ["--conditions=@tidegate/source", file, "0", redis.url]);
+  const child = spawn(process.execPath, ["--conditions=@tidegate/source", SERVER, "0", redis.url]);
   context.after(() => child.kill("SIGKILL"));
   let said = "";
   for (const stream of [child.stdout, child.stderr]) stream.on("data", (text) => (said += text));
