@@ -3,8 +3,17 @@
 import { html } from "./html.js";
 import { describeDifference, LimitFields, readLimits } from "./limit-fields.js";
 
-/** @param {import("../src/node/resources.ts").PolicyEntry} policy @param {number} revision */
-export function policyForms({ name, definition, code }, revision) {
+const AFTER_REVERT = {
+  code: "The definition in the code applies again.",
+  file: "The definition in the file applies again. If the file has none, the policy is removed.",
+  example: "The example policy applies again. If no example has this name, the policy is removed.",
+};
+
+/**
+ * @param {import("../src/node/resources.ts").PolicyEntry} policy @param {number} revision
+ * @param {keyof typeof AFTER_REVERT} source
+ */
+export function policyForms({ name, definition }, revision, source) {
   const { limits } = definition;
   const request = { method: "PUT", path: `policies/${name}`, revision };
   return /** @satisfies {Record<string, import("./service.js").Form>} */ ({
@@ -25,12 +34,10 @@ export function policyForms({ name, definition, code }, revision) {
     revert: {
       ...request,
       method: "DELETE",
-      title: `Revert ${name} to the ${code ? "code" : "file"}`,
+      title: `Revert ${name} to the ${source}`,
       action: "Revert",
       isDangerous: true,
-      content: code
-        ? html`<p>The definition in the code applies again.</p>`
-        : html`<p>The definition in the file applies again. If the file has none, the policy is removed.</p>`,
+      content: html`<p>${AFTER_REVERT[source]}</p>`,
     },
   });
 }

@@ -51,13 +51,13 @@ export function PolicyPage({ query }) {
 
 /** @param {{ policy: PolicyEntry }} props */
 function Limits({ policy }) {
-  const { open, revision } = useService();
-  const { edit, revert } = policyForms(policy, revision);
-  const written = policy.code ? "code" : "file";
+  const { open, revision, status } = useService();
+  const source = policy.code ? "code" : status.servesExamples ? "example" : "file";
+  const { edit, revert } = policyForms(policy, revision, source);
   const replaced = html`<p class="notice warn">
-    Changed from the ${written} until you revert: ${policy.difference}
+    Changed from the ${source} until you revert: ${policy.difference}
   </p>`;
-  const buttons = html`${policy.origin && html`<button onClick=${() => open(revert)}>Revert to ${written}</button>`}
+  const buttons = html`${policy.origin && html`<button onClick=${() => open(revert)}>Revert to ${source}</button>`}
     <button onClick=${() => open(edit)}>Edit limits</button>`;
   const plans = Object.entries(policy.planSummaries ?? {}).map(([plan, limits]) => [
     `Plan ${plan}`,

@@ -5,8 +5,8 @@ import { test } from "node:test";
 import type { Page } from "playwright-core";
 import { eventually } from "tidegate-test-support/eventually";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
-import { start } from "../../../packages/server/test/cli/support.ts";
-import { openDashboard, POLICIES, see } from "./dashboard-browser.ts";
+import { runHere, start } from "../../../packages/server/test/cli/support.ts";
+import { openDashboard, POLICIES, press, save, see, startNode } from "./dashboard-browser.ts";
 
 test("a policy is labelled as an example until there is a configuration file", async (t) => {
   let page: Page;
@@ -29,6 +29,24 @@ test("a policy is labelled as an example until there is a configuration file", a
   });
   page = await openDashboard(t, { adminPort }, "policy?name=api");
   await see(page, "Example policy");
+  await press(page, "Edit limits");
+  await page.getByLabel("Capacity").fill("50");
+  await save(page);
+  await see(page, "Changed from the example until you revert");
+  await press(page, "Revert to example");
+  assert.doesNotMatch(await page.locator("body").innerText(), /\bfile\b/);
+  await save(page);
+  const url = `http://127.0.0.1:${adminPort}`;
+  const again = await runHere(["policy", "revert", "api", "--reason", "again", "--url", url]);
+  assert.match(again.stderr, /The policy api is an unchanged example/);
   writeFileSync(join(directory, "tidegate.yaml"), POLICIES);
   await see(page, "From the configuration file");
+});
+
+test("on a phone, the status stays beside the logo", async (t) => {
+  const page = await openDashboard(t, await startNode(t));
+  await page.setViewportSize({ width: 375, height: 700 });
+  const logo = (await page.locator(".brand").boundingBox())!;
+  const badge = (await page.getByText("live", { exact: true }).boundingBox())!;
+  assert.ok(badge.y < logo.y + logo.height);
 });

@@ -109,9 +109,7 @@ export function writeNodes({
 function describeNode(node: NodeStatus): string[] {
   const { version, startedAt, store, readiness, revision, fileHash, problems } = node;
   const { ready, draining, gossip } = readiness;
-  const written = node.isDashboard
-    ? "dashboard"
-    : `${node.application ? "code" : "file"} ${fileHash}`;
+  const written = node.isDashboard ? "dashboard" : `policy hash ${fileHash}`;
   const state = draining ? "stopping" : ready ? "ready" : "not ready";
   return [
     `${state}, version ${version}, started at ${startedAt}, revision ${revision}, ${written}`,

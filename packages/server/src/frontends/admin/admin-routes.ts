@@ -310,7 +310,7 @@ async function remove(call: EditCall, target: ChangeTarget): Promise<ChangeEntry
     const edits = yield* removal.buildEdits(log, nowOf(call));
     return yield* toChanges(log, edits, policies, nowOf(call));
   });
-  if (stored === undefined) throw nothingToRemove(changes.log, target, policies, nowOf(call));
+  if (stored === undefined) throw nothingToRemove(call.node, target, nowOf(call));
   return showChange(changes.log, stored);
 }
 

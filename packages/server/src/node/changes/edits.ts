@@ -111,18 +111,25 @@ function draftChange(
 
 /** Returns the error for the removal of a target that has no change in force. */
 export function nothingToRemove(
-  log: ChangeLog,
+  node: {
+    control: { changes: { log: ChangeLog }; policies: LivePolicies };
+    servesExamples?: boolean;
+  },
   target: ChangeTarget,
-  policies: LivePolicies,
   nowMs: number,
 ): ProblemError {
+  const { policies } = node.control;
+  const { log } = node.control.changes;
+  const configured = node.servesExamples
+    ? "is an unchanged example; to replace the examples, write your policies to tidegate.yaml"
+    : "is from the configuration file; edit the file";
   const hasPlan = target.kind === "override" && log.inForce({ ...target, kind: "plan" }, nowMs);
   const missing =
     policies.inFile(target.policy, target.key) === null
       ? "does not exist"
       : policies.codeOf(target.policy)
         ? "is from the code; edit the code"
-        : "is from the configuration file; edit the file";
+        : configured;
   const reason = hasPlan
     ? "is only a plan. To remove that, pass plan: true (--plan on the command line)"
     : missing;

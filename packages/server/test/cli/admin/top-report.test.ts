@@ -254,7 +254,7 @@ test("nodes lists each node with its store", async (context) => {
   const { run } = await start(context, YEARLY);
   assert.match(
     await run("nodes"),
-    /:\d+ +ready, version .*, revision 0, .*\n +store memory: reachable\n\nDeployment: \w{8}\n$/,
+    /:\d+ +ready, version .*, revision 0, policy hash \w{8}\n +store memory: reachable\n\nDeployment: \w{8}\n$/,
   );
 });
 
