@@ -1,6 +1,6 @@
 // Turns the arguments of `npm test -- ...` into those of Node's test runner: options first, then files.
 
-import { statSync } from "node:fs";
+import { readdirSync, statSync } from "node:fs";
 import { isAbsolute, posix, resolve } from "node:path";
 import { root } from "../setup/packages.mjs";
 
@@ -39,11 +39,26 @@ export function testRunnerArguments(given, all, folder = "") {
     } else if (argument.startsWith("-")) options.push(argument);
     else files.push(isAbsolute(argument) ? argument : posix.join(folder, argument));
   }
-  return [...options, ...(files.length === 0 ? all : files.map(expandFolder))];
+  return [...options, ...(files.length === 0 ? all : files.flatMap(expandFolder))];
 }
 
 /** Node would run a folder as if it were a module. */
 function expandFolder(path) {
   const stats = statSync(resolve(root, path), { throwIfNoEntry: false });
-  return stats?.isDirectory() ? posix.join(path, "**/*.test.ts") : path;
+  if (!stats?.isDirectory()) return path;
+  const files = findTests(path);
+  if (files.length > 0) return files;
+  console.error(
+    `${path} has no file that ends in .test.ts. test/README.md says where the tests are.`,
+  );
+  process.exit(2);
+}
+
+/** Does not descend into test/outside, because those tests need the programs of `npm run test:outside`. */
+function findTests(folder) {
+  return readdirSync(resolve(root, folder), { withFileTypes: true }).flatMap((entry) => {
+    const path = posix.join(folder, entry.name);
+    if (!entry.isDirectory()) return path.endsWith(".test.ts") ? path : [];
+    return ["node_modules", "outside"].includes(entry.name) ? [] : findTests(path);
+  });
 }

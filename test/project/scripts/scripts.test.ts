@@ -126,6 +126,29 @@ test("passes the options of npm test first, then the files, or all tests", () =>
   ]);
 });
 
+test("a folder stands for its tests, without those that need other programs", () => {
+  const files: string[] = testRunnerArguments(["test/"], []);
+  assert.ok(files.includes("test/project/scripts/scripts.test.ts"));
+  assert.ok(files.every((file) => /^test\/(?!outside).*\.test\.ts$/.test(file)));
+  assert.ok(testRunnerArguments(["test/outside"], []).length > 1);
+});
+
+test("a file that throws before its first test still stops its servers", () => {
+  const source = `import { after } from "node:test";
+    after(() => {});
+    process.on("exit", () => console.log("servers stopped"));
+    throw new Error("no nginx");`;
+  const args = [
+    `--import=${scripts}testing/before-each-file.mjs`,
+    "--input-type=module",
+    "--eval",
+    source,
+  ];
+  const { status, stdout, stderr } = spawnSync(process.execPath, args, { encoding: "utf8" });
+  assert.match(stdout + stderr, /servers stopped.*no nginx/s);
+  assert.equal(status, 1);
+});
+
 test("an unhandled rejection fails the run, unless its file is excluded", () => {
   const file = join(temporary, "rejects.test.mjs");
   const body = "await 0; Promise.reject(new Error('lost')); await new Promise(setImmediate);";
