@@ -95,7 +95,8 @@ function connectionError(base: string, { code, message }: NodeJS.ErrnoException)
   }
   return new CommandError(
     `nothing answers at ${base}${code === "ECONNREFUSED" ? "" : ` (${message})`}`,
-    "Start the service with `tidegate serve`, or pass its URL with --url.",
+    "Start the service with `tidegate serve`. " +
+      "If it runs elsewhere, or with --port or --config, pass its URL with --url.",
   );
 }
 

@@ -2,9 +2,11 @@ import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { eventually } from "tidegate-test-support/eventually";
+import { onlyLong } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { startNode } from "../frontends/admin/support.ts";
-import { runHere } from "./support.ts";
+import { runHere, start } from "./support.ts";
 
 test("commands find the ports of the file and the variables, and unblock ends only a block", async (t) => {
   const { http, admin } = (await startNode(t)).service.addresses;
@@ -24,4 +26,17 @@ test("commands find the ports of the file and the variables, and unblock ends on
   assert.equal((await run("unblock api 192.0.2.0/24 --reason sorry")).stderr, "");
   await run("override set api ann --unlimited --reason launch");
   assert.match((await run("unblock api ann --reason typo")).stderr, /is not blocked/);
+});
+
+test("serve --port prints the variables for other commands, and names the option if the port is busy", {
+  skip: onlyLong,
+}, async (t) => {
+  const { child, stdout } = start(["serve", "--port", "0", "--banner"]);
+  t.after(() => child.kill());
+  const line = await eventually(() => /export (.+)\n/.exec(stdout())![1]!);
+  const variables = Object.fromEntries(line.split(" ").map((pair) => pair.split("=")));
+  for (const command of ["check api eve", "explain api eve", "ready"])
+    assert.equal((await runHere(command.split(" "), variables)).code, 0, command);
+  const { stderr } = await start(["serve", "--port", variables.TIDEGATE_HTTP_PORT]).ended;
+  assert.match(stderr, /choose another port with --port/);
 });

@@ -69,3 +69,10 @@ test("an old Node.js gets an error with the required version before other code l
     /^tidegate needs Node\.js 22\.18 or later, and this is 22\.17\.1 \(/,
   );
 });
+
+test("a group lists its commands, instead of suggesting the opposite one", async () => {
+  for (const line of ["override unset", "policy get", "policy import", "config export"]) {
+    const { stderr } = await runHere(line.split(" "));
+    assert.match(stderr, /^error: unknown command '\w+'\n\nUsage: .*Commands:/s);
+  }
+});

@@ -22,6 +22,8 @@ export interface BannerFacts {
   readonly storeAnswers: boolean;
   /** Whether the service cannot write to its folder in the data directory. */
   readonly isUnwritable?: boolean;
+  /** Whether --port chose the ports. Other commands cannot find those by themselves. */
+  readonly hasPortOption?: boolean;
 }
 
 const MINIMAL_FILE = `
@@ -73,18 +75,13 @@ export function writeBanner(facts: BannerFacts): string {
   const invitation =
     file === undefined ? "Send a request. The sixth in a row is denied:" : "Send a request:";
   return (
-    `\n  Tidegate ${facts.version} is listening.\n\n${table}\n` +
+    `\n  Tidegate ${facts.version} is listening.\n\n${table}${describePortVariables(facts)}\n` +
     `  ${invitation}\n\n${ask.map((line) => `    ${line}\n`).join("")}${hint}\n  Ctrl-C stops it.\n\n`
   );
 }
 
-function writeDashboardBanner({
-  version,
-  addresses,
-  configuration,
-  file,
-  storeAnswers,
-}: BannerFacts): string {
+function writeDashboardBanner(facts: BannerFacts): string {
+  const { version, addresses, configuration, file, storeAnswers } = facts;
   const down = storeAnswers ? "" : ", not reachable yet (see the log)";
   const table = writeTable([
     ["Open", [`${configuration.tls.cert ? "https" : "http"}://${authority(addresses.admin)}`]],
@@ -96,13 +93,22 @@ function writeDashboardBanner({
   return `
   The dashboard of Tidegate ${version} is listening.
 
-${table}
+${table}${describePortVariables(facts)}
   An application appears when it joins, with the same Redis and prefix:
 
     await joinDashboard(limiter); // from the package tidegate-dashboard-agent
 
   Ctrl-C stops the dashboard. Changes you made in it still apply.
 
+`;
+}
+
+function describePortVariables({ hasPortOption, addresses: { http, admin } }: BannerFacts): string {
+  if (!hasPortOption) return "";
+  return `
+  Before you use commands such as \`tidegate top\` in another terminal, run this there:
+
+    export ${http ? `TIDEGATE_HTTP_PORT=${http.port} ` : ""}TIDEGATE_ADMIN_PORT=${admin.port}
 `;
 }
 

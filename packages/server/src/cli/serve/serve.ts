@@ -19,6 +19,13 @@ import { loadFirst } from "./load-aside.ts";
 
 type Accepted = Extract<LoadedConfiguration, { configuration: Configuration }>;
 
+interface ServeOptions {
+  readonly config?: string;
+  readonly banner?: true;
+  /** Only for messages, because the caller has already turned it into variables. */
+  readonly port?: number | string;
+}
+
 /** The changes of `tidegate ratelimit` and `tidegate dashboard`. */
 interface Variant {
   readonly translated?: object;
@@ -35,7 +42,7 @@ const OF_RATELIMIT =
  * plain text. Returns 0, 1 if the service cannot start, or 2 if the configuration is wrong.
  */
 export async function serve(
-  { config: file, banner }: { readonly config?: string; readonly banner?: true },
+  { config: file, banner, port }: ServeOptions,
   context: Context,
   variant?: Variant,
 ): Promise<number> {
@@ -68,14 +75,14 @@ export async function serve(
     const servesExamples = !loaded.file && !variant && !configuration.applications;
     service = await startWithFrontends(configuration, variant?.frontends, { servesExamples });
   } catch (error) {
-    const reason = describeStartError(error);
+    const reason = describeStartError(error, port !== undefined);
     if (log === undefined) stderr.write(`tidegate: ${reason}\n`);
     else log.error({ reason }, "cannot start");
     return EXIT.failed;
   }
   follower = followFile({ ...source, versions: loaded.versions }, systemTimers, service.reload);
   if (banner || (stdout.isTTY === true && !variant?.translated))
-    await showBanner(service, { ...loaded, configuration }, context);
+    await showBanner(service, { ...loaded, configuration }, context, port !== undefined);
   await stopped;
   follower.stop();
   if (stdout.isTTY === true) {
@@ -104,13 +111,19 @@ function logEverything(): Logger {
   return log;
 }
 
-async function showBanner(service: Service, loaded: Accepted, context: Context): Promise<void> {
+async function showBanner(
+  service: Service,
+  loaded: Accepted,
+  context: Context,
+  hasPortOption: boolean,
+): Promise<void> {
   const { writeBanner } = await import("./banner.ts");
   const banner = writeBanner({
     version: readVersion(),
     addresses: service.addresses,
     configuration: loaded.configuration,
     file: loaded.file,
+    hasPortOption,
     // Waits for a second at most. If the store does not answer, the banner says so.
     storeAnswers: await service.storeAnswers(),
     isUnwritable: await access(`${ownFolderOf(loaded.configuration)}/.`, constants.W_OK).then(
@@ -122,10 +135,12 @@ async function showBanner(service: Service, loaded: Accepted, context: Context):
 }
 
 /** Describes why the service did not start, and how to fix it. */
-function describeStartError(error: unknown): string {
+function describeStartError(error: unknown, hasPortOption: boolean): string {
   if (!(error instanceof TidegateError)) throw error;
   if (!(error instanceof ListenError)) return error.message;
   return error.describe((setting) => {
+    // The option overrides both the variable and the file.
+    if (hasPortOption && /^ports\.(http|grpc|admin)$/.test(setting)) return "--port";
     const variable = SETTINGS.find(({ name }) => name === setting)?.variable;
     return variable ? `${variable} or ${setting}` : setting;
   });

@@ -28,7 +28,8 @@ test("without a running service, check prints how to start one", async (t) => {
     stdout: "",
     stderr:
       `tidegate: nothing answers at http://127.0.0.1:${free}.\n` +
-      "Start the service with `tidegate serve`, or pass its URL with --url.\n",
+      "Start the service with `tidegate serve`. " +
+      "If it runs elsewhere, or with --port or --config, pass its URL with --url.\n",
   });
   const tls = await runHere(["check", "api", "a", "--url", `https://127.0.0.1:${port}`]);
   assert.equal(tls.code, 2);
