@@ -15,13 +15,19 @@ const examples = Array.from(rows, ({ groups }) => groups);
 const [wanted] = process.argv.splice(2, 1);
 const example = examples.find(({ name }) => name === wanted);
 if (example === undefined) {
-  if (wanted) console.error(`"${wanted}" is not one of these examples:\n`);
+  const isUnknown = ![undefined, "--help", "-h"].includes(wanted);
+  if (isUnknown) console.error(`"${wanted}" is not one of these examples:\n`);
   for (const { name, summary } of examples) console.log(`  ${name.padEnd(18)}${summary}`);
   console.log(`\nRun one with \`npm run example -- ${examples[0].name}\`.`);
-  process.exit(wanted ? 2 : 0);
+  console.log(
+    "examples/README.md also lists projects that run with their own tools, such as Next.js.",
+  );
+  process.exit(isUnknown ? 2 : 0);
 }
 ensurePackages();
-const variables = WITH_OWN_REDIS.includes(wanted)
-  ? { TIDEGATE_REDIS_SERVER: ensureRedisServer() ?? process.exit(1) }
-  : {};
+const hasRedisUrl = process.argv.some((argument) => /rediss?:\/\//.test(argument));
+const variables =
+  WITH_OWN_REDIS.includes(wanted) && !hasRedisUrl
+    ? { TIDEGATE_REDIS_SERVER: ensureRedisServer("Examples such as this one") ?? process.exit(1) }
+    : {};
 runSource(`examples/${example.file}`, variables);

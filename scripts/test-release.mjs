@@ -45,13 +45,16 @@ const testsIn = (folder) =>
     .filter((name) => name.endsWith(".test.ts") && !name.includes("node_modules"))
     .map((name) => join(folder, name));
 const files = given.length > 0 ? given : ["packages", "test"].flatMap(testsIn).filter(hasMore);
-const outside = files.filter((file) => file.includes("test/outside/"));
-const inside = files.filter((file) => !outside.includes(file));
+const outside = files.filter((file) => file.includes("test/outside"));
+// The stories send their traffic in real time, so they get the machine to themselves.
+const stories = files.filter((file) => file.endsWith("/stories.test.ts"));
+const inside = files.filter((file) => ![...outside, ...stories].includes(file));
 const passes = (script, ...args) => {
   const command = [join(root, "scripts", script), ...args];
   return spawnSync(process.execPath, command, { cwd: root, env, stdio: "inherit" }).status === 0;
 };
 const results = [
+  stories.length === 0 || passes("test.mjs", "--long", ...stories),
   inside.length === 0 || passes("test.mjs", "--long", ...inside),
   outside.length === 0 || passes("test-outside.mjs", ...outside),
   given.length > 0 || passes("test-upgrade.mjs"),

@@ -53,7 +53,9 @@ try {
   await limiter.ping();
   const gateway = createGateway(limiter, settings);
   const url = await listen(gateway, Number(port), HOST);
-  for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => stop(gateway, limiter));
+  // Under npm, one Ctrl-C arrives several times.
+  for (const signal of ["SIGINT", "SIGTERM"])
+    process.on(signal, () => gateway.listening && stop(gateway, limiter));
   console.log(`The gateway listens on ${url}.`);
   if (!file)
     console.log(`Run this twice at once; the second call is denied:

@@ -4,8 +4,8 @@ import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { tokenBucket } from "tidegate";
-import { startOwnRedis } from "../demo/failing-redis.ts";
 import { createKeys, describeAllowed, describeSources, startNode } from "../nodes/start-node.ts";
+import { startRedis } from "../nodes/start-redis.ts";
 
 const ROUND_TRIPS_MS = { Virginia: 2, "São Paulo": 120, Tokyo: 250 };
 const policy = {
@@ -34,7 +34,7 @@ async function delay(url: string, roundTripMs: number): Promise<string> {
 console.log(
   'Each user may send a burst of 100, and then 10 a second. "lease" and "fallback" are answers from memory.',
 );
-const redis = await startOwnRedis();
+const redis = await startRedis();
 const regions = await Promise.all(
   Object.entries(ROUND_TRIPS_MS).map(async ([name, ms]) => ({
     name: `${name}, ${ms} ms:`.padEnd(19),

@@ -4,9 +4,6 @@ import { fork } from "node:child_process";
 import { once } from "node:events";
 import type { Answer, Commands, NodeSettings, Traffic } from "./node.ts";
 
-// A signal alone would skip the handlers of "exit", which stop Redis.
-for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));
-
 export async function startNode(settings: NodeSettings): Promise<Commands> {
   const child = fork(new URL("node.ts", import.meta.url), [JSON.stringify(settings)]);
   child.on("exit", () => process.exit(1));

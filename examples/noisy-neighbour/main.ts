@@ -1,7 +1,6 @@
 // One tenant floods five nodes. Redis gives it exactly its limit, and the others do not notice.
 
 import { fixedWindow } from "tidegate";
-import { startOwnRedis } from "../demo/failing-redis.ts";
 import {
   createKeys,
   describeAllowed,
@@ -9,6 +8,7 @@ import {
   sendToEach,
   startNode,
 } from "../nodes/start-node.ts";
+import { startRedis } from "../nodes/start-redis.ts";
 
 const policy = {
   coordination: "central",
@@ -21,7 +21,7 @@ const policy = {
 console.log(
   "Five nodes share one Redis for five seconds. Each tenant may send 1,000 requests an hour.",
 );
-const { url } = await startOwnRedis();
+const { url } = await startRedis();
 const nodes = await Promise.all([1, 2, 3, 4, 5].map(() => startNode({ policy, redis: url })));
 
 const [noisy, others] = await Promise.all([

@@ -3,7 +3,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
 import { tokenBucket } from "tidegate";
-import { startOwnRedis } from "../demo/failing-redis.ts";
 import {
   createKeys,
   describeAllowed,
@@ -11,6 +10,7 @@ import {
   sendToEach,
   startNode,
 } from "../nodes/start-node.ts";
+import { startRedis } from "../nodes/start-redis.ts";
 
 const policy = {
   coordination: "hybrid",
@@ -21,7 +21,7 @@ const policy = {
 console.log(
   "Five nodes send notifications for ten seconds. Each user may get a burst of 100, and then 10 a second.",
 );
-const { url } = await startOwnRedis();
+const { url } = await startRedis();
 const nodes = await Promise.all([1, 2, 3, 4, 5].map(() => startNode({ policy, redis: url })));
 // The nodes give credit once they have counted each other.
 await sleep(4_000);

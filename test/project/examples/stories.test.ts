@@ -1,9 +1,12 @@
 // Runs the five stories as users do, and checks the lesson of each.
 
 import assert from "node:assert/strict";
-import { execFile } from "node:child_process";
+import { execFile, spawn } from "node:child_process";
+import { once } from "node:events";
+import { connect } from "node:net";
 import { test } from "node:test";
 import { promisify } from "node:util";
+import { eventually } from "tidegate-test-support/eventually";
 import { onlyRelease } from "tidegate-test-support/size";
 import { ROOT } from "../../tidy/repository-files.ts";
 
@@ -20,9 +23,29 @@ async function run(...args: string[]) {
 const numbersAfter = (label: string, text: string) =>
   Array.from(text.matchAll(new RegExp(`${label} +(\\d+)`, "g")), ([, number]) => Number(number));
 
+function assertBetween(
+  value: number | undefined,
+  [min, max]: [number, number],
+  text: string,
+): void {
+  assert.ok(value! >= min && value! <= max, `${value} is not from ${min} to ${max}:\n${text}`);
+}
+
 test("without a name, the examples are listed", async () => {
   assert.match(await run(), /^ {2}notifications +hybrid.*\n {2}express /s);
   await assert.rejects(run("nonsense"), { code: 2 });
+});
+
+test("an example starts its own Redis, which ends when the terminal closes", async (t) => {
+  const script = spawn(process.execPath, [`${ROOT}scripts/example.mjs`, "noisy-neighbour"]);
+  t.after(() => script.kill());
+  let output = "";
+  for (const stream of [script.stdout, script.stderr])
+    stream.on("data", (text) => (output += text));
+  await eventually(() => assert.match(output, /Started redis-server/));
+  const port = Number(/redis-server on port (\d+)/.exec(output)![1]);
+  script.kill("SIGHUP");
+  await eventually(() => assert.rejects(once(connect(port, "127.0.0.1").end(), "connect")));
 });
 
 test("notifications: a tenth of the calls or fewer, and only the runaway job is denied", {
@@ -30,8 +53,8 @@ test("notifications: a tenth of the calls or fewer, and only the runaway job is 
 }, async () => {
   const text = await run("notifications");
   assert.match(text, /users: +50000 of 50000/);
-  assert.ok(numbersAfter("job:", text)[0]! <= 1.25 * 200, text);
-  assert.ok(numbersAfter("Redis:", text)[0]! <= 52_500 / 10, text);
+  assertBetween(numbersAfter("job:", text)[0], [100, 1.25 * 200], text);
+  assertBetween(numbersAfter("Redis:", text)[0], [1, 52_500 / 10], text);
 });
 
 test("flash-sale: shoppers are served, bots are curbed, and the counts converge", {
@@ -40,7 +63,8 @@ test("flash-sale: shoppers are served, bots are curbed, and the counts converge"
   const text = await run("flash-sale");
   assert.deepEqual(numbersAfter("Shoppers:", text), [225, 225, 225]);
   const [before, during, after] = numbersAfter("bot:", text);
-  assert.ok(before! <= 150 && during! <= 2 * 150 && after! <= 150, text);
+  for (const allowed of [before, after]) assertBetween(allowed, [75, 150], text);
+  assertBetween(during, [2 * 75, 2 * 150], text);
   assert.match(text, /35, 35, 40, 40, 40.*75, 75, 75, 75, 75/s);
 });
 
@@ -63,7 +87,7 @@ test("distant-regions: memory serves the users and curbs a flood, with and witho
     ["lease", "fallback", "lease"].flatMap((source) => [source, source, source]),
     text,
   );
-  assert.ok(Math.max(...numbersAfter("a flood", text)) <= 1.25 * 120, text);
+  assertBetween(Math.max(...numbersAfter("a flood", text)), [100, 1.25 * 120], text);
 });
 
 test("noisy-neighbour: exactly the limit", { skip: onlyRelease }, async () => {
