@@ -28,6 +28,22 @@ test("commands find the ports of the file and the variables, and unblock ends on
   assert.match((await run("unblock api ann --reason typo")).stderr, /is not blocked/);
 });
 
+test("a command warns if a wrong setting may lead it to another service", async (t) => {
+  const { port } = (await startNode(t)).service.addresses.admin;
+  const directory = temporaryFolder("admin");
+  for (const [file, variables, problem] of [
+    ["ports: [", {}, "tidegate.yaml cannot be read"],
+    [`ports: { admin: ${port} }`, { TIDEGATE_ADMIN_PORT: "80a" }, "TIDEGATE_ADMIN_PORT is invalid"],
+    ["", { TIDEGATE_CONFIG: "missing.yaml" }, "missing.yaml cannot be read"],
+  ] as const) {
+    writeFileSync(join(directory, "tidegate.yaml"), file);
+    const environment = { TIDEGATE_ADMIN_PORT: `${port}`, ...variables };
+    const { code, stderr } = await runHere(["nodes"], environment, directory);
+    assert.match(stderr, new RegExp(`${problem}, so this command tries http://127.0.0.1:${port}`));
+    assert.equal(code, 0);
+  }
+});
+
 test("serve --port prints the variables for other commands, and names the option if the port is busy", {
   skip: onlyLong,
 }, async (t) => {
