@@ -5,6 +5,7 @@ import { inspect } from "node:util";
 import type { TidegateError } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
 import { withHeapLimit } from "../../../packages/tidegate/test/support/heap-used.ts";
+import { connectsWhileBusy } from "./busy-start.ts";
 import { LIMIT, type Node, PASSWORD, type Scene } from "./scene.ts";
 import { failsForStuckKey } from "./stuck-key.ts";
 import { servesWithinLimit } from "./within-limit.ts";
@@ -160,6 +161,12 @@ export const FAULTS = {
         await release();
         assert.equal(await first, "store");
       }),
+  }),
+  busyStart: fault({
+    title: "the process is busy while it connects",
+    rule: "No call fails",
+    pace: "patient",
+    run: connectsWhileBusy,
   }),
   idleClosed: fault<() => unknown>({
     title: "an idle connection is closed",

@@ -57,6 +57,7 @@ export const NETWORK_CAUSES = {
     await proxy.turn({ kind: "delay", ms: 250 });
     return heal;
   },
+  busyStart: ({ bypass }) => bypass(),
   paused: ({ proxy, onNext }) => onNext(() => proxy.disconnect()),
   lostAnswer: ({ proxy, onNext, commit, heal }) =>
     onNext(() => {

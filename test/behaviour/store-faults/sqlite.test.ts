@@ -75,6 +75,7 @@ faultSuite(
     demoted: "no server",
     slowStart: ({ begin }) => begin("BEGIN EXCLUSIVE"),
     idleClosed: "no server",
+    busyStart: "no server",
     paused: "no server",
     lostAnswer: "no server",
     slow: "a slow disk blocks the process",

@@ -25,6 +25,7 @@ const SERVERLESS_CAUSES = {
   demoted: "no own connection",
   slowStart: "no own connection",
   idleClosed: "no own connection",
+  busyStart: "no own connection",
   paused: "no own connection",
   reopened: "no own connection",
   emptied: "**no warning**",

@@ -63,7 +63,9 @@ export class OwnConnection implements RedisCommands {
       // All nodes of a Cluster have closed their connections.
       if (this.cluster && this.#isOpen) this.#events?.lost();
       this.#isOpen = false;
-      if (!this.#isLost) this.#rejectWaiting();
+      // A busy process may time out although the server has accepted it. Its calls then wait for the next attempt.
+      const hasTimedOut = messageOf(this.#lastError) === "connect ETIMEDOUT";
+      if (!this.#isLost && !hasTimedOut) this.#rejectWaiting();
       this.#isLost = false;
     });
     if (this.cluster) {

@@ -87,7 +87,7 @@ export class InPostgres implements RowDatabase {
   /** Repeats a transaction only if it is certain that the server has committed nothing. */
   async transact(transaction: RowTransaction): Promise<void> {
     for (let isFirst = true; !transaction.isOver; isFirst = false) {
-      const session = await this.#connect();
+      const session = await this.#connect(transaction);
       if (transaction.isOver) return session.end(false);
       transaction.abort = () => session.end(true);
       try {
@@ -118,12 +118,15 @@ export class InPostgres implements RowDatabase {
     this.#pool = undefined;
   }
 
-  async #connect(): Promise<PostgresSession> {
+  async #connect(transaction: RowTransaction): Promise<PostgresSession> {
     if (this.#isPglite) throw new Error(PGLITE);
     this.#pool ??= createPool(this.#config);
     try {
       return new PostgresSession(await this.#pool.connect());
     } catch (cause) {
+      // A transaction has less time than a connection. If it is not over yet, the delay was that of this process.
+      if (!transaction.isOver && messageOf(cause).endsWith("due to connection timeout"))
+        return this.#connect(transaction);
       // A function for the password may call fetch(), which fails with a TypeError.
       throw this.#withRemedy(isBug(cause) ? new Error(messageOf(cause), { cause }) : cause);
     }
