@@ -33,11 +33,11 @@ const LONG_TESTS = [
  * pages and the examples. Each of the five systems keeps tests on real servers in the short run.
  */
 const ONLY_LONG = [
-  "test/project/{bench,examples}/*",
+  "test/project/{bench,examples,package}/*",
   "test/project/docs/!(contents|generated-files).test.ts",
   "test/behaviour/{combinations,compatibility,seeds,simulations,soak}/*",
   "test/behaviour/races/!(reservations).test.ts",
-  "test/behaviour/integration/{usage-at-scale,drop-in,foreign-values}.test.ts",
+  "test/behaviour/integration/{usage-at-scale,drop-in,foreign-values,exactness}.test.ts",
   "test/behaviour/ai/endings.test.ts",
   "packages/*/test/**/*.{restarts,crashes,histories,fuzz,differential,overload,night,pairs,backend}.test.ts",
   "packages/*/test/**/*.{many-*,large-*,cut-files,lost-batches,wrong-clock}.test.ts",
@@ -46,6 +46,18 @@ const ONLY_LONG = [
   "packages/tidegate/test/coordination/gossip/state-transfer/*",
   "packages/tidegate/test/{middleware/nest,stores/rows/saved-store,stores/cloudflare/in-objects}.test.ts",
   "packages/tidegate/test/algorithms/algorithms.{answers,clock-steps,given-back,flags}.test.ts",
+  // Several services or applications.
+  "test/behaviour/faults/faults.test.ts",
+  "test/project/scripts/{scripts,running-tests}.test.ts",
+  "packages/dashboard-agent/test/join-dashboard.test.ts",
+  "packages/client/test/create-client.middleware.test.ts",
+  "packages/server/test/{service.leases,configuration-reload,node/applications,node/counts/saved-counts}.test.ts",
+  "packages/server/test/cli/{migrate/migrate,admin/top-report}.test.ts",
+  "packages/server/test/frontends/envoy/{quota,ratelimit}/*",
+  // Long stretches of simulated traffic.
+  "packages/server/test/cli/simulate/replay-log.test.ts",
+  "packages/tidegate/test/coordination/gossip/{index.regions,membership/joining,replication/resets}.test.ts",
+  "packages/*/test/**/{recorder.crowd,schedule.paces,limit-fetch.quotas,idle-time}.test.ts",
 ];
 /** None of these needs Redis. The tests of SQLite start other processes, which takes too long. */
 const FAST_TESTS = [
@@ -92,7 +104,7 @@ const size = isLong
 const all = folder === "" ? size.all : [`${folder}/test/**/*.test.ts`];
 const chosen = isFast ? { given: [], all: FAST_TESTS } : { given, all, folder };
 const run = process.argv.includes("--watch") ? watchTests : runTests;
-const status = await run({ parallel: PARALLEL, ...size, ...chosen, env });
+const status = await run({ parallel: PARALLEL, alone: ONLY_LONG, ...size, ...chosen, env });
 const seconds = Math.round(performance.now() / 1_000);
 console.log(`The run took ${Math.floor(seconds / 60)} min ${seconds % 60} s.`);
 if (!isLong)

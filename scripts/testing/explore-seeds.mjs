@@ -21,7 +21,7 @@ function* drawJobs() {
       if (performance.now() > minutes * 60_000) return;
       if (long) fullRuns.add(file);
       const env = { TIDEGATE_TEST_SEED: String(seed), TIDEGATE_TEST_LONG: long ? "1" : "" };
-      yield { file, seed, long, env };
+      yield { files: [file], seed, long, env };
     }
   }
 }
@@ -30,7 +30,8 @@ console.log(`${files.length} files have random tests. No file starts after ${min
 const failures = await runPool(drawJobs(), options);
 console.log(`${fullRuns.size} of the ${files.length} files ran at their full size.`);
 for (const { job, name } of failures) {
-  const { file, seed, long } = job;
+  const { seed, long } = job;
+  const [file] = job.files;
   console.log(`\nFailed: ${name}`);
   console.log(`Replay: npm test --${long ? " --long" : ""} --seed ${seed} ${file}`);
   console.log("Keep it: mend the fault, and add this to test/fixtures/failed-seeds.json:");

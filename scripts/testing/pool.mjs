@@ -2,12 +2,15 @@
 
 import { constants } from "node:os";
 import { run } from "node:test";
+import { fileURLToPath } from "node:url";
 import { inspect, styleText } from "node:util";
 import { FILE_OPTIONS } from "./test-arguments.mjs";
 
+const RUN_BATCH = fileURLToPath(new URL("run-batch.mjs", import.meta.url));
+
 /**
  * Resolves with the failures: `{ job, name }`.
- * @param jobs an iterator of `{ file, env }`. It is read whenever a process has ended.
+ * @param jobs an iterator of `{ files, env }`, one for each process. It is read whenever a process has ended.
  */
 export async function runPool(jobs, { parallel, timeoutMinutes }) {
   const stop = new AbortController();
@@ -21,58 +24,87 @@ export async function runPool(jobs, { parallel, timeoutMinutes }) {
   process.setMaxListeners(0);
   const results = [];
   async function work() {
-    for (const job of jobs) results.push(await runFile(job, timeoutMinutes, stop.signal));
+    for (const job of jobs) results.push(...(await runJob(job, timeoutMinutes, stop.signal)));
   }
   await Promise.all(Array.from({ length: parallel }, work));
-  for (const result of results) printFailures(result);
-  const counts = results.map((result) => result.counts);
-  console.log(`\n${describe(counts)}, ${(performance.now() / 1_000).toFixed(1)} s`);
-  return results.flatMap(({ job, failures }) => failures.map(({ name }) => ({ job, name })));
+  const failed = results.filter(({ failures }) => failures.length > 0);
+  // The failures come last, because most of the output is warnings that the tests expect.
+  for (const job of new Set(failed.map(({ job }) => job))) printOutput(job, results);
+  for (const result of failed) printFailures(result);
+  console.log(`\n${describe(results)}, ${(performance.now() / 1_000).toFixed(1)} s`);
+  return failed.flatMap(({ job, failures }) => failures.map(({ name }) => ({ job, name })));
 }
 
-async function runFile(job, timeoutMinutes, signal) {
-  const startMs = performance.now();
+/** Resolves with a result for each file. If a file ends the process of its batch, a new process runs the rest. */
+async function runJob(job, timeoutMinutes, signal) {
+  const { files } = job;
+  const isBatch = files.length > 1;
   const events = run({
-    files: [job.file],
-    env: { ...process.env, ...job.env },
+    files: isBatch ? [RUN_BATCH] : files,
+    env: { ...process.env, ...job.env, TIDEGATE_TEST_BATCH: JSON.stringify(files) },
     execArgv: FILE_OPTIONS,
     timeout: timeoutMinutes * 60_000,
     signal,
   });
-  const result = { job, failures: [], output: "", counts: undefined };
+  const results = [createResult(job, files[0])];
   for await (const { type, data } of events) {
-    if (type === "test:stdout" || type === "test:stderr") result.output += data.message;
-    // An exception after the end of its test. The file's own failure then has no reason.
-    else if (type === "test:diagnostic" && data.message.startsWith("Error: "))
-      result.output += `${data.message}\n`;
-    else if (type === "test:summary") result.counts = data.counts;
-    else if (type === "test:fail" && data.details.error.failureType !== "subtestsFailed") {
-      result.failures.push(data);
-      const { cause, message } = data.details.error;
-      const reason = String(cause?.message ?? message).replace(/\s+/g, " ");
-      console.log(styleText("red", `✖ ${job.file}: ${data.name}: ${reason.slice(0, 300)}`));
+    record(results.at(-1), type, data);
+    if (type === "test:dequeue" && data.name === files[results.length]) {
+      printResult(results.at(-1));
+      results.push(createResult(job, data.name));
     }
   }
-  const mark = result.failures.length === 0 ? styleText("green", "✔") : styleText("red", "✖");
-  const seconds = ((performance.now() - startMs) / 1_000).toFixed(1);
-  console.log(mark, job.file, styleText("dim", `(${describe([result.counts])}, ${seconds} s)`));
-  return result;
+  printResult(results.at(-1));
+  const rest = files.slice(results.length);
+  if (rest.length === 0) return results;
+  return [...results, ...(await runJob({ ...job, files: rest }, timeoutMinutes, signal))];
 }
 
-function describe(counts) {
-  const sum = (field) => counts.reduce((total, one) => total + one[field], 0);
-  const failed = sum("failed") + sum("cancelled");
+function createResult(job, file) {
+  return { job, file, startMs: performance.now(), passed: 0, skipped: 0, failures: [], output: "" };
+}
+
+function record(result, type, data) {
+  // The events of a batch may arrive late, and all at once.
+  if (type === "test:complete" && data.name === result.file) result.ms = data.details.duration_ms;
+  if (type === "test:stdout" || type === "test:stderr") result.output += data.message;
+  // An exception after the end of its test. The file's own failure then has no reason.
+  else if (type === "test:diagnostic" && data.message.startsWith("Error: "))
+    result.output += `${data.message}\n`;
+  else if (type === "test:pass" && data.details.type !== "suite")
+    result[data.skip ? "skipped" : "passed"] += 1;
+  else if (type === "test:fail" && data.details.error.failureType !== "subtestsFailed") {
+    result.failures.push(data);
+    const { cause, message } = data.details.error;
+    const reason = String(cause?.message ?? message).replace(/\s+/g, " ");
+    console.log(styleText("red", `✖ ${result.file}: ${data.name}: ${reason.slice(0, 300)}`));
+  }
+}
+
+function printResult(result) {
+  const mark = result.failures.length === 0 ? styleText("green", "✔") : styleText("red", "✖");
+  const seconds = ((result.ms ?? performance.now() - result.startMs) / 1_000).toFixed(1);
+  console.log(mark, result.file, styleText("dim", `(${describe([result])}, ${seconds} s)`));
+}
+
+function describe(results) {
+  const sum = (field) => results.reduce((total, result) => total + result[field], 0);
+  const failed = results.flatMap(({ failures }) => failures).length;
   const parts = Object.entries({ passed: sum("passed"), failed, skipped: sum("skipped") });
   const said = parts.filter(([, count]) => count > 0).map(([word, count]) => `${count} ${word}`);
   return said.join(", ") || "no tests";
 }
 
-function printFailures({ job, failures, output }) {
+/** Prints the output of a whole process. Its two streams are not in step, so a line cannot be assigned to one file. */
+function printOutput(job, results) {
+  const output = results.map((result) => (result.job === job ? result.output : "")).join("");
+  if (output !== "") console.log(`\nOutput of ${job.files.join(", ")}:\n${output}`);
+}
+
+function printFailures({ file, failures }) {
   for (const { line, name, details } of failures) {
     console.log(styleText("red", `\n✖ ${name}`));
-    console.log(`  at ${job.file}:${line}`);
+    console.log(`  at ${file}:${line}`);
     console.log(inspect(details.error.cause ?? details.error, { depth: 4 }));
   }
-  // It may have the command that replays a failure.
-  if (failures.length > 0 && output !== "") console.log(`Output of ${job.file}:\n${output}`);
 }

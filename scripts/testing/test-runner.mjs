@@ -11,7 +11,7 @@ import { pinnedNode, SOURCE_CONDITION } from "../setup/pinned-node.mjs";
 import { defaultOptions, testRunnerArguments } from "./test-arguments.mjs";
 import { runOnChanges } from "./watch.mjs";
 
-/** Node's compile cache. Each test file is a process of its own, and starts in two thirds of the time with it. */
+/** Node's compile cache. A process of the tests starts in two thirds of the time with it. */
 const COMPILED = join(root, "node_modules", ".cache", "compiled");
 
 /** The tests that need only npm packages and Redis. */
@@ -20,7 +20,7 @@ export const TESTS = [
   "test/!(outside|project)/**/*.test.ts",
   "test/project/!(package)/*.test.ts",
 ];
-/** Many tests wait for servers, so it takes three files to keep a core busy. */
+/** Many tests wait for servers, so it takes three processes to keep a core busy. */
 export const PARALLEL = Math.min(3 * availableParallelism(), 8);
 
 const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"];
@@ -36,15 +36,29 @@ export function endWithNpm() {
 }
 
 /**
- * Runs tests, at most `parallel` files at a time; resolves with the exit code. The summary is printed last.
+ * Runs tests, at most `parallel` processes at a time; resolves with the exit code. The summary is printed last.
  * @param given the user's arguments. Without any, `all` runs in its order, with a line for each file.
  * @param exclude patterns of files that such a run leaves out.
+ * @param alone patterns of files that get a process of their own in such a run; the others share some. Default: all.
  * @param folder where the paths of `given` start, if not at the root of the repository.
  * @param timeoutMinutes ends a test that hangs. At least 30 times what the slowest test takes on a quiet machine.
  */
-export function runTests({ parallel, given, folder, all, exclude = [], timeoutMinutes, env }) {
+export function runTests({
+  parallel,
+  given,
+  folder,
+  all,
+  exclude = [],
+  alone,
+  timeoutMinutes,
+  env,
+}) {
   if (given.length === 0)
-    return runPlan("run-files.mjs", { patterns: all, exclude, parallel, timeoutMinutes }, env);
+    return runPlan(
+      "run-files.mjs",
+      { patterns: all, exclude, alone, parallel, timeoutMinutes },
+      env,
+    );
   const args = testRunnerArguments(given, all, folder);
   const seedOption = args.find((one) => one.startsWith("--seed"));
   const seed = seedOption === undefined ? {} : { TIDEGATE_TEST_SEED: readSeed(seedOption) };

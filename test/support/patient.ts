@@ -16,7 +16,7 @@ const FACTOR = 30;
 
 /**
  * Makes timeouts of 1 s last 30 s in this process. For tests in which no call should time out, and that use no other
- * delay of exactly 1 s or 200 ms. Returns a function that undoes it.
+ * delay of exactly 1 s or 200 ms. Returns a function that undoes it: pass it to `after`, because files share a process.
  */
 export function extendTimeouts(): () => void {
   const { after } = systemTimer;

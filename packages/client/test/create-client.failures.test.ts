@@ -1,4 +1,5 @@
 // The client while the service does not answer.
+// Needs its own process: it listens for warnings of the process.
 
 import assert from "node:assert/strict";
 import { once } from "node:events";

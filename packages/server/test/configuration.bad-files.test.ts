@@ -1,4 +1,5 @@
 // Every way in which a file can be wrong, with the exact message and the position that it names.
+// Needs its own process: it listens for warnings of the process.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

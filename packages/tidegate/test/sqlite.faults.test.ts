@@ -6,7 +6,7 @@ import { once } from "node:events";
 import { statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
-import { type TestContext, test } from "node:test";
+import { after, type TestContext, test } from "node:test";
 import { createLimiter, fixedWindow, manualClock, type Store, slidingLog } from "tidegate";
 import { sqliteStore } from "tidegate/sqlite";
 import { eventually } from "tidegate-test-support/eventually";
@@ -18,7 +18,7 @@ import { InRows } from "../src/stores/sql/sql-store.ts";
 
 const limits = [fixedWindow({ limit: 100, window: "36500d" })];
 const request = { policy: "api", key: "k" } as const;
-extendTimeouts();
+after(extendTimeouts());
 
 function createFile(): string {
   const folder = temporaryFolder("sqlite");

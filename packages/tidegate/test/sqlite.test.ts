@@ -2,7 +2,7 @@
 
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
-import { test } from "node:test";
+import { after, test } from "node:test";
 import { sqliteStore } from "tidegate/sqlite";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { onlyLong, sized } from "tidegate-test-support/size";
@@ -17,7 +17,7 @@ import { storeContract } from "../../../test/behaviour/integration/store-contrac
 import { InSqlite } from "../src/stores/sql/in-sqlite.ts";
 
 const folder = temporaryFolder("sqlite");
-extendTimeouts();
+after(extendTimeouts());
 
 storeContract(
   "SQLite",

@@ -1,6 +1,7 @@
 // TypeScript and Lua make the same decisions: random histories run through the memory store and a real Redis, and are
 // compared field by field, for every algorithm alone and mixed, also with restarted limiters. `npm run differential --
 // RUNS` runs more of them, for example a million.
+// Needs its own process: it is by far the slowest file at its full size.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";

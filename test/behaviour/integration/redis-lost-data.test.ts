@@ -1,7 +1,7 @@
 // The warnings about a Redis that has lost its data, or does not save it.
 
 import assert from "node:assert/strict";
-import { describe, type TestContext, test } from "node:test";
+import { after, describe, type TestContext, test } from "node:test";
 import { fixedWindow } from "tidegate";
 import { connectRedis } from "tidegate/internal/redis";
 import { eventually } from "tidegate-test-support/eventually";
@@ -12,7 +12,7 @@ import { createPolicy } from "../../../packages/tidegate/src/policy/policy.ts";
 import { DataWatch } from "../../../packages/tidegate/src/stores/redis/data-watch.ts";
 import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
 
-extendTimeouts();
+after(extendTimeouts());
 
 const LOST = "TIDEGATE_STORE_LOST_DATA";
 const UNSAVED = "TIDEGATE_STORE_NOT_PERSISTENT";

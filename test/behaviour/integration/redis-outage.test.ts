@@ -1,5 +1,6 @@
 // A Redis that hangs, fails over, or cannot be reached, without a failure policy: every call settles within its
 // timeout, the queue is bounded, and calls that timed out do not run later. With one server, a Cluster, and Sentinels.
+// Needs its own process: it measures the heap.
 
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";

@@ -40,7 +40,7 @@ const policies = {
   },
 };
 
-extendTimeouts();
+after(extendTimeouts());
 
 describe("work in Redis", { skip: withoutRedis }, () => {
   let server: RedisServer;

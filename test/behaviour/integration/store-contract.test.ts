@@ -1,5 +1,6 @@
 // Runs one contract over every store and every client.
 
+import { after } from "node:test";
 import { Cluster, Redis } from "ioredis";
 import { createClient, createCluster } from "redis";
 import { memoryStore } from "tidegate";
@@ -13,7 +14,7 @@ import { type StoreUnderTest, storeContract } from "./store-contract.ts";
 const options = { skip: withoutRedis };
 const ofClients = { skip: onlyLong || withoutRedis };
 
-extendTimeouts();
+after(extendTimeouts());
 
 storeContract(
   "memory",

@@ -1,4 +1,5 @@
 // Floods on every port of a service with a heap of 256 MB, as in the chart's container of 512 MiB.
+// Needs its own process: it measures the heap.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

@@ -7,7 +7,7 @@ import { concurrency, createLimiter, fixedWindow, type Settlement, TidegateError
 import { wrapStore } from "tidegate/internal";
 import { redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
-import { patient } from "tidegate-test-support/patient";
+import { extendTimeouts, patient } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { protocolOf } from "tidegate-test-support/stores";
 import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts";
@@ -20,7 +20,10 @@ const job = { policy: "job", key: "k" };
 test("trap 14: while Redis hangs, calls for units and permits end by themselves and can be retried", {
   skip: withoutRedis,
   timeout: 60_000,
-}, async () => {
+}, async (context) => {
+  // Only the calls to the stopped server may time out.
+  const restoreTimeouts = extendTimeouts();
+  context.after(restoreTimeouts);
   const server = await startRedis();
   const limiter = createLimiter({
     store: wrapStore(bareStore(protocolOf(redisStore({ url: server.url })))),
@@ -45,6 +48,7 @@ test("trap 14: while Redis hangs, calls for units and permits end by themselves 
       release: () => limiter.settle(given).then(orReject),
       schedule: () => limiter.schedule(job, async () => (worked += 1), { retry: false }),
     };
+    restoreTimeouts();
     process.kill(server.pid, "SIGSTOP");
     // Run all calls twice: first on the hanging connection, then without one. Redis resumes only after all have ended.
     for (let time = 0; time < 2; time += 1) {
@@ -55,6 +59,7 @@ test("trap 14: while Redis hangs, calls for units and permits end by themselves 
     assert.equal(worked, 0, "no work runs without a permit");
     process.kill(server.pid, "SIGCONT");
     for (const call of Object.values(calls)) await eventually<unknown>(call);
+    extendTimeouts();
     // Redis may run the hanging calls as late as now. Under the same ids that changes nothing.
     await eventually(async () => {
       assert.match(await server.client.info("clients"), /connected_clients:2\r/);

@@ -1,5 +1,6 @@
 // Traps of a limiter that does not limit, and says nothing: before its first connection, and without access to Redis.
 // The fault suite in store-faults has more of them, for all stores.
+// Needs its own process: it listens for warnings of the process.
 
 import assert from "node:assert/strict";
 import { connect, createServer, type Socket } from "node:net";

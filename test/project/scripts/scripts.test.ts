@@ -165,6 +165,28 @@ test("an unhandled rejection fails the run, unless its file is excluded", () => 
   assert.match(run(["renamed.test.ts"]).stderr, /No file matches renamed/);
 });
 
+test("files share a process, keep their own hooks, and run although an earlier one has crashed", () => {
+  const folder = temporaryFolder("batch");
+  const files = {
+    a: 'globalThis.state = "set"; after(() => { state = "undone" }); await 0; test("a", () => equal(state, "set"));',
+    b: 'const atLoad = state; test("b", () => equal(atLoad, "undone"));',
+    c: '// Needs its own process: a reason.\ntest("c", () => equal(globalThis.state, undefined));',
+    d: 'console.error("an expected warning"); throw new Error("cannot load");',
+    e: 'test("e", () => process.exit(1));',
+    f: 'test("f", () => {});',
+  };
+  const imports = 'import { after, test } from "node:test"; import { equal } from "node:assert";';
+  for (const [name, source] of Object.entries(files))
+    writeFileSync(join(folder, `${name}.mjs`), `${imports}\n${source}`);
+  const plan = { patterns: ["*.mjs"], exclude: [], alone: [], parallel: 1, timeoutMinutes: 5 };
+  const args = [fileURLToPath(new URL("testing/run-files.mjs", scripts)), JSON.stringify(plan)];
+  const options = { cwd: folder, encoding: "utf8", env: {} } as const;
+  const { status, stdout } = spawnSync(process.execPath, args, options);
+  assert.equal(stdout.match(/^. .(?=\.mjs \()/gm)!.join(), "✔ a,✔ b,✖ d,✖ e,✔ f,✔ c");
+  assert.match(stdout, /an expected warning.*Error: cannot load.*4 passed, 2 failed/s);
+  assert.equal(status, 1);
+});
+
 test("finds executable files on the PATH", () => {
   const directory = dirname(process.execPath);
   mkdirSync(join(temporary, "node"));

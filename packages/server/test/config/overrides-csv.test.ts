@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
-import { fc } from "tidegate-test-support/fast-check";
+import { anyCharacter, fc } from "tidegate-test-support/fast-check";
 import { CSV_HEADER, fitsCsv, readCsvRows, writeCsvRows } from "../../src/config/overrides-csv.ts";
 import { loadConfiguration } from "../../src/configuration.ts";
 import { accepted, inDirectory, rejected } from "./support.ts";
@@ -99,7 +99,7 @@ test("rows that are written page by page are read back, whatever their keys are"
   const unit = fc.constantFrom(...'a ,;\t"\r\n\0\ufeff\ufffd#=\u{1f600}');
   const key = fc.oneof(
     fc.string({ unit, minLength: 1 }),
-    fc.string({ unit: "binary", minLength: 1 }),
+    fc.string({ unit: anyCharacter, minLength: 1 }),
   );
   const row = fc.record(
     { key, plan: fc.constant("pro"), until: fc.constant(UNTIL) },

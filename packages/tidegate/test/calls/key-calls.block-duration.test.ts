@@ -1,4 +1,5 @@
 // block takes its time in every form of a Retry-After.
+// Needs its own process: it sets the time zone.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

@@ -25,14 +25,9 @@ export function createTestLimiter(): Limiter {
   });
 }
 
-const cleanups: (() => Promise<void>)[] = [];
-after(async () => {
-  for (const cleanup of cleanups) await cleanup();
-});
-
-/** Serves an application until the file's tests are over, and returns its address. */
+/** Serves an application until the test is over, and returns its address. */
 export async function serve(application: express.Express): Promise<string> {
   const { url, close } = await listen(application);
-  cleanups.push(close);
+  after(close);
   return url;
 }

@@ -1,4 +1,5 @@
 // The Express middleware: the contract, and features of Express alone.
+// Needs its own process: it listens for warnings of the process.
 
 import assert from "node:assert/strict";
 import { once } from "node:events";

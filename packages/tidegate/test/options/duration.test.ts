@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { fc } from "tidegate-test-support/fast-check";
+import { anyCharacter, fc } from "tidegate-test-support/fast-check";
 import { sized } from "tidegate-test-support/size";
 import { parseDuration } from "../../src/options/duration.ts";
 import { assertRejected, nearlyRight, spelledDuration, UNITS } from "./spellings.ts";
@@ -174,16 +174,19 @@ test("decimals are exact or rejected", () => {
 
 test("every text is a whole number of milliseconds or rejected", () => {
   fc.assert(
-    fc.property(fc.oneof(nearlyRight, fc.string({ unit: "binary" }), fc.anything()), (value) => {
-      let read: number;
-      try {
-        read = parseDuration("window", value);
-      } catch {
-        assertRejected(() => parseDuration("window", value), "window");
-        return;
-      }
-      assert.ok(Number.isInteger(read) && read >= 1 && read <= MAX_MS);
-    }),
+    fc.property(
+      fc.oneof(nearlyRight, fc.string({ unit: anyCharacter }), fc.anything()),
+      (value) => {
+        let read: number;
+        try {
+          read = parseDuration("window", value);
+        } catch {
+          assertRejected(() => parseDuration("window", value), "window");
+          return;
+        }
+        assert.ok(Number.isInteger(read) && read >= 1 && read <= MAX_MS);
+      },
+    ),
     { numRuns: sized(3_000) },
   );
 });

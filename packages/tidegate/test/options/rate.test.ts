@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { fc } from "tidegate-test-support/fast-check";
+import { anyCharacter, fc } from "tidegate-test-support/fast-check";
 import { sized } from "tidegate-test-support/size";
 import { BLOCKED_OR_UNLIMITED } from "../../src/options/options.ts";
 import { parseRate } from "../../src/options/rate.ts";
@@ -170,17 +170,20 @@ test("the suggestion in an error is the same rate", () => {
 
 test("every text is a valid rate or rejected", () => {
   fc.assert(
-    fc.property(fc.oneof(nearlyRight, fc.string({ unit: "binary" }), fc.anything()), (value) => {
-      let read: { units: number; periodUs: number };
-      try {
-        read = parseRate("refill", value);
-      } catch {
-        assertRejected(() => parseRate("refill", value), "refill");
-        return;
-      }
-      assert.ok(Number.isInteger(read.units) && read.units >= 1);
-      assert.ok(Number.isInteger(read.periodUs) && read.periodUs >= 1_000);
-    }),
+    fc.property(
+      fc.oneof(nearlyRight, fc.string({ unit: anyCharacter }), fc.anything()),
+      (value) => {
+        let read: { units: number; periodUs: number };
+        try {
+          read = parseRate("refill", value);
+        } catch {
+          assertRejected(() => parseRate("refill", value), "refill");
+          return;
+        }
+        assert.ok(Number.isInteger(read.units) && read.units >= 1);
+        assert.ok(Number.isInteger(read.periodUs) && read.periodUs >= 1_000);
+      },
+    ),
     { numRuns: sized(3_000) },
   );
 });

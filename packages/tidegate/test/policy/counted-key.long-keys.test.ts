@@ -1,4 +1,5 @@
 // Keys of any length, such as tokens: counted by their hash, in every call and every coordination.
+// Needs its own process: it measures the heap.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

@@ -1,4 +1,5 @@
 // The consumption of keys while their overrides are added, removed and changed; and many overrides at once.
+// Needs its own process: it measures the heap.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

@@ -1,4 +1,5 @@
 // The four public hooks: their validation, and the warnings that an application must not lose by passing one.
+// Needs its own process: it listens for warnings of the process.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

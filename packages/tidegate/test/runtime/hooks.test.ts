@@ -1,4 +1,5 @@
 // A hook that throws or rejects fails no request. An unhandled rejection would fail this file.
+// Needs its own process: it listens for warnings of the process.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

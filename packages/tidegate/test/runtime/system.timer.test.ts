@@ -1,4 +1,5 @@
 // The platform's timer, on a platform with a manual clock.
+// Needs its own process: it measures the heap.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

@@ -1,3 +1,5 @@
+// Needs its own process: it listens for warnings of the process.
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { CircuitState } from "tidegate";

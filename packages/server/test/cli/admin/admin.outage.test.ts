@@ -1,7 +1,7 @@
 // The commands and the log while a real Redis is down.
 
 import assert from "node:assert/strict";
-import { type TestContext, test } from "node:test";
+import { after, type TestContext, test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
@@ -11,7 +11,7 @@ import { bucket, startNode } from "../../frontends/admin/support.ts";
 import { PATIENT_POLICIES, TEST_CONFIGURATION } from "../../service-support.ts";
 import { runHere } from "../support.ts";
 
-extendTimeouts();
+after(extendTimeouts());
 
 async function startOutage(context: TestContext) {
   const redis = await startRedis();

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { cpSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { describe, type TestContext, test } from "node:test";
+import { after, describe, type TestContext, test } from "node:test";
 import {
   calendarWindow,
   concurrency,
@@ -28,7 +28,7 @@ import { Database, setMeta } from "../../../src/node/database/database.ts";
 import { POLICIES } from "../../config/support.ts";
 import { runHere } from "../support.ts";
 
-extendTimeouts();
+after(extendTimeouts());
 
 const DAY_MS = 86_400_000;
 const credits = fixedWindow({ name: "credits", limit: 100_000, window: "36500d" });

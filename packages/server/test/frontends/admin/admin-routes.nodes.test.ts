@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { type TestContext, test } from "node:test";
+import { after, type TestContext, test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
@@ -15,7 +15,7 @@ import { gossipOf } from "../../node/peers/support.ts";
 import { PATIENT_POLICIES, POLICIES } from "../../service-support.ts";
 import { startNode } from "./support.ts";
 
-extendTimeouts();
+after(extendTimeouts());
 
 type Node = Awaited<ReturnType<typeof startNode>>;
 const policies = { ...PATIENT_POLICIES, own: { ...POLICIES.api!, coordination: "local" as const } };

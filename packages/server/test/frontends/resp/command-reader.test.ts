@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { fc } from "tidegate-test-support/fast-check";
+import { anyCharacter, fc } from "tidegate-test-support/fast-check";
 import { CommandReader, ProtocolError } from "../../../src/frontends/resp/command-reader.ts";
 import { bulk } from "../../../src/frontends/resp/replies.ts";
 
@@ -17,7 +17,7 @@ function read(bytes: Buffer, packetBytes = bytes.length): string[][] {
 test("commands are the same in packets of any size", () => {
   const part = fc.oneof(
     fc.string({ unit: "binary-ascii", size: "medium" }),
-    fc.string({ unit: "binary" }),
+    fc.string({ unit: anyCharacter }),
   );
   fc.assert(
     fc.property(

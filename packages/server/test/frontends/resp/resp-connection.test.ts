@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect } from "node:net";
-import { test } from "node:test";
+import { after, test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import {
@@ -12,7 +12,7 @@ import {
 } from "../../service-support.ts";
 import { encode, startResp } from "./support.ts";
 
-extendTimeouts();
+after(extendTimeouts());
 
 test("replies keep their order, and another command waits for those before it", async (context) => {
   const store = createManualStore();

@@ -1,4 +1,5 @@
 // Garbage in V8's old generation needs a full collection, whose time grows with the keys in the store.
+// Needs its own process: it measures the heap.
 
 import assert from "node:assert/strict";
 import { once } from "node:events";

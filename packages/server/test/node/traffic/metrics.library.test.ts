@@ -1,4 +1,5 @@
 // "tidegate/opentelemetry" reports the same series as the service, and keeps the warnings of the library.
+// Needs its own process: it listens for warnings of the process.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

@@ -1,4 +1,5 @@
 // The calls of an application queue while the store keeps answering. The timeout bounds the store's silence.
+// Needs its own process: it measures the heap.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

@@ -1,4 +1,5 @@
 // The memory store's bounds for all calls beyond a plain check: logs, permits, several keys as one request, ids.
+// Needs its own process: it measures the heap.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

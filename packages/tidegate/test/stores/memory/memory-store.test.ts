@@ -1,4 +1,5 @@
 // The memory store's bound: which keys it evicts, which it never evicts, and how it frees their slots.
+// Needs its own process: it listens for warnings of the process.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

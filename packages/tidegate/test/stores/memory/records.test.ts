@@ -1,4 +1,5 @@
 // The records of ids, and their bound.
+// Needs its own process: it measures the heap.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

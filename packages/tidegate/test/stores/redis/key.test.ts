@@ -2,14 +2,14 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { fc } from "tidegate-test-support/fast-check";
+import { anyCharacter, fc } from "tidegate-test-support/fast-check";
 import { sized } from "tidegate-test-support/size";
 import { createKeyNames, slotOf } from "../../../src/stores/redis/key.ts";
 import { redisKey } from "../../support/redis-key.ts";
 
 const policyArbitrary = fc.stringMatching(/^[A-Za-z0-9][A-Za-z0-9._-]{0,5}$/);
 const keyArbitrary = fc.oneof(
-  fc.string({ unit: "binary", minLength: 1, maxLength: 8 }),
+  fc.string({ unit: anyCharacter, minLength: 1, maxLength: 8 }),
   // Longer keys are stored as a hash.
   fc.constantFrom("\ud800", "\ud801", "%", "a").map((end) => "a".repeat(200) + end),
   fc.string({

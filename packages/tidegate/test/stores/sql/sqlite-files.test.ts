@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { type TestContext, test } from "node:test";
+import { after, type TestContext, test } from "node:test";
 import { createLimiter, fixedWindow } from "tidegate";
 import { sqliteStore } from "tidegate/sqlite";
 import { eventually } from "tidegate-test-support/eventually";
@@ -15,7 +15,7 @@ import { COUNTS_FILE } from "../../../src/stores/sql/sqlite-files.ts";
 
 const policies = patient({ api: { limits: [fixedWindow({ limit: 100, window: "36500d" })] } });
 const request = { policy: "api", key: "k" } as const;
-extendTimeouts();
+after(extendTimeouts());
 
 function open(context: TestContext, directory = temporaryFolder("sqlite")) {
   const warnings: string[] = [];

@@ -1,4 +1,5 @@
 // The bytes that are counted for a key are those that it takes.
+// Needs its own process: it measures the heap.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { fc } from "tidegate-test-support/fast-check";
+import { anyCharacter, fc } from "tidegate-test-support/fast-check";
 import {
   ByteReader,
   ByteWriter,
@@ -21,7 +21,7 @@ const field = fc.oneof(
   fc.record({
     kind: fc.constant("text" as const),
     value: fc.oneof(
-      fc.string({ unit: "binary", maxLength: 300 }),
+      fc.string({ unit: anyCharacter, maxLength: 300 }),
       // Lone halves of surrogate pairs, which no UTF-8 has.
       fc
         .array(fc.integer({ min: 0, max: 0xffff }), { maxLength: 40 })

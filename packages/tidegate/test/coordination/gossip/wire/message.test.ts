@@ -3,7 +3,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { fc } from "tidegate-test-support/fast-check";
+import { anyCharacter, fc } from "tidegate-test-support/fast-check";
 import { CountedKey } from "../../../../src/coordination/gossip/counts/register.ts";
 import {
   ByteWriter,
@@ -245,7 +245,7 @@ test("a truncated message is rejected at every length", () => {
 test("random registers survive encoding", () => {
   const register = fc.record({
     policy: fc.constantFrom("api", "login", "x"),
-    name: fc.string({ unit: "binary", minLength: 1, maxLength: 40 }),
+    name: fc.string({ unit: anyCharacter, minLength: 1, maxLength: 40 }),
     units: fc.integer({ min: -MAX_SENT_UNITS, max: MAX_SENT_UNITS }),
     demand: fc.integer({ min: 0, max: 255 }),
     levels: fc.uint8Array({ minLength: 1, maxLength: 8 }),
