@@ -42,7 +42,7 @@ const ONLY_LONG = [
   "packages/*/test/**/*.{restarts,crashes,histories,fuzz,differential,overload,night,pairs,backend}.test.ts",
   "packages/*/test/**/*.{many-*,large-*,cut-files,lost-batches,wrong-clock}.test.ts",
   "packages/server/test/{cli/ratelimit/*,node/peers/service-gossip.*,frontends/reuse-port.*}",
-  "packages/simulator/test/{checks/*,envoys/*,simulate.*.test.ts}",
+  "packages/simulator/test/{checks/*,envoys/*,simulate*.test.ts}",
   "packages/tidegate/test/coordination/gossip/state-transfer/*",
   "packages/tidegate/test/{middleware/nest,stores/rows/saved-store,stores/cloudflare/in-objects}.test.ts",
   "packages/tidegate/test/algorithms/algorithms.{answers,clock-steps,given-back,flags}.test.ts",
@@ -52,7 +52,7 @@ const ONLY_LONG = [
   "packages/dashboard-agent/test/join-dashboard.test.ts",
   "packages/client/test/create-client.middleware.test.ts",
   "packages/server/test/{service.leases,configuration-reload,node/applications,node/counts/saved-counts}.test.ts",
-  "packages/server/test/cli/{migrate/migrate,admin/top-report}.test.ts",
+  "packages/server/test/cli/{serve/serve,migrate/migrate,admin/top-report}.test.ts",
   "packages/server/test/frontends/envoy/{quota,ratelimit}/*",
   // Long stretches of simulated traffic.
   "packages/server/test/cli/simulate/replay-log.test.ts",

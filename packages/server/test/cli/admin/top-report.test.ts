@@ -1,5 +1,4 @@
 // `tidegate explain`, `top` and `nodes` answer who was denied, and why.
-// Needs its own process: it sets the time zone.
 
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";

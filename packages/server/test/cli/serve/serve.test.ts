@@ -1,5 +1,4 @@
 // `tidegate serve` in a process of its own, asked by `tidegate check`, and stopped by signals.
-// Needs its own process: it listens for warnings of the process.
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
