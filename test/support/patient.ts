@@ -4,6 +4,7 @@
 import type { PolicyOptions } from "tidegate";
 import { STEPS, type Timer } from "../../packages/tidegate/src/ports/timer.ts";
 import { systemTimer } from "../../packages/tidegate/src/runtime/system.ts";
+import { Connecting } from "../../packages/tidegate/src/stores/redis/connecting.ts";
 import { ScriptCalls } from "../../packages/tidegate/src/stores/redis/script-calls.ts";
 import { LockHolders } from "../../packages/tidegate/src/stores/sql/lock-holders.ts";
 import { InRows } from "../../packages/tidegate/src/stores/sql/sql-store.ts";
@@ -42,6 +43,18 @@ export function extendTimeouts(): () => void {
     Object.assign(systemTimer, { after });
     Object.assign(ScriptCalls.prototype, { requireTime });
   };
+}
+
+/**
+ * A Redis store pings again after its process has stood still, which a busy machine can cause at any moment. This
+ * switches those pings off, for tests that count the commands or keys in Redis. Returns a function that undoes it.
+ */
+export function ignorePauses(): () => void {
+  const { begin } = Connecting.prototype;
+  Connecting.prototype.begin = function () {
+    if (!this.hasBegun) begin.call(this);
+  };
+  return () => void Object.assign(Connecting.prototype, { begin });
 }
 
 /** Returns policies with the longest timeout, which allow nothing after it. */

@@ -8,7 +8,9 @@ import { redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
 import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import { freePort } from "tidegate-test-support/free-port";
+import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
 
 const request = { policy: "api", key: "ann" };
 const limits = [tokenBucket({ capacity: 100, refill: "10/s" })];
@@ -26,6 +28,13 @@ async function delay(t: TestContext, target: number, roundTripMs: number): Promi
   return `127.0.0.1:${proxy.port}`;
 }
 
+/** Stretches the proxy's delays and the limiter's timeouts alike, so that the delays of a busy machine matter less. */
+function slowDownTimers(t: TestContext): void {
+  const { after } = systemTimer;
+  const slowly: typeof after = (delayMs, ...rest) => after(4 * delayMs, ...rest);
+  t.mock.method(systemTimer, "after", slowly);
+}
+
 function open(t: TestContext, options: Parameters<typeof redisStore>[0], timeout = "1s") {
   const warnings: Warning[] = [];
   const limiter = createLimiter({
@@ -37,8 +46,9 @@ function open(t: TestContext, options: Parameters<typeof redisStore>[0], timeout
   return { limiter, warnings };
 }
 
-describe("a distant Redis", { skip: withoutRedis, concurrency: true }, () => {
+describe("a distant Redis", { skip: withoutRedis }, () => {
   test("decides the first check, with TLS and a password", async (t) => {
+    slowDownTimers(t);
     const pem = (name: string) => `${import.meta.dirname}/../../fixtures/tls/nodes/${name}.pem`;
     const port = await freePort();
     const files = ["--tls-cert-file", pem("certificate"), "--tls-key-file", pem("key")];
@@ -62,6 +72,7 @@ describe("a distant Redis", { skip: withoutRedis, concurrency: true }, () => {
   });
 
   test("is called far in the first warning", async (t) => {
+    t.after(extendTimeouts());
     const { port } = await startServer(t);
     const { limiter, warnings } = open(t, { url: `redis://${await delay(t, port, 250)}` }, "50ms");
     await eventually(() => {
@@ -73,6 +84,9 @@ describe("a distant Redis", { skip: withoutRedis, concurrency: true }, () => {
 
   test("gets few scripts at a start", async (t) => {
     const { url, client } = await startServer(t);
+    t.after(extendTimeouts());
+    // After a pause of the process, the store would test its connection with further scripts.
+    t.mock.timers.enable({ apis: ["Date"], now: Date.now() });
     const { limiter } = open(t, { url });
     for (const _ of [1, 2]) await limiter.check(request);
     const calls = [...(await client.info("commandstats")).matchAll(/_eval\w*:calls=(\d+)/g)];

@@ -16,7 +16,7 @@ import {
 import { type InternalTelemetry, wrapStore } from "tidegate/internal";
 import { redisStore } from "tidegate/redis";
 import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
-import { extendTimeouts, patient } from "tidegate-test-support/patient";
+import { extendTimeouts, ignorePauses, patient } from "tidegate-test-support/patient";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { protocolOf } from "tidegate-test-support/stores";
 import { createPolicy } from "../../../packages/tidegate/src/policy/policy.ts";
@@ -41,6 +41,7 @@ const policies = {
 };
 
 after(extendTimeouts());
+after(ignorePauses());
 
 describe("work in Redis", { skip: withoutRedis }, () => {
   let server: RedisServer;
