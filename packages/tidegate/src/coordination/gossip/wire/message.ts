@@ -219,7 +219,7 @@ export class MessageWriter {
     this.#idBefore = from;
     const to = node.visitAfter(from, (register, at) => {
       if (this.isFull) return false;
-      if (isNeeded(register)) this.#register(register, at, from);
+      if (isNeeded(register)) this.#register(register, at);
       return true;
     });
     writer.number(END_OF_REGISTERS);
@@ -242,14 +242,15 @@ export class MessageWriter {
     writePage(this.#writer, { ...head, forgottenAgeMs }, states, fullAt);
   }
 
-  #register(register: Register, at: number, from: number): void {
+  #register(register: Register, at: number): void {
     const writer = this.#writer;
     const { id, key, limits, reset, windows } = register;
     const isNamed = id === at;
     const hasAge = isNamed || this.#now - register.updatedAt > OLD_US;
     const hasIds = isNamed && register.ids.text !== "";
     const hasWindows = windows.length > 0;
-    const hasReset = reset !== undefined && reset.version > from;
+    // Also if the peer's version is past the reset: its last message may have been cut off before this register.
+    const hasReset = reset !== undefined;
     writer.number(at - this.#versionBefore);
     writer.signed(id - this.#idBefore);
     this.#versionBefore = at;

@@ -164,6 +164,19 @@ test("nodes agree on a reset that arrives after they have compacted later units"
   assert.equal(new Set(await remaining(cluster)).size, 1);
 });
 
+test("a reset arrives although a full message ends between it and a later write of its key", async () => {
+  const cluster = await createCluster({ maxMessageBytes: 1_024 });
+  await take(cluster, 0, 20);
+  cluster.weather.sides = SIDES;
+  await reset(cluster, 0);
+  for (let key = 0; key < 100; key += 1) await cluster.ask(0, "api", `other-${key}`);
+  await cluster.pass(5_000);
+  await take(cluster, 0, 5);
+  cluster.weather.sides = [];
+  await cluster.pass(30_000);
+  assert.deepEqual(await remaining(cluster), [995, 995, 995]);
+});
+
 const KEYS = ["a", "b", "c", "d", "e", "f"];
 const EXTRA = fixedWindow({ name: "extra", limit: 100_000, window: "1m" });
 
