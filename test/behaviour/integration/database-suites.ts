@@ -50,16 +50,15 @@ function withoutSweep(database: () => RowDatabase, clock: Clock): RowDatabase {
 
 /** @param openEmpty returns a database without rows. */
 export function onDatabase(openEmpty: () => Promise<RowDatabase>) {
-  return (clock: Clock): ComparedStore => {
-    let database: RowDatabase | undefined;
-    return {
-      open: () => new InRows(withoutSweep(() => database!, clock)),
-      async clear() {
-        database?.close?.();
-        database = await openEmpty();
-      },
-    };
-  };
+  // Each history closes the database of the one before, or a server would run out of connections.
+  let database: RowDatabase | undefined;
+  return (clock: Clock): ComparedStore => ({
+    open: () => new InRows(withoutSweep(() => database!, clock)),
+    async clear() {
+      database?.close?.();
+      database = await openEmpty();
+    },
+  });
 }
 
 export function equalsMemory(numRuns: number, other: (clock: Clock) => ComparedStore): void {
