@@ -66,7 +66,7 @@ test("REDIS_TIMEOUT is a second at most", () => {
   for (const REDIS_TIMEOUT of ["10s", "0"]) {
     const { settings, warnings } = translateVariables({ REDIS_TIMEOUT });
     assert.equal(valueAt(settings, "envoy.fileDefaults.timeout"), "1000ms");
-    assert.match(warnings.join(), /^REDIS_TIMEOUT is too long: a check waits 1000 ms/);
+    assert.match(warnings.join(), /^REDIS_TIMEOUT is too long: a check waits at most 1000 ms/);
   }
 });
 
