@@ -45,7 +45,10 @@ test("an example starts its own Redis, which ends when the terminal closes", asy
   await eventually(() => assert.match(output, /Started redis-server/));
   const port = Number(/redis-server on port (\d+)/.exec(output)![1]);
   script.kill("SIGHUP");
-  await eventually(() => assert.rejects(once(connect(port, "127.0.0.1").end(), "connect")));
+  await eventually(async () => {
+    const socket = connect(port, "127.0.0.1");
+    await assert.rejects(once(socket, "connect").finally(() => socket.destroy()));
+  });
 });
 
 test("notifications: a tenth of the calls or fewer, and only the runaway job is denied", {
