@@ -57,7 +57,7 @@ export async function sendTimeAlong(
   client: RedisServer["client"],
   clock: { now(): number },
 ): Promise<void> {
-  const readsTime = /local time = (redis\.)?call\('TIME'\)/;
+  const readsTime = /local time = (redis\.)?p?call\('TIME'\)/;
   const withTime = (script: string) =>
     script.replace(readsTime, "$& time[1], time[2] = 0, table.remove(ARGV)");
   assert.match(SCRIPT.text, readsTime);
