@@ -14,7 +14,7 @@ import { RequestQueue } from "./replication/request-queue.ts";
 import { TriggeredUpdates } from "./replication/triggered-updates.ts";
 import type { StateTransfer } from "./state-transfer/state-transfer.ts";
 import { ByteWriter } from "./wire/bytes.ts";
-import { type Header, type MessageKind, MessageWriter } from "./wire/message.ts";
+import { type MessageKind, MessageWriter } from "./wire/message.ts";
 import { readMessage } from "./wire/read-message.ts";
 import type { SignedTransport } from "./wire/signed-transport.ts";
 
@@ -272,7 +272,8 @@ export class Gossiper {
   }
 
   /** Sends the counts that a node lacks, and returns whether all of them fitted. */
-  #answer(kind: MessageKind, { header, versions }: ReceivedMessage): boolean {
+  #answer(kind: MessageKind, received: ReceivedMessage): boolean {
+    const { header, versions } = received;
     const { replica, transport, stateTransfer } = this.#options;
     const isFar = header.region !== replica.own.region;
     // If another node is already sending its counts, a push would repeat them.
@@ -280,7 +281,7 @@ export class Gossiper {
     if (kind === "ack" && !declinesPush && !isFar && this.#isBehind(versions)) {
       this.#requests.expectAnswer(header.address);
     }
-    const writer = this.#startMessage(kind, header.address, header, declinesPush);
+    const writer = this.#startMessage(kind, header.address, received, declinesPush);
     const emptyLength = writer.bytes.length + 1;
     const isComplete = replica.writeDeltas(writer, versions, (node, register) => {
       // A region has the latest counts of its running nodes, and needs none for limits that are split by region.
@@ -305,7 +306,7 @@ export class Gossiper {
   #startMessage(
     kind: MessageKind,
     to: string,
-    answered?: Header,
+    answered?: ReceivedMessage,
     declinesPush = false,
   ): MessageWriter {
     const { replica, gossip, stateTransfer } = this.#options;
@@ -319,14 +320,20 @@ export class Gossiper {
       region,
       to,
       hasJoined: this.#context.cluster.hasJoined,
-      askedAddress: answered?.to ?? "",
+      askedAddress: answered?.header.to ?? "",
       declinesPush,
       hasAllCounts: replica.hasAllCounts,
       wanted: kind === "syn" ? stateTransfer.wantedFrom(to, now) : undefined,
       timestamp: Math.floor(now - this.#timestampZero),
-      echo: answered?.timestamp ?? 0,
+      echo: answered?.header.timestamp ?? 0,
     };
-    const writer = new MessageWriter(this.#writer, header, now, gossip.maxMessageBytes);
+    const writer = new MessageWriter(
+      this.#writer,
+      header,
+      now,
+      gossip.maxMessageBytes,
+      answered?.digest,
+    );
     writer.digest(kind === "push" ? [] : replica.listed());
     return writer;
   }

@@ -146,6 +146,7 @@ export class MessageWriter {
   readonly #writer: ByteWriter;
   readonly #now: number;
   readonly #maxBytes: number;
+  readonly #peerDigest: readonly DigestEntry[];
   #fullAt: number;
   #versionBefore = 0;
   #idBefore = 0;
@@ -154,8 +155,15 @@ export class MessageWriter {
    * @param writer is cleared first. Messages that are written one after another can share it.
    * @param now the sender's steady clock, in microseconds.
    * @param maxBytes size at which the message is full, without its digest.
+   * @param peerDigest the digest of the message that this one answers.
    */
-  constructor(writer: ByteWriter, header: Header, now: number, maxBytes: number) {
+  constructor(
+    writer: ByteWriter,
+    header: Header,
+    now: number,
+    maxBytes: number,
+    peerDigest: readonly DigestEntry[] = [],
+  ) {
     this.#writer = writer;
     writer.clear();
     for (const byte of [...MAGIC, MESSAGE_VERSION, KINDS.indexOf(header.kind)]) writer.byte(byte);
@@ -175,6 +183,7 @@ export class MessageWriter {
     writer.emptyExtension();
     this.#now = now;
     this.#maxBytes = maxBytes;
+    this.#peerDigest = peerDigest;
     this.#fullAt = maxBytes;
   }
 
@@ -242,6 +251,15 @@ export class MessageWriter {
     writePage(this.#writer, { ...head, forgottenAgeMs }, states, fullAt);
   }
 
+  /**
+   * Whether the peer may lack a write. Its version does not tell, because a truncated message skips the writes that
+   * later ones have replaced. But if its low watermark had passed a missing write, it would have closed that register.
+   */
+  #mayLack({ instance }: NodeState, version: number): boolean {
+    const entry = this.#peerDigest.find((entry) => entry.instance === instance);
+    return version > (entry?.lowWatermark ?? 0);
+  }
+
   #register(register: Register, at: number): void {
     const writer = this.#writer;
     const { id, key, limits, reset, windows } = register;
@@ -249,8 +267,7 @@ export class MessageWriter {
     const hasAge = isNamed || this.#now - register.updatedAt > OLD_US;
     const hasIds = isNamed && register.ids.text !== "";
     const hasWindows = windows.length > 0;
-    // Also if the peer's version is past the reset: its last message may have been cut off before this register.
-    const hasReset = reset !== undefined;
+    const hasReset = reset !== undefined && this.#mayLack(register.node, reset.version);
     writer.number(at - this.#versionBefore);
     writer.signed(id - this.#idBefore);
     this.#versionBefore = at;

@@ -7,7 +7,7 @@ import { isRelease, sized } from "tidegate-test-support/size";
 import { below, createSeededRandom } from "../../../../../simulator/src/world/seeded-random.ts";
 import { calendarWindow, fixedWindow, slidingWindow, tokenBucket } from "../../../../src/index.ts";
 import type { Cluster } from "../cluster.ts";
-import { createCluster, MINUTE_MS, remaining, stop, take } from "../quota-cluster.ts";
+import { askAll, createCluster, MINUTE_MS, remaining, stop, take } from "../quota-cluster.ts";
 
 const K = { policy: "api", key: "k" };
 const SIDES = [["node-0"], ["node-1", "node-2"]];
@@ -175,6 +175,24 @@ test("a reset arrives although a full message ends between it and a later write 
   cluster.weather.sides = [];
   await cluster.pass(30_000);
   assert.deepEqual(await remaining(cluster), [995, 995, 995]);
+});
+
+test("the messages about busy keys shrink again once all nodes have their resets", async () => {
+  const cluster = await createCluster();
+  const countBytesOfMinute = async () => {
+    const before = cluster.bytes;
+    for (let second = 0; second < 60; second += 1) {
+      await askAll(cluster, 20);
+      await cluster.pass(1_000);
+    }
+    return cluster.bytes - before;
+  };
+  const usual = await countBytesOfMinute();
+  for (let key = 0; key < 20; key += 1)
+    await cluster.nodes[0]!.limiter.reset({ ...K, key: `k${key}` });
+  await countBytesOfMinute();
+  const later = await countBytesOfMinute();
+  assert.ok(later < 1.1 * usual, `${later} bytes instead of ${usual}`);
 });
 
 const KEYS = ["a", "b", "c", "d", "e", "f"];
