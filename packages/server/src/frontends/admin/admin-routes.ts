@@ -384,7 +384,7 @@ function undo(call: EditCall) {
 
 function recordOrAdvise(call: EditCall, editOf: () => Edit): Promise<ChangeEntry> {
   return record(call, editOf).catch((error) => {
-    throw withFileRemedy(error, call.node.control.policies, editOf);
+    throw withFileRemedy(error, call.node, editOf);
   });
 }
 

@@ -7,8 +7,9 @@ import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { parse } from "yaml";
 import { createConfiguration } from "../../../src/configuration.ts";
+import { startWithFrontends } from "../../../src/service.ts";
 import { bucket, startNode } from "../../frontends/admin/support.ts";
-import { PATIENT_POLICIES, TEST_CONFIGURATION } from "../../service-support.ts";
+import { createLogLines, PATIENT_POLICIES, TEST_CONFIGURATION } from "../../service-support.ts";
 import { runHere } from "../support.ts";
 
 after(extendTimeouts());
@@ -129,4 +130,22 @@ test("neither a batch nor an undo lifts a later block of the file", async (conte
   assert.equal(await limitOf(), 0, "the undo of the change that replaced the block");
   await write([]);
   assert.equal(await limitOf(), 200);
+});
+
+test("under the example policies, the remedy is a new file", {
+  skip: withoutRedis,
+}, async (context) => {
+  const redis = await startRedis();
+  context.after(() => redis.stop());
+  const configuration = { ...TEST_CONFIGURATION, store: redis.url };
+  const ports = { logger: createLogLines(), servesExamples: true };
+  const service = await startWithFrontends(configuration, undefined, ports);
+  context.after(() => service.drain());
+  await service.ready();
+  await redis.stop();
+  const url = `http://127.0.0.1:${service.addresses.admin.port}`;
+  await eventually(async () => {
+    const { stderr } = await runHere(["block", "api", "ann", "--reason=x", "--url", url]);
+    assert.match(stderr, /write your policies to tidegate\.yaml\. They replace the examples/);
+  });
 });
