@@ -1,9 +1,9 @@
-// Puts neighbouring test files into batches, each of which shares one process. A small file would otherwise spend most
+// Groups neighbouring test files into batches that run in one process each. A small file would otherwise spend most
 // of its time on loading the sources, and on running them before V8 has optimized them.
 
 import { readFileSync } from "node:fs";
 
-/** Larger batches save little more, and leave cores idle at the end of a run. */
+/** The files of a batch run one after the other, so a run needs more batches than the machine has cores. */
 const FILES_PER_BATCH = 16;
 /** A file that changes or measures its whole process says so in a comment. */
 const NEEDS_OWN_PROCESS = /^\/\/ Needs its own process\b/m;

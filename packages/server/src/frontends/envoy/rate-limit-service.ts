@@ -148,7 +148,7 @@ export class RateLimitService implements GrpcService {
     });
   }
 
-  /** The store gets most of the caller's timeout, but no less than the default: no caller can force a fail-open. */
+  /** The store gets most of the caller's timeout, but at least 50 ms, so that no caller can force a fail-open. */
   #optionsFor(callerMs: number): AskOptions {
     // In steps of 10 ms, because each timeout has a circuit.
     const timeoutMs = Math.min(10 * Math.floor((STORE_SHARE * callerMs) / 10), MAX_TIMEOUT_MS);
