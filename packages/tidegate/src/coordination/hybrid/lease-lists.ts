@@ -156,7 +156,7 @@ export class LeaseLists {
     const { store, keeper } = this.#options;
     const list = call.request;
     const { parts, leases } = list;
-    const getOrCreateLease = (part: Part) => leases[parts.indexOf(part)]!;
+    const leaseOf = (part: Part) => leases[parts.indexOf(part)]!;
     const queued = new Set<Part>();
     const requests = new Map(parts.map((part) => [part, { cost: part.cost, requests: 0 }]));
     let isSent = false;
@@ -168,11 +168,11 @@ export class LeaseLists {
       // Ask the store if grants keep expiring before they arrive, or other requests keep spending them first.
       isSent = added.some((part) => requests.get(part)!.requests >= MAX_REQUESTS);
       // A dropped lease does not keep a grant until those of the other parts arrive.
-      isSent ||= added.some((part) => getOrCreateLease(part).isDropped);
+      isSent ||= added.some((part) => leaseOf(part).isDropped);
       // The store's queue ranks a list by all its keys. Lease requests for a flood's new keys would seem quiet.
       isSent ||=
         (keeper.isCrowded || store.circuitOf(open[0]!.policy, open[0]!.key).queue.isFull) &&
-        added.some((part) => !getOrCreateLease(part).isRequested);
+        added.some((part) => !leaseOf(part).isRequested);
       if (isSent) this.#askStore(call);
       else for (const part of added) enqueue(part);
     };
@@ -189,7 +189,7 @@ export class LeaseLists {
           proceed(this.#decide(list, false));
         },
       };
-      keeper.enqueue(getOrCreateLease(part), waiter, timeoutMs);
+      keeper.enqueue(leaseOf(part), waiter, timeoutMs);
     };
     proceed(first);
   }
