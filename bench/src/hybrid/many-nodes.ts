@@ -33,7 +33,11 @@ export const manyNodesBenchmark: Benchmark = {
       const redis = await startRedis();
       // With more nodes, a debt takes longer to build up and to be forgiven.
       const warmUpMs = 1_000 * (quick ? 10 : 20 + nodes);
-      const columns = await measure(redis, nodes, warmUpMs).finally(() => redis.stop());
+      const fleet = new VirtualFleet();
+      const columns = await measure(fleet, redis, nodes, warmUpMs).finally(() => {
+        fleet.disconnect();
+        return redis.stop();
+      });
       measurements.push({ contender: nameOf(nodes), unit: "ratio", values: [], columns });
     }
     yield {
@@ -51,10 +55,14 @@ export const manyNodesBenchmark: Benchmark = {
   },
 };
 
-async function measure(redis: RedisServer, nodes: number, warmUpMs: number): Promise<Column[]> {
+async function measure(
+  fleet: VirtualFleet,
+  redis: RedisServer,
+  nodes: number,
+  warmUpMs: number,
+): Promise<Column[]> {
   const { keys: users } = createSchedule({ ...TRAFFIC, durationMs: warmUpMs + MEASURED_MS });
   const random = createSeededRandom(2);
-  const fleet = new VirtualFleet();
   while (fleet.nodes.length < nodes)
     await fleet.addNode(redis, { ...CREDIT, minCredit: 5, limits: BUCKET });
   // The nodes count each other first.
@@ -88,7 +96,6 @@ async function measure(redis: RedisServer, nodes: number, warmUpMs: number): Pro
   await run(warmUpMs, warmUpMs + MEASURED_MS, 1);
   const requests = MEASURED_MS * PER_MS;
   const cpuUs = ((await cpuUsOf(redis.client)) - cpuBefore) / requests;
-  fleet.disconnect();
   if (sums.degraded > 0) throw new Error("Redis did not answer in time");
   return [
     { title: REDIS_TIME, unit: "ratio", value: cpuUs / (await measureIncr(redis, nodes, users)) },
