@@ -9,12 +9,15 @@ import type { Scene } from "./scene.ts";
 /** Longer than any store waits for a connection. */
 const BUSY_MS = 2_100;
 
+export function blockProcess(): void {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, BUSY_MS);
+}
+
 export async function connectsWhileBusy(scene: Scene, prepare: () => Promise<unknown>) {
   await prepare();
   const { connect } = Socket.prototype;
-  const block = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, BUSY_MS);
   function connectAndBlock(this: Socket, ...args: unknown[]) {
-    queueMicrotask(() => process.nextTick(block));
+    queueMicrotask(() => process.nextTick(blockProcess));
     return Reflect.apply(connect, this, args);
   }
   await new Promise(setImmediate);

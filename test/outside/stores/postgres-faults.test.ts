@@ -10,6 +10,7 @@ import { createLimiter, fixedWindow } from "tidegate";
 import { betterAuthStorage } from "tidegate/drop-in";
 import { postgresSchema, postgresStore } from "tidegate/postgres";
 import { eventually } from "tidegate-test-support/eventually";
+import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import { extendTimeouts, patiently } from "tidegate-test-support/patient";
 import { createPool, startPgBouncer, startPostgres } from "tidegate-test-support/postgres-server";
 import { InPostgres } from "../../../packages/tidegate/src/stores/sql/in-postgres.ts";
@@ -18,6 +19,7 @@ import {
   type Statement,
 } from "../../../packages/tidegate/src/stores/sql/postgres-session.ts";
 import { InRows } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
+import { blockProcess } from "../../behaviour/store-faults/busy-start.ts";
 import { api, hold, LIMIT, opener, take, used } from "./postgres-limiter.ts";
 
 const server = await startPostgres(["fsync=off"]);
@@ -190,6 +192,22 @@ test("out of connections: the policy answers, with the reason, until there is on
   await eventually(() => assert.rejects(limiter.ping(), /too many connections/));
   await server.query("ALTER ROLE few CONNECTION LIMIT 1");
   assert.equal(await used(limiter, "few"), 0);
+});
+
+test("a call that queues behind a silent connection succeeds, although the process is busy", async (context) => {
+  const proxy = await startFaultProxy({ target: server.port });
+  const connectionString = server.url.replace(`:${server.port}`, `:${proxy.port}`);
+  const database = new InPostgres({ connectionString }, "tidegate.counts");
+  context.after(() => proxy.stop().then(() => database.close()));
+  const store = new InRows(database);
+  await proxy.turn({ kind: "mute" });
+  // The pool goes on waiting for this connection, and has no room for another.
+  await assert.rejects(store.ping(), /a transaction took more than/);
+  await proxy.turn({ kind: "pass" });
+  context.after(extendTimeouts());
+  const queued = store.ping();
+  setImmediate(blockProcess);
+  await queued;
 });
 
 test("eight nodes create the table at once, and counts go beyond 2^31", async (context) => {

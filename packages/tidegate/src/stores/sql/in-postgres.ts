@@ -15,7 +15,7 @@ import {
   SET_UP,
   SET_UP_LOCKS,
 } from "./postgres-statements.ts";
-import type { RowDatabase, RowTransaction } from "./row-database.ts";
+import { type RowDatabase, type RowTransaction, TRANSACTION_MS } from "./row-database.ts";
 
 /** The arguments of a transaction's `work`. */
 interface RowsRead {
@@ -121,11 +121,13 @@ export class InPostgres implements RowDatabase {
   async #connect(transaction: RowTransaction): Promise<PostgresSession> {
     if (this.#isPglite) throw new Error(PGLITE);
     this.#pool ??= createPool(this.#config);
+    const startedAt = this.#clock.steady();
     try {
       return new PostgresSession(await this.#pool.connect());
     } catch (cause) {
-      // A transaction has less time than a connection. If it is not over yet, the delay was that of this process.
-      if (!transaction.isOver && messageOf(cause).endsWith("due to connection timeout"))
+      // A transaction outlives its time only if this process stood still. The timeouts of the pool and of the server
+      // make no allowance for that, so the error says nothing about the database.
+      if (!transaction.isOver && this.#clock.steady() - startedAt > 1_000 * TRANSACTION_MS)
         return this.#connect(transaction);
       // A function for the password may call fetch(), which fails with a TypeError.
       throw this.#withRemedy(isBug(cause) ? new Error(messageOf(cause), { cause }) : cause);
