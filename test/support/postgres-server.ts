@@ -2,7 +2,8 @@
 
 import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { once } from "node:events";
-import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { chmodSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
+import { rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
@@ -111,7 +112,8 @@ async function serve(program: string, args: string[], place: { folder: string; p
     },
     async stop() {
       await server.crash();
-      rmSync(place.folder, { recursive: true });
+      // On a busy disk, deleting a thousand files at once would stall the tests that run beside this one.
+      await rm(place.folder, { recursive: true });
     },
   };
   await server.start();

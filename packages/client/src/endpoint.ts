@@ -1,7 +1,14 @@
 // One endpoint of the service, behind a circuit breaker.
 
 import type { InternalTelemetry } from "tidegate/internal";
-import { Circuit, outsideRequest, systemRandom, type Timing } from "tidegate/internal";
+import {
+  afterSteps,
+  Circuit,
+  isConnectTimeout,
+  outsideRequest,
+  systemRandom,
+  type Timing,
+} from "tidegate/internal";
 import { messageOf } from "tidegate/internal/options";
 import type { ClientSettings } from "./client-options.ts";
 import { type BatchReply, isRejection, type ServiceProblem } from "./protocol.ts";
@@ -22,6 +29,7 @@ export class Endpoint {
   readonly circuit: Circuit;
   readonly url: string;
   readonly #timeoutMs: number;
+  readonly #isOnly: boolean;
   readonly #timing: Timing;
   readonly #transport: BatchTransport;
   readonly #inFlight = new Set<AbortController>();
@@ -29,6 +37,7 @@ export class Endpoint {
   constructor(url: string, settings: ClientSettings, timing: Timing, telemetry: InternalTelemetry) {
     this.url = url;
     this.#timeoutMs = settings.timeoutMs;
+    this.#isOnly = settings.urls.length === 1;
     this.#timing = timing;
     this.#transport = createTransport(url, settings);
     // An edge runtime would cancel the timer of a probe, and the circuit would stay open. There, calls are the probes.
@@ -87,11 +96,16 @@ export class Endpoint {
   async #request(body: string): ReturnType<BatchTransport["post"]> {
     const request = new AbortController();
     const timeoutMs = this.#timeoutMs + CONNECT_MS;
-    const cancel = this.#timing.timer.after(timeoutMs, () => request.abort());
+    const cancel = afterSteps(this.#timing.timer, timeoutMs, () => request.abort());
     // A request that an edge runtime cancels would stay in the set.
     if (IS_PROCESS) this.#inFlight.add(request);
+    const post = () => this.#transport.post(body, request.signal);
     try {
-      return await this.#transport.post(body, request.signal);
+      return await post().catch((error) => {
+        // Nothing was sent. If there are other endpoints, the remaining time is theirs.
+        if (this.#isOnly && isConnectTimeout(Object(error).cause ?? error)) return post();
+        throw error;
+      });
     } catch (error) {
       if (request.signal.aborted) throw new Error(`no answer within ${timeoutMs} ms`);
       // The message of fetch is "fetch failed". If a name has several addresses, that of node:http is empty.

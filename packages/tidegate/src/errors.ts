@@ -125,6 +125,16 @@ export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
+/**
+ * Whether an attempt to connect has timed out, also if Node then tried other addresses of the host in vain. The server
+ * may be healthy: a process that was busy sees its timeout before it sees that the server has accepted it.
+ */
+export function isConnectTimeout(error: unknown): boolean {
+  const { errors, syscall, code } = Object(error);
+  if (Array.isArray(errors)) return errors.some(isConnectTimeout);
+  return syscall === "connect" && code === "ETIMEDOUT";
+}
+
 /** Creates the error of a store. `reason` is the message without the name of the store, for `reasonOf`. */
 export function unavailable(message: string, reason: string, cause?: unknown): TidegateError {
   const error = new TidegateError("STORE_UNAVAILABLE", message, { cause });

@@ -2,15 +2,38 @@
 // before it sees that the server has accepted it.
 
 import assert from "node:assert/strict";
-import { Socket } from "node:net";
+import { type LookupFunction, Socket } from "node:net";
 import { mock } from "node:test";
 import type { Scene } from "./scene.ts";
 
 /** Longer than any store waits for a connection. */
 const BUSY_MS = 2_100;
 
-export function blockProcess(): void {
-  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, BUSY_MS);
+export function blockProcess(ms = BUSY_MS): void {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+}
+
+/**
+ * Gives the host of the next connection a second address, at which nobody listens. The process is then busy for longer
+ * than Node waits for the first.
+ */
+export function missFirstAddress(): void {
+  const { connect } = Socket.prototype;
+  const lookup: LookupFunction = (_host, _options, found) =>
+    setImmediate(() => {
+      found(null, [
+        { address: "127.0.0.1", family: 4 },
+        { address: "::1", family: 6 },
+      ]);
+      blockProcess(50);
+    });
+  function connectByName(this: Socket, ...args: unknown[]) {
+    const [target] = args.flat();
+    const { port = target } = Object(target);
+    const options = { host: "localhost", port, lookup, autoSelectFamilyAttemptTimeout: 10 };
+    return Reflect.apply(connect, this, [options]);
+  }
+  mock.method(Socket.prototype, "connect", connectByName, { times: 1 });
 }
 
 export async function connectsWhileBusy(scene: Scene, prepare: () => Promise<unknown>) {
@@ -25,4 +48,6 @@ export async function connectsWhileBusy(scene: Scene, prepare: () => Promise<unk
   const node = scene.open();
   const [source] = await Promise.all([node.take("k"), node.limiter.ping()]);
   assert.deepEqual([source, await node.used("k")], ["store", 1]);
+  missFirstAddress();
+  assert.deepEqual([await scene.open().take("k"), await node.used("k")], ["store", 2]);
 }

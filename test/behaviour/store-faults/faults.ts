@@ -164,7 +164,7 @@ export const FAULTS = {
   }),
   busyStart: fault({
     title: "the process is busy while it connects",
-    rule: "No call fails",
+    rule: "No check fails",
     pace: "patient",
     run: connectsWhileBusy,
   }),

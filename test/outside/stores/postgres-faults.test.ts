@@ -210,6 +210,16 @@ test("a call that queues behind a silent connection succeeds, although the proce
   await queued;
 });
 
+test("a limiter that closes during a pause leaves no connection open", async (context) => {
+  await createRole("closing");
+  const { limiter } = open(context, { role: "closing" });
+  const done = [take(limiter, "closing"), limiter.close()];
+  setImmediate(() => setImmediate(blockProcess));
+  await Promise.all(done);
+  // After a minute, the pool would close it anyway.
+  await eventually(async () => assert.deepEqual(await sessionsOf("closing"), []), 30_000);
+});
+
 test("eight nodes create the table at once, and counts go beyond 2^31", async (context) => {
   context.after(extendTimeouts());
   const nodes = Array.from({ length: 8 }, () => open(context, { table: "created.counts" }).limiter);

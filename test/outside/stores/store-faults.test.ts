@@ -2,7 +2,8 @@
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { rmSync, statSync, writeFileSync } from "node:fs";
+import { statSync, writeFileSync } from "node:fs";
+import { rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { type TestContext, test } from "node:test";
 import { promisify } from "node:util";
@@ -110,7 +111,7 @@ faultSuite("PostgreSQL", start, {
     const directory = `${row!.data_directory}`;
     const { uid, gid } = statSync(directory);
     await standby.crash();
-    rmSync(directory, { recursive: true });
+    await rm(directory, { recursive: true });
     const args = ["--dbname", server.url, "--pgdata", directory, "--checkpoint=fast", "--no-sync"];
     await promisify(execFile)("pg_basebackup", args, { uid, gid, cwd: tmpdir() });
     writeFileSync(`${directory}/standby.signal`, "");

@@ -21,7 +21,7 @@ export { validateGossip } from "../coordination/gossip/gossip-options.ts";
 export { shareStore } from "../coordination/share-store.ts";
 export { combineDecisions, withDegraded } from "../decisions/combine.ts";
 export { createUnlimited } from "../decisions/decision.ts";
-export { isUnavailable, OVERLOADED } from "../errors.ts";
+export { isConnectTimeout, isUnavailable, OVERLOADED } from "../errors.ts";
 export { positiveInteger, validateOptions } from "../options/options.ts";
 export { IS_NODE } from "../platform/node-module.ts";
 export { sharedByCopies } from "../platform/shared-by-copies.ts";
@@ -68,7 +68,7 @@ export type {
   PeerChange,
 } from "../ports/telemetry.ts";
 export { type InternalTelemetry, reportCrossed, validateTelemetry } from "../ports/telemetry.ts";
-export type { Timer } from "../ports/timer.ts";
+export { afterSteps, type Timer } from "../ports/timer.ts";
 export { guardTelemetry } from "../runtime/hooks.ts";
 export { outsideRequest } from "../runtime/outside-request.ts";
 export {

@@ -2,7 +2,7 @@
 // after it. A call that Redis may have executed is never sent again.
 
 import type { Cluster, Redis } from "ioredis";
-import { messageOf } from "../../errors.ts";
+import { isConnectTimeout, messageOf } from "../../errors.ts";
 import { BACKGROUND, waitAtMost } from "../../ports/timer.ts";
 import { systemRandom, systemTimer } from "../../runtime/system.ts";
 import { createSystemClock } from "../../runtime/system-clock.ts";
@@ -64,8 +64,7 @@ export class OwnConnection implements RedisCommands {
       if (this.cluster && this.#isOpen) this.#events?.lost();
       this.#isOpen = false;
       // A busy process may time out although the server has accepted it. Its calls then wait for the next attempt.
-      const hasTimedOut = messageOf(this.#lastError) === "connect ETIMEDOUT";
-      if (!this.#isLost && !hasTimedOut) this.#rejectWaiting();
+      if (!this.#isLost && !isConnectTimeout(this.#lastError)) this.#rejectWaiting();
       this.#isLost = false;
     });
     if (this.cluster) {

@@ -2,7 +2,7 @@
 // See docs/decisions/0100-a-guest-in-the-database.md.
 
 import type pg from "pg";
-import { isBug, messageOf } from "../../errors.ts";
+import { isBug, isConnectTimeout, messageOf } from "../../errors.ts";
 import { createSystemId } from "../../runtime/system.ts";
 import { createSystemClock } from "../../runtime/system-clock.ts";
 import { createPool, PostgresSession, type Statement, type TextRows } from "./postgres-session.ts";
@@ -127,7 +127,8 @@ export class InPostgres implements RowDatabase {
     } catch (cause) {
       // A transaction outlives its time only if this process stood still. The timeouts of the pool and of the server
       // make no allowance for that, so the error says nothing about the database.
-      if (!transaction.isOver && this.#clock.steady() - startedAt > 1_000 * TRANSACTION_MS)
+      const hasPaused = this.#clock.steady() - startedAt > 1_000 * TRANSACTION_MS;
+      if (!transaction.isOver && (hasPaused || isConnectTimeout(cause)))
         return this.#connect(transaction);
       // A function for the password may call fetch(), which fails with a TypeError.
       throw this.#withRemedy(isBug(cause) ? new Error(messageOf(cause), { cause }) : cause);

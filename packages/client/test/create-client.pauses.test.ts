@@ -1,0 +1,37 @@
+// The client in a process that stands still. Afterwards, Node runs its timers before it reads from sockets.
+// Needs its own process: it replaces the system timer and the next connection.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { systemTimer } from "tidegate/internal";
+import { missFirstAddress } from "../../../test/behaviour/store-faults/busy-start.ts";
+import { API, connect, decide, serve } from "./support.ts";
+
+test("a pause of the process during a call is no outage of the service", async (t) => {
+  const { url } = await serve(t);
+  const timers = new Set<() => void>();
+  t.mock.method(systemTimer, "after", (_delayMs: number, work: () => void) => {
+    timers.add(work);
+    return () => timers.delete(work);
+  });
+  async function fetchAfterPause(to: string, init: RequestInit) {
+    await new Promise(setImmediate);
+    await new Promise(setImmediate);
+    assert.ok(timers.size > 0);
+    for (const work of [...timers]) if (timers.delete(work)) work();
+    return fetch(to, init);
+  }
+  const client = connect(t, { url, fetch: fetchAfterPause });
+  const decisions = [await decide(client), await decide(client)];
+  t.mock.restoreAll();
+  assert.deepEqual(decisions, ["local allows", "local allows"]);
+});
+
+for (const [name, options] of Object.entries({ "node:http": {}, fetch: { fetch } })) {
+  test(`${name} connects again if a pause made it miss the working address of a host`, async (t) => {
+    const { url } = await serve(t);
+    missFirstAddress();
+    const decision = await connect(t, { url, ...options }).check(API);
+    assert.partialDeepStrictEqual(decision, { source: "local", remaining: 3 });
+  });
+}
