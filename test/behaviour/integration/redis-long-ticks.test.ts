@@ -6,6 +6,7 @@ import { createLimiter, fixedWindow } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { blockProcess } from "../store-faults/busy-start.ts";
 
 const TIMEOUT_MS = 200;
 const api = { limits: [fixedWindow({ limit: 1_000_000, window: "24h" })], timeout: TIMEOUT_MS };
@@ -23,7 +24,7 @@ test("a long tick leaves time to send a lost script again", {
     assert.equal(await check(), "store");
     await server.client.script("FLUSH");
     const sources = Promise.all(Array.from({ length: 200 }, check));
-    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, TIMEOUT_MS + 50);
+    blockProcess(TIMEOUT_MS + 50);
     assert.deepEqual(new Set(await sources), new Set(["store"]));
   });
 });

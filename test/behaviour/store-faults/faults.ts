@@ -5,7 +5,7 @@ import { inspect } from "node:util";
 import type { TidegateError } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
 import { withHeapLimit } from "../../../packages/tidegate/test/support/heap-used.ts";
-import { connectsWhileBusy } from "./busy-start.ts";
+import { blockProcess, connectsWhileBusy } from "./busy-start.ts";
 import { LIMIT, type Node, PASSWORD, type Scene } from "./scene.ts";
 import { failsForStuckKey } from "./stuck-key.ts";
 import { servesWithinLimit } from "./within-limit.ts";
@@ -189,7 +189,7 @@ export const FAULTS = {
     async run(scene, failNextUse) {
       const node = scene.open();
       assert.equal(await node.take("k"), "store");
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_000);
+      blockProcess(1_000);
       await failNextUse();
       assert.deepEqual([await node.take("k"), await node.used("k")], ["store", 2]);
     },

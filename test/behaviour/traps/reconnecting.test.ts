@@ -28,6 +28,7 @@ import { followSentinels } from "../../../packages/tidegate/src/stores/redis/sen
 import { createManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
 import { createManualTimer } from "../../../packages/tidegate/test/support/manual-timer.ts";
 import { redisKey } from "../../../packages/tidegate/test/support/redis-key.ts";
+import { blockProcess } from "../store-faults/busy-start.ts";
 
 after(extendTimeouts());
 
@@ -61,7 +62,7 @@ function freezeAndLoseConnections(servers: readonly RedisServer[]): void {
   const program = `for (const port of [${servers.map(({ port }) => port)}])
     net.connect(port, "127.0.0.1").end("CLIENT KILL TYPE normal\\r\\n").resume();`;
   execFileSync(process.execPath, ["--eval", program]);
-  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_000);
+  blockProcess(1_000);
 }
 
 /** Closes the connections of all other clients, as `timeout` does. */
