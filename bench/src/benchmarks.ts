@@ -13,7 +13,6 @@ import { dashboardBenchmark } from "./dashboard/benchmark.ts";
 import { databasesBenchmark } from "./databases/benchmark.ts";
 import { databaseLoadBenchmark } from "./databases/load.ts";
 import { exactnessBenchmark } from "./exactness/benchmark.ts";
-import { fairShareBenchmark } from "./fair-share/benchmark.ts";
 import { falseDenialsBenchmark } from "./false-denials/benchmark.ts";
 import { gossipBenchmark } from "./gossip/benchmark.ts";
 import { partitionBenchmark } from "./gossip/simulated.ts";
@@ -65,7 +64,6 @@ export const LONG_SCENARIOS: readonly Benchmark[] = [
   longTailBenchmark,
   realDistanceBenchmark,
   falseDenialsBenchmark,
-  fairShareBenchmark,
   databasesBenchmark,
   databaseLoadBenchmark,
   overridesBenchmark,

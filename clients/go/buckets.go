@@ -66,14 +66,11 @@ func (b *buckets) nameOf(request Request, l limit) uint64 {
 // find returns false, and a bucket that is not kept, if there is no room for a limit of the request.
 func (b *buckets) find(request Request, l limit) (*bucket, bool) {
 	name := b.nameOf(request, l)
-	slot := name % sharedSlots
-	if l.Algorithm == "fair-share" {
-		slot = 0
-	} else if b.own[name] != nil || len(b.own) < maxBuckets {
+	if b.own[name] != nil || len(b.own) < maxBuckets {
 		b.own[name] = cmp.Or(b.own[name], &bucket{})
 		return b.own[name], true
 	}
-	name, table := b.nameOf(Request{Policy: request.Policy}, l)+slot, b.shared
+	name, table := b.nameOf(Request{Policy: request.Policy}, l)+name%sharedSlots, b.shared
 	if l.isAdHoc {
 		if table = b.adHoc; table[name] == nil && len(table) >= maxBuckets {
 			return &bucket{}, false

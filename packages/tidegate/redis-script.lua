@@ -1600,51 +1600,48 @@ end
 if nextKey or list and list[nextCommand] then
   local scored, scoreText
   local knownKinds = { tb = nil }
-  local commons
   local NO_EXTRAS = { choice = '', blockedUntil = 0, absentUntil = 0, isShared = true }
   local policyOf = { nil }
   local states, peeked = { nil }, {}
   local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
   setmetatable(F, { __index = function(_, n)
-    if n <= 88 then
-      if n <= 58 then
-        if n <= 43 then
-          if n <= 36 then
+    if n <= 83 then
+      if n <= 56 then
+        if n <= 42 then
+          if n <= 34 then
             if n <= 19 then
               if n <= 12 then
                 F[1] = function() -- runCommands
                   local from, isWatched = 3, false
                   while given[from] do
-                    local first, policy = #policyOf + 1, F[2](from) -- readPolicy
-                    if policy.limits[1].kind == 'fs' then F[62](policy, first) end -- readCommon
+                    local policy = F[2](from) -- readPolicy
                     isWatched = isWatched or policy.isWatched
                     from = #policyOf + policy.shift + 2
                   end
                   for position = nextKey or 1, nextKey and #policyOf or 0 do
                     local own = given[position + policyOf[position].shift]
                     if type(own) == 'string' then
-                      F[119](F[4](position), own) -- lease, stateOf
-                    elseif own then F[117](position, own) end -- checkAny
+                      F[108](F[4](position), own) -- lease, stateOf
+                    elseif own then F[106](position, own) end -- checkAny
                   end
                   local at = nextCommand
                   while list and list[at] do
                     local letter, first, last = list[at], at + 3, at + 3 * list[at + 1]
                     at = last + 3 + list[at + 2]
-                    local run = commons and letter == 't' and at == first + 3 and F[79] or (letter == 't' or letter == 'T') and F[13] or letter == 's' and F[24] or letter == 'c' and F[80] or letter == 'e' and F[143] or letter == 'g' and F[118] or letter == 'l' and F[121] or letter == 'z' and F[120] or letter == 'b' and F[122] or letter == 'u' and F[124] or F[123] -- takeShare, take, settle, takeOrCharge, extend, give, leaseListed, reset, blockKey, readUsage, peekKey
+                    local run = (letter == 't' or letter == 'T') and F[13] or letter == 's' and F[24] or letter == 'c' and F[80] or letter == 'e' and F[132] or letter == 'g' and F[107] or letter == 'l' and F[110] or letter == 'z' and F[109] or letter == 'b' and F[111] or letter == 'u' and F[113] or F[112] -- take, settle, takeOrCharge, extend, give, leaseListed, reset, blockKey, readUsage, peekKey
                     local levels
                     for i = first, isWatched and last or 0, 3 do
-                      levels = F[71](levels, list[i]) -- addLevels
+                      levels = F[72](levels, list[i]) -- addLevels
                     end
                     run(first, last, unpack(list, last + 3, at - 1))
                     for i = first, levels and last or 0, 3 do
-                      F[71](levels, list[i]) -- addLevels
+                      F[72](levels, list[i]) -- addLevels
                     end
-                    if levels then F[72](levels) end -- pushLevels
+                    if levels then F[73](levels) end -- pushLevels
                   end
                   for position = 1, #policyOf do
                     if states[position] then F[8](states[position]) end -- writeState
                   end
-                  if commons then F[64]() end -- writeCommons
                   if reply.hasSkipped then F[11]('!?') end -- push
                 end
                 F[2] = function(from) -- readPolicy
@@ -1684,7 +1681,7 @@ if nextKey or list and list[nextCommand] then
                   return policy
                 end
                 F[3] = function(name) -- kindOf
-                  knownKinds[name] = knownKinds[name] or (name == 'tb' or name == 'lb') and F[32]() or name == 'fw' and F[46]() or name == 'sw' and F[53]() or name == 'cw' and F[38]() or name == 'sl' and F[51]() or name == 'cc' and F[44]() or name == 'fs' and F[45]() -- tokenBucket, fixedWindow, slidingWindow, calendarWindow, slidingLog, concurrency, fairShare
+                  knownKinds[name] = knownKinds[name] or (name == 'tb' or name == 'lb') and F[32]() or name == 'fw' and F[45]() or name == 'sw' and F[54]() or name == 'cw' and F[38]() or name == 'sl' and F[50]() or name == 'cc' and F[44]() -- tokenBucket, fixedWindow, slidingWindow, calendarWindow, slidingLog, concurrency
                   return knownKinds[name]
                 end
                 F[4] = function(position) -- stateOf
@@ -1707,14 +1704,14 @@ if nextKey or list and list[nextCommand] then
                     if ends > state.before then state.before = ends end
                     return state
                   end
-                  if value and F[77](state) then return state end -- readUnusual
+                  if value and F[78](state) then return state end -- readUnusual
                   if value then reply.hasSkipped = true end
                   state.s, state.extras = {}, NO_EXTRAS
                   for i = 1, policy.width do
                     state.s[i] = 0
                   end
                   for i = 1, policy.hasEntries and not isPeek and #limits or 0 do
-                    if limits[i].entries then F[65](limits[i].entries) end -- drop
+                    if limits[i].entries then F[66](limits[i].entries) end -- drop
                   end
                   return state
                 end
@@ -1738,12 +1735,11 @@ if nextKey or list and list[nextCommand] then
                 end
                 F[8] = function(state) -- writeState
                   local policy, s, old, ledger = state.policy, state.s, state.value, state.ledger
-                  if policy.common then s[1], s[2], s[3], s[4], s[5] = 0, 0, 0, 0, 0 end
                   local head, ends, tail, unused = policy.header, now, not ledger and state.ended or '', F[7](policy, s) -- unusedFrom
-                  if state.extras ~= policy.extras then head, ends = F[129](state) end -- buildHead
+                  if state.extras ~= policy.extras then head, ends = F[118](state) end -- buildHead
                   if ledger and now < ledger.ends then
                     local holds, refunds = ledger.holds, ledger.refunds or ''
-                    if refunds ~= '' and type(refunds) ~= 'string' then refunds = F[140](refunds, policy) end -- refundsText
+                    if refunds ~= '' and type(refunds) ~= 'string' then refunds = F[129](refunds, policy) end -- refundsText
                     tail = pack('<ddd', ledger.ends, ledger.resetAt, #holds / 40) .. holds .. refunds
                     if ends < ledger.ends then ends = ledger.ends end
                   end
@@ -1771,13 +1767,13 @@ if nextKey or list and list[nextCommand] then
                   call('PEXPIREAT', key, lastExpiryText)
                 end
                 F[10] = function(state, cost, isWaiter) -- peek
-                  local longest, waits, policy = state.extras.isShared and 0 or F[130](state), nil, state.policy -- blockedFor
+                  local longest, waits, policy = state.extras.isShared and 0 or F[119](state), nil, state.policy -- blockedFor
                   local limits, s, kinds, ats = state.limits, state.s, policy.kinds, policy.ats
                   for i = 1, #limits do
                     local limit, kind, at = limits[i], kinds[i], ats[i]
                     kind.advance(limit, s, at)
                     local wait = cost > 0 and kind.wait(limit, s, at, cost) or 0
-                    if isWaiter and limit.kind == 'tb' and not limit.isBucket then wait = math.max(wait, F[56](limit, s, at, cost)) end -- waitForSlot
+                    if isWaiter and limit.kind == 'tb' and not limit.isBucket then wait = math.max(wait, F[61](limit, s, at, cost)) end -- waitForSlot
                     if wait > 0 then
                       waits = waits or {}
                       waits[i] = wait
@@ -1800,14 +1796,14 @@ if nextKey or list and list[nextCommand] then
                   filled = n2 + width
                   if not hasDetails then return end
                   local held = wait > 0 and state.ledger and F[37](state) or 0 -- heldOf
-                  reply[filled + 1], reply[filled + 2] = F[70](wait), blockedUs or F[130](state) -- waitNumber, blockedFor
+                  reply[filled + 1], reply[filled + 2] = F[71](wait), blockedUs or F[119](state) -- waitNumber, blockedFor
                   filled = filled + 2
                   for i, limit in ipairs(policy.limits) do
                     local mark = units and s[policy.marks[i]] or 0
-                    if refunds and limit.isBucket then mark = F[134](refunds[i], mark) end -- positionTaken
-                    reply[filled + 1] = F[70](waits and waits[i] or 0) -- waitNumber
+                    if refunds and limit.isBucket then mark = F[123](refunds[i], mark) end -- positionTaken
+                    reply[filled + 1] = F[71](waits and waits[i] or 0) -- waitNumber
                     reply[filled + 2] = units and units[i] or 0
-                    reply[filled + 3] = units and units.isCovered and -mark or mark
+                    reply[filled + 3] = mark
                     filled = filled + 3
                   end
                   if held > 0 then reply[n2], reply[filled + 1], filled = reply[n2] + 8, held, filled + 1 end
@@ -1819,7 +1815,7 @@ if nextKey or list and list[nextCommand] then
                   permit = permit ~= '' and permit
                   if permit and not isFresh and F[87](first, last, permit) then return end -- answerHeld
                   local longest, delays = F[14](first, last, waiter) -- peekAll
-                  if waiter then F[76](waiter, longest == 0) end -- recordWaiter
+                  if waiter then F[77](waiter, longest == 0) end -- recordWaiter
                   local parts, denialUs = number and { nil }, 10000000
                   F[11](longest == 0 and 1 or 0) -- push
                   for i = first, last, 3 do
@@ -1828,7 +1824,7 @@ if nextKey or list and list[nextCommand] then
                     local wait, waits = delay and delay.wait or 0, delay and delay.waits
                     if longest == 0 and wait == 0 then
                       local refunds = receiptUs and F[18](state, receiptUs) -- keepRefunds
-                      local units = (waits or refunds or commons and state.limits[1].guaranteed) and {}
+                      local units = (waits or refunds) and {}
                       local isHeld = permit and cost > 0 and state.policy.hasPermits
                       F[15](state, cost, isHeld and permit, units) -- takeFrom
                       F[12](state, isHeld and 5 or 1, 0, waits, units, refunds) -- append
@@ -1838,7 +1834,7 @@ if nextKey or list and list[nextCommand] then
                         F[22](state, reply[filled], now + ttlUs, ttlUs, cost) -- changeHold
                       end
                     else
-                      local flags = waiter and wait > 0 and F[75](waiter, (i - first) / 3 + 1) and 16 or 0 -- isBehind
+                      local flags = waiter and wait > 0 and F[76](waiter, (i - first) / 3 + 1) and 16 or 0 -- isBehind
                       if F[12](state, flags, wait, waits, nil, nil, delay and delay.blockedUs) then denialUs = 1000000 end -- append
                     end
                     if number then parts[#parts + 1] = F[16](state.key, state.policy.rules, cost, from) end -- partText
@@ -1852,24 +1848,15 @@ if nextKey or list and list[nextCommand] then
                   for i = first, last, 3 do
                     local state = F[4](list[i]) -- stateOf
                     local wait, waits = F[10](state, list[i + 1], waiter and not list[i + 2]) -- peek
-                    if waiter and wait == 0 then wait = F[74](waiter, (i - first) / 3 + 1) end -- yieldFor
-                    local common = state.policy.common
-                    if common then
-                      F[63](common, state.s) -- publish
-                      common.ahead = common.ahead + list[i + 1]
-                    end
+                    if waiter and wait == 0 then wait = F[75](waiter, (i - first) / 3 + 1) end -- yieldFor
                     if wait > 0 or waits then
                       delays = delays or {}
                       delays[i] = { wait = wait, waits = waits }
                       isJoined = isJoined or wait > 0 and (list[i + 2] or state.policy.blockUs > 0)
                     end
                   end
-                  for i = first, commons and last or 0, 3 do
-                    local common = policyOf[list[i]].common
-                    if common then common.ahead = 0 end
-                  end
                   if not delays then return 0 end
-                  if isJoined then F[78](first, last, delays) end -- joinUnits
+                  if isJoined then F[79](first, last, delays) end -- joinUnits
                   for i = first, last, 3 do
                     if delays[i] and not list[i + 2] then longest = math.max(longest, delays[i].wait) end
                   end
@@ -1880,12 +1867,12 @@ if nextKey or list and list[nextCommand] then
                   local limits, s, kinds, ats = state.limits, state.s, policy.kinds, policy.ats
                   for i = 1, #limits do
                     local limit = limits[i]
-                    local units = limit.soft and F[66](limit, kinds[i], s, ats[i], cost) or cost -- ownUnits
-                    local isCovered = units > 0 and (limit.soft and kinds[i].charge or kinds[i].take)(limit, s, ats[i], units, permit)
-                    if taken then taken[i], taken.isCovered = units, isCovered or nil end
+                    local units = limit.soft and F[67](limit, kinds[i], s, ats[i], cost) or cost -- ownUnits
+                    local take = limit.soft and kinds[i].charge or kinds[i].take
+                    if units > 0 then take(limit, s, ats[i], units, permit) end
+                    if taken then taken[i] = units end
                   end
-                  if policy.common and cost > 0 then F[63](policy.common, s) end -- publish
-                  if state.extras ~= policy.extras and cost > 0 and (permit or policy.hasCounts) then F[132](state) end -- choose
+                  if state.extras ~= policy.extras and cost > 0 and (permit or policy.hasCounts) then F[121](state) end -- choose
                 end
               else
                 F[16] = function(key, rules, cost, first) -- partText
@@ -1912,148 +1899,146 @@ if nextKey or list and list[nextCommand] then
                   return latest
                 end
               end
-            elseif n <= 31 then
-              if n <= 23 then
-                F[20] = function(state, position) -- loadLedger
-                  local value, from = state.value, position + 24
-                  if from > #value + 1 or (#value - position) % 8 ~= 7 then return 0 end
-                  local ends, resetAt, nodes = unpackNumbers('<ddd', value, position)
-                  local to = from + 40 * nodes
-                  if not (ends >= 0 and ends < 2 ^ 53 and resetAt >= 0 and resetAt < 2 ^ 53) then return 0 end
-                  if not (nodes >= 0 and nodes % 1 == 0 and to <= #value + 1) then return 0 end
-                  if ends <= now then
-                    state.ended = string.sub(value, position)
-                    return ends
-                  end
-                  local holds = from < to and string.sub(value, from, to - 1) or ''
-                  state.ledger = { ends = ends, resetAt = resetAt, holds = holds, refunds = to <= #value and string.sub(value, to) }
+            elseif n <= 23 then
+              F[20] = function(state, position) -- loadLedger
+                local value, from = state.value, position + 24
+                if from > #value + 1 or (#value - position) % 8 ~= 7 then return 0 end
+                local ends, resetAt, nodes = unpackNumbers('<ddd', value, position)
+                local to = from + 40 * nodes
+                if not (ends >= 0 and ends < 2 ^ 53 and resetAt >= 0 and resetAt < 2 ^ 53) then return 0 end
+                if not (nodes >= 0 and nodes % 1 == 0 and to <= #value + 1) then return 0 end
+                if ends <= now then
+                  state.ended = string.sub(value, position)
                   return ends
                 end
-                F[21] = function(state) -- openLedger
-                  local ledger = state.ledger or { ends = 0, resetAt = 0, holds = '', refunds = false }
-                  if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[139](state, ledger.refunds) end -- readRefunds
-                  state.ledger = ledger
-                  return ledger
-                end
-                F[22] = function(state, since, ends, ttlUs, units) -- changeHold
-                  local ledger = state.ledger or F[21](state) -- openLedger
-                  local holds, isAdded = F[23](ledger.holds, 1, #ledger.holds, since, ends, ttlUs, units) -- withHold
-                  ledger.holds = holds
-                  if isAdded and ends > ledger.ends then ledger.ends = ends end
-                end
-                F[23] = function(value, first, last, since, ends, ttlUs, units) -- withHold
-                  local kept, total, spanEnd = '', units, ends + -ends % ttlUs
-                  for position = first, last, 40 do
-                    local at, _2, held, own, node = unpackNumbers('<ddddc8', value, position)
-                    if own == spanEnd and at == since and node == '        ' then
-                      total = total + held
-                    elseif own > now then kept = kept .. string.sub(value, position, position + 40 - 1) end
-                  end
-                  if total <= 0 or #kept >= 5120 then return kept, false end
-                  return kept .. pack('<ddddc8', since, 0, total, spanEnd, '        '), true
-                end
-              else
-                F[24] = function(first, last, permit) -- settle
-                  local done = 0
-                  for i = first, last, 3 do
-                    local status = list[i + 2] and F[25](list[i + 2], first, last, F[26]) -- eachReserved, settlePart
-                    if status then done = 1 end
-                    if status == 'A' then F[29](list[i + 2], 'S') end -- changeRecord
-                  end
-                  for i = first, last, 3 do
-                    if F[27](list[i], permit) then done = 1 end -- release
-                  end
-                  F[35](done, first, last) -- answerStanding
-                end
-                F[25] = function(number, first, last, work, isExtended) -- eachReserved
-                  local status, ends, ttlUs, at, position, to = F[31](number) -- readRecord
-                  if not status or status == 'U' then return nil end
-                  local i, indexes, isAny = first, nil, false
-                  while position < to do
-                    local after, key, rules, cost, flags, from = F[28](number, position) -- readPart
-                    if not indexes and (i > last or KEYS[list[i]] ~= key) then
-                      indexes = {}
-                      for n2 = first, last, 3 do
-                        indexes[KEYS[list[n2]]] = n2
-                      end
-                    end
-                    if flags % 2 == 1 then
-                      local own = not indexes and i or indexes[key]
-                      if own and status == 'A' then
-                        local state = flags >= 8 and F[4](list[own]) -- stateOf
-                        if state and at > (state.ledger and state.ledger.resetAt or 0) then
-                          local since = unpackNumbers('<d', values[number], after - 8)
-                          F[22](state, since, ends, ttlUs, -cost) -- changeHold
-                          if isExtended then F[22](state, since, now + ttlUs, ttlUs, cost) end -- changeHold
-                        end
-                        work(own, number, at, ttlUs, rules, cost, flags, from)
-                      end
-                      isAny = true
-                    end
-                    position, i = after, i + 3
-                  end
-                  return isAny and status, ttlUs
-                end
-                F[26] = function(i, number, at, _2, rules, cost, flags, from) -- settlePart
-                  local actual = list[i + 1]
-                  if not actual or actual == cost then return end
-                  local state = F[4](list[i]) -- stateOf
-                  if actual > cost then return F[67](state, actual - cost) end -- charge
-                  local layout = rules == state.policy.rules and state.policy or F[114](rules) -- parseLayout
-                  if not layout then return end
-                  local marks, lacking = F[30](layout, cost, number, flags, from) -- readReceipt
-                  if layout ~= state.policy then marks, lacking = F[115](layout, state.policy, cost, marks, lacking) end -- carryReceipt
-                  F[68](state, cost - actual, at, marks, lacking) -- giveBack
-                end
-                F[27] = function(position, permit) -- release
-                  local state = F[36](position) -- peekState
-                  if not state.policy.hasPermits and state.extras.isShared then return false end
-                  if state.policy.hasPermits and F[142](state) then -- isCurrent
-                    if not F[69](state, 'release', permit) then return false end -- onPermit
-                    for i = 1, #state.limits do
-                      if state.limits[i].entries then state.limits[i].skip = false end
-                    end
-                    states[position] = state
-                    return true
-                  end
-                  return F[141](state, 'find', permit) and F[141](F[4](position), 'release', permit) -- onAnyPermit, onAnyPermit, stateOf
-                end
-                F[28] = function(number, position) -- readPart
-                  local key, rules, cost, count, flags, after = unpackNumbers('<Hc0sdHd', values[number], position)
-                  return after + 8 * count - 8, key, rules, cost, flags, after - 8
-                end
-                F[29] = function(number, status, ends) -- changeRecord
-                  local key = KEYS[number]
-                  values[number] = status .. (ends and pack('<d', ends) .. string.sub(values[number], 10) or string.sub(values[number], 2))
-                  if not ends then return call('SETRANGE', key, '0', status) end
-                  call('SET', key, values[number], 'PX', string.format('%d', (ends - now) / 1000 + 1 + 1000))
-                end
-                F[30] = function(policy, cost, number, flags, from) -- readReceipt
-                  local value, marks, lacking = values[number], { 0 }, flags % 4 >= 2 and {}
-                  for i = 1, #policy.limits do
-                    if lacking then
-                      local units, mark = unpackNumbers('<dd', value, from + 8 * (policy.width + 3 * i + 1))
-                      lacking[i], marks[i] = cost - units, mark
-                    else
-                      marks[i] = unpackNumbers('<d', value, from + 8 * policy.marks[i])
-                    end
-                  end
-                  return marks, lacking
-                end
-                F[31] = function(number) -- readRecord
-                  local value = values[number]
-                  if not value then return nil end
-                  local isRead, status, ends, ttlUs, at, length, asked, hash, from = pcall(unpackNumbers, '<c1ddddss', value)
-                  if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then return nil end
-                  if not (ends > now and ends < 2 ^ 53 and ttlUs > 0 and at >= 0 and at < 2 ^ 53) then return nil end
-                  if from + length ~= #value + 1 then
-                    if (from + length - #value - 1) % 8 ~= 0 then return nil end
-                    length, hash = 0, ''
-                  end
-                  return status, ends, ttlUs, at, from, from + length, asked, hash
-                end
+                local holds = from < to and string.sub(value, from, to - 1) or ''
+                state.ledger = { ends = ends, resetAt = resetAt, holds = holds, refunds = to <= #value and string.sub(value, to) }
+                return ends
               end
-            elseif n <= 34 then
+              F[21] = function(state) -- openLedger
+                local ledger = state.ledger or { ends = 0, resetAt = 0, holds = '', refunds = false }
+                if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[128](state, ledger.refunds) end -- readRefunds
+                state.ledger = ledger
+                return ledger
+              end
+              F[22] = function(state, since, ends, ttlUs, units) -- changeHold
+                local ledger = state.ledger or F[21](state) -- openLedger
+                local holds, isAdded = F[23](ledger.holds, 1, #ledger.holds, since, ends, ttlUs, units) -- withHold
+                ledger.holds = holds
+                if isAdded and ends > ledger.ends then ledger.ends = ends end
+              end
+              F[23] = function(value, first, last, since, ends, ttlUs, units) -- withHold
+                local kept, total, spanEnd = '', units, ends + -ends % ttlUs
+                for position = first, last, 40 do
+                  local at, _2, held, own, node = unpackNumbers('<ddddc8', value, position)
+                  if own == spanEnd and at == since and node == '        ' then
+                    total = total + held
+                  elseif own > now then kept = kept .. string.sub(value, position, position + 40 - 1) end
+                end
+                if total <= 0 or #kept >= 5120 then return kept, false end
+                return kept .. pack('<ddddc8', since, 0, total, spanEnd, '        '), true
+              end
+            elseif n <= 31 then
+              F[24] = function(first, last, permit) -- settle
+                local done = 0
+                for i = first, last, 3 do
+                  local status = list[i + 2] and F[25](list[i + 2], first, last, F[26]) -- eachReserved, settlePart
+                  if status then done = 1 end
+                  if status == 'A' then F[29](list[i + 2], 'S') end -- changeRecord
+                end
+                for i = first, last, 3 do
+                  if F[27](list[i], permit) then done = 1 end -- release
+                end
+                F[35](done, first, last) -- answerStanding
+              end
+              F[25] = function(number, first, last, work, isExtended) -- eachReserved
+                local status, ends, ttlUs, at, position, to = F[31](number) -- readRecord
+                if not status or status == 'U' then return nil end
+                local i, indexes, isAny = first, nil, false
+                while position < to do
+                  local after, key, rules, cost, flags, from = F[28](number, position) -- readPart
+                  if not indexes and (i > last or KEYS[list[i]] ~= key) then
+                    indexes = {}
+                    for n2 = first, last, 3 do
+                      indexes[KEYS[list[n2]]] = n2
+                    end
+                  end
+                  if flags % 2 == 1 then
+                    local own = not indexes and i or indexes[key]
+                    if own and status == 'A' then
+                      local state = flags >= 8 and F[4](list[own]) -- stateOf
+                      if state and at > (state.ledger and state.ledger.resetAt or 0) then
+                        local since = unpackNumbers('<d', values[number], after - 8)
+                        F[22](state, since, ends, ttlUs, -cost) -- changeHold
+                        if isExtended then F[22](state, since, now + ttlUs, ttlUs, cost) end -- changeHold
+                      end
+                      work(own, number, at, ttlUs, rules, cost, flags, from)
+                    end
+                    isAny = true
+                  end
+                  position, i = after, i + 3
+                end
+                return isAny and status, ttlUs
+              end
+              F[26] = function(i, number, at, _2, rules, cost, flags, from) -- settlePart
+                local actual = list[i + 1]
+                if not actual or actual == cost then return end
+                local state = F[4](list[i]) -- stateOf
+                if actual > cost then return F[68](state, actual - cost) end -- charge
+                local layout = rules == state.policy.rules and state.policy or F[102](rules) -- parseLayout
+                if not layout then return end
+                local marks, lacking = F[30](layout, cost, number, flags, from) -- readReceipt
+                if layout ~= state.policy then marks, lacking = F[104](layout, state.policy, cost, marks, lacking) end -- carryReceipt
+                F[69](state, cost - actual, at, marks, lacking) -- giveBack
+              end
+              F[27] = function(position, permit) -- release
+                local state = F[36](position) -- peekState
+                if not state.policy.hasPermits and state.extras.isShared then return false end
+                if state.policy.hasPermits and F[131](state) then -- isCurrent
+                  if not F[70](state, 'release', permit) then return false end -- onPermit
+                  for i = 1, #state.limits do
+                    if state.limits[i].entries then state.limits[i].skip = false end
+                  end
+                  states[position] = state
+                  return true
+                end
+                return F[130](state, 'find', permit) and F[130](F[4](position), 'release', permit) -- onAnyPermit, onAnyPermit, stateOf
+              end
+              F[28] = function(number, position) -- readPart
+                local key, rules, cost, count, flags, after = unpackNumbers('<Hc0sdHd', values[number], position)
+                return after + 8 * count - 8, key, rules, cost, flags, after - 8
+              end
+              F[29] = function(number, status, ends) -- changeRecord
+                local key = KEYS[number]
+                values[number] = status .. (ends and pack('<d', ends) .. string.sub(values[number], 10) or string.sub(values[number], 2))
+                if not ends then return call('SETRANGE', key, '0', status) end
+                call('SET', key, values[number], 'PX', string.format('%d', (ends - now) / 1000 + 1 + 1000))
+              end
+              F[30] = function(policy, cost, number, flags, from) -- readReceipt
+                local value, marks, lacking = values[number], { 0 }, flags % 4 >= 2 and {}
+                for i = 1, #policy.limits do
+                  if lacking then
+                    local units, mark = unpackNumbers('<dd', value, from + 8 * (policy.width + 3 * i + 1))
+                    lacking[i], marks[i] = cost - units, mark
+                  else
+                    marks[i] = unpackNumbers('<d', value, from + 8 * policy.marks[i])
+                  end
+                end
+                return marks, lacking
+              end
+              F[31] = function(number) -- readRecord
+                local value = values[number]
+                if not value then return nil end
+                local isRead, status, ends, ttlUs, at, length, asked, hash, from = pcall(unpackNumbers, '<c1ddddss', value)
+                if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then return nil end
+                if not (ends > now and ends < 2 ^ 53 and ttlUs > 0 and at >= 0 and at < 2 ^ 53) then return nil end
+                if from + length ~= #value + 1 then
+                  if (from + length - #value - 1) % 8 ~= 0 then return nil end
+                  length, hash = 0, ''
+                end
+                return status, ends, ttlUs, at, from, from + length, asked, hash
+              end
+            else
               F[32] = function() -- tokenBucket
                 return { width = 2, arity = 3, create = function(capacity, period, units)
                   local part, whole = 0, period
@@ -2063,6 +2048,8 @@ if nextKey or list and list[nextCommand] then
                     units = 1
                   end
                   return { kind = 'tb', capacity = capacity, period = period, units = units, whole = whole, part = part }
+                end, decode = function(rule, numbersIn)
+                  return numbersIn(rule, '^[tl]b,(%d+),(%d+),%d+$')
                 end, advance = function(limit, s, at)
                   local untilFullUs = s[at] - now
                   local b, units = s[at + 1], limit.units
@@ -2086,11 +2073,11 @@ if nextKey or list and list[nextCommand] then
                   return wait > 0 and wait or 0
                 end, take = F[33], charge = function(limit, s, at, units) -- takeBucket
                   local used = F[34](limit, s, at) -- consumedOfBucket
-                  local charged = math.min(units, math.min(2 * limit.capacity, F[54](limit)) - used) -- unitsMax
-                  if charged > 0 then F[55](limit, s, at, charged, used + charged) end -- overdraw
+                  local charged = math.min(units, math.min(2 * limit.capacity, F[57](limit)) - used) -- unitsMax
+                  if charged > 0 then F[58](limit, s, at, charged, used + charged) end -- overdraw
                 end, give = function(limit, s, at, units, mark, isUndone)
                   if not (limit.isBucket or isUndone and mark == s[at] and limit.whole > 0) then return end
-                  local given2 = units <= limit.capacity and units or math.min(units, F[54](limit)) -- unitsMax
+                  local given2 = units <= limit.capacity and units or math.min(units, F[57](limit)) -- unitsMax
                   local per, before, b = limit.units, s[at], s[at + 1]
                   local product = given2 * limit.part
                   local part = product % per
@@ -2128,7 +2115,9 @@ if nextKey or list and list[nextCommand] then
                 until usedUs > untilFullUs or usedUs == untilFullUs and usedPart >= rest
                 return used
               end
-            else
+            end
+          elseif n <= 38 then
+            if n <= 36 then
               F[35] = function(status, first, last, hasCosts) -- answerStanding
                 if status then F[11](status) end -- push
                 for i = first, last, 3 do
@@ -2141,9 +2130,7 @@ if nextKey or list and list[nextCommand] then
                 if not state.policy.hasEntries then peeked[position] = state end
                 return state
               end
-            end
-          elseif n <= 39 then
-            if n <= 37 then
+            elseif n <= 37 then
               F[37] = function(state, each) -- heldOf
                 local holds, total = state.ledger and state.ledger.holds or '', 0
                 for position = 1, #holds, 40 do
@@ -2155,11 +2142,16 @@ if nextKey or list and list[nextCommand] then
                 end
                 return total
               end
-            elseif n <= 38 then
+            else
               F[38] = function() -- calendarWindow
                 return { width = 6, arity = 5, period = 1, create = function(capacity, start, finish, following, keepsPrevious)
                   if following and now >= finish then start, finish = finish, following end
                   return { kind = 'cw', capacity = capacity, start = start, finish = finish, keepsPrevious = keepsPrevious }
+                end, decode = function(rule)
+                  return string.match(rule, '^6c[wp],%l+,[%w/_+-]+$') and { 0, 0, 0, string.match(rule, '^6cp') }
+                end, impliedId = function(rule)
+                  local per = string.match(rule, ',(%l+)')
+                  return per == 'day' and '/1d' or per == 'week' and '/7d' or '/' .. per
                 end, advance = function(limit, s, at)
                   if s[at + 2] <= now then
                     s[at + 3] = limit.keepsPrevious and s[at + 2] >= limit.start and s[at + 1] - s[at + 4] or 0
@@ -2183,49 +2175,49 @@ if nextKey or list and list[nextCommand] then
                   if cost == 0 or missing <= 0 then return 0 end
                   if s[at + 5] < s[at + 2] then return (missing <= s[at + 4] and s[at + 5] or s[at + 2]) - now end
                   return (missing <= s[at + 1] - s[at + 4] and s[at + 2] or s[at + 5]) - now
-                end, take = F[59], charge = F[57], give = function(limit, s, at, units, mark) -- takeCount, chargeCount
+                end, take = F[64], charge = F[62], give = function(limit, s, at, units, mark) -- takeCount, chargeCount
                   local takenAt, longest = math.max(mark, -mark), 1.25 * (s[at + 2] - s[at])
                   local before = s[at] - takenAt
                   if mark < 0 and before ~= 0 and s[at + 4] > 0 and s[at + 5] - takenAt < longest then
                     units = math.min(units, s[at + 4])
                     s[at + 1], s[at + 4] = s[at + 1] - units, s[at + 4] - units
                   else
-                    F[58](limit, s, at, units, takenAt) -- giveCount
+                    F[63](limit, s, at, units, takenAt) -- giveCount
                     s[at + 4] = math.min(s[at + 4], s[at + 1])
                     if limit.keepsPrevious and before > 0 and before < longest then s[at + 3] = math.max(s[at + 3] - units, 0) end
                   end
                   if s[at + 4] == 0 then s[at + 5] = 0 end
-                end, consumed = F[60], unusedFrom = function(limit, s, at) -- countOf
+                end, consumed = F[65], unusedFrom = function(limit, s, at) -- countOf
                   local latest = s[at + 1] > s[at + 4] and s[at + 2] > s[at + 5] and s[at + 2] or s[at + 5]
                   if limit.keepsPrevious and latest > 0 then return latest + 1.25 * (s[at + 2] - s[at]) end
                   return s[at + 3] > 0 and s[at + 2] > latest and s[at + 2] or latest
                 end }
               end
-            else
+            end
+          elseif n <= 40 then
+            if n <= 39 then
               F[39] = function(instant) -- score
                 if instant ~= scored then scored, scoreText = instant, string.format('%.0f', instant) end
                 return scoreText
               end
-            end
-          elseif n <= 41 then
-            if n <= 40 then
+            else
               F[40] = function(member) -- unitsOf
                 return tonumber(string.match(member, '^(%d+):'))
               end
-            else
-              F[41] = function(limit, s, at) -- settleEnds
-                local key, skip = limit.entries, limit.skip or 0
-                local first = s[at] ~= 0 and call('ZRANGE', key, skip, skip, 'WITHSCORES')[2]
-                if not first then
-                  s[at], s[at + 1], s[at + 2], s[at + 3] = 0, 0, 0, 0
-                  return
-                end
-                local last = call('ZREVRANGE', key, 0, 0, 'WITHSCORES')[2]
-                local latest = limit.skip and now + s[at + 3] or 2 ^ 1024
-                s[at + 1], s[at + 2] = math.min(tonumber(first), latest), math.min(tonumber(last), latest)
-              end
             end
-          elseif n <= 42 then
+          elseif n <= 41 then
+            F[41] = function(limit, s, at) -- settleEnds
+              local key, skip = limit.entries, limit.skip or 0
+              local first = s[at] ~= 0 and call('ZRANGE', key, skip, skip, 'WITHSCORES')[2]
+              if not first then
+                s[at], s[at + 1], s[at + 2], s[at + 3] = 0, 0, 0, 0
+                return
+              end
+              local last = call('ZREVRANGE', key, 0, 0, 'WITHSCORES')[2]
+              local latest = limit.skip and now + s[at + 3] or 2 ^ 1024
+              s[at + 1], s[at + 2] = math.min(tonumber(first), latest), math.min(tonumber(last), latest)
+            end
+          else
             F[42] = function(limit, s, at, id) -- findPermit
               if s[at] == 0 then return nil end
               local single = call('ZSCORE', limit.entries, '1:' .. id)
@@ -2237,24 +2229,26 @@ if nextKey or list and list[nextCommand] then
                 if own == id and units ~= '0' then return tonumber(units), ends end
               end
             end
-          else
-            F[43] = function(limit, s, at, units, id) -- putPermit
-              local ends = now + limit.window
-              if units == 1 then
-                call('ZADD', limit.entries, F[39](ends), '1:' .. id) -- score
-              else
-                call('ZADD', limit.entries, F[39](ends), string.format('%d:', units) .. id, F[39](ends), '0:' .. id) -- score, score
-              end
-              if limit.window > s[at + 3] then s[at + 3] = limit.window end
-              return ends
-            end
           end
-        elseif n <= 50 then
-          if n <= 46 then
-            if n <= 44 then
+        elseif n <= 49 then
+          if n <= 45 then
+            if n <= 43 then
+              F[43] = function(limit, s, at, units, id) -- putPermit
+                local ends = now + limit.window
+                if units == 1 then
+                  call('ZADD', limit.entries, F[39](ends), '1:' .. id) -- score
+                else
+                  call('ZADD', limit.entries, F[39](ends), string.format('%d:', units) .. id, F[39](ends), '0:' .. id) -- score, score
+                end
+                if limit.window > s[at + 3] then s[at + 3] = limit.window end
+                return ends
+              end
+            elseif n <= 44 then
               F[44] = function() -- concurrency
                 return { width = 4, arity = 3, create = function(capacity, ttl, suffix)
                   return { kind = 'cc', capacity = capacity, window = ttl, suffix = suffix }
+                end, decode = function(rule)
+                  return rule == 'cc' and {}
                 end, advance = function(limit, s, at)
                   if s[at] == 0 then return end
                   local key = limit.entries
@@ -2320,110 +2314,13 @@ if nextKey or list and list[nextCommand] then
                   return units, ends
                 end }
               end
-            elseif n <= 45 then
-              F[45] = function() -- fairShare
-                local leftAfter = function(rate, amount, us)
-                  local left = amount - math.floor(us * rate.units * 65536 / rate.period)
-                  return left > 0 and left or 0
-                end
-                local timeFor = function(rate, amount)
-                  return amount > 0 and math.ceil(amount * rate.period / (rate.units * 65536)) or 0
-                end
-                local read = function(limit, s)
-                  local used, capacity = leftAfter(limit, s[1] - s[2], now - s[3]), limit.capacity * 65536
-                  if now < s[5] then capacity = capacity * 0.75 end
-                  local lead = used > 0 and s[6] <= s[1] and s[6] > s[4] and s[6] - s[4] or 0
-                  local spent = limit.guaranteed and leftAfter(limit.guaranteed, s[8], now - s[9]) or 0
-                  return used, lead, spent, capacity, 0.0625 + 16 * s[7] / (limit.weight * capacity)
-                end
-                local burstOf = function(limit)
-                  local own = limit.guaranteed
-                  return math.floor(limit.capacity * 65536 / 4 * own.units * limit.period / (own.period * limit.units))
-                end
-                local untilCovered = function(limit, spent, amount)
-                  return timeFor(limit.guaranteed, spent - math.max(burstOf(limit) - amount, 0))
-                end
-                local join = function(limit, s)
-                  local common = limit.common
-                  s[1], s[2], s[3], s[4], s[5] = common[1], common[2], common[3] < now and common[3] or now, common[4], common[5]
-                  if limit.guaranteed and s[5] < now + 43200000000 then s[5] = now + 86400000000 end
-                end
-                local write = function(limit, s, used, lead, spent)
-                  local keepUs = timeFor(limit, lead * 65536)
-                  if spent > 0 then keepUs = math.max(keepUs, timeFor(limit.guaranteed, spent)) end
-                  if keepUs > 86400000000 then keepUs = 86400000000 end
-                  s[2], s[3], s[6] = s[1] - used, now, s[4] + lead
-                  if s[8] > 0 and not limit.guaranteed then
-                    s[10] = math.max(s[10], now + keepUs)
-                    return
-                  end
-                  s[8], s[9], s[10] = spent, now, now + keepUs
-                  if keepUs == 0 then s[6], s[7], s[9], s[10] = 0, 0, 0, 0 end
-                end
-                local add = function(limit, s, used, lead, spent, amount, isCovered)
-                  local isAnew = s[1] > 2 ^ 52
-                  if isAnew then s[1] = used + lead end
-                  if isAnew or used == 0 then s[4] = s[1] - lead end
-                  s[1] = s[1] + amount
-                  if isCovered then
-                    spent = spent + amount
-                  else
-                    lead = lead + math.ceil(amount / limit.weight)
-                  end
-                  write(limit, s, math.min(used + amount, math.max(used, 2 * limit.capacity * 65536)), lead, spent)
-                end
-                return { width = 10, arity = 6, create = function(capacity, units, period, weight, ownUnits, ownPeriod)
-                  return { kind = 'fs', capacity = capacity, units = units, period = period, weight = weight, guaranteed = ownUnits > 0 and { units = ownUnits, period = ownPeriod } }
-                end, advance = function(limit, s)
-                  if now >= s[10] then s[6], s[7], s[8], s[9], s[10] = 0, 0, 0, 0, 0 end
-                  if now < s[9] then s[9] = now end
-                  join(limit, s)
-                end, wait = function(limit, s, _2, cost)
-                  local ahead = limit.common.ahead
-                  if cost + ahead > limit.capacity then return 2 ^ 1024 end
-                  local own, lead, spent, capacity, slope = read(limit, s)
-                  local amount, used, needed = cost * 65536, own + ahead * 65536, math.ceil(lead / slope)
-                  local wait = timeFor(limit, used + (amount > needed and amount or needed) - capacity)
-                  if wait == 0 then return 0 end
-                  local idleUs = s[8] > 0 and not limit.guaranteed and 0 or now - s[9]
-                  if needed > 0 and used + needed > capacity then wait = math.max(wait, math.floor(idleUs / 4)) end
-                  wait = math.min(wait, timeFor(limit, own))
-                  if not limit.guaranteed then return wait end
-                  return math.min(wait, math.max(untilCovered(limit, spent, amount), timeFor(limit, used + amount - limit.capacity * 65536)))
-                end, exceeds = function(limit, s, held)
-                  local _2, lead, _3, capacity, slope = read(limit, s)
-                  return (lead - held * 65536 / limit.weight) / slope > capacity / 2
-                end, take = function(limit, s, _2, cost)
-                  join(limit, s)
-                  local amount, size, used, lead, spent, capacity, slope = cost * 65536, s[7], read(limit, s)
-                  local isCovered = limit.guaranteed and untilCovered(limit, spent, amount) == 0
-                  add(limit, s, used, lead, spent, amount, isCovered)
-                  if isCovered then return true end
-                  local beyond, faded = lead - slope * (capacity / 2 + size), size - amount / 16
-                  if beyond > 0 then s[4] = s[4] + math.floor(beyond) end
-                  s[7] = amount > faded and amount or faded
-                end, charge = function(limit, s, _2, units)
-                  local used, lead, spent = read(limit, s)
-                  local whole = limit.capacity * 65536
-                  local amount = math.min(units * 65536, math.max(16 * whole - lead, 2 * whole - used))
-                  if amount > 0 then add(limit, s, used, lead, spent, amount, limit.guaranteed and spent <= burstOf(limit)) end
-                end, give = function(limit, s, _2, units, mark)
-                  local used, lead, spent = read(limit, s)
-                  local later, owed = s[1] - math.abs(mark), lead * limit.weight
-                  local amount = math.min(units * 65536, used, mark == 2 ^ 1024 and owed + spent or later < 0 and 0 or used - later)
-                  if amount <= 0 then return end
-                  local covered = mark < 0 and amount or 0
-                  if mark == 2 ^ 1024 and spent > 0 then covered = spent > math.max(burstOf(limit), amount) and math.max(amount - owed, 0) or math.min(amount, spent) end
-                  write(limit, s, used - amount, math.max(lead - math.ceil((amount - covered) / limit.weight), 0), math.max(spent - covered, 0))
-                end, unusedFrom = function(_2, s)
-                  return s[10]
-                end }
-              end
             else
-              F[46] = function() -- fixedWindow
+              F[45] = function() -- fixedWindow
                 return { width = 2, arity = 3, period = 1, create = function(capacity, window, grid)
                   if not grid then grid = window end
                   return { kind = 'fw', capacity = capacity, window = window, grid = grid }
+                end, decode = function(rule, numbersIn)
+                  return numbersIn(rule, '^fw,(%d+)$') or numbersIn(rule, '^fw,(%d+),(1)$')
                 end, advance = function(limit, s, at)
                   local start, window = s[at], limit.window
                   if now - start >= window then s[at + 1] = 0 end
@@ -2432,14 +2329,14 @@ if nextKey or list and list[nextCommand] then
                   if cost > limit.capacity then return 2 ^ 1024 end
                   if cost == 0 or s[at + 1] + cost <= limit.capacity then return 0 end
                   return s[at] + limit.window - now
-                end, take = F[59], charge = F[57], give = F[58], consumed = F[60], unusedFrom = function(limit, s, at) -- takeCount, chargeCount, giveCount, countOf
+                end, take = F[64], charge = F[62], give = F[63], consumed = F[65], unusedFrom = function(limit, s, at) -- takeCount, chargeCount, giveCount, countOf
                   return s[at + 1] > 0 and s[at] + limit.window or 0
                 end }
               end
             end
-          elseif n <= 48 then
-            if n <= 47 then
-              F[47] = function(limit, work) -- eachOldest
+          elseif n <= 47 then
+            if n <= 46 then
+              F[46] = function(limit, work) -- eachOldest
                 local key, from = limit.entries, limit.skip or 0
                 while true do
                   local list2 = call('LRANGE', key, from, from + 32 - 1)
@@ -2447,15 +2344,12 @@ if nextKey or list and list[nextCommand] then
                     local instant, units = unpackNumbers('<dd', list2[i])
                     if work(instant, units) then return end
                   end
-                  if #list2 < 32 then break end
+                  if #list2 < 32 then return end
                   from = from + 32
-                end
-                for i = 1, limit.unwritten and #limit.unwritten or 0 do
-                  if work(unpack(limit.unwritten[i])) then return end
                 end
               end
             else
-              F[48] = function(key, instant) -- indexAt
+              F[47] = function(key, instant) -- indexAt
                 local low, high = -call('LLEN', key), -1
                 while low < high do
                   local middle = math.ceil((low + high) / 2)
@@ -2468,25 +2362,23 @@ if nextKey or list and list[nextCommand] then
                 return high
               end
             end
-          elseif n <= 49 then
-            F[49] = function(limit, s, at) -- clearLog
+          elseif n <= 48 then
+            F[48] = function(limit, s, at) -- clearLog
               s[at], s[at + 1], s[at + 2] = 0, 0, 0
               if limit.skip then
                 limit.skip = 2 ^ 31
               else
-                F[65](limit.entries) -- drop
+                F[66](limit.entries) -- drop
               end
             end
           else
-            F[50] = function(limit, s, at, units, from, isJoined) -- pushEntry
+            F[49] = function(limit, s, at, units, from, isJoined) -- pushEntry
               local instant, key = math.max(from, s[at + 1]), limit.entries
               local newest = s[at] > 0 and (isJoined or s[at + 1] == instant) and call('LINDEX', key, -1)
               if s[at] == 0 then s[at + 2] = instant end
               s[at], s[at + 1] = s[at] + units, instant
-              if limit.skip then
-                limit.unwritten = limit.unwritten or {}
-                table.insert(limit.unwritten, { instant, units })
-              elseif newest then
+              if limit.skip then return end
+              if newest then
                 local _2, there = unpackNumbers('<dd', newest)
                 call('LSET', key, -1, pack('<dd', instant, there + units))
               else
@@ -2495,99 +2387,115 @@ if nextKey or list and list[nextCommand] then
               end
             end
           end
-        elseif n <= 54 then
-          if n <= 52 then
-            if n <= 51 then
-              F[51] = function() -- slidingLog
-                return { width = 3, arity = 3, create = function(capacity, window, suffix)
-                  return { kind = 'sl', capacity = capacity, window = window, suffix = suffix }
-                end, mark = 1, advance = function(limit, s, at)
-                  if s[at] == 0 then return end
-                  local used, window = s[at], limit.window
-                  if s[at + 1] - now > window then
-                    F[49](limit, s, at) -- clearLog
-                    return F[50](limit, s, at, used, now) -- pushEntry
+        elseif n <= 52 then
+          if n <= 50 then
+            F[50] = function() -- slidingLog
+              return { width = 3, arity = 3, create = function(capacity, window, suffix)
+                return { kind = 'sl', capacity = capacity, window = window, suffix = suffix }
+              end, mark = 1, decode = function(rule, numbersIn)
+                return numbersIn(rule, '^sl,(%d+)$')
+              end, advance = function(limit, s, at)
+                if s[at] == 0 then return end
+                local used, window = s[at], limit.window
+                if s[at + 1] - now > window then
+                  F[48](limit, s, at) -- clearLog
+                  return F[49](limit, s, at, used, now) -- pushEntry
+                end
+                if now - s[at + 2] < window then return end
+                if now - s[at + 1] >= window then return F[48](limit, s, at) end -- clearLog
+                local dropped, oldest = 0, 0
+                F[46](limit, function(instant, units) -- eachOldest
+                  if now - instant < window then
+                    oldest = instant
+                    return true
                   end
-                  if now - s[at + 2] < window then return end
-                  if now - s[at + 1] >= window then return F[49](limit, s, at) end -- clearLog
-                  local dropped, oldest = 0, 0
-                  F[47](limit, function(instant, units) -- eachOldest
-                    if now - instant < window then
-                      oldest = instant
-                      return true
-                    end
-                    dropped, used = dropped + 1, used - units
+                  dropped, used = dropped + 1, used - units
+                end)
+                if oldest == 0 then return F[48](limit, s, at) end -- clearLog
+                if limit.skip then
+                  limit.skip = limit.skip + dropped
+                else
+                  call('LTRIM', limit.entries, dropped, -1)
+                end
+                s[at], s[at + 2] = used, oldest
+              end, wait = function(limit, s, at, cost)
+                if cost > limit.capacity then return 2 ^ 1024 end
+                local missing = s[at] + cost - limit.capacity
+                if cost == 0 or missing <= 0 then return 0 end
+                local free = s[at + 2]
+                if missing > 1 then
+                  F[46](limit, function(instant, units) -- eachOldest
+                    free, missing = instant, missing - units
+                    return missing <= 0
                   end)
-                  if oldest == 0 then return F[49](limit, s, at) end -- clearLog
-                  if limit.skip then
-                    limit.skip = limit.skip + dropped
-                  else
-                    call('LTRIM', limit.entries, dropped, -1)
-                  end
-                  s[at], s[at + 2] = used, oldest
-                end, wait = function(limit, s, at, cost)
-                  if cost > limit.capacity then return 2 ^ 1024 end
-                  local missing = s[at] + cost - limit.capacity
-                  if cost == 0 or missing <= 0 then return 0 end
-                  local free = s[at + 2]
-                  if missing > 1 then
-                    F[47](limit, function(instant, units) -- eachOldest
-                      free, missing = instant, missing - units
-                      return missing <= 0
-                    end)
-                    if missing > 0 then free = s[at + 1] end
-                  end
-                  return free + limit.window - now
-                end, take = function(limit, s, at, units)
-                  F[50](limit, s, at, units, now) -- pushEntry
-                end, charge = function(limit, s, at, units)
-                  local charged = math.min(units, 4000000000000000 - s[at])
-                  if charged <= 0 then return end
-                  local isFull = s[at] > limit.capacity and call('LLEN', limit.entries) > limit.capacity
-                  local step = isFull and limit.soft and limit.window / 100 or 1
-                  F[50](limit, s, at, charged, math.ceil(now / step) * step, isFull and not limit.soft) -- pushEntry
-                end, give = function(limit, s, at, units, takenAt)
-                  local key, left, index = limit.entries, units, takenAt < s[at + 1] and F[48](limit.entries, takenAt) or -1 -- indexAt
-                  while left > 0 and s[at] > 0 do
-                    local text = call('LINDEX', key, index)
-                    if not text then break end
-                    local instant, there = unpackNumbers('<dd', text)
-                    if takenAt == 2 ^ 1024 or instant == takenAt then
-                      local given2 = math.min(left, there)
-                      left, s[at] = left - given2, s[at] - given2
-                      if given2 < there then
-                        call('LSET', key, index, pack('<dd', instant, there - given2))
-                      elseif index == -1 then
-                        call('RPOP', key)
-                      else
-                        call('LSET', key, index, 'given')
-                        call('LREM', key, -1, 'given')
-                      end
-                      if takenAt ~= 2 ^ 1024 then break end
-                    elseif instant < takenAt then
-                      break
+                  if missing > 0 then free = s[at + 1] end
+                end
+                return free + limit.window - now
+              end, take = function(limit, s, at, units)
+                F[49](limit, s, at, units, now) -- pushEntry
+              end, charge = function(limit, s, at, units)
+                local charged = math.min(units, 4000000000000000 - s[at])
+                if charged <= 0 then return end
+                local isFull = s[at] > limit.capacity and call('LLEN', limit.entries) > limit.capacity
+                local step = isFull and limit.soft and limit.window / 100 or 1
+                F[49](limit, s, at, charged, math.ceil(now / step) * step, isFull and not limit.soft) -- pushEntry
+              end, give = function(limit, s, at, units, takenAt)
+                local key, left, index = limit.entries, units, takenAt < s[at + 1] and F[47](limit.entries, takenAt) or -1 -- indexAt
+                while left > 0 and s[at] > 0 do
+                  local text = call('LINDEX', key, index)
+                  if not text then break end
+                  local instant, there = unpackNumbers('<dd', text)
+                  if takenAt == 2 ^ 1024 or instant == takenAt then
+                    local given2 = math.min(left, there)
+                    left, s[at] = left - given2, s[at] - given2
+                    if given2 < there then
+                      call('LSET', key, index, pack('<dd', instant, there - given2))
+                    elseif index == -1 then
+                      call('RPOP', key)
                     else
-                      index = index - 1
+                      call('LSET', key, index, 'given')
+                      call('LREM', key, -1, 'given')
                     end
+                    if takenAt ~= 2 ^ 1024 then break end
+                  elseif instant < takenAt then
+                    break
+                  else
+                    index = index - 1
                   end
-                  local oldest, newest = call('LINDEX', key, 0), call('LINDEX', key, -1)
-                  s[at + 1] = newest and unpackNumbers('<dd', newest) or 0
-                  s[at + 2] = oldest and unpackNumbers('<dd', oldest) or 0
-                end, consumed = function(_2, s, at)
-                  return s[at]
-                end, unusedFrom = function(limit, s, at)
-                  return s[at] > 0 and s[at + 1] + limit.window or 0
-                end }
-              end
-            else
-              F[52] = function(limit, s, at) -- consumedOfWindow
-                return s[at + 1] + math.min(math.ceil(s[at + 2] * (s[at] + limit.window - now) / limit.window), s[at + 2])
-              end
+                end
+                local oldest, newest = call('LINDEX', key, 0), call('LINDEX', key, -1)
+                s[at + 1] = newest and unpackNumbers('<dd', newest) or 0
+                s[at + 2] = oldest and unpackNumbers('<dd', oldest) or 0
+              end, consumed = function(_2, s, at)
+                return s[at]
+              end, unusedFrom = function(limit, s, at)
+                return s[at] > 0 and s[at + 1] + limit.window or 0
+              end }
             end
-          elseif n <= 53 then
-            F[53] = function() -- slidingWindow
+          elseif n <= 51 then
+            F[51] = function(limit, s) -- entriesOf
+              local entries = {}
+              for i, entry in ipairs(redis.pcall('LRANGE', limit.entries, 0, -1)) do
+                entries[i] = { unpackNumbers('<dd', entry) }
+              end
+              return entries[1] and entries or { { s[2], s[1] } }
+            end
+          else
+            F[52] = function(limit, s, at, time2, units) -- fillLog
+              if units > 0 and now - time2 < limit.window then F[49](limit, s, at, units, time2) end -- pushEntry
+            end
+          end
+        elseif n <= 54 then
+          if n <= 53 then
+            F[53] = function(limit, s, at) -- consumedOfWindow
+              return s[at + 1] + math.min(math.ceil(s[at + 2] * (s[at] + limit.window - now) / limit.window), s[at + 2])
+            end
+          else
+            F[54] = function() -- slidingWindow
               return { width = 3, arity = 2, create = function(capacity, window)
                 return { kind = 'sw', capacity = capacity, window = window }
+              end, decode = function(rule, numbersIn)
+                return numbersIn(rule, '^sw,(%d+)$')
               end, advance = function(limit, s, at)
                 local window = limit.window
                 local passed = now - s[at]
@@ -2617,8 +2525,8 @@ if nextKey or list and list[nextCommand] then
                   left = left + 1
                 end
                 return finish - left - now
-              end, take = F[59], charge = function(limit, s, at, units) -- takeCount
-                local maxUnits = 4000000000000000 - F[52](limit, s, at) -- consumedOfWindow
+              end, take = F[64], charge = function(limit, s, at, units) -- takeCount
+                local maxUnits = 4000000000000000 - F[53](limit, s, at) -- consumedOfWindow
                 s[at + 1] = s[at + 1] + math.max(math.min(units, maxUnits), 0)
               end, give = function(limit, s, at, units, takenAt)
                 local left = units
@@ -2632,127 +2540,123 @@ if nextKey or list and list[nextCommand] then
                   end
                 elseif takenAt < s[at] - limit.window then left = 0 end
                 s[at + 2] = math.max(s[at + 2] - left, 0)
-              end, consumed = F[52], unusedFrom = function(limit, s, at) -- consumedOfWindow
+              end, consumed = F[53], unusedFrom = function(limit, s, at) -- consumedOfWindow
                 if s[at + 1] > 0 then return s[at] + 2 * limit.window end
                 return s[at + 2] > 0 and s[at] + limit.window or 0
               end }
             end
-          else
-            F[54] = function(limit) -- unitsMax
-              return math.max(limit.capacity, math.min(math.floor(2 ^ 52 / limit.units), math.floor(3153600000000000 / (limit.period / limit.units))))
-            end
           end
-        elseif n <= 56 then
-          if n <= 55 then
-            F[55] = function(limit, s, at, units, used) -- overdraw
-              F[33](limit, s, at, units) -- takeBucket
-              s[at + 1] = s[at + 1] + math.max(used - limit.capacity, 0) * limit.units
+        elseif n <= 55 then
+          F[55] = function(s) -- newestWindow
+            return s[1], s[2]
+          end
+        else
+          F[56] = function(limit, s, at, entries) -- fillWindow
+            local start, current, previous = now - now % limit.window, 0, 0
+            for _2, entry in ipairs(entries) do
+              local time2, units = unpack(entry)
+              if time2 >= start then
+                current = current + units
+              elseif now - time2 < limit.window then previous = previous + units end
             end
-          else
-            F[56] = function(limit, s, at, cost) -- waitForSlot
+            s[at], s[at + 1], s[at + 2] = start, current, previous
+          end
+        end
+      elseif n <= 69 then
+        if n <= 62 then
+          if n <= 59 then
+            if n <= 57 then
+              F[57] = function(limit) -- unitsMax
+                return math.max(limit.capacity, math.min(math.floor(2 ^ 52 / limit.units), math.floor(3153600000000000 / (limit.period / limit.units))))
+              end
+            elseif n <= 58 then
+              F[58] = function(limit, s, at, units, used) -- overdraw
+                F[33](limit, s, at, units) -- takeBucket
+                s[at + 1] = s[at + 1] + math.max(used - limit.capacity, 0) * limit.units
+              end
+            else
+              F[59] = function(limit, s) -- levelOf
+                local tat, ceilingAndRest, units = s[1], s[2], limit.units
+                return math.min(((tat - now) * units + ceilingAndRest % units) / limit.period, math.floor(ceilingAndRest / units))
+              end
+            end
+          elseif n <= 60 then
+            F[60] = function(limit, s, at, level) -- setLevel
+              local units = math.min(math.ceil(level), limit.capacity)
+              F[33](limit, s, at, units) -- takeBucket
+              s[at] = s[at] - math.floor(math.max(units - level, 0) * limit.period / limit.units + 0.5)
+            end
+          elseif n <= 61 then
+            F[61] = function(limit, s, at, cost) -- waitForSlot
               local delay = s[at] - now + (s[at + 1] % limit.units > 0 and 1 or 0)
               return math.max(delay - (cost * limit.whole < 100000 and 5000 or 0), 0)
             end
-          end
-        elseif n <= 57 then
-          F[57] = function(_2, s, at, units) -- chargeCount
-            s[at + 1] = math.max(s[at + 1], math.min(s[at + 1] + units, 4000000000000000))
-          end
-        else
-          F[58] = function(_2, s, at, units, takenAt) -- giveCount
-            if takenAt >= s[at] then s[at + 1] = math.max(s[at + 1] - units, 0) end
-          end
-        end
-      elseif n <= 73 then
-        if n <= 65 then
-          if n <= 61 then
-            if n <= 59 then
-              F[59] = function(_2, s, at, units) -- takeCount
-                s[at + 1] = s[at + 1] + units
-              end
-            elseif n <= 60 then
-              F[60] = function(_2, s, at) -- countOf
-                return s[at + 1]
-              end
-            else
-              F[61] = function(common) -- commonEnd
-                return common[3] + common.fillUs * 2 + 86400000000
-              end
+          else
+            F[62] = function(_2, s, at, units) -- chargeCount
+              s[at + 1] = math.max(s[at + 1], math.min(s[at + 1] + units, 4000000000000000))
             end
-          elseif n <= 63 then
-            if n <= 62 then
-              F[62] = function(policy, position) -- readCommon
-                local limit, tag, value = policy.limits[1], string.match(KEYS[position], '^[^}]*'), values[position]
-                commons = commons or {}
-                if not commons[tag] then
-                  local common = value and #value == 40 and F[6](5, value, 1, '<ddddd') -- readNumbers
-                  common, value = common or { 0, 0, 0, 0, 0 }, common and value or '\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000\000'
-                  common.key, common.value, common.ahead = KEYS[position], value, 0
-                  common.fillUs = limit.capacity * limit.period / limit.units
-                  common.before, commons[tag] = common[3] > 0 and F[61](common) or 0, common -- commonEnd
-                end
-                limit.common, policy.common = commons[tag], commons[tag]
-              end
-            else
-              F[63] = function(common, s) -- publish
-                common[1], common[2], common[3], common[4], common[5] = s[1], s[2], s[3], s[4], s[5]
-              end
+          end
+        elseif n <= 65 then
+          if n <= 63 then
+            F[63] = function(_2, s, at, units, takenAt) -- giveCount
+              if takenAt >= s[at] then s[at + 1] = math.max(s[at + 1] - units, 0) end
             end
           elseif n <= 64 then
-            F[64] = function() -- writeCommons
-              for _2, common in pairs(commons) do
-                local value = pack('<ddddd', unpack(common))
-                if value ~= common.value then F[9](common.key, value, math.max(F[61](common), common[5], now), common.before) end -- write, commonEnd
-              end
+            F[64] = function(_2, s, at, units) -- takeCount
+              s[at + 1] = s[at + 1] + units
             end
           else
-            F[65] = function(key) -- drop
-              if call('EXISTS', key) == 1 then call('DEL', key) end
+            F[65] = function(_2, s, at) -- countOf
+              return s[at + 1]
             end
           end
-        elseif n <= 69 then
-          if n <= 67 then
-            if n <= 66 then
-              F[66] = function(limit, kind, s, at, units) -- ownUnits
-                if not (limit.soft and limit.isBucket) then return units end
-                return math.min(units, math.max(limit.capacity - kind.consumed(limit, s, at), 0))
-              end
-            else
-              F[67] = function(state, units, storesChoice) -- charge
-                if storesChoice and state.policy.hasCounts then F[132](state) end -- choose
-                local s, kinds, ats = state.s, state.policy.kinds, state.policy.ats
-                for i, limit in ipairs(state.limits) do
-                  kinds[i].advance(limit, s, ats[i])
-                  kinds[i].charge(limit, s, ats[i], F[66](limit, kinds[i], s, ats[i], units)) -- ownUnits
-                end
-                if state.policy.common then F[63](state.policy.common, s) end -- publish
-              end
-            end
-          elseif n <= 68 then
-            F[68] = function(state, units, takenAt, marks, lacking, isUndone) -- giveBack
-              local ledger = state.ledger and F[21](state) -- openLedger
-              if ledger and takenAt <= ledger.resetAt then return false end
-              local limits, s, kinds, ats = state.limits, state.s, state.policy.kinds, state.policy.ats
-              for i = 1, #limits do
-                local limit, kind, at = limits[i], kinds[i], ats[i]
-                local own, mark = lacking and units - lacking[i] or units, marks and marks[i]
-                kind.advance(limit, s, at)
-                if own > 0 and ledger and limit.isBucket then
-                  local refunds, full = ledger.refunds and ledger.refunds[i], s[at] > now and s[at] or now
-                  local last = refunds and F[133](refunds, full) or full -- positionOf
-                  local size = kind.give(limit, s, at, own, mark and (refunds and F[135](refunds, mark) or mark) or takenAt) -- instantOf
-                  local isLast = mark == last and limit.whole > 0 and not (refunds and refunds.list[1])
-                  if size > 0 and not isLast then
-                    ledger.refunds = ledger.refunds or F[139](state, '') -- readRefunds
-                    F[137](ledger.refunds[i], mark or last - size, size) -- addRefund
-                  end
-                elseif own > 0 then kind.give(limit, s, at, own, mark or takenAt, isUndone) end
-              end
-              if state.policy.common then F[63](state.policy.common, s) end -- publish
-              return true
+        elseif n <= 67 then
+          if n <= 66 then
+            F[66] = function(key) -- drop
+              if call('EXISTS', key) == 1 then call('DEL', key) end
             end
           else
-            F[69] = function(state, action, permit) -- onPermit
+            F[67] = function(limit, kind, s, at, units) -- ownUnits
+              if not (limit.soft and limit.isBucket) then return units end
+              return math.min(units, math.max(limit.capacity - kind.consumed(limit, s, at), 0))
+            end
+          end
+        elseif n <= 68 then
+          F[68] = function(state, units, storesChoice) -- charge
+            if storesChoice and state.policy.hasCounts then F[121](state) end -- choose
+            local s, kinds, ats = state.s, state.policy.kinds, state.policy.ats
+            for i, limit in ipairs(state.limits) do
+              kinds[i].advance(limit, s, ats[i])
+              kinds[i].charge(limit, s, ats[i], F[67](limit, kinds[i], s, ats[i], units)) -- ownUnits
+            end
+          end
+        else
+          F[69] = function(state, units, takenAt, marks, lacking, isUndone) -- giveBack
+            local ledger = state.ledger and F[21](state) -- openLedger
+            if ledger and takenAt <= ledger.resetAt then return false end
+            local limits, s, kinds, ats = state.limits, state.s, state.policy.kinds, state.policy.ats
+            for i = 1, #limits do
+              local limit, kind, at = limits[i], kinds[i], ats[i]
+              local own, mark = lacking and units - lacking[i] or units, marks and marks[i]
+              kind.advance(limit, s, at)
+              if own > 0 and ledger and limit.isBucket then
+                local refunds, full = ledger.refunds and ledger.refunds[i], s[at] > now and s[at] or now
+                local last = refunds and F[122](refunds, full) or full -- positionOf
+                local size = kind.give(limit, s, at, own, mark and (refunds and F[124](refunds, mark) or mark) or takenAt) -- instantOf
+                local isLast = mark == last and limit.whole > 0 and not (refunds and refunds.list[1])
+                if size > 0 and not isLast then
+                  ledger.refunds = ledger.refunds or F[128](state, '') -- readRefunds
+                  F[126](ledger.refunds[i], mark ~= 2 ^ 1024 and mark or last - size, size) -- addRefund
+                end
+              elseif own > 0 then kind.give(limit, s, at, own, mark or takenAt, isUndone) end
+            end
+            return true
+          end
+        end
+      elseif n <= 76 then
+        if n <= 72 then
+          if n <= 70 then
+            F[70] = function(state, action, permit) -- onPermit
               local units, ends, limits, kinds, ats = nil, 2 ^ 1024, state.limits, state.policy.kinds, state.policy.ats
               for i = 1, #limits do
                 kinds[i].advance(limits[i], state.s, ats[i])
@@ -2763,14 +2667,12 @@ if nextKey or list and list[nextCommand] then
               end
               return units, ends
             end
-          end
-        elseif n <= 71 then
-          if n <= 70 then
-            F[70] = function(wait) -- waitNumber
+          elseif n <= 71 then
+            F[71] = function(wait) -- waitNumber
               return wait == 2 ^ 1024 and -1 or wait
             end
           else
-            F[71] = function(levels, position) -- addLevels
+            F[72] = function(levels, position) -- addLevels
               if not policyOf[position].isWatched then return levels end
               local state = F[36](position) -- peekState
               F[10](state, 0) -- peek
@@ -2786,122 +2688,101 @@ if nextKey or list and list[nextCommand] then
               return levels
             end
           end
-        elseif n <= 72 then
-          F[72] = function(levels) -- pushLevels
-            F[11]('!') -- push
-            for _2, level in ipairs(levels) do
-              F[11](level) -- push
-            end
-          end
-        else
-          F[73] = function(number) -- readOldest
-            local value = number and values[number]
-            if not value or #value < 24 then return nil end
-            local since, headStart, ends = unpackNumbers('<ddd', value)
-            if ends > now and ends <= now + 10000000 + 250000 then return string.sub(value, 25), since, headStart, ends end
-          end
-        end
-      elseif n <= 80 then
-        if n <= 76 then
-          if n <= 74 then
-            F[74] = function(waiter, part) -- yieldFor
-              local id, since, headStart, ends = F[73](waiter[2 * part + 2]) -- readOldest
-              if not id or id == waiter[1] or since + headStart >= now - waiter[2] then return 0 end
-              return math.min(math.max(ends - 250000 - now, 5000), 100000)
-            end
-          elseif n <= 75 then
-            F[75] = function(waiter, part) -- isBehind
-              local id, since = F[73](waiter[2 * part + 2]) -- readOldest
-              return id and id ~= waiter[1] and since <= now - waiter[2]
+        elseif n <= 74 then
+          if n <= 73 then
+            F[73] = function(levels) -- pushLevels
+              F[11]('!') -- push
+              for _2, level in ipairs(levels) do
+                F[11](level) -- push
+              end
             end
           else
-            F[76] = function(waiter, isAllowed) -- recordWaiter
-              for at = 4, #waiter, 2 do
-                local number, keepUs, own = waiter[at], waiter[at + 1], now - waiter[2]
-                local id, since = F[73](number) -- readOldest
-                if isAllowed and id == waiter[1] then
-                  values[number] = false
-                  call('DEL', KEYS[number])
-                elseif not isAllowed and keepUs > 0 and (not id or id == waiter[1] or own < since) then
-                  values[number] = pack('<ddd', own, waiter[3], now + keepUs + 250000) .. waiter[1]
-                  call('SET', KEYS[number], values[number], 'PX', string.format('%d', (keepUs + 250000) / 1000 + 1000))
-                end
+            F[74] = function(number) -- readOldest
+              local value = number and values[number]
+              if not value or #value < 24 then return nil end
+              local since, headStart, ends = unpackNumbers('<ddd', value)
+              if ends > now and ends <= now + 10000000 + 250000 then return string.sub(value, 25), since, headStart, ends end
+            end
+          end
+        elseif n <= 75 then
+          F[75] = function(waiter, part) -- yieldFor
+            local id, since, headStart, ends = F[74](waiter[2 * part + 2]) -- readOldest
+            if not id or id == waiter[1] or since + headStart >= now - waiter[2] then return 0 end
+            return math.min(math.max(ends - 250000 - now, 5000), 100000)
+          end
+        else
+          F[76] = function(waiter, part) -- isBehind
+            local id, since = F[74](waiter[2 * part + 2]) -- readOldest
+            return id and id ~= waiter[1] and since <= now - waiter[2]
+          end
+        end
+      elseif n <= 79 then
+        if n <= 77 then
+          F[77] = function(waiter, isAllowed) -- recordWaiter
+            for at = 4, #waiter, 2 do
+              local number, keepUs, own = waiter[at], waiter[at + 1], now - waiter[2]
+              local id, since = F[74](number) -- readOldest
+              if isAllowed and id == waiter[1] then
+                values[number] = false
+                call('DEL', KEYS[number])
+              elseif not isAllowed and keepUs > 0 and (not id or id == waiter[1] or own < since) then
+                values[number] = pack('<ddd', own, waiter[3], now + keepUs + 250000) .. waiter[1]
+                call('SET', KEYS[number], values[number], 'PX', string.format('%d', (keepUs + 250000) / 1000 + 1000))
               end
             end
           end
         elseif n <= 78 then
-          if n <= 77 then
-            F[77] = function(state) -- readUnusual
-              local policy, value, position = state.policy, state.value, F[126](state) -- readExtras
-              if not position then return nil end
-              local offset = position + #policy.rules + 1
-              local after = offset + 8 * policy.width
-              if #value < after - 1 or string.sub(value, position, offset - 1) ~= policy.rules .. '|' then
-                state.s, after = F[113](state, position) -- carryOver
-              else
-                state.s = F[6](policy.width, value, offset) -- readNumbers
-              end
-              if state.s and after <= #value then F[20](state, after) end -- loadLedger
-              return state.s
+          F[78] = function(state) -- readUnusual
+            local policy, value, position = state.policy, state.value, F[115](state) -- readExtras
+            if not position then return nil end
+            local offset = position + #policy.rules + 1
+            local after = offset + 8 * policy.width
+            if #value < after - 1 or string.sub(value, position, offset - 1) ~= policy.rules .. '|' then
+              state.s, after = F[101](state, position) -- carryOver
+            else
+              state.s = F[6](policy.width, value, offset) -- readNumbers
             end
-          else
-            F[78] = function(first, last, delays) -- joinUnits
-              local waits, blocks, isCertain = {}, {}, {}
-              local nameAt = function(i)
-                return string.match(F[4](list[i]).key, '({[^}]*})[^}]*$') -- stateOf
-              end
-              for i = first, last, 3 do
-                local name = nameAt(i)
-                delays[i] = delays[i] or { wait = 0 }
-                waits[name] = math.max(waits[name] or 0, delays[i].wait)
-                blocks[name] = math.max(blocks[name] or 0, F[130](F[4](list[i]))) -- blockedFor, stateOf
-              end
-              for i = first, last, 3 do
-                local state, name = F[4](list[i]), nameAt(i) -- stateOf
-                local mayBlock = state.policy.blockUs > 0 and blocks[name] == 0 and waits[name] < 2 ^ 1024 and delays[i].waits
-                if mayBlock and F[102](state, list[i + 1], delays[i].waits) then isCertain[name] = true end -- recordDenial
-              end
-              for i = first, last, 3 do
-                local state, delay, isShadow = F[4](list[i]), delays[i], list[i + 2] -- stateOf
-                local wait, blockedUs, blockUs = waits[nameAt(i)], blocks[nameAt(i)], state.policy.blockUs
-                if wait > 0 and (isShadow or blockUs > 0) then
-                  if blockUs > 0 and isCertain[nameAt(i)] then
-                    F[131](state, blockUs) -- block
-                    blockedUs = blockUs
-                  end
-                  delay.wait, delay.blockedUs = math.max(isShadow and wait or delay.wait, blockedUs), blockedUs
-                end
-              end
-            end
-          end
-        elseif n <= 79 then
-          F[79] = function(i) -- takeShare
-            local position, cost = list[i], list[i + 1]
-            local policy, value = policyOf[position], values[position]
-            local header, s = policy.header, nil
-            local isRead = states[position] or peeked[position]
-            if policy.common and policy.blockUs == 0 and cost > 0 and not list[i + 2] and not isRead then
-              local isUsual = value and #value == policy.length and find(value, header, 1, true) == 1
-              s = isUsual and F[6](10, value, #header + 1, policy.format) or not value and { 0, 0, 0, 0, 0, 0, 0, 0, 0, 0 } -- readNumbers
-            end
-            if not s then return F[13](i, i) end -- take
-            local kind, limit, before = policy.kinds[1], policy.limits[1], s[10]
-            kind.advance(limit, s)
-            local wait = kind.wait(limit, s, 1, cost)
-            local units = wait == 0 and kind.take(limit, s, 1, cost) and { [1] = cost, isCovered = true }
-            F[63](policy.common, s) -- publish
-            F[11](wait == 0 and 1 or 0) -- push
-            F[12]({ policy = policy, s = s }, wait == 0 and 1 or 0, wait, wait > 0 and { wait }, units, nil, 0) -- append
-            values[position] = (value or s[10] > now) and pack('<c0dddddddddd', header, 0, 0, 0, 0, 0, unpack(s, 6))
-            if values[position] ~= value then F[9](KEYS[position], values[position], s[10] > now and s[10] or now, before) end -- write
+            if state.s and after <= #value then F[20](state, after) end -- loadLedger
+            return state.s
           end
         else
+          F[79] = function(first, last, delays) -- joinUnits
+            local waits, blocks, isCertain = {}, {}, {}
+            local nameAt = function(i)
+              return string.match(F[4](list[i]).key, '({[^}]*})[^}]*$') -- stateOf
+            end
+            for i = first, last, 3 do
+              local name = nameAt(i)
+              delays[i] = delays[i] or { wait = 0 }
+              waits[name] = math.max(waits[name] or 0, delays[i].wait)
+              blocks[name] = math.max(blocks[name] or 0, F[119](F[4](list[i]))) -- blockedFor, stateOf
+            end
+            for i = first, last, 3 do
+              local state, name = F[4](list[i]), nameAt(i) -- stateOf
+              local mayBlock = state.policy.blockUs > 0 and blocks[name] == 0 and waits[name] < 2 ^ 1024 and delays[i].waits
+              if mayBlock and F[90](state, list[i + 1], delays[i].waits) then isCertain[name] = true end -- recordDenial
+            end
+            for i = first, last, 3 do
+              local state, delay, isShadow = F[4](list[i]), delays[i], list[i + 2] -- stateOf
+              local wait, blockedUs, blockUs = waits[nameAt(i)], blocks[nameAt(i)], state.policy.blockUs
+              if wait > 0 and (isShadow or blockUs > 0) then
+                if blockUs > 0 and isCertain[nameAt(i)] then
+                  F[120](state, blockUs) -- block
+                  blockedUs = blockUs
+                end
+                delay.wait, delay.blockedUs = math.max(isShadow and wait or delay.wait, blockedUs), blockedUs
+              end
+            end
+          end
+        end
+      elseif n <= 81 then
+        if n <= 80 then
           F[80] = function(first, last) -- takeOrCharge
             local start = filled
             local longest, delays = F[13](first, last) -- take
             for i = first, delays and last or 0, 3 do
               local isLeft = longest > 0 or delays[i] and delays[i].wait > 0
-              if isLeft and list[i + 1] > 0 then F[67](F[4](list[i]), list[i + 1], true) end -- charge, stateOf
+              if isLeft and list[i + 1] > 0 then F[68](F[4](list[i]), list[i + 1], true) end -- charge, stateOf
             end
             if longest == 0 then return end
             for n2 = start + 1, filled do
@@ -2910,343 +2791,121 @@ if nextKey or list and list[nextCommand] then
             filled = start
             F[35](0, first, last, true) -- answerStanding
           end
-        end
-      elseif n <= 84 then
-        if n <= 82 then
-          if n <= 81 then
-            F[81] = function(text) -- readLeaseRequest
-              requests = requests or {}
-              local request = requests[text]
-              if not request then
-                local node, want, minUnits, maxUnits, spare, keepUs, held, waiting, smallest = string.match(text, '^l(........)(%d+),(%d+),(-?%d+),([^,]+),(%d+),(%d+),(%d+),(%d+)$')
-                if not node then return nil end
-                request = { node = node, want = tonumber(want), minUnits = tonumber(minUnits), maxUnits = tonumber(maxUnits), spare = tonumber(spare), keepUs = tonumber(keepUs), held = tonumber(held), waiting = tonumber(waiting), smallest = tonumber(smallest) }
-                requests[text] = request
-              end
-              return request
-            end
-          else
-            F[82] = function(value, first, last, request) -- otherHolds
-              local total, others, count, kept, from = request.want, 0, 0, '', first
-              for at = first, last, 40 do
-                local instant, units, own, ends, name = unpackNumbers('<ddddc8', value, at)
-                local isKept = name ~= request.node and ends > now and units >= 0 and units < 2 ^ 53 and own >= 0 and own < 2 ^ 53
-                if isKept and count < 127 then
-                  others, count = others + own, count + 1
-                  if instant <= now and now - instant < 1000000 then total = total + units end
-                else
-                  if from < at then kept = kept .. string.sub(value, from, at - 1) end
-                  from = at + 40
-                end
-              end
-              if from < last then kept = kept .. string.sub(value, from, last) end
-              return total, others, kept
-            end
-          end
-        elseif n <= 83 then
-          F[83] = function(room, request, demand, heldByOthers) -- computeGrant
-            local want, minUnits, maxUnits = request.want, request.minUnits, request.maxUnits
-            if want == 0 or room <= 0 or room < request.smallest then return 0 end
-            local unclaimed = room > demand + heldByOthers and room - demand - heldByOthers or 0
-            local granted = room > demand and want + math.floor(request.spare * unclaimed) or math.floor(room * want / demand)
-            if maxUnits >= 0 and granted > maxUnits and granted > want then granted = maxUnits > want and maxUnits or want end
-            local awaited = request.waiting - request.held
-            if awaited > want then awaited = want end
-            if granted < awaited then granted = awaited < room and awaited or room end
-            if granted < minUnits and room >= minUnits then granted = minUnits end
-            return granted < request.smallest and request.smallest or granted
-          end
         else
-          F[84] = function(request, granted) -- packHold
-            local units = request.held + granted
-            if units == 0 and request.want == 0 then return '', 0 end
-            local last = now + (units > 0 and request.keepUs > 1000000 and request.keepUs or 1000000)
-            if units >= request.waiting then units = units - request.waiting end
-            return pack('<ddddc8', now, request.want, units, last, request.node), last
+          F[81] = function(text) -- readLeaseRequest
+            requests = requests or {}
+            local request = requests[text]
+            if not request then
+              local node, want, minUnits, maxUnits, spare, keepUs, held, waiting, smallest = string.match(text, '^l(........)(%d+),(%d+),(-?%d+),([^,]+),(%d+),(%d+),(%d+),(%d+)$')
+              if not node then return nil end
+              request = { node = node, want = tonumber(want), minUnits = tonumber(minUnits), maxUnits = tonumber(maxUnits), spare = tonumber(spare), keepUs = tonumber(keepUs), held = tonumber(held), waiting = tonumber(waiting), smallest = tonumber(smallest) }
+              requests[text] = request
+            end
+            return request
           end
         end
-      elseif n <= 86 then
-        if n <= 85 then
-          F[85] = function(status, instant, units, ends) -- pushLongStatus
-            F[11](status) -- push
-            F[11](instant) -- push
-            F[11](units or 0) -- push
-            F[11](units and ends - now or 0) -- push
+      elseif n <= 82 then
+        F[82] = function(value, first, last, request) -- otherHolds
+          local total, others, count, kept, from = request.want, 0, 0, '', first
+          for at = first, last, 40 do
+            local instant, units, own, ends, name = unpackNumbers('<ddddc8', value, at)
+            local isKept = name ~= request.node and ends > now and units >= 0 and units < 2 ^ 53 and own >= 0 and own < 2 ^ 53
+            if isKept and count < 127 then
+              others, count = others + own, count + 1
+              if instant <= now and now - instant < 1000000 then total = total + units end
+            else
+              if from < at then kept = kept .. string.sub(value, from, at - 1) end
+              from = at + 40
+            end
           end
-        else
-          F[86] = function(number, first, last, permit, asked, hash) -- repeatAnswer
-            local status, recordEnds, _2, at, from, to, ownAsked, ownHash = F[31](number) -- readRecord
-            if not status then return false end
-            if ownAsked ~= asked then
-              F[11](2) -- push
-              return true
-            end
-            local isOver, position, units, ends = status == 'U', from, nil, 2 ^ 1024
-            for i = first, last, 3 do
-              if position >= to then break end
-              local after, _3, _4, _5, flags = F[28](number, position) -- readPart
-              position = after
-              if permit ~= '' and flags % 8 >= 4 and policyOf[list[i]].hasPermits then
-                local own, its = F[69](F[4](list[i]), 'find', permit) -- onPermit, stateOf
-                if not own then
-                  isOver = true
-                elseif its < ends then units, ends = own, its end
-              end
-            end
-            local isAllowed = not isOver and status ~= 'D'
-            if isOver or ownHash ~= hash then
-              F[85](isAllowed and 4 or 3, isAllowed and at or recordEnds, isAllowed and units, ends) -- pushLongStatus
-              F[35](nil, first, last, string.sub(asked, 1, 1) ~= '-') -- answerStanding
-              return true
-            end
-            F[85](isAllowed and 7 or 6, at, units, ends) -- pushLongStatus
-            while from < to do
-              local after, _3, _4, _5, _6, numbers = F[28](number, from) -- readPart
-              for offset = numbers, after - 8, 8 do
-                F[11]((unpackNumbers('<d', values[number], offset))) -- push
-              end
-              from = after
-            end
-            return true
-          end
-        end
-      elseif n <= 87 then
-        F[87] = function(first, last, permit) -- answerHeld
-          local units, ends = nil, 2 ^ 1024
-          for i = first, last, 3 do
-            local own, its = nil, nil
-            if policyOf[list[i]].hasPermits then own, its = F[69](F[4](list[i]), 'find', permit) end -- onPermit, stateOf
-            if own and its < ends then units, ends = own, its end
-          end
-          if not units then return false end
-          F[85](5, now, units, ends) -- pushLongStatus
-          F[35](nil, first, last) -- answerStanding
-          return true
+          if from < last then kept = kept .. string.sub(value, from, last) end
+          return total, others, kept
         end
       else
-        F[88] = function(limit) -- unitUsOf
-          return limit.period / limit.units
+        F[83] = function(room, request, demand, heldByOthers) -- computeGrant
+          local want, minUnits, maxUnits = request.want, request.minUnits, request.maxUnits
+          if want == 0 or room <= 0 or room < request.smallest then return 0 end
+          local unclaimed = room > demand + heldByOthers and room - demand - heldByOthers or 0
+          local granted = room > demand and want + math.floor(request.spare * unclaimed) or math.floor(room * want / demand)
+          if maxUnits >= 0 and granted > maxUnits and granted > want then granted = maxUnits > want and maxUnits or want end
+          local awaited = request.waiting - request.held
+          if awaited > want then awaited = want end
+          if granted < awaited then granted = awaited < room and awaited or room end
+          if granted < minUnits and room >= minUnits then granted = minUnits end
+          return granted < request.smallest and request.smallest or granted
         end
       end
-    elseif n <= 118 then
-      if n <= 103 then
-        if n <= 95 then
-          if n <= 91 then
-            if n <= 89 then
-              F[89] = function(limit, s, at, units) -- lifeUsOf
-                if limit.kind == 'tb' then return math.ceil(units * F[88](limit)) end -- unitUsOf
-                if limit.kind == 'cw' then return s[at + 2] - s[at] end
-                return limit.kind == 'sw' and 2 * limit.window or limit.window
+    elseif n <= 110 then
+      if n <= 96 then
+        if n <= 89 then
+          if n <= 86 then
+            if n <= 84 then
+              F[84] = function(request, granted) -- packHold
+                local units = request.held + granted
+                if units == 0 and request.want == 0 then return '', 0 end
+                local last = now + (units > 0 and request.keepUs > 1000000 and request.keepUs or 1000000)
+                if units >= request.waiting then units = units - request.waiting end
+                return pack('<ddddc8', now, request.want, units, last, request.node), last
               end
-            elseif n <= 90 then
-              F[90] = function(limit, s, used, capacity, maxSpread) -- readSpans
-                local spans, batches, start, window = {}, {}, s[1], limit.window
-                local open = function(from, to)
-                  spans[#spans + 1] = { from = math.min(from, now), to = to or 2 ^ 53 }
-                end
-                local add = function(units, time2, life)
-                  if units <= 0 or time2 + life <= now then return end
-                  batches[#batches + 1] = { units = units, time = math.min(time2, now), ends = time2 + life }
-                  table.insert(spans[#spans], batches[#batches])
-                end
-                local spread = function(units, from, length, life)
-                  local size = math.max(math.ceil(units / 32), 1)
-                  for done = 0, units - 1, size do
-                    add(math.min(size, units - done), from + math.floor(done * length / units), life)
-                  end
-                end
-                if limit.kind == 'tb' then
-                  local fill = math.ceil(capacity * F[88](limit)) -- unitUsOf
-                  open(now - fill)
-                  spread(used, math.max(start - math.ceil((used - 1) * F[88](limit)), now + 1) - fill, used * F[88](limit), fill) -- unitUsOf, unitUsOf
-                elseif limit.kind == 'sl' then
-                  for _2, entry in ipairs(redis.pcall('LRANGE', limit.entries, 0, -1)) do
-                    local time2, units = unpackNumbers('<dd', entry)
-                    open(time2, time2)
-                    add(units, time2, window)
-                  end
-                  if #spans == 0 then
-                    open(s[3])
-                    spread(used, s[3], s[2] - s[3], window)
-                  end
-                elseif limit.kind == 'sw' then
-                  for from = start - window, start, window do
-                    local units = from == start and s[2] or s[3]
-                    open(from, from + window - 1)
-                    add(units - maxSpread, from, window)
-                    spread(math.min(units, maxSpread), from, math.min(math.max(now - from, 0), window), window)
-                  end
-                else
-                  local length, earlier, earlierEnd = window or s[3] - start, s[5] or 0, s[6] or 0
-                  local first = earlier > 0 and math.min(earlierEnd - length, start) or start
-                  open(first)
-                  add(earlier, first, earlierEnd - first)
-                  add(s[2] - earlier, start, length)
-                end
-                return spans, batches
+            elseif n <= 85 then
+              F[85] = function(status, instant, units, ends) -- pushLongStatus
+                F[11](status) -- push
+                F[11](instant) -- push
+                F[11](units or 0) -- push
+                F[11](units and ends - now or 0) -- push
               end
             else
-              F[91] = function(batches, from) -- unitsSince
-                local sum = 0
-                for _2, batch in ipairs(batches) do
-                  if batch.time >= from then sum = sum + batch.units end
+              F[86] = function(number, first, last, permit, asked, hash) -- repeatAnswer
+                local status, recordEnds, _2, at, from, to, ownAsked, ownHash = F[31](number) -- readRecord
+                if not status then return false end
+                if ownAsked ~= asked then
+                  F[11](2) -- push
+                  return true
                 end
-                return sum
-              end
-            end
-          elseif n <= 93 then
-            if n <= 92 then
-              F[92] = function(limit, s, at, span) -- raiseLog
-                if s[at + 1] > span.to then return end
-                local known = s[at + 1] >= span.from and s[at] or 0
-                if known > 0 then
-                  F[47](limit, function(time2, units) -- eachOldest
-                    if time2 >= span.from then return true end
-                    known = known - units
-                  end)
-                end
-                for _2, batch in ipairs(span) do
-                  if batch.time > now - limit.window then
-                    if batch.units > known then F[50](limit, s, at, batch.units - known, batch.time) end -- pushEntry
-                    known = math.max(known - batch.units, 0)
+                local isOver, position, units, ends = status == 'U', from, nil, 2 ^ 1024
+                for i = first, last, 3 do
+                  if position >= to then break end
+                  local after, _3, _4, _5, flags = F[28](number, position) -- readPart
+                  position = after
+                  if permit ~= '' and flags % 8 >= 4 and policyOf[list[i]].hasPermits then
+                    local own, its = F[70](F[4](list[i]), 'find', permit) -- onPermit, stateOf
+                    if not own then
+                      isOver = true
+                    elseif its < ends then units, ends = own, its end
                   end
                 end
-              end
-            else
-              F[93] = function(limit, s, at, level) -- raiseBucket
-                local units = math.min(level, F[54](limit)) -- unitsMax
-                if units * F[88](limit) <= math.max(s[at] - now, 0) then return end -- unitUsOf
-                s[at] = 0
-                F[55](limit, s, at, math.ceil(units), math.ceil(units)) -- overdraw
-                s[at] = s[at] - math.floor((math.ceil(units) - units) * F[88](limit) + 0.5) -- unitUsOf
-              end
-            end
-          elseif n <= 94 then
-            F[94] = function(limit, s, at, spans, batches, maxAdded) -- raiseBySpans
-              if limit.kind == 'sl' then
-                for _2, span in ipairs(spans) do
-                  F[92](limit, s, at, span) -- raiseLog
+                local isAllowed = not isOver and status ~= 'D'
+                if isOver or ownHash ~= hash then
+                  F[85](isAllowed and 4 or 3, isAllowed and at or recordEnds, isAllowed and units, ends) -- pushLongStatus
+                  F[35](nil, first, last, string.sub(asked, 1, 1) ~= '-') -- answerStanding
+                  return true
                 end
-              elseif limit.kind == 'tb' then
-                local level, since = 0, 0
-                for n2 = #batches, 1, -1 do
-                  since = since + batches[n2].units
-                  level = math.max(level, since - (now - batches[n2].time) / F[88](limit)) -- unitUsOf
-                end
-                F[93](limit, s, at, level) -- raiseBucket
-              else
-                for n2 = limit.grid == 1 and s[at + 1] == 0 and #batches or 0, 1, -1 do
-                  if batches[n2].units > 0 and batches[n2].time > now - limit.window then s[at] = batches[n2].time end
-                end
-                local start = math.min(s[at], now)
-                local present = F[91](batches, start) -- unitsSince
-                local added = math.max(math.min(present - s[at + 1], maxAdded), 0)
-                s[at + 1] = s[at + 1] + added
-                if limit.kind ~= 'sw' then return end
-                local inUse = s[at + 2] == 0 and F[91](batches, now - limit.window + 1) - present or 0 -- unitsSince
-                local scaled = math.floor(inUse * limit.window / (start + limit.window - now))
-                local previous = math.max(F[91](batches, start - limit.window) - present, scaled) -- unitsSince
-                s[at + 2] = s[at + 2] + math.max(math.min(previous - s[at + 2], maxAdded - added), 0)
-              end
-            end
-          else
-            F[95] = function(limit, s, at) -- levelOf
-              return math.max(s[at] - now, 0) / F[88](limit) -- unitUsOf
-            end
-          end
-        elseif n <= 99 then
-          if n <= 97 then
-            if n <= 96 then
-              F[96] = function(limit, s, at) -- arrive
-                if limit.kind == 'cc' then return { now, 0 } end
-                if limit.kind == 'tb' then return { now, F[95](limit, s, at) } end -- levelOf
-                if limit.kind == 'sl' then
-                  local newest = s[at + 1] == now and not limit.skip and redis.call('LINDEX', limit.entries, -1)
-                  return { now, newest and select(2, unpackNumbers('<dd', newest)) or 0 }
-                end
-                if limit.kind == 'sw' then F[3]('sw').advance(limit, s, at) end -- kindOf
-                return { now, s[at + 1] }
-              end
-            else
-              F[97] = function(count, used, since, carried) -- readGains
-                local limit, s, gains = count.limit, { unpack(count.s) }, {}
-                if limit.kind == 'tb' then
-                  local left = carried - (now - since) / F[88](limit) -- unitUsOf
-                  return { { since, left > 0 and math.floor(F[95](limit, s, 1) - left + 0.5) or used } } -- levelOf
-                end
-                local add = function(time2, units)
-                  gains[#gains + 1] = time2 <= since and { since, units - carried } or { math.min(time2, now), units }
-                end
-                if limit.kind == 'sl' then
-                  local _2, batches = F[90](limit, s, used) -- readSpans
-                  for _3, batch in ipairs(batches) do
-                    if batch.time >= since then add(batch.ends - limit.window, batch.units) end
+                F[85](isAllowed and 7 or 6, at, units, ends) -- pushLongStatus
+                while from < to do
+                  local after, _3, _4, _5, _6, numbers = F[28](number, from) -- readPart
+                  for offset = numbers, after - 8, 8 do
+                    F[11]((unpackNumbers('<d', values[number], offset))) -- push
                   end
-                  return gains
+                  from = after
                 end
-                if limit.kind == 'sw' then
-                  F[3]('sw').advance(limit, s, 1) -- kindOf
-                  if s[1] > since then add(s[1] - limit.window, s[3]) end
-                end
-                add(s[1], s[2])
-                return gains
+                return true
               end
             end
-          elseif n <= 98 then
-            F[98] = function(replacement, used, arrival, limit, s, at) -- catchUp
-              local since, carried = unpack(arrival)
-              if used == 0 or since == 0 or since > now or limit.kind == 'cc' then return false end
-              F[3](limit.kind).advance(limit, s, at) -- kindOf
-              local areBuckets = limit.kind == 'tb' and replacement.limit.kind == 'tb'
-              local gains = areBuckets and { { since, used - math.ceil(carried) } } or F[97](replacement, used, since, carried) -- readGains
-              for _2, gain in ipairs(gains) do
-                local time2, units = unpack(gain)
-                if units > 0 then
-                  if limit.kind == 'tb' then
-                    F[93](limit, s, at, F[95](limit, s, at) + units) -- raiseBucket, levelOf
-                  elseif limit.kind == 'sl' then
-                    F[50](limit, s, at, units, time2) -- pushEntry
-                  elseif time2 >= s[at] then
-                    s[at + 1] = s[at + 1] + units
-                  elseif limit.kind == 'sw' then s[at + 2] = s[at + 2] + units end
-                end
+          elseif n <= 87 then
+            F[87] = function(first, last, permit) -- answerHeld
+              local units, ends = nil, 2 ^ 1024
+              for i = first, last, 3 do
+                local own, its = nil, nil
+                if policyOf[list[i]].hasPermits then own, its = F[70](F[4](list[i]), 'find', permit) end -- onPermit, stateOf
+                if own and its < ends then units, ends = own, its end
               end
-              return not areBuckets
+              if not units then return false end
+              F[85](5, now, units, ends) -- pushLongStatus
+              F[35](nil, first, last) -- answerStanding
+              return true
             end
-          else
-            F[99] = function(count, used, limit, s, at, hasThird) -- carryUnits
-              if used == 0 or limit.kind == 'cc' then return end
-              F[3](limit.kind).advance(limit, s, at) -- kindOf
-              local old, numbers = count.limit, { unpack(count.s) }
-              local isBucket = old.kind == 'tb'
-              if old.kind ~= 'sl' and old.kind ~= 'cw' then F[3](old.kind).advance(old, numbers, 1) end -- kindOf
-              local capacity = isBucket and math.floor(numbers[2] / old.units) or old.storedCapacity
-              local spans, batches = F[90](old, numbers, used, capacity, limit.capacity) -- readSpans
-              for _2 = 1, limit.grid == 1 and old.kind == 'sw' and numbers[2] > 0 and #spans[1] or 0 do
-                table.remove(batches, 1)
-              end
-              if not (limit.grid == 1 and isBucket) then F[94](limit, s, at, spans, batches, 4000000000000000) end -- raiseBySpans
-              if old.kind == 'sl' then return end
-              local isAligned = limit.kind ~= 'tb' and limit.kind ~= 'sl' and limit.grid ~= 1
-              local coversBucket = isBucket and isAligned and F[89](limit, s, at, 0) >= math.floor(capacity * F[88](old)) -- lifeUsOf, unitUsOf
-              local spare = (coversBucket or hasThird) and 0 or math.max(capacity - limit.capacity, 0)
-              if isBucket and limit.kind == 'tb' then
-                local level = math.min(used, (numbers[1] - now) / F[88](old)) -- unitUsOf
-                return F[93](limit, s, at, F[88](limit) < F[88](old) and level - spare or level) -- raiseBucket, unitUsOf, unitUsOf
-              end
-              local left = math.max(used - spare, 0)
-              local life = isBucket and isAligned and 0 or F[89](limit, s, at, left) -- lifeUsOf
-              for _2, batch in ipairs(batches) do
-                local ends = isBucket and limit.grid == 1 and numbers[1] or batch.ends
-                batch.units, batch.time = math.min(batch.units, left), math.min(math.max(batch.time, ends - life), now)
-                left = left - batch.units
-              end
-              F[94](limit, s, at, spans, batches, used - spare - F[3](limit.kind).consumed(limit, s, at)) -- raiseBySpans, kindOf
-            end
-          end
-        elseif n <= 101 then
-          if n <= 100 then
-            F[100] = function(state, name, window, minTotal, amount) -- addToTally
+          elseif n <= 88 then
+            F[88] = function(state, name, window, minTotal, amount) -- addToTally
               local ledger, start, id, kept, total = F[21](state), now - now % window, string.sub(name .. '        ', 1, 8), '', minTotal -- openLedger
               for position = 1, #ledger.holds, 40 do
                 local at, want, _2, ends, node = unpackNumbers('<ddddc8', ledger.holds, position)
@@ -3258,39 +2917,36 @@ if nextKey or list and list[nextCommand] then
               return total + amount
             end
           else
-            F[101] = function(state, i, cost) -- recordAtLimit
+            F[89] = function(state, i, cost) -- recordAtLimit
               local limit, kind, s, at = state.limits[i], state.policy.kinds[i], state.s, state.policy.ats[i]
               if limit.kind == 'cc' or limit.kind == 'tb' and not limit.isBucket then return true end
               local held = 0
               F[37](state, function(instant, units) -- heldOf
                 if not kind.period or instant >= s[at] then held = held + units end
               end)
-              if limit.kind == 'fs' then return kind.exceeds(limit, s, held) end
-              if held > 0 and kind.consumed(limit, s, at) - held + cost <= limit.capacity then return F[100](state, 'held' .. i - 1, 1000000, 0, 1) > limit.capacity end -- addToTally
+              if held > 0 and kind.consumed(limit, s, at) - held + cost <= limit.capacity then return F[88](state, 'held' .. i - 1, 1000000, 0, 1) > limit.capacity end -- addToTally
               if limit.kind ~= 'sw' then return true end
               local spent = math.max(s[at + 1] - held, 0)
               if spent + cost > limit.capacity then return true end
-              return F[100](state, 'sent' .. i - 1, limit.window, spent, cost) > limit.capacity -- addToTally
+              return F[88](state, 'sent' .. i - 1, limit.window, spent, cost) > limit.capacity -- addToTally
             end
           end
-        elseif n <= 102 then
-          F[102] = function(state, cost, waits) -- recordDenial
-            local isCertain = false
-            for i, limit in ipairs(state.limits) do
-              if waits[i] and not limit.soft and F[101](state, i, cost) then isCertain = true end -- recordAtLimit
+        elseif n <= 92 then
+          if n <= 90 then
+            F[90] = function(state, cost, waits) -- recordDenial
+              local isCertain = false
+              for i, limit in ipairs(state.limits) do
+                if waits[i] and not limit.soft and F[89](state, i, cost) then isCertain = true end -- recordAtLimit
+              end
+              return isCertain
             end
-            return isCertain
-          end
-        else
-          F[103] = function(count) -- endOf
-            local limit = count.limit
-            return limit.kind and math.max(F[3](limit.kind).unusedFrom(limit, count.s, 1), now) or now -- kindOf
-          end
-        end
-      elseif n <= 110 then
-        if n <= 106 then
-          if n <= 104 then
-            F[104] = function(count) -- usedOf
+          elseif n <= 91 then
+            F[91] = function(count) -- endOf
+              local limit = count.limit
+              return limit.kind and math.max(F[3](limit.kind).unusedFrom(limit, count.s, 1), now) or now -- kindOf
+            end
+          else
+            F[92] = function(count) -- usedOf
               local limit, s = count.limit, { unpack(count.s) }
               if limit.kind == 'sl' then return now - s[2] < limit.window and s[1] or 0 end
               if limit.kind == 'cc' or not limit.kind then return 0 end
@@ -3298,74 +2954,58 @@ if nextKey or list and list[nextCommand] then
               F[3](limit.kind).advance(limit, s, 1) -- kindOf
               return F[3](limit.kind).consumed(limit, s, 1) -- kindOf
             end
-          elseif n <= 105 then
-            F[105] = function(merged) -- mergedUnits
+          end
+        elseif n <= 94 then
+          if n <= 93 then
+            F[93] = function(merged) -- mergedUnits
               local units, from, ends = unpack(merged)
               if now >= ends then return 0 end
               return now <= from and units or math.ceil(units * ((ends - now) / (ends - from)))
             end
           else
-            F[106] = function(limit, s, at, used) -- raise
-              if used == 0 or limit.kind == 'cc' then return end
-              local kind = F[3](limit.kind) -- kindOf
-              kind.advance(limit, s, at)
-              local missing = used - kind.consumed(limit, s, at)
-              if missing <= 0 then return end
-              if limit.kind == 'tb' then
-                F[93](limit, s, at, used) -- raiseBucket
-              else
-                kind.take(limit, s, at, missing)
-              end
+            F[94] = function(limit) -- familyOf
+              if limit.kind == 'tb' then return 'bucket' end
+              if limit.kind == 'sw' or limit.kind == 'sl' then return limit.window end
+              return limit.kind == 'cw' and F[3]('cw').impliedId(limit.rule) or limit.rule -- kindOf
             end
           end
-        elseif n <= 108 then
-          if n <= 107 then
-            F[107] = function(present, limits) -- continuedCounts
-              local isSingle, from, stays = #present == 1 and #limits == 1, {}, {}
-              for i, limit in ipairs(limits) do
-                stays[limit.id] = true
-                for _2, count in ipairs(present) do
-                  from[i] = from[i] or count.limit.id == limit.id and count or nil
-                end
-              end
-              for i, limit in ipairs(limits) do
-                for _2, count in ipairs(present) do
-                  local old = count.limit
-                  if not (from[i] or limit.isOwnRule or old.isOwnRule or stays[old.id]) then
-                    local _3, unnamed = string.gsub(old.id .. limit.id, '/', '')
-                    if isSingle and unnamed > 0 or unnamed == 1 and old.rule == limit.rule then from[i] = count end
-                  end
-                end
-              end
-              return from
-            end
-          else
-            F[108] = function(limit) -- withoutStart
-              return (string.gsub(limit.rule, '^6c[wp],(%l+),[^,]*', '%1'))
-            end
-          end
-        elseif n <= 109 then
-          F[109] = function(old, limit) -- isMoved
-            return old.rule ~= limit.rule and F[108](old) == F[108](limit) -- withoutStart, withoutStart
+        elseif n <= 95 then
+          F[95] = function(a, b) -- hasSamePace
+            return F[94](a) == F[94](b) and a.period == b.period and a.units == b.units -- familyOf, familyOf
           end
         else
-          F[110] = function(limit, other, own) -- isCopied
-            if not other or F[108](other.limit) ~= F[108](limit) then return false end -- withoutStart, withoutStart
-            if F[109](other.limit, limit) and F[103](other) <= now then return false end -- isMoved, endOf
-            return not own or limit.kind == 'cc' and other.s[1] > own.s[1]
+          F[96] = function(present, limits) -- keptCounts
+            local isSingle, from, stays = #present == 1 and #limits == 1, {}, {}
+            for i, limit in ipairs(limits) do
+              stays[limit.id] = true
+              for _2, count in ipairs(present) do
+                from[i] = from[i] or count.limit.id == limit.id and count or nil
+              end
+            end
+            for i, limit in ipairs(limits) do
+              for _2, count in ipairs(present) do
+                local old = count.limit
+                if not (from[i] or limit.isOwnRule or old.isOwnRule or stays[old.id]) then
+                  local _3, unnamed = string.gsub(old.id .. limit.id, '/', '')
+                  if isSingle and unnamed > 0 or unnamed == 1 and F[95](old, limit) then from[i] = count end -- hasSamePace
+                end
+              end
+              if from[i] and F[94](from[i].limit) ~= F[94](limit) then from[i] = nil end -- familyOf, familyOf
+            end
+            return from
           end
         end
-      elseif n <= 114 then
-        if n <= 112 then
-          if n <= 111 then
-            F[111] = function(limit, from) -- copyEntries
+      elseif n <= 103 then
+        if n <= 99 then
+          if n <= 97 then
+            F[97] = function(limit, from) -- copyEntries
               if from == limit.entries then return end
               if limit.skip then
                 limit.entries, limit.skip = from or limit.entries, from and 0 or 2 ^ 31
                 return
               end
               local list2 = not from and {} or limit.kind == 'sl' and call('LRANGE', from, 0, -1) or call('ZRANGE', from, 0, -1, 'WITHSCORES')
-              F[65](limit.entries) -- drop
+              F[66](limit.entries) -- drop
               limit.renewed = true
               if limit.kind == 'sl' then
                 for n2 = 1, #list2, 1000 do
@@ -3377,10 +3017,49 @@ if nextKey or list and list[nextCommand] then
                 end
               end
             end
+          elseif n <= 98 then
+            F[98] = function(count, limit, s, at) -- continueCount
+              local old = count.limit
+              if old.rule == limit.rule or limit.kind == 'cw' then
+                for n2 = 1, #count.s do
+                  s[at + n2 - 1] = count.s[n2]
+                end
+              end
+              if old.rule == limit.rule then return end
+              if limit.kind == 'tb' then
+                F[60](limit, s, at, F[59](old, count.s)) -- setLevel, levelOf
+              elseif limit.kind == 'sw' then
+                F[56](limit, s, at, F[51](old, count.s)) -- fillWindow, entriesOf
+              elseif limit.kind == 'sl' then
+                F[52](limit, s, at, F[55](count.s)) -- fillLog, newestWindow
+              elseif limit.kind == 'cw' then
+                F[3]('cw').advance(limit, s, at) -- kindOf
+                F[3]('cw').move(limit, s, at) -- kindOf
+              end
+            end
           else
-            F[112] = function(extras, absent, merged) -- setAbsent
+            F[99] = function(counts, previous, limit) -- claimCount
+              if previous and previous.id == limit.countId then
+                previous.isClaimed = true
+                return previous
+              end
+              local fullest
+              for _2, count in ipairs(counts) do
+                local isOwn = count == previous or count.limit.id == limit.id and F[94](count.limit) == F[94](limit) -- familyOf, familyOf
+                if isOwn and F[91](count) > now then -- endOf
+                  count.isClaimed = count.limit.id == limit.id
+                  if not fullest or F[92](count) > F[92](fullest) then fullest = count end -- usedOf, usedOf
+                end
+              end
+              if fullest and limit.kind == 'tb' and fullest.limit.rule ~= limit.rule and F[92](fullest) > limit.capacity then fullest.isClaimed = false end -- usedOf
+              return fullest
+            end
+          end
+        elseif n <= 101 then
+          if n <= 100 then
+            F[100] = function(extras, absent, merged) -- setAbsent
               local rankOf = function(count)
-                return count.limit.kind == 'cc' and 2 ^ 53 or F[103](count) -- endOf
+                return count.limit.kind == 'cc' and 2 ^ 53 or F[91](count) -- endOf
               end
               while #absent > 16 do
                 local first = 1
@@ -3388,70 +3067,48 @@ if nextKey or list and list[nextCommand] then
                   if rankOf(absent[i]) < rankOf(absent[first]) then first = i end
                 end
                 local count = table.remove(absent, first)
-                local from = count.limit.kind == 'tb' and now or F[103](count) -- endOf
-                merged = { math.max(F[105](merged), F[104](count)), math.max(merged[2], from), math.max(merged[3], F[103](count)) } -- mergedUnits, usedOf, endOf
+                local from = count.limit.kind == 'tb' and now or F[91](count) -- endOf
+                merged = { math.max(F[93](merged), F[92](count)), math.max(merged[2], from), math.max(merged[3], F[91](count)) } -- mergedUnits, usedOf, endOf
               end
               extras.absent, extras.merged, extras.absentUntil = absent, merged, merged[3]
               for _2, count in ipairs(absent) do
-                extras.absentUntil = math.max(extras.absentUntil, F[103](count)) -- endOf
+                extras.absentUntil = math.max(extras.absentUntil, F[91](count)) -- endOf
               end
             end
-          end
-        elseif n <= 113 then
-          F[113] = function(state, position) -- carryOver
-            local counts, after = F[127](state.value, position, state.key) -- readCounts
-            if not counts or #counts == 0 then return nil end
-            F[148](state.policy) -- nameLimits
-            local limits, s, isInForce, arrivals = state.limits, {}, {}, ''
-            local continued = F[107](counts, limits) -- continuedCounts
-            local absent, merged = F[128](state) -- loadAbsent
-            for _2, count in ipairs(absent) do
-              if F[103](count) > now then counts[#counts + 1] = count end -- endOf
-            end
-            for i, limit in ipairs(limits) do
-              local at, before, own, latest, moved, related = #s + 1, continued[i], nil, nil, nil, 0
+          else
+            F[101] = function(state, position) -- carryOver
+              local counts, after = F[116](state.value, position, state.key) -- readCounts
+              if not counts or #counts == 0 then return nil end
+              F[137](state.policy) -- nameLimits
+              local s, kept = {}, F[96](counts, state.limits) -- keptCounts
+              local absent, merged = F[117](state) -- loadAbsent
+              for _2, count in ipairs(absent) do
+                counts[#counts + 1] = count
+              end
+              for i, limit in ipairs(state.limits) do
+                local kind, at, count = state.policy.kinds[i], #s + 1, F[99](counts, kept[i], limit) -- claimCount
+                for n2 = 1, kind.width do
+                  s[at + n2 - 1] = 0
+                end
+                if limit.entries then F[97](limit, count and count.limit.entries) end -- copyEntries
+                if count then
+                  F[98](count, limit, s, at) -- continueCount
+                elseif F[93](merged) > 0 and limit.kind ~= 'cc' then -- mergedUnits
+                  kind.advance(limit, s, at)
+                  kind.take(limit, s, at, math.min(F[93](merged), limit.capacity)) -- mergedUnits
+                end
+              end
+              absent = {}
               for _2, count in ipairs(counts) do
-                if count.limit.id == limit.id then
-                  own, latest, related = own or count.id == limit.countId and count, latest or count, related + 1
-                  moved = moved or F[109](count.limit, limit) and F[103](count) > now and count -- isMoved, endOf
-                end
+                if not count.isClaimed and F[91](count) > now then absent[#absent + 1] = count end -- endOf
               end
-              local copied = F[110](limit, before, own) and before or F[110](limit, latest, own) and latest or own or moved -- isCopied, isCopied
-              for n2 = 1, state.policy.kinds[i].width do
-                s[at + n2 - 1] = copied and copied.s[n2] or 0
-              end
-              if copied and F[109](copied.limit, limit) then -- isMoved
-                F[3]('cw').advance(limit, s, at) -- kindOf
-                F[3]('cw').move(limit, s, at) -- kindOf
-                if copied.limit.id == limit.id then copied.isReplaced = true end
-              end
-              if limit.entries then F[111](limit, copied and copied.limit.entries) end -- copyEntries
-              local stored = before and string.sub(state.extras.arrivals, 16 * before.index - 15) or ''
-              local arrival = #stored >= 16 and F[6](2, stored, 1) or { 0, 0 } -- readNumbers
-              if not before or before ~= own then
-                local hasCaughtUp = before and own and copied == own and F[98](before, F[104](before), arrival, limit, s, at) -- catchUp, usedOf
-                local hasThird = (before and before.limit.id ~= limit.id and #counts or related) > (own and 2 or 1)
-                if not hasCaughtUp or hasThird then
-                  if latest and latest ~= copied then F[99](latest, F[104](latest), limit, s, at, hasThird) end -- carryUnits, usedOf
-                  if before and before ~= copied and before ~= latest then F[99](before, F[104](before), limit, s, at, hasThird) end -- carryUnits, usedOf
-                end
-                if not own then F[106](limit, s, at, F[105](merged)) end -- raise, mergedUnits
-                arrival = F[96](limit, s, at) -- arrive
-              end
-              arrivals = arrivals .. pack('<dd', unpack(arrival))
-              isInForce[limit.countId] = true
+              F[100](state.extras, absent, merged) -- setAbsent
+              return s, after
             end
-            absent = {}
-            for _2, count in ipairs(counts) do
-              if not isInForce[count.id] and not count.isReplaced and F[103](count) > now then absent[#absent + 1] = count end -- endOf
-            end
-            state.extras.arrivals = #absent > 0 and arrivals or ''
-            F[112](state.extras, absent, merged) -- setAbsent
-            return s, after
           end
-        else
-          F[114] = function(rules) -- parseLayout
-            local counts = F[127](rules .. '|' .. string.rep('\000', 512), 1, '') -- readCounts
+        elseif n <= 102 then
+          F[102] = function(rules) -- parseLayout
+            local counts = F[116](rules .. '|' .. string.rep('\000', 512), 1, '') -- readCounts
             local layout = { counts = counts, limits = {}, marks = {}, width = 0 }
             for i, count in ipairs(counts or {}) do
               local limit = count.limit
@@ -3461,186 +3118,186 @@ if nextKey or list and list[nextCommand] then
             end
             return counts and layout
           end
+        else
+          F[103] = function(old, mark, limit) -- carryMark
+            if not F[95](old, limit) then return 2 ^ 1024 end -- hasSamePace
+            return limit.kind == 'cw' and old.rule ~= limit.rule and -mark or mark
+          end
         end
-      elseif n <= 116 then
-        if n <= 115 then
-          F[115] = function(layout, policy, cost, marks, lacking) -- carryReceipt
-            F[148](policy) -- nameLimits
+      elseif n <= 106 then
+        if n <= 104 then
+          F[104] = function(layout, policy, cost, marks, lacking) -- carryReceipt
+            F[137](policy) -- nameLimits
             local limits = policy.limits
-            local continued, newMarks, newLacking = F[107](layout.counts, limits), {}, {} -- continuedCounts
+            local kept, newMarks, newLacking = F[96](layout.counts, limits), {}, {} -- keptCounts
             for i, limit in ipairs(limits) do
-              local from = continued[i]
-              from = from and F[108](from.limit) == F[108](limit) and from -- withoutStart, withoutStart
-              newMarks[i] = from and marks[from.index] or 0
-              if newMarks[i] > 0 and F[109](from.limit, limit) then newMarks[i] = -newMarks[i] end -- isMoved
+              local from = kept[i]
+              newMarks[i] = from and F[103](from.limit, marks[from.index], limit) or 0 -- carryMark
               newLacking[i] = not from and cost or lacking and lacking[from.index] or 0
             end
             return newMarks, newLacking
           end
-        else
-          F[116] = function(state, held, withChoice) -- pushReplyPrefix
+        elseif n <= 105 then
+          F[105] = function(state, held, withChoice) -- pushReplyPrefix
             local chosen = withChoice and state.policy.choice == '' and state.extras.choice or ''
-            if chosen == '' and held == 0 and F[130](state) == 0 then return end -- blockedFor
-            F[11](string.format('!%.0f %.0f ', F[130](state), held) .. chosen) -- push, blockedFor
+            if chosen == '' and held == 0 and F[119](state) == 0 then return end -- blockedFor
+            F[11](string.format('!%.0f %.0f ', F[119](state), held) .. chosen) -- push, blockedFor
           end
-        end
-      elseif n <= 117 then
-        F[117] = function(position, costs) -- checkAny
-          for _2, cost in ipairs(type(costs) == 'table' and costs or { costs == true and 1 or costs }) do
-            local state = (cost > 0 and F[4] or F[36])(position) -- stateOf, peekState
-            local s, ats, levels = state.s, state.policy.ats, state.policy.isWatched and F[71](nil, position) -- addLevels
-            local isTaken = F[10](state, cost) == 0 and cost >= 0 -- peek
-            F[116](state, not isTaken and state.ledger and F[37](state) or 0) -- pushReplyPrefix, heldOf
-            if isTaken then F[15](state, cost) end -- takeFrom
-            for i, limit in ipairs(state.limits) do
-              F[11](2 * (s[ats[i]] - now) + (isTaken and i == 1 and 1 or 0)) -- push
-              for at = ats[i] + 1, limit.part ~= 0 and ats[i] + state.policy.kinds[i].width - 1 or 0 do
-                F[11](s[at]) -- push
-              end
-            end
-            if levels then F[72](F[71](levels, position)) end -- pushLevels, addLevels
-          end
-        end
-      else
-        F[118] = function(i, _2, takenAt, marks, lacking, undone, deniedUs, hold, number, ttlUs, asked, hash) -- give
-          local status, ends = F[31](undone) -- readRecord
-          if status then F[29](undone, 'U', math.min(ends, now + deniedUs)) end -- changeRecord
-          if number and F[86](number, i, i, '', asked, hash) then return end -- repeatAnswer
-          local state, from = F[4](list[i]), filled + 2 -- stateOf
-          local done = F[68](state, list[i + 1], takenAt < 0 and 2 ^ 1024 or takenAt, marks, lacking, undone) -- giveBack
-          if done and hold then F[22](state, hold[1], takenAt + hold[2], hold[2], -list[i + 1]) end -- changeHold
-          F[35](done and 1 or 0, i, i) -- answerStanding
-          local parts = number and F[16](state.key, state.policy.rules, 0, from) -- partText
-          if number then F[17](number, done and 'A' or 'D', ttlUs, asked, hash, parts) end -- writeRecord
-        end
-      end
-    elseif n <= 133 then
-      if n <= 125 then
-        if n <= 121 then
-          if n <= 119 then
-            F[119] = function(state, text, returned) -- lease
-              local request, limits = F[81](text), state.limits -- readLeaseRequest
-              for _2, back in ipairs(returned or {}) do
-                if now - back[2] <= request.keepUs or not state.policy.hasBucket then F[68](state, unpack(back)) end -- giveBack
-              end
-              local room, kinds, ats = F[130](state) > 0 and 0 or 2 ^ 1024, state.policy.kinds, state.policy.ats -- blockedFor
-              for i = 1, #limits do
-                kinds[i].advance(limits[i], state.s, ats[i])
-                room = math.min(room, limits[i].capacity - kinds[i].consumed(limits[i], state.s, ats[i]))
-              end
-              local ledger = F[21](state) -- openLedger
-              local demand, held, holds = F[82](ledger.holds, 1, #ledger.holds, request) -- otherHolds
-              local granted = F[83](room, request, demand, held) -- computeGrant
-              local hold, ends = F[84](request, granted) -- packHold
-              ledger.holds, ledger.ends = holds .. hold, math.max(ledger.ends, ends)
-              local refunds = granted > 0 and ledger.refunds
-              if granted > 0 then F[15](state, granted) end -- takeFrom
-              F[116](state, 0) -- pushReplyPrefix
-              F[11](2 * granted + (refunds and 1 or 0)) -- push
-              F[11](held) -- push
-              for i = 1, #limits do
-                F[11](state.s[ats[i]] - now) -- push
-                for at = ats[i] + 1, ats[i] + kinds[i].width - 1 do
-                  F[11](state.s[at]) -- push
+        else
+          F[106] = function(position, costs) -- checkAny
+            for _2, cost in ipairs(type(costs) == 'table' and costs or { costs == true and 1 or costs }) do
+              local state = (cost > 0 and F[4] or F[36])(position) -- stateOf, peekState
+              local s, ats, levels = state.s, state.policy.ats, state.policy.isWatched and F[72](nil, position) -- addLevels
+              local isTaken = F[10](state, cost) == 0 and cost >= 0 -- peek
+              F[105](state, not isTaken and state.ledger and F[37](state) or 0) -- pushReplyPrefix, heldOf
+              if isTaken then F[15](state, cost) end -- takeFrom
+              for i, limit in ipairs(state.limits) do
+                F[11](2 * (s[ats[i]] - now) + (isTaken and i == 1 and 1 or 0)) -- push
+                for at = ats[i] + 1, limit.part ~= 0 and ats[i] + state.policy.kinds[i].width - 1 or 0 do
+                  F[11](s[at]) -- push
                 end
               end
-              for i = 1, refunds and #limits or 0 do
-                local first = state.s[ats[i]]
-                F[11](limits[i].isBucket and F[134](refunds[i], first) - first or 0) -- push, positionTaken
-              end
-            end
-          elseif n <= 120 then
-            F[120] = function(i) -- reset
-              local ledger = F[21](F[4](list[i])) -- openLedger, stateOf
-              ledger.resetAt, ledger.holds, ledger.ends = now, '', math.max(ledger.ends, now + 86400000000)
-              values[list[i]], states[list[i]] = false, nil
-              F[4](list[i]).ledger = ledger -- stateOf
-              call('DEL', KEYS[list[i]])
-              F[35](1, i, i) -- answerStanding
-            end
-          else
-            F[121] = function(i, _2, ...) -- leaseListed
-              F[119](F[4](list[i]), ...) -- lease, stateOf
+              if levels then F[73](F[72](levels, position)) end -- pushLevels, addLevels
             end
           end
-        elseif n <= 123 then
-          if n <= 122 then
-            F[122] = function(i, _2, us) -- blockKey
-              F[131](F[4](list[i]), us) -- block, stateOf
-              F[35](1, i, i) -- answerStanding
-            end
-          else
-            F[123] = function(i) -- peekKey
-              F[35](0, i, i, true) -- answerStanding
-            end
-          end
-        elseif n <= 124 then
-          F[124] = function(i) -- readUsage
-            F[116](F[36](list[i]), 0, true) -- pushReplyPrefix, peekState
-            F[35](1, i, i) -- answerStanding
-            F[11](0) -- push
-            local count = filled
-            F[37](F[36](list[i]), function(at, held) -- heldOf, peekState
-              F[11](at) -- push
-              F[11](held) -- push
-            end)
-            reply[count] = (filled - count) / 2
-            local _2, waits = F[10](F[36](list[i]), 1) -- peek, peekState
-            for n2 = 1, #policyOf[list[i]].limits do
-              F[11](waits and waits[n2] ~= 2 ^ 1024 and waits[n2] or 0) -- push
-            end
+        end
+      elseif n <= 108 then
+        if n <= 107 then
+          F[107] = function(i, _2, takenAt, marks, lacking, undone, deniedUs, hold, number, ttlUs, asked, hash) -- give
+            local status, ends = F[31](undone) -- readRecord
+            if status then F[29](undone, 'U', math.min(ends, now + deniedUs)) end -- changeRecord
+            if number and F[86](number, i, i, '', asked, hash) then return end -- repeatAnswer
+            local state, from = F[4](list[i]), filled + 2 -- stateOf
+            local done = F[69](state, list[i + 1], takenAt < 0 and 2 ^ 1024 or takenAt, marks, lacking, undone) -- giveBack
+            if done and hold then F[22](state, hold[1], takenAt + hold[2], hold[2], -list[i + 1]) end -- changeHold
+            F[35](done and 1 or 0, i, i) -- answerStanding
+            local parts = number and F[16](state.key, state.policy.rules, 0, from) -- partText
+            if number then F[17](number, done and 'A' or 'D', ttlUs, asked, hash, parts) end -- writeRecord
           end
         else
-          F[125] = function(state) -- ownExtras
+          F[108] = function(state, text, returned) -- lease
+            local request, limits = F[81](text), state.limits -- readLeaseRequest
+            for _2, back in ipairs(returned or {}) do
+              if now - back[2] <= request.keepUs or not state.policy.hasBucket then F[69](state, unpack(back)) end -- giveBack
+            end
+            local room, kinds, ats = F[119](state) > 0 and 0 or 2 ^ 1024, state.policy.kinds, state.policy.ats -- blockedFor
+            for i = 1, #limits do
+              kinds[i].advance(limits[i], state.s, ats[i])
+              room = math.min(room, limits[i].capacity - kinds[i].consumed(limits[i], state.s, ats[i]))
+            end
+            local ledger = F[21](state) -- openLedger
+            local demand, held, holds = F[82](ledger.holds, 1, #ledger.holds, request) -- otherHolds
+            local granted = F[83](room, request, demand, held) -- computeGrant
+            local hold, ends = F[84](request, granted) -- packHold
+            ledger.holds, ledger.ends = holds .. hold, math.max(ledger.ends, ends)
+            local refunds = granted > 0 and ledger.refunds
+            if granted > 0 then F[15](state, granted) end -- takeFrom
+            F[105](state, 0) -- pushReplyPrefix
+            F[11](2 * granted + (refunds and 1 or 0)) -- push
+            F[11](held) -- push
+            for i = 1, #limits do
+              F[11](state.s[ats[i]] - now) -- push
+              for at = ats[i] + 1, ats[i] + kinds[i].width - 1 do
+                F[11](state.s[at]) -- push
+              end
+            end
+            for i = 1, refunds and #limits or 0 do
+              local first = state.s[ats[i]]
+              F[11](limits[i].isBucket and F[123](refunds[i], first) - first or 0) -- push, positionTaken
+            end
+          end
+        end
+      elseif n <= 109 then
+        F[109] = function(i) -- reset
+          local ledger = F[21](F[4](list[i])) -- openLedger, stateOf
+          ledger.resetAt, ledger.holds, ledger.ends = now, '', math.max(ledger.ends, now + 86400000000)
+          values[list[i]], states[list[i]] = false, nil
+          F[4](list[i]).ledger = ledger -- stateOf
+          call('DEL', KEYS[list[i]])
+          F[35](1, i, i) -- answerStanding
+        end
+      else
+        F[110] = function(i, _2, ...) -- leaseListed
+          F[108](F[4](list[i]), ...) -- lease, stateOf
+        end
+      end
+    elseif n <= 123 then
+      if n <= 116 then
+        if n <= 113 then
+          if n <= 111 then
+            F[111] = function(i, _2, us) -- blockKey
+              F[120](F[4](list[i]), us) -- block, stateOf
+              F[35](1, i, i) -- answerStanding
+            end
+          elseif n <= 112 then
+            F[112] = function(i) -- peekKey
+              F[35](0, i, i, true) -- answerStanding
+            end
+          else
+            F[113] = function(i) -- readUsage
+              F[105](F[36](list[i]), 0, true) -- pushReplyPrefix, peekState
+              F[35](1, i, i) -- answerStanding
+              F[11](0) -- push
+              local count = filled
+              F[37](F[36](list[i]), function(at, held) -- heldOf, peekState
+                F[11](at) -- push
+                F[11](held) -- push
+              end)
+              reply[count] = (filled - count) / 2
+              local _2, waits = F[10](F[36](list[i]), 1) -- peek, peekState
+              for n2 = 1, #policyOf[list[i]].limits do
+                F[11](waits and waits[n2] ~= 2 ^ 1024 and waits[n2] or 0) -- push
+              end
+            end
+          end
+        elseif n <= 114 then
+          F[114] = function(state) -- ownExtras
             if state.extras.isShared then state.extras = { choice = state.extras.choice, blockedUntil = 0, blockUs = 0, absentUntil = 0, text = '' } end
             return state.extras
           end
-        end
-      elseif n <= 129 then
-        if n <= 127 then
-          if n <= 126 then
-            F[126] = function(state) -- readExtras
-              local value, position = state.value, 1
-              if string.sub(value, 1, 1) == '!' then
-                local head = #value > 33 and F[6](4, value, 2) -- readNumbers
-                if not head or head[4] % 1 ~= 0 or head[4] > #value then return nil end
-                local extras = F[125](state) -- ownExtras
-                position = 34 + head[4]
-                if head[1] > now then extras.blockedUntil, extras.blockUs = math.min(head[1], now + head[2]), head[2] end
-                if head[3] > now then extras.absentUntil, extras.text = head[3], string.sub(value, 34, position - 1) end
-              end
-              local choice, after = string.match(value, '^([^@|]+)@()', position)
-              if choice then F[125](state).choice = choice end -- ownExtras
-              return after or position
+        elseif n <= 115 then
+          F[115] = function(state) -- readExtras
+            local value, position = state.value, 1
+            if string.sub(value, 1, 1) == '!' then
+              local head = #value > 33 and F[6](4, value, 2) -- readNumbers
+              if not head or head[4] % 1 ~= 0 or head[4] > #value then return nil end
+              local extras = F[114](state) -- ownExtras
+              position = 34 + head[4]
+              if head[1] > now then extras.blockedUntil, extras.blockUs = math.min(head[1], now + head[2]), head[2] end
+              if head[3] > now then extras.absentUntil, extras.text = head[3], string.sub(value, 34, position - 1) end
             end
-          else
-            F[127] = function(text, position, key) -- readCounts
-              local ids, at = string.match(text, '^([%w,;/_+.=#~-]*)|()', position)
-              if not ids then return nil end
-              local counts = {}
-              for id in string.gmatch(ids, '[^;]+') do
-                local limit, i = F[147](id), #counts + 1 -- parseLimit
-                local s = limit and i <= 64 and #text >= at - 1 + 8 * limit.width and F[6](limit.width, text, at) -- readNumbers
-                if not s then return nil end
-                at = at + 8 * limit.width
-                counts[i] = { id = limit.countId, index = i, limit = limit, s = s }
-                if limit.kind == 'sl' or limit.kind == 'cc' then limit.entries = key .. ':' .. counts[i].id end
-              end
-              return counts, at
-            end
+            local choice, after = string.match(value, '^([^@|]+)@()', position)
+            if choice then F[114](state).choice = choice end -- ownExtras
+            return after or position
           end
-        elseif n <= 128 then
-          F[128] = function(state) -- loadAbsent
-            local extras = F[125](state) -- ownExtras
+        else
+          F[116] = function(text, position, key) -- readCounts
+            local ids, at = string.match(text, '^([%w,;/_+.=~-]*)|()', position)
+            if not ids then return nil end
+            local counts = {}
+            for id in string.gmatch(ids, '[^;]+') do
+              local limit, i = F[136](id), #counts + 1 -- parseLimit
+              local s = limit and i <= 64 and #text >= at - 1 + 8 * limit.width and F[6](limit.width, text, at) -- readNumbers
+              if not s then return nil end
+              at = at + 8 * limit.width
+              counts[i] = { id = limit.countId, index = i, limit = limit, s = s }
+              if limit.kind == 'sl' or limit.kind == 'cc' then limit.entries = key .. ':' .. counts[i].id end
+            end
+            return counts, at
+          end
+        end
+      elseif n <= 119 then
+        if n <= 117 then
+          F[117] = function(state) -- loadAbsent
+            local extras = F[114](state) -- ownExtras
             if not extras.absent then
               extras.merged = #extras.text > 24 and F[6](3, extras.text, 1) or { 0, 0, 0 } -- readNumbers
-              local absent, after = F[127](extras.text, 25, state.key) -- readCounts
-              extras.absent, extras.arrivals = absent or {}, after and string.sub(extras.text, after) or ''
+              extras.absent = F[116](extras.text, 25, state.key) or {} -- readCounts
             end
             return extras.absent, extras.merged
           end
-        else
-          F[129] = function(state) -- buildHead
+        elseif n <= 118 then
+          F[118] = function(state) -- buildHead
             local extras, policy = state.extras, state.policy
             local ends = extras.blockedUntil > extras.absentUntil and extras.blockedUntil or extras.absentUntil
             if ends == 0 and extras.choice == policy.choice then return policy.header, 0 end
@@ -3650,51 +3307,51 @@ if nextKey or list and list[nextCommand] then
               for i, count in ipairs(extras.absent) do
                 ids[i], numbers = count.limit.text, numbers .. pack('<' .. string.rep('d', #count.s), unpack(count.s))
               end
-              text = pack('<ddd', unpack(extras.merged)) .. table.concat(ids, ';') .. '|' .. numbers .. extras.arrivals
+              text = pack('<ddd', unpack(extras.merged)) .. table.concat(ids, ';') .. '|' .. numbers
             end
             if ends > 0 then head = '!' .. pack('<dddd', extras.blockedUntil, extras.blockUs, extras.absentUntil, #text) .. text .. head end
             return head, ends
           end
-        end
-      elseif n <= 131 then
-        if n <= 130 then
-          F[130] = function(state) -- blockedFor
+        else
+          F[119] = function(state) -- blockedFor
             local left = state.extras.blockedUntil - now
             return left > 0 and left or 0
           end
-        else
-          F[131] = function(state, us) -- block
-            local extras = F[125](state) -- ownExtras
+        end
+      elseif n <= 121 then
+        if n <= 120 then
+          F[120] = function(state, us) -- block
+            local extras = F[114](state) -- ownExtras
             if now + us > extras.blockedUntil then extras.blockedUntil, extras.blockUs = now + us, us end
           end
-        end
-      elseif n <= 132 then
-        F[132] = function(state) -- choose
-          if state.extras.isShared then
-            state.extras = state.policy.extras
-          else
-            state.extras.choice = state.policy.choice
+        else
+          F[121] = function(state) -- choose
+            if state.extras.isShared then
+              state.extras = state.policy.extras
+            else
+              state.extras.choice = state.policy.choice
+            end
           end
         end
-      else
-        F[133] = function(refunds, instant) -- positionOf
+      elseif n <= 122 then
+        F[122] = function(refunds, instant) -- positionOf
           local total = refunds.passed
           for i = 2, #refunds.list, 2 do
             total = total + refunds.list[i]
           end
           return instant + total
         end
+      else
+        F[123] = function(refunds, instant) -- positionTaken
+          local position, last = F[122](refunds, instant), refunds.list[#refunds.list - 1] -- positionOf
+          if last and last > position then refunds.passed, refunds.list = F[122](refunds, 0), {} end -- positionOf
+          return position
+        end
       end
-    elseif n <= 140 then
-      if n <= 136 then
-        if n <= 134 then
-          F[134] = function(refunds, instant) -- positionTaken
-            local position, last = F[133](refunds, instant), refunds.list[#refunds.list - 1] -- positionOf
-            if last and last > position then refunds.passed, refunds.list = F[133](refunds, 0), {} end -- positionOf
-            return position
-          end
-        elseif n <= 135 then
-          F[135] = function(refunds, position) -- instantOf
+    elseif n <= 130 then
+      if n <= 126 then
+        if n <= 124 then
+          F[124] = function(refunds, position) -- instantOf
             local instant, list2 = position - refunds.passed, refunds.list
             for i = 1, #list2, 2 do
               if list2[i] > position then break end
@@ -3702,15 +3359,13 @@ if nextKey or list and list[nextCommand] then
             end
             return instant
           end
-        else
-          F[136] = function(list2, index) -- removeRefund
+        elseif n <= 125 then
+          F[125] = function(list2, index) -- removeRefund
             table.remove(list2, index)
             return table.remove(list2, index)
           end
-        end
-      elseif n <= 138 then
-        if n <= 137 then
-          F[137] = function(refunds, position, size) -- addRefund
+        else
+          F[126] = function(refunds, position, size) -- addRefund
             local list2, index = refunds.list, 1
             while list2[index] and list2[index] <= position do
               index = index + 2
@@ -3718,79 +3373,79 @@ if nextKey or list and list[nextCommand] then
             table.insert(list2, index, position)
             table.insert(list2, index + 1, size)
             while list2[1] and list2[1] - refunds.passed - list2[2] <= now do
-              refunds.passed = refunds.passed + F[136](list2, 1) -- removeRefund
+              refunds.passed = refunds.passed + F[125](list2, 1) -- removeRefund
             end
             if #list2 <= 128 then return end
             local nearest = 3
             for i = 5, #list2, 2 do
               if list2[i] - list2[i - 2] < list2[nearest] - list2[nearest - 2] then nearest = i end
             end
-            list2[nearest - 1] = list2[nearest - 1] + F[136](list2, nearest) -- removeRefund
+            list2[nearest - 1] = list2[nearest - 1] + F[125](list2, nearest) -- removeRefund
           end
-        else
-          F[138] = function(policy) -- idOf
+        end
+      elseif n <= 128 then
+        if n <= 127 then
+          F[127] = function(policy) -- idOf
             policy.id = policy.id or string.sub(redis.sha1hex(policy.rules), 1, 8)
             return policy.id
           end
-        end
-      elseif n <= 139 then
-        F[139] = function(state, value) -- readRefunds
-          local width = (#value - 8) / 8
-          local numbers, all, n2, maxPassed = width > 0 and F[6](width, value, 9) or {}, {}, 1, 0 -- readNumbers
-          while numbers[n2 + 1] and numbers[n2 + 1] % 1 == 0 and n2 + 1 + 2 * numbers[n2 + 1] <= width do
-            local last = n2 + 1 + 2 * numbers[n2 + 1]
-            local refunds = { passed = numbers[n2], list = { unpack(numbers, n2 + 2, last) } }
-            all[#all + 1], n2, maxPassed = refunds, last + 1, math.max(maxPassed, F[133](refunds, 0)) -- positionOf
+        else
+          F[128] = function(state, value) -- readRefunds
+            local width = (#value - 8) / 8
+            local numbers, all, n2, maxPassed = width > 0 and F[6](width, value, 9) or {}, {}, 1, 0 -- readNumbers
+            while numbers[n2 + 1] and numbers[n2 + 1] % 1 == 0 and n2 + 1 + 2 * numbers[n2 + 1] <= width do
+              local last = n2 + 1 + 2 * numbers[n2 + 1]
+              local refunds = { passed = numbers[n2], list = { unpack(numbers, n2 + 2, last) } }
+              all[#all + 1], n2, maxPassed = refunds, last + 1, math.max(maxPassed, F[122](refunds, 0)) -- positionOf
+            end
+            if #all == #state.limits and string.sub(value, 1, 8) == F[127](state.policy) then return all end -- idOf
+            all = {}
+            for i = 1, #state.limits do
+              all[i] = { passed = maxPassed, list = {} }
+            end
+            return all
           end
-          if #all == #state.limits and string.sub(value, 1, 8) == F[138](state.policy) then return all end -- idOf
-          all = {}
-          for i = 1, #state.limits do
-            all[i] = { passed = maxPassed, list = {} }
-          end
-          return all
         end
-      else
-        F[140] = function(all, policy) -- refundsText
+      elseif n <= 129 then
+        F[129] = function(all, policy) -- refundsText
           local text, isAny = '', false
           for i = 1, #all do
             local passed, list2 = all[i].passed, all[i].list
             isAny = isAny or passed > 0 or #list2 > 0
             text = text .. pack('<dd' .. string.rep('d', #list2), passed, #list2 / 2, unpack(list2))
           end
-          return isAny and F[138](policy) .. text or '' -- idOf
+          return isAny and F[127](policy) .. text or '' -- idOf
+        end
+      else
+        F[130] = function(state, action, permit) -- onAnyPermit
+          local isHeld = state.policy.hasPermits and F[70](state, action, permit) ~= nil -- onPermit
+          for _2, count in ipairs(state.extras.absentUntil > now and F[117](state) or {}) do -- loadAbsent
+            local isDone, units = pcall(function()
+              if count.limit.kind ~= 'cc' then return nil end
+              if action ~= 'find' then F[3]('cc').advance(count.limit, count.s, 1) end -- kindOf
+              return F[3]('cc')[action](count.limit, count.s, 1, permit) -- kindOf
+            end)
+            if isDone and units then isHeld = true end
+          end
+          return isHeld
         end
       end
-    elseif n <= 144 then
-      if n <= 142 then
-        if n <= 141 then
-          F[141] = function(state, action, permit) -- onAnyPermit
-            local isHeld = state.policy.hasPermits and F[69](state, action, permit) ~= nil -- onPermit
-            for _2, count in ipairs(state.extras.absentUntil > now and F[128](state) or {}) do -- loadAbsent
-              local isDone, units = pcall(function()
-                if count.limit.kind ~= 'cc' then return nil end
-                if action ~= 'find' then F[3]('cc').advance(count.limit, count.s, 1) end -- kindOf
-                return F[3]('cc')[action](count.limit, count.s, 1, permit) -- kindOf
-              end)
-              if isDone and units then isHeld = true end
-            end
-            return isHeld
+    elseif n <= 133 then
+      if n <= 131 then
+        F[131] = function(state) -- isCurrent
+          if state.extras ~= state.policy.extras then return false end
+          local limits, s, ats = state.policy.limits, state.s, state.policy.ats
+          for i = 1, #limits do
+            local limit, at = limits[i], ats[i]
+            if limit.suffix and (limit.kind ~= 'cc' or now >= s[at + 1] or s[at + 2] > now + s[at + 3]) then return false end
           end
-        else
-          F[142] = function(state) -- isCurrent
-            if state.extras ~= state.policy.extras then return false end
-            local limits, s, ats = state.policy.limits, state.s, state.policy.ats
-            for i = 1, #limits do
-              local limit, at = limits[i], ats[i]
-              if limit.suffix and (limit.kind ~= 'cc' or now >= s[at + 1] or s[at + 2] > now + s[at + 3]) then return false end
-            end
-            return true
-          end
+          return true
         end
-      elseif n <= 143 then
-        F[143] = function(first, last, permit, hasOnlyPermits) -- extend
+      elseif n <= 132 then
+        F[132] = function(first, last, permit, hasOnlyPermits) -- extend
           local held, isFound, isLost, isWhole = {}, false, false, hasOnlyPermits
           for i = first, last, 3 do
-            held[i] = F[141](F[36](list[i]), 'find', permit) and F[69](F[4](list[i]), 'extend', permit) or nil -- onAnyPermit, peekState, onPermit, stateOf
+            held[i] = F[130](F[36](list[i]), 'find', permit) and F[70](F[4](list[i]), 'extend', permit) or nil -- onAnyPermit, peekState, onPermit, stateOf
             if not held[i] and list[i + 1] > 0 then isWhole = false end
           end
           local extendPart = function(i, _2, _3, ttlUs, _4, _5, flags)
@@ -3808,17 +3463,19 @@ if nextKey or list and list[nextCommand] then
           F[35](done and 1 or 0, first, last) -- answerStanding
         end
       else
-        F[144] = function(number) -- isRuleNumber
-          return number > 0 and number < 2 ^ 53
+        F[133] = function(rule, pattern) -- numbersIn
+          local numbers = { string.match(rule, pattern) }
+          for i = 1, #numbers do
+            numbers[i] = tonumber(numbers[i])
+            if numbers[i] == 0 or numbers[i] >= 2 ^ 53 then return nil end
+          end
+          return numbers[1] and numbers
         end
       end
-    elseif n <= 146 then
-      if n <= 145 then
-        F[145] = function(limit) -- impliedId
-          if limit.kind == 'cw' then
-            local per = string.match(limit.rule, ',(%l+)')
-            return per == 'day' and '/1d' or per == 'week' and '/7d' or '/' .. per
-          end
+    elseif n <= 135 then
+      if n <= 134 then
+        F[134] = function(limit) -- impliedId
+          if limit.kind == 'cw' then return F[3]('cw').impliedId(limit.rule) end -- kindOf
           if limit.kind == 'tb' then return '/1s' end
           if limit.kind == 'cc' then return '/concurrency' end
           for unit, us in string.gmatch(limit.window and 'd=864e8 h=36e8 m=6e7 s=1e6 ms=1e3' or '', '(%l+)=(%w+)') do
@@ -3827,39 +3484,29 @@ if nextKey or list and list[nextCommand] then
           return '/' .. limit.rule
         end
       else
-        F[146] = function(limit, text) -- named
-          limit.text, limit.isOwnRule, limit.countId = text, string.sub(text, 1, 1) == '~', string.match(text, '^~?([^#]*)')
-          limit.rule, limit.storedCapacity = string.match(limit.countId, '[^=]*$'), tonumber(string.match(text, '#(%d+)$') or 0)
-          limit.id = string.match(limit.countId, '^(.*)=') or F[145](limit) -- impliedId
+        F[135] = function(limit, text) -- named
+          limit.text, limit.isOwnRule, limit.countId = text, string.sub(text, 1, 1) == '~', string.match(text, '^~?(.*)')
+          limit.rule = string.match(limit.countId, '[^=]*$')
+          limit.id = string.match(limit.countId, '^(.*)=') or F[134](limit) -- impliedId
           return limit
         end
       end
-    elseif n <= 147 then
-      F[147] = function(text) -- parseLimit
-        local rule = string.match(string.match(text, '^(.*)#%d+$') or text, '[^=~]*$')
-        local kind, first, second = string.match(rule, '^(%l%l),(%d+),(%d+)$')
-        if not kind then kind, first = string.match(rule, '^(%l%l),(%d+)$') end
-        first, second = tonumber(first), tonumber(second)
-        local limit
-        if kind == 'tb' or kind == 'lb' then
-          limit = second and F[144](first) and F[144](second) and F[3]('tb').create(0, first, second) -- isRuleNumber, isRuleNumber, kindOf
-        elseif kind == 'fw' and second == 1 or (kind == 'fw' or kind == 'sw' or kind == 'sl') and not second then
-          limit = F[144](first) and F[3](kind).create(0, first, second) -- isRuleNumber, kindOf
-        elseif find(rule, '^6c[wp],%l+,[%w/_+-]+$') then
-          limit = F[3]('cw').create(0, 0, 0, 0, find(rule, '^6cp')) -- kindOf
-        elseif rule == 'cc' then
-          limit = F[3]('cc').create(0) -- kindOf
-        elseif rule == '10fs' then
-          limit = { kind = 'fs' }
+    elseif n <= 136 then
+      F[136] = function(text) -- parseLimit
+        local rule = string.match(text, '[^=~]*$')
+        local kind = F[3](find(rule, '^6c') and 'cw' or string.sub(rule, 1, 2)) -- kindOf
+        local arguments = kind and kind.decode(rule, F[133]) -- numbersIn
+        local limit = arguments and kind.create(0, unpack(arguments)) or nil
+        if limit then
+          limit.width = kind.width
         elseif find(rule, '^%d%d?%l') then limit, reply.hasSkipped = { width = tonumber(string.match(rule, '^%d+')) }, true end
-        if limit and limit.kind then limit.width = F[3](limit.kind).width end -- kindOf
-        return limit and F[146](limit, text) -- named
+        return limit and F[135](limit, text) -- named
       end
     else
-      F[148] = function(policy) -- nameLimits
+      F[137] = function(policy) -- nameLimits
         local nextText = not policy.limits[1].rule and string.gmatch(policy.rules, '[^;]+')
         for i = 1, nextText and #policy.limits or 0 do
-          F[146](policy.limits[i], nextText()) -- named
+          F[135](policy.limits[i], nextText()) -- named
         end
       end
     end
@@ -3871,4 +3518,4 @@ elseif mayPack and filled < 7000 then return pack(string.rep('<d', filled), unpa
 return reply
 
 -- Written by `npm run lua`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script 19aad7b19fcee7647f233eeec310eb90dd94be51 and "user_script:12", see line 12.
+-- If an error of Redis names the script 73523ddb3627c930ca73dc4ebc94a0af3267667d and "user_script:12", see line 12.

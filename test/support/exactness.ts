@@ -101,7 +101,7 @@ export async function showExactness(
         return Number(seconds) * 1_000_000 + Number(microseconds);
       },
       async state(policy, key) {
-        const value = await redis.client.getBuffer(`tidegate:v2:{${policy}:${key}}`);
+        const value = await redis.client.getBuffer(`tidegate:v3:{${policy}:${key}}`);
         if (value === null) throw new Error(`Redis holds nothing for ${policy}:${key}`);
         const at = value.indexOf("|") + 1;
         return [value.readDoubleLE(at), value.readDoubleLE(at + 8)];

@@ -2,6 +2,7 @@
 // limits, clock steps, batches, reservations, permits, ids, leases, blocks after denials, and restarted limiters.
 
 import {
+  type AlgorithmName,
   type CalendarWindowOptions,
   calendarWindow,
   concurrency,
@@ -16,7 +17,6 @@ import { MAX_UNITS } from "../../packages/tidegate/src/options/options.ts";
 import { createPolicy, type Policy } from "../../packages/tidegate/src/policy/policy.ts";
 import type { PolicyOptions } from "../../packages/tidegate/src/policy/policy-options.ts";
 import { isQuota } from "../../packages/tidegate/src/policy/thresholds.ts";
-import type { Algorithm } from "../../packages/tidegate/test/support/any-limit.ts";
 import { withChoice } from "../../packages/tidegate/test/support/with-choice.ts";
 import type { Aims } from "./aims.ts";
 import { fc } from "./fast-check.ts";
@@ -167,7 +167,7 @@ function limitArbitraries(name: fc.Arbitrary<{ readonly name?: string }>, isLate
     concurrency: named(fc.record({ limit: capacityArbitrary, ttl: windowArbitrary })).map((rule) =>
       concurrency(rule),
     ),
-  } as const satisfies Record<Algorithm, fc.Arbitrary<Limit>>;
+  } as const satisfies Record<AlgorithmName, fc.Arbitrary<Limit>>;
 }
 
 const UNNAMED = limitArbitraries(fc.constant({}), false);
@@ -180,7 +180,7 @@ const NAMED = limitArbitraries(
   true,
 );
 
-export const ALGORITHMS = Object.keys(UNNAMED) as Algorithm[];
+export const ALGORITHMS = Object.keys(UNNAMED) as AlgorithmName[];
 
 const NOT_HELD = ALGORITHMS.filter((algorithm) => algorithm !== "concurrency");
 
@@ -221,7 +221,7 @@ function haveDifferentNames(limits: readonly Limit[]): boolean {
   return new Set(names).size === names.length;
 }
 
-export const gapArbitrary = fc.oneof(
+const gapArbitrary = fc.oneof(
   { arbitrary: fc.constant(0), weight: 3 },
   { arbitrary: fc.integer({ min: 1, max: 2_000 }), weight: 2 },
   { arbitrary: fc.integer({ min: 1_000, max: 2_000_000 }), weight: 4 },
@@ -243,7 +243,7 @@ const latestCostArbitrary = fc.oneof(
   { arbitrary: fc.constantFrom(1_999_999_999_999, MAX_UNITS), weight: 1 },
 );
 
-export const CHECKED_ACTS: readonly Act[] = [
+const CHECKED_ACTS: readonly Act[] = [
   ...(["check", "check", "check", "check", "peek", "reset", "refund", "named"] as const),
   ...(["every", "undo", "reserve", "settle", "settle"] as const),
 ];
@@ -277,7 +277,10 @@ function stepsArbitrary(acts: readonly Act[], cost: fc.Arbitrary<number>): fc.Ar
  * Histories of policies with this algorithm, alone or mixed with others.
  * @param restarts whether limiters also restart, repeat earlier groups, and borrow, and policies have blocks and names.
  */
-export function historyArbitrary(algorithm: Algorithm, restarts: boolean): fc.Arbitrary<History> {
+export function historyArbitrary(
+  algorithm: AlgorithmName,
+  restarts: boolean,
+): fc.Arbitrary<History> {
   const arbitraries = restarts ? NAMED : UNNAMED;
   const blocks = restarts ? SOME_BLOCKS : NO_BLOCKS;
   const checkedLimit = checkedLimits(arbitraries);

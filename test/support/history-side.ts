@@ -4,7 +4,6 @@
 import { type CheckRequest, createLimiter, type Decision, type Limiter } from "tidegate";
 import { wrapStore } from "tidegate/internal";
 import { createPolicy, type Policy } from "../../packages/tidegate/src/policy/policy.ts";
-import { withoutUnit } from "../../packages/tidegate/src/ports/parts.ts";
 import type { Command, LeaseBack, Outcome, Part } from "../../packages/tidegate/src/ports/store.ts";
 import { bareStore } from "../../packages/tidegate/test/support/bare-store.ts";
 import type { ManualClock } from "../../packages/tidegate/test/support/manual-clock.ts";
@@ -130,7 +129,7 @@ export class Side {
       // Few costs and one id, which a reservation also uses. So a slot sometimes sees the same request again while
       // another does not.
       const requests = parts.map(({ policy, key, cost }) => {
-        return { policy: withoutUnit(policy.name), key, cost: cost % 3 };
+        return { policy: policy.name, key, cost: cost % 3 };
       });
       this.#whole = { policy: step.policy, requests, inSlots: step.id > 1 };
     }
@@ -145,9 +144,7 @@ export class Side {
     const name = `${policy} ${inSlots}`;
     if (!limiters.has(name)) {
       const both = [this.#history.policies[policy]!, this.#history.other];
-      const policies = Object.fromEntries(
-        both.map((one) => [withoutUnit(one.name), optionsOf(one)]),
-      );
+      const policies = Object.fromEntries(both.map((one) => [one.name, optionsOf(one)]));
       const own = bareStore(inSlots ? splitByKey(store) : store);
       limiters.set(name, createLimiter({ store: wrapStore(own), clock: this.#clock, policies }));
     }
@@ -166,7 +163,7 @@ interface Node {
 
 function openNode(history: History, store: StoreProtocol): Node {
   const again = (policy: Policy) =>
-    withChoice(createPolicy(withoutUnit(policy.name), optionsOf(policy)), policy.choice);
+    withChoice(createPolicy(policy.name, optionsOf(policy)), policy.choice);
   return {
     store,
     policies: history.policies.map(again),

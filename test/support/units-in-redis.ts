@@ -58,7 +58,7 @@ export async function nowMs(client: RedisReader): Promise<number> {
 }
 
 function nameOf(policy: string, key: string): string {
-  return `tidegate:v2:{${policy}:${key}}`;
+  return `tidegate:v3:{${policy}:${key}}`;
 }
 
 interface StoredLimit {

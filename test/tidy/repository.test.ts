@@ -7,7 +7,7 @@ import { test } from "node:test";
 import { WORKSPACES } from "tidegate-test-support/packed";
 import { columnProblems, commandProblems, linkProblems } from "./document-rules.ts";
 import { entryPointProblems, type Manifest } from "./entry-points.ts";
-import { lengthProblems, wordProblems } from "./file-rules.ts";
+import { algorithmProblems, lengthProblems, wordProblems } from "./file-rules.ts";
 import { allFiles, exists, ROOT, read } from "./repository-files.ts";
 
 const files = allFiles();
@@ -47,6 +47,16 @@ holds(
   "nothing is left unfinished, skipped or tied to one machine",
   files.filter(isText),
   (_path, text) => wordProblems(text),
+);
+
+/** The folders of the algorithms, and the counter that the windows share. */
+const ARITHMETIC = /\/algorithms\/([\w-]+\/|window-count)/;
+holds(
+  "an algorithm stays in its folder",
+  files
+    .filter((path) => /^packages\/[\w-]+\/src\/.*\.ts$/.test(path))
+    .filter((path) => !ARITHMETIC.test(path)),
+  (_path, text) => algorithmProblems(text),
 );
 
 for (const directory of packages) {

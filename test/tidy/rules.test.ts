@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { anchorsOf, columnProblems, commandProblems, linkProblems } from "./document-rules.ts";
 import { entryPointProblems } from "./entry-points.ts";
-import { lengthProblems, wordProblems } from "./file-rules.ts";
+import { algorithmProblems, lengthProblems, wordProblems } from "./file-rules.ts";
 
 /** Cases of a rule: name, input, and expected number of problems. */
 function cases(rows: readonly (readonly [string, () => string[], number])[]): void {
@@ -21,6 +21,21 @@ describe("lengths", () => {
     ["401 lines", () => lengthProblems("a\n".repeat(401)), 1],
     ["120 columns", () => lengthProblems("a".repeat(120)), 0],
     ["121 columns", () => lengthProblems("a".repeat(121)), 1],
+  ]);
+});
+
+describe("algorithms", () => {
+  cases([
+    ["a test for a field", () => algorithmProblems('"unitsMax" in limit'), 1],
+    ["a parsed rule", () => algorithmProblems('rule.startsWith("6cp")'), 1],
+    ["an alignment", () => algorithmProblems("now - (now % limit.windowUs)"), 1],
+    ["a number by its position", () => algorithmProblems("state.numbers[state.at + 3]"), 1],
+    [
+      "an unpacked state",
+      () => algorithmProblems("{ numbers, at } = state;\n  numbers[at + 1]"),
+      1,
+    ],
+    ["a copy of a whole state", () => algorithmProblems("state.numbers[state.at + index]"), 0],
   ]);
 });
 

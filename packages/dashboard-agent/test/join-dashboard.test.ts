@@ -100,7 +100,7 @@ describe("changes of an operator", together, () => {
     assert.doesNotMatch(warnings.join(), /policy other/);
   });
 
-  test("new code redirects neither an operator's override nor its own", async (t) => {
+  test("an operator's override and that of the code follow their limit, and no other", async (t) => {
     const { join, set, warns } = await setUp(t);
     const limiter = await join();
     const hourly = (capacity: number) => tokenBucket({ capacity, refill: "1/h" });
@@ -111,10 +111,13 @@ describe("changes of an operator", together, () => {
       ["ada", "bob"].flatMap((key) =>
         limiter.describe("api", key).limits.map(({ limit }) => limit),
       );
+    limiter.setPolicy("api", { limits: [hourly(2)] });
+    assert.deepEqual(sizes(), [40, 30]);
+    limiter.setPolicy("api", { limits: upTo(5) });
     limiter.setPolicy("api", { limits: [hourly(2), ...upTo(5)] });
     assert.deepEqual(sizes(), [2, 40, 2, 30]);
-    limiter.setPolicy("api", { limits: [hourly(2)] });
-    assert.deepEqual(sizes(), [2, 2]);
+    limiter.setPolicy("api", { limits: [hourly(2), tokenBucket({ capacity: 3, refill: "1/s" })] });
+    assert.deepEqual(sizes(), [2, 3, 2, 3]);
     await warns(/change #1 overrides the limit "\/1d"/);
     await warns(/Policy api no longer has the limit "\/1d"/);
   });

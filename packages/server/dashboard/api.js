@@ -5,7 +5,7 @@ import { useEffect, useState } from "preact/hooks";
 const TOKEN = "tidegate-token";
 const TIMEOUT_MS = 15_000;
 
-/** @typedef {{ status: number, detail: string }} Problem The status is 0 if no answer arrived. */
+/** @typedef {{ status: number, detail: string, field?: string }} Problem The status is 0 if no answer arrived. */
 
 export const hasToken = () => sessionStorage.getItem(TOKEN) !== null;
 
@@ -37,8 +37,10 @@ export async function call(path, { method = "GET", body, read = "json" } = {}) {
     if (response.ok) return { data: await response[read]() };
     const { status } = response;
     // The error page of a proxy is not JSON.
-    const { detail } = await response.json().catch(() => ({}));
-    return { problem: { status, detail: detail ?? `The request failed with status ${status}.` } };
+    const { detail, field } = await response.json().catch(() => ({}));
+    return {
+      problem: { status, field, detail: detail ?? `The request failed with status ${status}.` },
+    };
   } catch {
     const doubt = body ? " The change may have been made: see Changes before you retry." : "";
     return { problem: { status: 0, detail: `The service does not answer.${doubt}` } };

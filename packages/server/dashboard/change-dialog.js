@@ -21,6 +21,7 @@ export function ChangeDialog({ form, saved, closed }) {
   const dialog = useRef(/** @type {HTMLDialogElement | null} */ (null));
   const [problem, setProblem] = useState(/** @type {Problem | undefined} */ (undefined));
   const [isSending, setSending] = useState(false);
+  const warning = problem?.field === "keepCounts" && problem.detail;
   const close = () => dialog.current?.close();
   useLayoutEffect(() => {
     dialog.current?.showModal();
@@ -44,6 +45,7 @@ export function ChangeDialog({ form, saved, closed }) {
       reason: fields.get("reason"),
       author: author || undefined,
       revision,
+      ...(method === "PUT" && { keepCounts: !fields.has("acceptsFresh") }),
     };
     const answer = await call(path, { method, body });
     setSending(false);
@@ -66,8 +68,8 @@ export function ChangeDialog({ form, saved, closed }) {
         </label>
       </div>
       <${Difference} form=${form} />
-      <${ProblemNotice} problem=${problem} />
-      ${problem?.status === 409 && html`<p>Nothing was saved. Cancel to see the current state.</p>`}
+      ${warning ? html`<${FreshLimit} warning=${warning} />` : html`<${ProblemNotice} problem=${problem} />`}
+      ${problem?.status === 409 && !warning && html`<p>Nothing was saved. Cancel to see the current state.</p>`}
       <div class="actions submit">
         <small class="grow">${deployment}</small>
         <button type="button" disabled=${isSending} onClick=${close}>Cancel</button>
@@ -75,6 +77,14 @@ export function ChangeDialog({ form, saved, closed }) {
       </div>
     </form>
   </dialog>`;
+}
+
+/** @param {{ warning: string }} props */
+function FreshLimit({ warning }) {
+  return html`<div class="notice warn stack" role="alert">
+    <p>Not saved yet. ${warning}</p>
+    <label class="choice"><input type="checkbox" name="acceptsFresh" />Hand out the fresh limit</label>
+  </div>`;
 }
 
 /** Follows the fields of its form. @param {{ form: Form }} props */

@@ -47,7 +47,7 @@ export function overrideForm(draft) {
     revision,
     difference: (fields) =>
       fields.has("limit")
-        ? describeDifference(draft.limits, readLimits(fields, draft.limits, true), true)
+        ? describeDifference(draft.limits, readLimits(fields, draft.limits))
         : undefined,
     read(fields) {
       const effect = isBlock ? "blocked" : String(fields.get("effect"));
@@ -67,10 +67,10 @@ export function overrideForm(draft) {
 
 /** Leaves out the limits that stay, so that they follow a new plan. @param {Draft} draft @param {FormData} fields */
 function changedLimits({ limits, base }, fields) {
-  const all = readLimits(fields, limits, true);
+  const all = readLimits(fields, limits);
   if (fields.get("only")) return [...all.values()];
   return [...all].flatMap(([row, limit]) =>
-    changedOptions(base[row], limit, true).length > 0 ? limit : [],
+    changedOptions(base[row], limit).length > 0 ? limit : [],
   );
 }
 

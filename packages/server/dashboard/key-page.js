@@ -148,19 +148,16 @@ function KeyHistory({ explanation: { policy, key, limits, definitions } }) {
 /** @param {{ outlook: Explanation }} props */
 function Usage({ outlook: { limits, allowed, limitName } }) {
   if (limits.length === 0) return html`<p class="empty">No counts are available for this key.</p>`;
-  const rows = limits.map(({ name, summary, limit, remaining, resetAfterMs, fairShare }) => {
+  const rows = limits.map(({ name, summary, limit, remaining, resetAfterMs }) => {
     const denies = !allowed && name === limitName;
-    // The units in use of a fair share are those of all keys.
-    const amount = fairShare
-      ? `${exact(remaining)} left for this key`
-      : `${exact(limit - remaining)} of ${exact(limit)} used`;
+    const amount = `${exact(limit - remaining)} of ${exact(limit)} used`;
     return html`<li key=${name}>
       <div class="line">
         <strong>${name}</strong>
         ${denies && html`<span class="badge bad">exceeded</span>`}
         <span class="number">${amount}</span>
       </div>
-      ${!fairShare && html`<${Bar} share=${1 - remaining / limit} tone=${denies ? "bad" : "accent"} />`}
+      <${Bar} share=${1 - remaining / limit} tone=${denies ? "bad" : "accent"} />
       <p class="muted">${summary}${resetAfterMs > 0 && ` · full again in ${duration(resetAfterMs)}`}</p>
     </li>`;
   });

@@ -54,13 +54,6 @@ export function LimitFields({ initial, exceeded = -1, kept = 0, isOverride = fal
 const titleOf = (limit, id) =>
   limit ? `Limit ${limit.name ? `“${limit.name}”` : id + 1}` : "New limit";
 
-/** The bucket of a fair share belongs to the policy. @param {unknown} algorithm @param {boolean} isOverride */
-const fieldsOf = (algorithm, isOverride) =>
-  optionsOf(algorithm).filter(
-    ([option]) =>
-      !(isOverride && algorithm === "fair-share" && ["capacity", "refill"].includes(option)),
-  );
-
 /** @param {{ limit: Written, id: number, isOverride: boolean, isNew: boolean }} props */
 function OneLimit({ limit, id, isOverride, isNew }) {
   const [algorithm, setAlgorithm] = useState(String(limit.algorithm));
@@ -80,13 +73,11 @@ function OneLimit({ limit, id, isOverride, isNew }) {
   };
   // Without a name, a new limit of an override would replace one.
   /** @type {ReturnType<typeof optionsOf>} */
-  const all = fieldsOf(algorithm, isOverride).map(([option, rule]) => [
+  const all = optionsOf(algorithm).map(([option, rule]) => [
     option,
     option === "name" && isOverride && isNew ? { ...rule, required: true } : rule,
   ]);
-  const main = all.filter(
-    ([, { required, kind }]) => required || kind === "integer" || kind === "rate",
-  );
+  const main = all.filter(([, { required }]) => required);
   return html`<div class="fields">${main.map(field)}</div>
     <details open=${isNew}><summary>More options</summary><div class="fields">
       <label>Algorithm
@@ -102,13 +93,13 @@ function OneLimit({ limit, id, isOverride, isNew }) {
  * Returns the limits in a form with LimitFields, by their index in `initial`. An untouched field keeps its value.
  * @param {FormData} fields @param {readonly Written[]} initial
  */
-export function readLimits(fields, initial, isOverride = false) {
+export function readLimits(fields, initial) {
   /** @type {Map<number, Written>} */
   const limits = new Map();
   for (const id of fields.getAll("limit").map(Number)) {
     /** @type {Written} */
     const limit = { algorithm: fields.get(`${id}.algorithm`) };
-    for (const [option, { kind }] of fieldsOf(limit.algorithm, isOverride)) {
+    for (const [option, { kind }] of optionsOf(limit.algorithm)) {
       const text = String(fields.get(`${id}.${option}`) ?? "").trim();
       const before = initial[id]?.[option];
       const isNumber = kind.startsWith("integer") && /^\d+([,_]\d{3})*$/.test(text);
@@ -124,8 +115,8 @@ export function readLimits(fields, initial, isOverride = false) {
 /**
  * Returns "capacity 10 → 50" for each option that differs. @param {Written | undefined} before @param {Written} after
  */
-export function changedOptions(before, after, isOverride = false) {
-  return ["algorithm", ...fieldsOf(after.algorithm, isOverride).map(([option]) => option)]
+export function changedOptions(before, after) {
+  return ["algorithm", ...optionsOf(after.algorithm).map(([option]) => option)]
     .filter((option) => before?.[option] !== after[option])
     .map(
       (option) =>
@@ -136,10 +127,10 @@ export function changedOptions(before, after, isOverride = false) {
 /**
  * Returns a line for each limit that differs. @param {readonly Written[]} before @param {Map<number, Written>} after
  */
-export function describeDifference(before, after, isOverride = false) {
+export function describeDifference(before, after) {
   return [...new Set([...before.keys(), ...after.keys()])].flatMap((id) => {
     const limit = after.get(id);
-    const words = limit ? changedOptions(before[id], limit, isOverride).join(", ") : "removed";
+    const words = limit ? changedOptions(before[id], limit).join(", ") : "removed";
     return words ? `${titleOf(before[id], id)}: ${words}` : [];
   });
 }

@@ -22,7 +22,7 @@ export function policyForms({ name, definition }, revision, source) {
       title: `Edit the limits of ${name}`,
       action: "Save limits",
       content: html`<p>
-          Only the limits that you change are saved, and they stay until you revert. Counts are kept.
+          Only the limits that you change are saved, and they stay until you revert. New numbers keep the counts.
         </p>
         <${LimitFields} initial=${limits} />`,
       read: (fields) => ({

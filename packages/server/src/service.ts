@@ -31,7 +31,7 @@ export interface Service {
   /** Pings the store; resolves to whether it answers in time. */
   storeAnswers(): Promise<boolean>;
   /**
-   * Applies the policies, forwardAuth and access of another configuration; counts are kept. Other settings need a
+   * Applies the policies, forwardAuth and access of another configuration. Other settings need a
    * restart. Problems change nothing: they are logged, and shown on the dashboard.
    */
   reload(loaded: Reloaded): Promise<void>;

@@ -11,7 +11,7 @@ const RATE = 'a rate such as "10/s", "100/15m" or "1/30d" (whole units)';
 const LIMIT = "{ algorithm: token-bucket, capacity: 100, refill: 10/s }";
 const ALGORITHMS =
   "token-bucket, fixed-window, sliding-window, sliding-log, leaky-bucket, calendar-window, " +
-  "fair-share, concurrency or burst";
+  "concurrency or burst";
 
 const OVERRIDE =
   "(to deny or to allow all requests, write an override with blocked: true or unlimited: true)";

@@ -1,4 +1,4 @@
-// Valid settings that exclude each other: coordinations and stores, leases and limits, ports, the default policy.
+// Valid settings that exclude each other: coordinations and stores, lease options, ports, the default policy.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -10,9 +10,6 @@ const CENTRAL = "central needs a store that nodes share, such as store: redis://
 const IN_MEMORY = "coordination must be local or gossip with the store in memory";
 const policyOf = (coordination: string) =>
   POLICIES.replace("{ limits", `{ coordination: ${coordination}, limits`);
-const unleasable = (name: string, what: string) =>
-  `policies.${name}.limits must be token-bucket, fixed-window, sliding-window, calendar-window or burst limits, ` +
-  `and not soft, for coordination "hybrid", got ${what}; use coordination "central" for it`;
 const NAMES = ["api", "login", ..."abcdefghijk"];
 const many = NAMES.map(
   (name) => `${name}: { limits: [{ algorithm: fixed-window, limit: 1, window: 1s }] }`,
@@ -74,16 +71,6 @@ const clashes: readonly (readonly [string, string, Environment, ...string[]])[] 
     { TIDEGATE_COORDINATION: "central" },
     'tidegate.yaml:3:34: policies.api.syncInterval must be left out: it applies to coordination "hybrid", ' +
       'not to "central", got "1s"',
-  ],
-  [
-    "limits without support for leases, in two policies",
-    "store: redis://h\ncoordination: hybrid\npolicies:\n" +
-      "  jobs: { limits: [{ algorithm: concurrency, limit: 1, ttl: 1s }] }\n" +
-      "  plan: { limits: [{ algorithm: fixed-window, limit: 1, window: 1s, soft: true }] }\n" +
-      "  mail: { coordination: central, limits: [{ algorithm: leaky-bucket, rate: 1/s, queue: 1 }] }\n",
-    {},
-    `tidegate.yaml:4:19: ${unleasable("jobs", "a concurrency limit")}`,
-    `tidegate.yaml:5:19: ${unleasable("plan", "a soft limit")}`,
   ],
   [
     "Redis that no policy uses",

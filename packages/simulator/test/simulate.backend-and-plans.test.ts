@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { concurrency, fairShare, fixedWindow } from "tidegate";
+import { concurrency, fixedWindow } from "tidegate";
 import {
   type ConfigurationOptions,
   type ConfigurationReport,
@@ -10,7 +10,6 @@ import {
   simulate,
   validateScenario,
 } from "tidegate-simulator";
-import { sized } from "tidegate-test-support/size";
 import { createPolicy } from "../../tidegate/src/policy/policy.ts";
 import { type Bound, judge } from "../src/checks/judge.ts";
 import { findExcess } from "../src/checks/limit-account.ts";
@@ -102,16 +101,12 @@ test("permits are held while the backend works, and those of a crashed node expi
   assert.ok(missing > 70 && missing < 110, `${missing}`);
 });
 
-test("the bound counts permits while they are held, and all keys of a fair share together", () => {
-  const holds = (
-    limit: Parameters<typeof createPolicy>[1]["limits"][0],
-    keys: string[],
-    endUs: number,
-  ) => {
-    const policy = createPolicy("p", { limits: [limit] });
-    const history = keys.map((key, at) => ({
+test("the bound counts permits while they are held", () => {
+  const policy = createPolicy("p", { limits: [concurrency({ limit: 2, ttl: "1s" })] });
+  const holds = (endUs: number) => {
+    const history = [0, 1, 2].map((at) => ({
       policy,
-      key,
+      key: "a",
       node: 0,
       group: "",
       cost: 1,
@@ -126,48 +121,7 @@ test("the bound counts permits while they are held, and all keys of a fair share
     };
     return judge({ startUs: 0 } as Subject, bound).held;
   };
-  const two = concurrency({ limit: 2, ttl: "1s" });
-  assert.deepEqual([holds(two, ["a", "a", "a"], 2), holds(two, ["a", "a", "a"], 3)], [true, false]);
-  const shared = fairShare({ capacity: 2, refill: "1/s" });
-  assert.deepEqual(
-    [holds(shared, ["a", "b"], 0), holds(shared, ["a", "b", "c"], 0)],
-    [true, false],
-  );
-});
-
-const SHARED = { capacity: 100, refill: "100/s" };
-
-test("fair share: a lone key gets the whole rate", async () => {
-  const report = await run(
-    { duration: "30s", count: 4, traffic: [{ rate: 300, keys: ["a"] }] },
-    { limits: [fairShare(SHARED)] },
-  );
-  assert.ok(report.allowedUnits >= 0.99 * 3_000, `${report.allowedUnits}`);
-});
-
-test("fair share: shares are within 5 % of exact while a key floods, and a newcomer is allowed at once", async () => {
-  const traffic = [
-    // It starts later, because the burst of the full bucket belongs to no share.
-    { rate: sized(10_000, 500), keys: ["flood"], from: "2s" },
-    { rate: 100, keys: ["pro"], plan: "pro" },
-    { rate: 100, keys: ["contract"] },
-    { burst: { every: "1m", requests: 1 }, keys: ["new"], from: "30s" },
-  ];
-  const policy = {
-    limits: [fairShare(SHARED)],
-    plans: { pro: [fairShare({ weight: 5 })] },
-    overrides: [{ key: "contract", limits: [fairShare({ guaranteed: "30/s" })] }],
-  };
-  const report = await run({ duration: "60s", count: 4, traffic }, policy);
-  assert.deepEqual(
-    report.traffic.map(({ fairUnits }) => Math.round(fairUnits! / 60)),
-    [10, 50, 40, 0],
-  );
-  for (const { name, allowedUnits, fairUnits } of report.traffic)
-    assert.ok(
-      Math.abs(allowedUnits / fairUnits! - 1) <= 0.05,
-      `${name}: ${allowedUnits} of ${fairUnits}`,
-    );
+  assert.deepEqual([holds(2), holds(3)], [true, false]);
 });
 
 const PLANS = { limits: [perHour(1, "tokens")], plans: { pro: [perHour(2, "tokens")] } };

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { describe, it, type TestContext } from "node:test";
-import { createLimiter, fairShare, type Limiter, manualClock, tokenBucket } from "tidegate";
+import { createLimiter, type Limiter, tokenBucket } from "tidegate";
 import { limitModelFetch } from "tidegate/ai";
 import { eventually } from "tidegate-test-support/eventually";
 import { fc } from "tidegate-test-support/fast-check";
@@ -118,23 +118,6 @@ it("trap 41: a stream without usage is reported, also if the client leaves at it
   await Promise.all([write("data: [DONE]\n\n"), reader.read()]);
   await reader.cancel();
   assert.deepEqual([(await inUse()).output, reports], [20, ["TIDEGATE_NO_USAGE"]]);
-});
-
-it("a fair share allows new keys whose estimate exceeds its capacity", async (t) => {
-  const limits = [fairShare({ unit: "tokens", capacity: 1_000, refill: "1/s" })];
-  const limiter: Limiter = createLimiter<string>({
-    policies: { user: { limits } },
-    clock: manualClock(),
-  });
-  const { call } = setUp(t, {
-    limiter,
-    budgets: ({ body }) => ({ ...USER, key: String(body.user) }),
-  });
-  for (const user of ["ada", "bob", "cy"])
-    assert.deepEqual(
-      await (await call(() => Response.json(usage(5, 5)), { user })).json(),
-      usage(5, 5),
-    );
 });
 
 it("a long stream keeps its permit, and is settled", async (t) => {

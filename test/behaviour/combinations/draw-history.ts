@@ -72,16 +72,12 @@ export function drawHistory(seed: number, coordination: CoordinationName): Histo
   const changesRules = random.below(4) === 0;
   const hasBlockFor = random.below(4) === 0 && ["local", "central"].includes(coordination);
   const hasUnits = random.below(3) > 0;
-  const hasShare = seed % 5 === 2 && coordination !== "gossip";
-  const unit = hasUnits && seed % 2 === 0 && { unit: "tokens" };
   const features: Features = {
     random,
     coordination,
     changesRules,
+    prefersLeases: coordination === "hybrid" && seed % 3 !== 1,
     hasUnits,
-    share: hasShare
-      ? { algorithm: "fair-share", name: "share", refill: "1/d", ...unit }
-      : undefined,
     hasBlockFor,
     // The model cannot tell if `schedule` has started a block before it met a queue.
     hasQueue: !hasBlockFor && random.below(2) === 0,
@@ -99,7 +95,7 @@ export function drawHistory(seed: number, coordination: CoordinationName): Histo
   // The last peeks find wrong counts that no decision has shown.
   for (const policy of Object.keys(policies))
     for (const key of KEYS) steps.push({ kind: "peek", request: { policy, key }, frontend: 0 });
-  return { policies, steps, isExact: !changesRules && !hasShare };
+  return { policies, steps, isExact: !changesRules };
 }
 
 /** Checks and lists of plain policies, which histories with features hardly ever have. */

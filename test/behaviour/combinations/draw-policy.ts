@@ -12,14 +12,14 @@ export interface Features {
   readonly coordination: CoordinationName;
   /** Whether a name has several rules, or a limit has no name. The model then knows only the least use. */
   readonly changesRules: boolean;
+  /** Whether the own limits of each policy can be leased. Otherwise few requests of "hybrid" would use a lease. */
+  readonly prefersLeases: boolean;
   readonly hasUnits: boolean;
   readonly hasBlockFor: boolean;
   readonly hasShadow: boolean;
   readonly hasQueue: boolean;
   /** Whether many requests are calls of CL.THROTTLE. */
   readonly hasThrottle: boolean;
-  /** The bucket of a fair share that all policies have. The model then knows only the least use. */
-  readonly share: Limit | undefined;
 }
 
 /** No unit of "daily", "queue", "month" or "money" returns during a history. */
@@ -55,10 +55,10 @@ const OTHER_RULES: Partial<Record<Name, (size: number) => Limit>> = {
 export const oneIn = ({ random }: Pick<Features, "random">, count: number) =>
   random.below(count) === 0;
 
-/** @param isOwn whether they are the policy's own limits, which "hybrid" must be able to lease. */
+/** @param isOwn whether they are the policy's own limits. */
 export function drawLimits(features: Features, policy: string, isOwn = false): Limit[] {
   const { random, coordination, changesRules } = features;
-  const isLeased = coordination === "gossip" || (coordination === "hybrid" && isOwn);
+  const isLeased = coordination === "gossip" || (features.prefersLeases && isOwn);
   const names: Name[] = ["burst", "daily"];
   if (!isLeased) names.push("log");
   // A proxy cannot use a policy with permits or a queue.
@@ -66,28 +66,11 @@ export function drawLimits(features: Features, policy: string, isOwn = false): L
   if (!isLeased && policy !== "web" && features.hasQueue) names.push("queue");
   if (features.hasUnits) names.push("tokens", "month", "money");
   const drawn = Array.from({ length: random.between(1, 3) }, () => random.pick(names));
-  const limits = Array.from(new Set(drawn), (name) => {
+  return Array.from(new Set(drawn), (name) => {
     const create = (changesRules && oneIn(features, 3) && OTHER_RULES[name]) || LIMITS[name];
     const isSoft = !isLeased && name !== "jobs" && name !== "queue" && oneIn(features, 8);
     return { ...create(random.between(2, 6)), name, ...(isSoft && { soft: true }) } as Limit;
   });
-  return features.share === undefined ? limits : withShare(features, limits, isOwn);
-}
-
-/** Adds a fair share to most lists. Only the policy's own has the bucket, which a reload may resize. */
-function withShare(features: Features, limits: Limit[], isOwn: boolean): Limit[] {
-  const { random, share } = features;
-  const others = oneIn(features, 3) ? [] : limits;
-  if (isOwn) {
-    const capacity = random.between(2, 6) * (share!.unit === undefined ? 8 : 50);
-    return [...others, { ...share, capacity } as Limit];
-  }
-  if (oneIn(features, 4)) return limits;
-  const guaranteed = oneIn(features, 3) && { guaranteed: "1/2d" };
-  return [
-    ...others,
-    { algorithm: "fair-share", name: "share", weight: random.pick([1, 4]), ...guaranteed },
-  ];
 }
 
 /** Draws the limit of a call of CL.THROTTLE, which has the name of its policy. In other policies, it has none. */

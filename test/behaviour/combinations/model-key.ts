@@ -32,17 +32,9 @@ export class ModelKey {
   refunds = 0;
 
   #heldDenials = 0;
-  /** All keys of its policy. */
-  readonly #all: readonly ModelKey[];
 
-  constructor(all: ModelKey[]) {
-    this.#all = all;
-    all.push(this);
-  }
-
-  #live({ id, isCommon }: ModelLimit, nowMs: number): Charge[] {
-    const charges = isCommon ? this.#all.flatMap((key) => key.charges) : this.charges;
-    return charges.filter(({ limit, endMs }) => limit.id === id && endMs > nowMs);
+  #live({ id }: ModelLimit, nowMs: number): Charge[] {
+    return this.charges.filter(({ limit, endMs }) => limit.id === id && endMs > nowMs);
   }
 
   used(limit: ModelLimit, nowMs: number): number {
@@ -135,7 +127,7 @@ export class ModelKey {
   }
 
   reset(): void {
-    for (const charge of this.charges) if (!charge.limit.isCommon) charge.endMs = 0;
+    for (const charge of this.charges) charge.endMs = 0;
     this.blockedUntilMs = 0;
     this.reservations = [];
     this.choices.clear();

@@ -17,10 +17,6 @@ export interface ModelLimit {
   readonly isWindow: boolean;
   /** Each unit in it delays a request by a day. */
   readonly isQueue: boolean;
-  /** Whether all keys of the policy share its count. */
-  readonly isCommon: boolean;
-  /** Whether it is a fair share with a guarantee. */
-  readonly hasGuarantee: boolean;
   /** Returns when a unit that is taken now returns. */
   endOf(nowMs: number): number;
 }
@@ -32,10 +28,7 @@ export function msOf(duration: unknown): number {
   return duration === undefined ? 0 : 1_000 * Number.parseInt(String(duration), 10);
 }
 
-function readLimit(own: Limit, { limits }: PolicyOptions): ModelLimit {
-  // Only the policy's own fair share has the bucket. The model does not follow weights.
-  const isCommon = own.algorithm === "fair-share";
-  const written = isCommon ? limits.find(({ algorithm }) => algorithm === "fair-share") : own;
+function readLimit(written: Limit): ModelLimit {
   const { limit, capacity, queue, soft, ...rule } = written as Limit & Record<string, unknown>;
   const { algorithm, name, unit = "", window, ttl, refill } = rule as Record<string, string>;
   return {
@@ -48,8 +41,6 @@ function readLimit(own: Limit, { limits }: PolicyOptions): ModelLimit {
     isLog: algorithm === "sliding-log",
     isWindow: algorithm!.endsWith("-window") || algorithm === "sliding-log",
     isQueue: algorithm === "leaky-bucket",
-    isCommon,
-    hasGuarantee: "guaranteed" in own,
     endOf(nowMs) {
       if (algorithm === "fixed-window") return nowMs - (nowMs % msOf(window)) + msOf(window);
       if (algorithm === "sliding-log" || algorithm === "concurrency")
@@ -75,7 +66,6 @@ export function limitsOf(
   const alias = below === request.limits && policy.limits.length === 1 ? request.policy : undefined;
   const isAliased =
     alias &&
-    policy.limits[0]!.algorithm !== "fair-share" &&
     below.every(({ name }) => name !== policy.limits[0]!.name) &&
     below.some(({ name }) => name === alias);
   const own = (override?.limits ?? []).map((one) =>
@@ -86,11 +76,8 @@ export function limitsOf(
   const kept = override?.only
     ? []
     : below.filter((one) => own.every(({ name }) => name !== one.name));
-  // A fair share stays in force.
-  const isShare = ({ algorithm }: Limit) => algorithm === "fair-share";
-  const shares = [...kept, ...own].some(isShare) ? [] : policy.limits.filter(isShare);
-  const all = [...kept, ...shares, ...own];
-  return { limits: all.map((one) => readLimit(one, policy)), override };
+  const all = [...kept, ...own];
+  return { limits: all.map(readLimit), override };
 }
 
 /** Returns the amount that a cost names for a unit. */

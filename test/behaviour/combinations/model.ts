@@ -54,7 +54,6 @@ export class Model {
   isExact: boolean;
   readonly #now: () => number;
   readonly #keys = new Map<string, ModelKey>();
-  readonly #keysOfPolicy: Record<string, ModelKey[]> = { api: [], web: [] };
 
   constructor(policies: Policies, now: () => number, { isExact = true } = {}) {
     this.policies = { ...policies };
@@ -66,7 +65,7 @@ export class Model {
     return Array.from(Map.groupBy(all, ({ policy, key }) => `${policy} ${key}`)).map(
       ([name, requests]) => {
         const policy = this.policies[requests[0]!.policy]!;
-        const key = this.#keys.get(name) ?? new ModelKey(this.#keysOfPolicy[requests[0]!.policy]!);
+        const key = this.#keys.get(name) ?? new ModelKey();
         this.#keys.set(name, key);
         const { plan, limits } = requests[0]!;
         key.requested.set(choiceOf({ plan, limits }), limits ? { limits } : { plan });
@@ -164,10 +163,6 @@ export class Model {
       // Across slots, a list that is denied may have been charged and given back.
       if (isTaken || targets.length > 1) this.#choose(target, isTaken, holdsPermits);
       if (!isTaken) return [];
-      for (const limit of target.limits.filter(({ isCommon }) => isCommon)) {
-        const wait = target.key.wait(limit, costIn(target, limit.unit), this.#now());
-        assert.equal(wait, 0, "the keys of a list exceed their fair share together");
-      }
       const charges = target.limits
         .filter(({ isPermit, isSoft }) => (isPermit ? holdsPermits : this.isExact || !isSoft))
         .map((limit) => target.key.charge(limit, costIn(target, limit.unit), this.#now()));
@@ -256,9 +251,7 @@ export class Model {
       }
       for (const limit of isAlive ? limits : []) {
         // A unit that was added since is not charged. Under `blockFor`, it was taken with a cost of 0.
-        const wasTaken = before.limits.some(
-          ({ unit, isCommon }) => unit === limit.unit && isCommon === limit.isCommon,
-        );
+        const wasTaken = before.limits.some(({ unit }) => unit === limit.unit);
         if (!wasTaken && !before.policy.blockFor) continue;
         const excess = amountIn(limit.unit) - (wasTaken ? costIn(before, limit.unit) : 0);
         const isCounted = !limit.isPermit && (this.isExact || !limit.isSoft);

@@ -14,23 +14,14 @@ const REASONS: readonly (readonly [features: string[], circumstances: string[], 
   [
     [
       ["`sliding-log`", "`leaky-bucket`", "`concurrency`"],
-      ["`hybrid`", "`gossip`"],
+      ["`gossip`"],
       "The time or the order of their units matters, so nodes cannot divide them",
     ],
-    [
-      ["`fair-share`"],
-      ["`gossip`"],
-      "Each decision depends on all keys. With `hybrid`, Redis decides it",
-    ],
-    [
-      ["a soft limit"],
-      ["`hybrid`", "`gossip`"],
-      "Only one count can tell which request exceeds it",
-    ],
+    [["a soft limit"], ["`gossip`"], "Only one count can tell which request exceeds it"],
     [
       ["an override with a log", "an override with permits"],
       ["`gossip`"],
-      "As above, for all those limits, and in plans too. With `hybrid`, Redis decides such keys",
+      "As above, for all those limits, and in plans too",
     ],
     [
       ["`blockFor`"],

@@ -179,9 +179,6 @@ class Runner {
       // A cached denial may know only one of the limits. Without a source, it may be one.
       const { coordination } = this.#kind;
       isDue = coordination === "local" || (coordination === "central" && answer.source === "store");
-      // The first request with a guarantee begins the reserve of a fair share, also if its list is denied.
-      const limits = this.#model.targetsOf(requests).flatMap((target) => target.limits);
-      if (requests.length > 1 && limits.some(({ hasGuarantee }) => hasGuarantee)) isDue = false;
       await this.#world.pass(waitMs);
     }
   }

@@ -54,12 +54,6 @@ const FEATURES: Record<string, Feature> = {
   "`sliding-log`": withLimit(LOG),
   "`leaky-bucket`": withLimit(QUEUE),
   "`concurrency`": withLimit(PERMITS),
-  "`fair-share`": withLimit({
-    algorithm: "fair-share",
-    capacity: 1_000,
-    refill: "1000/s",
-    name: "share",
-  }),
   "a soft limit": withLimit({ ...WINDOW, name: "soft", soft: true }),
   units: {
     ...withLimit({ ...WINDOW, name: "tokens", unit: "tokens" }),

@@ -46,7 +46,7 @@ function editFiles(files: DataFiles, paths: RegExp, edit: Edit): DataFiles {
 const editCounts = (files: DataFiles, edit: Edit) => editFiles(files, /^counts/, edit);
 
 const NEWER_PAGES: [name: string, edit: Edit, message: RegExp][] = [
-  ["format", (page) => page.replace(/^\[1,/, "[2,"), /format is 2, not 1: another version/],
+  ["format", (page) => page.replace(/^\[2,/, "[3,"), /format is 3, not 2: another version/],
   ["kind of row", (page) => page.replace(/\["[kp]",/g, '["z",'), /kind "z" needs a newer version/],
   ["algorithm", (page) => page.replaceAll("fixed-window", "new"), /"new" needs a newer version/],
 ];
@@ -74,7 +74,7 @@ for (const [name, edit, message] of NEWER_PAGES) {
 }
 
 test("a Worker and a Durable Object of different versions reject each other", async () => {
-  const newer: Edit = (text) => text.replace(/^\[2,/, "[3,");
+  const newer: Edit = (text) => text.replace(/^\[3,/, "[4,");
   const objects = openObjects();
   const stores = [
     new InObjects(1, async (_, body) => objects.answer(0, newer(body))),
@@ -112,18 +112,18 @@ for (const kind of ["limiter", "serverless limiter"]) {
   }, async (context) => {
     const redis = await redisWith(context);
     const { client, url } = redis;
-    await client.set("tidegate:{ping}:mark", "1 1 v3");
-    await client.set("tidegate:v3:{fixed:ann}", "a newer value");
+    await client.set("tidegate:{ping}:mark", "1 1 v4");
+    await client.set("tidegate:v4:{fixed:ann}", "a newer value");
     const options = kind === "limiter" ? { url } : { client: upstashOver(redis) };
     const { limiter, warnings } = watchedLimiter(context, options);
     await eventually(async () => {
       await limiter.check(ANN);
-      assert.match(warnings.join(), /TIDEGATE_OTHER_VERSION .* in format v3/);
+      assert.match(warnings.join(), /TIDEGATE_OTHER_VERSION .* in format v4/);
     });
-    assert.equal(await client.get("tidegate:v3:{fixed:ann}"), "a newer value");
+    assert.equal(await client.get("tidegate:v4:{fixed:ann}"), "a newer value");
     assert.match(
       (await client.get("tidegate:{ping}:mark"))!,
-      /^1 \d+ v2$/,
+      /^1 \d+ v3$/,
       "the other node finds it",
     );
   });
@@ -133,7 +133,7 @@ test("a count of a newer algorithm in Redis starts anew, with one warning", {
   skip: withoutRedis,
 }, async (context) => {
   const { client, url } = await redisWith(context);
-  const name = "tidegate:v2:{fixed:ann}";
+  const name = "tidegate:v3:{fixed:ann}";
   const number = Buffer.from(new Float64Array([7]).buffer);
   // An announced kind has its count of numbers, so the other limits of its key can be read.
   for (const [rule, used] of [
@@ -189,7 +189,11 @@ test("a peer rejects a request of a newer kind", async () => {
   assert.deepEqual(asked, []);
 });
 
-const editChanges = (edit: Edit) => editFiles(readSample("data-files"), /changes/, edit);
+/** Also removes the checksum, which is optional. */
+const editChanges = (edit: Edit) =>
+  editFiles(readSample("data-files"), /changes/, (text) =>
+    edit(text).replace(/,"checksum":\d+/, ""),
+  );
 
 test("a service does not start on a file of changes in a newer format", (context) => {
   const files = editChanges((text) => text.replace('"format":2', '"format":3'));

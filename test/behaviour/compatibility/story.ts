@@ -41,7 +41,6 @@ const COUNTING: Record<string, PolicyOptions> = {
 
 export const POLICIES: Record<string, PolicyOptions> = {
   ...COUNTING,
-  share: { limits: [{ algorithm: "fair-share", capacity: 100, refill: "100/d" }] },
   permits: { limits: [{ algorithm: "concurrency", limit: 2, ttl: "1h" }] },
   ai: { limits: [{ ...FIXED, unit: "tokens" }] },
   refunds: { limits: [{ algorithm: "token-bucket", capacity: 10, refill: "10/d" }] },
@@ -83,7 +82,6 @@ export async function expectCounts(limiter: Limiter, policies = DIVISIBLE): Prom
 
 export async function writeStory(limiter: Limiter): Promise<void> {
   await writeCounts(limiter, COUNTING);
-  await limiter.check({ policy: "share", key: "ann", cost: 30 });
   await limiter.check(ONCE, { id: "order-1" });
   await limiter.reserve(JOB, { id: "job-1", ttl: "1h" });
   await limiter.reserve(PERMIT, { id: "job-2", ttl: "1h" });
@@ -102,8 +100,6 @@ export async function writeStory(limiter: Limiter): Promise<void> {
 /** It changes the counts. */
 export async function expectStory(limiter: Limiter): Promise<void> {
   await expectCounts(limiter, COUNTING);
-  const shareOf = async (key: string) => (await limiter.peek({ policy: "share", key })).remaining;
-  assert.deepEqual([await shareOf("ann"), await shareOf("bob")], [53, 13], "the common bucket");
   await limiter.check(ONCE, { id: "order-1" });
   assert.deepEqual(await usageOf(limiter, ONCE), [2, 0], "a repeated id counts once");
   assert.deepEqual(await usageOf(limiter, JOB), [0, 5]);

@@ -67,14 +67,19 @@ inEveryWorld("windows of applications", (world) => {
   }
 });
 
-test("hybrid and gossip reject a window from the first request, and accept a small sliding one", () => {
+test("only gossip rejects a window from the first request, and both it and hybrid accept a small sliding one", () => {
   for (const [coordination, algorithm] of [
     ["hybrid", "sliding-log"],
     ["gossip", "sliding-window"],
   ] as const) {
     const open = (limit: Limit) =>
       createLimiter({ clock: manualClock(), coordination, policies: { api: { limits: [limit] } } });
-    assert.throws(() => open(fromFirst(5, "1m")), /policies\.api\.limits.*first-request.*central/);
+    if (coordination === "hybrid") open(fromFirst(5, "1m"));
+    else
+      assert.throws(
+        () => open(fromFirst(5, "1m")),
+        /policies\.api\.limits.*first-request.*central/,
+      );
     const { limits } = open(slidingWindow({ limit: 5, window: "1m" })).describe("api");
     assert.equal(limits[0]!.algorithm, algorithm);
   }

@@ -78,9 +78,10 @@ inEveryStore("billing periods", ({ check, peek, pass, run }) => {
     assert.deepEqual([remaining, resetAfterMs], [599, 11 * DAY_MS]);
   });
 
-  test("a period of another length does not run to its end", async () => {
+  test("a period of another length has a count of its own", async () => {
     await check(fifth, 1_000);
-    assert.equal((await check(quota({ per: "day" }))).retryAfterMs, DAY_MS);
+    assert.equal((await check(quota({ per: "day" }))).remaining, 999);
+    assert.equal((await check(fifth)).allowed, false);
   });
 });
 

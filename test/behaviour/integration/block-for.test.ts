@@ -4,7 +4,6 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
   concurrency,
-  fairShare,
   fixedWindow,
   type Limiter,
   type PolicyOptions,
@@ -115,16 +114,6 @@ inEveryWorld("blockFor", (world) => {
         assert.equal(await isBlocked(limiter), blocked);
       }
     });
-
-  test("a fair share blocks a key that floods, and not a quiet one that finds the bucket empty", async () => {
-    const limiter = open({ limits: [fairShare({ capacity: 100, refill: "100/m" })] });
-    await limiter.check(login);
-    await limiter.check({ ...login, key: "large", cost: 99 });
-    assert.deepEqual([await send(limiter, 2), await isBlocked(limiter)], [0, false]);
-    await world.pass(MINUTE_MS);
-    await send(limiter, 101, "flood");
-    assert.equal(await isBlocked(limiter, "flood"), true);
-  });
 
   test("a limit that denies for longer than the block decides the time to retry", async () => {
     const limiter = open({ limits: [fixedWindow({ limit: 1, window: "1d" })] });

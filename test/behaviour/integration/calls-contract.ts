@@ -330,17 +330,23 @@ export function callsContract(open: OpenLimiter, suite: number): void {
     assert.equal((await held.limiter.settle(permit)).settled, false);
   });
 
-  test("changed limits keep the consumption, from any algorithm to any other and back", async () => {
+  test("a change between any two algorithms keeps the count, or leaves it for an undo", async () => {
+    const familyOf = (algorithm: string) => /bucket|sliding/.exec(algorithm)?.[0] ?? algorithm;
     for (const before of limitsOf(10)) {
       for (const after of limitsOf(20)) {
         const { limiter, policy, request, left } = limiterOf([before]);
         await limiter.check({ ...request, cost: 4 });
         const name = `${before.algorithm} to ${after.algorithm}`;
         limiter.setPolicy(policy, patiently({ limits: [after] }));
-        assert.equal(await left(), 16, name);
-        assert.equal((await limiter.check({ ...request, cost: 3 })).remaining, 13, name);
+        const isKept = familyOf(before.algorithm) === familyOf(after.algorithm);
+        assert.equal(await left(), isKept ? 16 : 20, name);
+        assert.equal(
+          (await limiter.check({ ...request, cost: 3 })).remaining,
+          isKept ? 13 : 17,
+          name,
+        );
         limiter.setPolicy(policy, patiently({ limits: [before] }));
-        assert.equal(await left(), 3, `${name} and back`);
+        assert.equal(await left(), isKept ? 3 : 6, `${name} and back`);
       }
     }
   });

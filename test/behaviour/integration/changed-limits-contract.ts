@@ -1,4 +1,4 @@
-// In every store, a count follows the id of its limit, and carried units keep their age.
+// In every store, new numbers keep the count, and another algorithm or window has a count of its own.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -31,12 +31,13 @@ const fromFirst = (limit: number, window: string | number) =>
 const log = (limit: number, window: number) => slidingLog({ limit, window });
 const bucket = (capacity: number, ms: number) =>
   tokenBucket({ capacity, refill: `${capacity}/${ms}ms` });
-const KINDS = [sliding, fixed, fromFirst, log, bucket];
+const WINDOWS = [sliding, fixed, fromFirst, log];
+const KINDS = [...WINDOWS, bucket];
 
 /** As in a limiter, small sliding windows become logs. */
 function chooserOf(limits: Limit[], plans: Record<string, Limit[]> = {}) {
   const base = { ...readBase("api", { limits }), isExact: true };
-  const read = readLimits("api", "limits", limits, limits);
+  const read = readLimits("api", "limits", limits);
   const standard = createLimitSet({ base, plan: undefined, choice: "" }, read);
   const choose = createChooser(standard, createPlans(standard, plans));
   return (choice: Parameters<typeof choose>[0]) => choose(choice).policies[0]!;
@@ -52,9 +53,12 @@ async function openKey(openStore: OpenStore) {
   const place = openStore(clock);
   await place.clear();
   const store = place.open();
-  async function check(ms: number, policy: Policy, cost = 1, consume = true) {
+  async function setTime(ms: number) {
     clock.setUs(MIDNIGHT_US + 1_000 * ms);
     await place.setClock?.();
+  }
+  async function check(ms: number, policy: Policy, cost = 1, consume = true) {
+    await setTime(ms);
     return store.decide(policy, "k", cost, consume);
   }
   /** Uses the policies in turn, and returns the number of allowed requests. */
@@ -65,12 +69,25 @@ async function openKey(openStore: OpenStore) {
         allowed += 1;
     return allowed;
   }
-  return { check, send };
+  async function reserve(ms: number, policy: Policy, cost: number) {
+    await setTime(ms);
+    const record = { id: "r", ttlUs: 1_000 * MINUTE, holds: true };
+    await store.run({
+      kind: "take",
+      parts: [{ policy, key: "k", cost }],
+      record,
+      receiptUs: record.ttlUs,
+    });
+  }
+  const settle = (policy: Policy, used: number) =>
+    store.run({ kind: "settle", id: "r", parts: [{ policy, key: "k", cost: 0, used }] });
+  return { check, send, reserve, settle };
 }
 
 export function changedLimitsContract(numRuns: number, openStore: OpenStore): void {
   idsContract(openStore);
-  agesContract(openStore);
+  lockoutContract(openStore);
+  settlementContract(openStore);
   historiesContract(numRuns, openStore);
 }
 
@@ -98,14 +115,13 @@ function idsContract(openStore: OpenStore): void {
     }
   });
 
-  test("limits keep their counts if their order, numbers and algorithms change at once", async () => {
+  test("limits keep their counts if their order and numbers change at once", async () => {
     const { check } = await openKey(openStore);
     await check(HOUR, policyOf(bucket(10, MINUTE), sliding(20, DAY)), 7);
     await check(2 * HOUR, policyOf(bucket(10, MINUTE), sliding(20, DAY)), 2);
-    const daily = calendarWindow({ limit: 100, per: "day" });
     const { limits } = await check(
       2 * HOUR,
-      policyOf(fixed(100, HOUR), daily, bucket(100, MINUTE)),
+      policyOf(fixed(100, HOUR), sliding(100, DAY), bucket(100, MINUTE)),
       0,
       false,
     );
@@ -131,19 +147,82 @@ function idsContract(openStore: OpenStore): void {
     }
   });
 
-  test("a single limit keeps its count if its period changes", async () => {
+  test("two buckets that get names and capacities at once keep their own levels", async () => {
+    const { check } = await openKey(openStore);
+    const [fast, slow] = [bucket(10, MINUTE), bucket(20, DAY)];
+    await check(0, policyOf(fast, slow), 7);
+    await check(MINUTE, policyOf(fast, slow), 2);
+    const named = [slow, fast].map((limit, index) => ({
+      ...limit,
+      capacity: 100,
+      name: `n${index}`,
+    }));
+    const { limits } = await check(MINUTE, policyOf(...named), 0, false);
+    assert.deepEqual(
+      limits!.map(({ remaining }) => remaining),
+      [91, 98],
+    );
+  });
+
+  test("with another period, a single bucket keeps its level, and a window its count for an undo", async () => {
     for (const kind of KINDS) {
       for (const period of [MINUTE, DAY]) {
         const { check } = await openKey(openStore);
         await check(12.5 * HOUR, policyOf(kind(100, HOUR)), 80);
-        const { remaining } = await check(12.5 * HOUR, policyOf(kind(150, period)));
-        assert.equal(remaining, 69, `${kind.name}, ${period}`);
+        const changed = (await check(12.5 * HOUR, policyOf(kind(150, period)))).remaining;
+        const undone = (await check(12.5 * HOUR, policyOf(kind(120, HOUR)))).remaining;
+        const expected =
+          kind === bucket ? { changed: 69, undone: 38 } : { changed: 149, undone: 39 };
+        assert.deepEqual({ changed, undone }, expected, `${kind.name}, ${period}`);
       }
     }
   });
 }
 
-function agesContract(openStore: OpenStore): void {
+function lockoutContract(openStore: OpenStore): void {
+  const downgrades: [name: string, large: Limit, small: Limit, waitMs: number][] = [
+    ["its capacity and rate fall", bucket(1_000, 10_000), bucket(10, 10_000), 1_000],
+    [
+      "only its capacity falls",
+      { ...bucket(10, 10_000), capacity: 1_000 },
+      bucket(10, 10_000),
+      1_000,
+    ],
+    ["the plan for the night ends", bucket(10_000, HOUR), bucket(100, HOUR), 36_000],
+  ];
+  for (const [name, large, small, waitMs] of downgrades) {
+    test(`an empty bucket waits for one unit if ${name}, and an undo does not fill it`, async () => {
+      const { check } = await openKey(openStore);
+      const choose = chooserOf([small], { large: [large] });
+      const [usual, raised] = [choose({}), choose({ plan: "large" })];
+      assert.equal((await check(0, raised, raised.maxCost)).allowed, true);
+      assert.equal((await check(0, usual)).retryAfterMs, waitMs);
+      assert.equal((await check(0, raised)).allowed, false);
+      assert.equal((await check(0, usual)).retryAfterMs, waitMs);
+      assert.equal((await check(waitMs, usual)).allowed, true);
+      assert.equal((await check(waitMs, usual)).allowed, false);
+    });
+  }
+
+  test("a lowered bucket is not emptied again if another limit of its list changes", async () => {
+    const { check } = await openKey(openStore);
+    const small = bucket(10, 10_000);
+    await check(0, policyOf({ ...small, capacity: 1_000 }), 1_000);
+    await check(0, policyOf(small));
+    assert.equal((await check(10_000, policyOf(small, fixed(50, DAY)), 10)).allowed, true);
+  });
+
+  test("she used up 1,000 a month six days ago, buys 1,000 a day, and is served at once", async () => {
+    const calendar = (limit: number, ms: number) =>
+      calendarWindow({ limit, per: ms > DAY ? "month" : "day" });
+    for (const kind of [...KINDS, calendar]) {
+      const { check } = await openKey(openStore);
+      await check(9 * HOUR, policyOf(kind(1_000, 30 * DAY)), 1_000);
+      const { remaining } = await check(6 * DAY + 9 * HOUR, policyOf(kind(1_000, DAY)));
+      assert.equal(remaining, kind === bucket ? 199 : 999, kind.name);
+    }
+  });
+
   test("after a sliding 10 a day was 50 for an hour, a key is served 25 hours later", async () => {
     for (const from of [0, 9 * HOUR, 22 * HOUR]) {
       const { check } = await openKey(openStore);
@@ -170,21 +249,49 @@ function agesContract(openStore: OpenStore): void {
     assert.equal(await send(policies, { count: 80, every: 167 }), 80);
   });
 
-  test("a window of 30 days that is eased to 7 ends on day 30 at the latest", async () => {
-    const { check } = await openKey(openStore);
-    const eased = policyOf(fromFirst(10, "7d"));
-    await check(0, policyOf(fromFirst(10, "30d")), 10);
-    assert.equal((await check(29 * DAY, eased)).retryAfterMs, DAY);
-    assert.equal((await check(30 * DAY, eased, 10)).allowed, true);
-  });
-
   test("if 1,000 a day become 100 an hour, the units of the morning do not fill the hour", async () => {
-    for (const kind of KINDS) {
+    for (const kind of WINDOWS) {
       const { check } = await openKey(openStore);
       for (let hour = 0; hour < 5; hour += 1)
         await check(hour * HOUR, policyOf(kind(1_000, DAY)), 100);
       assert.equal((await check(8 * HOUR, policyOf(kind(100, HOUR)), 85)).allowed, true, kind.name);
     }
+  });
+}
+
+function settlementContract(openStore: OpenStore): void {
+  const usual = bucket(100_000, MINUTE);
+  const cases: [
+    name: string,
+    before: Limit,
+    after: Limit,
+    estimate: number,
+    used: number,
+    left: number,
+  ][] = [
+    ["a faster bucket", usual, { ...usual, refill: "200000/m" }, 64_000, 500, 99_500],
+    ["a slower bucket", usual, { ...usual, refill: "1000/h" }, 64_000, 500, 99_500],
+    ["a larger bucket", usual, { ...usual, capacity: 200_000 }, 64_000, 500, 199_500],
+    ["a smaller bucket, until it is full", usual, bucket(10_000, MINUTE), 64_000, 500, 10_000],
+    ["a sliding window that was a log", sliding(20, MINUTE), sliding(30, MINUTE), 15, 5, 25],
+    ["a sliding window that became a log", sliding(30, MINUTE), sliding(20, MINUTE), 15, 5, 15],
+  ];
+  for (const [name, before, after, estimate, used, left] of cases) {
+    test(`the rest of an estimate comes back to ${name}`, async () => {
+      const { check, reserve, settle } = await openKey(openStore);
+      await reserve(5_000, policyOf(before), estimate);
+      await settle(policyOf(after), used);
+      assert.equal((await check(5_000, policyOf(after), 0, false)).remaining, left);
+    });
+  }
+
+  test("the rest of an estimate frees no units of a new window", async () => {
+    const { check, reserve, settle } = await openKey(openStore);
+    const hourly = policyOf(fixed(100, HOUR));
+    await reserve(0, policyOf(fixed(100, MINUTE)), 60);
+    await check(0, hourly, 80);
+    await settle(hourly, 5);
+    assert.equal((await check(0, hourly)).remaining, 19);
   });
 }
 
@@ -194,9 +301,9 @@ const rules = fc.record({
   units: sizes,
   ms: fc.constantFrom(1_000, 1_000, 3_000, 10_000),
 });
-/** Definitions of one period that can alternate: the windows of the clock and the log, or one other algorithm. */
+/** Definitions that differ only in their numbers. */
 const alternatives = fc
-  .constantFrom<typeof KINDS>([sliding], [sliding, fixed, log], [fromFirst], [bucket])
+  .constantFrom<typeof KINDS>([sliding], [sliding, log], [fixed], [fromFirst], [bucket])
   .chain((kinds) =>
     fc.array(fc.record({ kind: fc.constantFrom(...kinds), units: sizes, ms: fc.constant(1_000) }), {
       minLength: 2,
@@ -206,7 +313,7 @@ const alternatives = fc
 const changes = fc.oneof(
   fc.tuple(rules, rules).map((all) => ({ all, maxChanges: 1 })),
   fc
-    .oneof(fc.tuple(rules, rules), alternatives)
+    .oneof(fc.tuple(rules, rules), fc.tuple(rules, rules, rules), alternatives)
     .map((all) => ({ all, maxChanges: Number.POSITIVE_INFINITY })),
 );
 const steps = fc.array(
@@ -221,14 +328,12 @@ const steps = fc.array(
 function historiesContract(numRuns: number, openStore: OpenStore): void {
   test("a caller who keeps every limit that was ever in force is not denied", async () => {
     const property = fc.asyncProperty(changes, steps, async ({ all, maxChanges }, history) => {
+      // The level of a bucket with a long period can fill one with a short period.
+      fc.pre(new Set(all.filter(({ kind }) => kind === bucket).map(({ ms }) => ms)).size <= 1);
       const { check } = await openKey(openStore);
       const policies = all.map(({ kind, units, ms }) => policyOf(kind(units, ms)));
-      // An estimate can count a unit for one more window: that of a sliding window, or of a window after a bucket.
-      const estimates = all.filter(
-        ({ kind, units }) =>
-          (kind === sliding && units > 20) ||
-          (kind === fixed && all.slice(0, maxChanges).some((old) => old.kind === bucket)),
-      );
+      // The estimate of a sliding window can count a unit for one more window.
+      const estimates = all.filter(({ kind, units }) => kind === sliding && units > 20);
       const lateMs = Math.max(0, ...estimates.map(({ ms }) => ms));
       const taken: number[] = [];
       let [now, turn] = [0, 0];
@@ -244,19 +349,15 @@ function historiesContract(numRuns: number, openStore: OpenStore): void {
     await fc.assert(property, { numRuns });
   });
 
-  test("a bucket in turn with a window allows its rate, and locks nobody out", async () => {
+  test("a key that alternates between two algorithms gets each limit once", async () => {
     for (const kind of [sliding, fixed]) {
       const { send } = await openKey(openStore);
-      const [first, second] = [policyOf(bucket(30, 1_000)), policyOf(kind(30, 1_000))];
-      const allowed = await send([first, first, second, first, second, second], {
-        count: 384,
-        every: 13,
-      });
-      assert.ok(allowed >= 4 * 30 && allowed <= 6 * 30, `${kind.name}: ${allowed} in 5 s`);
+      const policies = [policyOf(bucket(30, 1_000)), policyOf(kind(25, 1_000))];
+      assert.equal(await send(policies, { count: 100 }), 55, kind.name);
     }
   });
 
-  test("definitions in turn allow no more than the largest", async () => {
+  test("numbers in turn allow no more than the largest", async () => {
     const property = fc.asyncProperty(alternatives, fc.nat(999), async (all, from) => {
       const policies = all.map(({ kind, units }) => policyOf(kind(units, 1_000)));
       const { send } = await openKey(openStore);

@@ -84,13 +84,14 @@ inEveryStore("absent limits", ({ check, peek, run, pass }) => {
     await check(policyOf([daily]), 40);
     assert.deepEqual(await remainingOf(policyOf([minute, daily])), [50, 960]);
     assert.equal((await check(policyOf([minute]))).remaining, 49);
-    const log = slidingLog({ name: "daily", limit: 100, window: "1d" });
-    assert.deepEqual(await remainingOf(policyOf([minute, log])), [49, 60], "an absent name");
+    const lowered = { ...daily, limit: 100 };
+    assert.deepEqual(await remainingOf(policyOf([minute, lowered])), [49, 60], "an absent name");
   });
 
   for (const { name, limitOf } of ALGORITHMS) {
     test(`a change to a faster limit and its undo hand out nothing: ${name}`, async () => {
-      for (const named of [{}, { name: "quota" }]) {
+      // Under one name, a faster bucket only has new numbers, so it refills the same count.
+      for (const named of name.endsWith("bucket") ? [{}] : [{}, { name: "quota" }]) {
         const slow = policyOf([{ ...limitOf(3), ...named }]);
         await run({ kind: "reset", part: partOf(slow) });
         await check(slow, 3);
@@ -102,12 +103,6 @@ inEveryStore("absent limits", ({ check, peek, run, pass }) => {
       }
     });
   }
-
-  test("a limit that returns takes over the larger use", async () => {
-    await check(policyOf([daily]), 10);
-    await check(policyOf([{ ...burst, name: "daily" }]), 20);
-    assert.deepEqual(await remainingOf(policyOf([daily])), [970]);
-  });
 
   test("permits stay held while their limit is absent, and can be released", async () => {
     const jobs = policyOf([concurrency({ name: "jobs", limit: 5, ttl: "1h" })]);
@@ -137,23 +132,13 @@ inEveryStore("absent limits", ({ check, peek, run, pass }) => {
   });
 
   test("a settlement after an undo frees no units from before the change", async () => {
-    const quota = (period: string) =>
-      policyOf([tokenBucket({ name: "quota", capacity: 10, refill: `10/${period}` })]);
+    const quota = (window: string) => policyOf([fixedWindow({ name: "quota", limit: 10, window })]);
     await check(quota("1d"), 8);
     await check(quota("1s"), 1);
     await pass(2_000);
     await reserve(quota("1s"), 8);
     await settle(quota("1d"), 0);
     assert.deepEqual(await remainingOf(quota("1d")), [2]);
-  });
-
-  test("a limit that returns is charged with the units that its replacement still counts", async () => {
-    const quota = (window: string) => policyOf([fixedWindow({ name: "quota", limit: 10, window })]);
-    await check(quota("1d"), 6);
-    await check(quota("1s"), 1);
-    await pass(2_000);
-    await check(quota("1s"), 3);
-    assert.deepEqual(await remainingOf(quota("1d")), [1]);
   });
 
   test("a receipt frees no later units after its bucket was absent", async () => {

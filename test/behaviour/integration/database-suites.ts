@@ -5,7 +5,6 @@ import { test } from "node:test";
 import type { Clock } from "tidegate";
 import { askFor } from "tidegate-test-support/account";
 import { withEdges, withSomeEdges } from "tidegate-test-support/edges";
-import { FAIR_SHARES } from "tidegate-test-support/fair-share-histories";
 import { FLEET_SIZE, type FleetDatabase, insist, startFleet } from "tidegate-test-support/fleet";
 import {
   ALGORITHMS,
@@ -28,7 +27,6 @@ const HISTORIES = {
   ),
   leases: withSomeEdges(withPlainLists(BUSY_LEASES)),
   "changing limits": withSomeEdges(withLists(CHANGING_LIMITS)),
-  "fair shares": withSomeEdges(withLists(FAIR_SHARES)),
   waiters: withSomeEdges(withWaiters(CHANGING_LIMITS)),
 };
 

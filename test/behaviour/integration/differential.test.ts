@@ -6,8 +6,8 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { type TestContext, test } from "node:test";
+import type { AlgorithmName } from "tidegate";
 import { withEdges, withSomeEdges } from "tidegate-test-support/edges";
-import { FAIR_SHARES } from "tidegate-test-support/fair-share-histories";
 import {
   ALGORITHMS,
   BUSY_LEASES,
@@ -19,12 +19,11 @@ import { withLists, withPlainLists, withWaiters } from "tidegate-test-support/li
 import { MOVING_PERIODS } from "tidegate-test-support/moving-histories";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { isRelease, onlyLong, sized } from "tidegate-test-support/size";
-import type { Algorithm } from "../../../packages/tidegate/test/support/any-limit.ts";
 
 const HISTORIES = isRelease ? 2_000 : sized(400, 40);
 const SEEDS = JSON.parse(
   readFileSync(new URL("../../fixtures/differential-seeds.json", import.meta.url), "utf8"),
-) as { algorithm: Algorithm; seed: number; restarts: boolean; numRuns?: number }[];
+) as { algorithm: AlgorithmName; seed: number; restarts: boolean; numRuns?: number }[];
 
 /** Each test has its own Redis. A test that exceeds its time then ends with it, and cannot spoil the next ones. */
 async function startOwnRedis(context: TestContext): Promise<RedisServer> {
@@ -73,16 +72,10 @@ test("memory and Redis end the same units while periods move", {
 
 test("memory and Redis give waiters the same turns", { skip: withoutRedis }, async (context) => {
   const server = await startOwnRedis(context);
-  for (const histories of [CHANGING_LIMITS, FAIR_SHARES, historyArbitrary("concurrency", true)])
+  for (const histories of [CHANGING_LIMITS, historyArbitrary("concurrency", true)])
     await holdEqual(server, withSomeEdges(withWaiters(histories)), { numRuns: sized(200, 10) });
   const paces = withWaiters(historyArbitrary("leaky-bucket", true));
   await holdEqual(server, withSomeEdges(paces), { numRuns: 30 });
-});
-
-test("memory and Redis divide a fair share alike", { skip: withoutRedis }, async (context) => {
-  await holdEqual(await startOwnRedis(context), withSomeEdges(withLists(FAIR_SHARES)), {
-    numRuns: sized(400, 15),
-  });
 });
 
 for (const algorithm of ALGORITHMS) {

@@ -104,11 +104,11 @@ export function expressContract({ rateLimit }: Pick<typeof ExpressRateLimit, "ra
 
   hostContract(async (...args) => (await start(...args)).url);
 
-  test("a changed window keeps the count", async (t) => {
+  test("a changed window has a count of its own", async (t) => {
     const store = (await startScene(t)).createStore();
     assert.equal(await statuses((await start(t, { store, prefix: "a" }, 2)).url, 1), "200");
     const { url } = await start(t, { store, prefix: "a" }, 2, { windowMs: 2 * HOUR_MS });
-    assert.equal(await statuses(url, 2), "200 429");
+    assert.equal(await statuses(url, 3), "200 200 429");
   });
 
   for (const kind of ["pass", "refuse"] as const) {

@@ -47,20 +47,29 @@ const SOON = NOW_US + 3_600_000_000;
 const MANY = new Array<number>(20_000).fill(1);
 
 const FOREIGN: readonly Buffer[] = [
-  ...["", "|", ";", ";;|", "0", "hello", '{"count":5}', "tb", "tb,100000,1", "tb,100000,1|"].map(
-    (text) => {
-      return Buffer.from(text);
-    },
-  ),
+  ...[
+    "",
+    "|",
+    ";",
+    ";;|",
+    "0",
+    "hello",
+    '{"count":5}',
+    "tb",
+    "tb,100000,1,10",
+    "tb,100000,1,10|",
+  ].map((text) => {
+    return Buffer.from(text);
+  }),
   // Possible values of a newer version.
   bytesOf("zz,1|", SOON, 5),
-  bytesOf("zz,1;tb,100000,1|", SOON, 5, SOON, 5),
-  bytesOf("tb,100000,1;zz,1|", SOON, 5, SOON, 5),
+  bytesOf("zz,1;tb,100000,1,10|", SOON, 5, SOON, 5),
+  bytesOf("tb,100000,1,10;zz,1|", SOON, 5, SOON, 5),
   bytesOf("tb2,100000,1|", SOON, 5),
-  bytesOf("tb,100000,1,7|", SOON, 5),
+  bytesOf("tb,100000,1|", SOON, 5),
   bytesOf("tb,100000|", SOON, 5),
-  bytesOf("tb,100000,1#|", SOON, 5),
-  bytesOf("2:tb,100000,1|", SOON, 5),
+  bytesOf("tb,100000,1,10#|", SOON, 5),
+  bytesOf("2:tb,100000,1,10|", SOON, 5),
   bytesOf("fwx,3600000000|", NOW_US, 5),
   bytesOf("fw3600000000|", NOW_US, 5),
   bytesOf("fw,3600000000,|", NOW_US, 5),
@@ -75,20 +84,20 @@ const FOREIGN: readonly Buffer[] = [
   ),
   ...["0,0", "0,1", "1,0", "9".repeat(40), `1,${"9".repeat(40)}`, `${"9".repeat(40)},7`].map(
     (rule) => {
-      return bytesOf(`tb,${rule}|`, SOON, 5);
+      return bytesOf(`tb,${rule},10|`, SOON, 5);
     },
   ),
   // Known rules with numbers that no version writes.
   ...[Number.NaN, Number.POSITIVE_INFINITY, 1e300, -5].flatMap((wrong) => [
-    bytesOf("tb,100000,1|", wrong, 5),
-    bytesOf("tb,1000000,3|", SOON, wrong),
+    bytesOf("tb,100000,1,10|", wrong, 5),
+    bytesOf("tb,1000000,3,10|", SOON, wrong),
     bytesOf("fw,3600000000|", NOW_US, wrong),
     bytesOf("sw,3600000000|", NOW_US, 5, wrong),
     bytesOf("sl,3600000000|", wrong, NOW_US, NOW_US),
-    bytesOf("fw,3600000000;tb,100000,1|", NOW_US, 5, wrong, 5),
-    bytesOf("tb,7,3|", wrong, wrong),
+    bytesOf("fw,3600000000;tb,100000,1,10|", NOW_US, 5, wrong, 5),
+    bytesOf("tb,7,3,10|", wrong, wrong),
   ]),
-  bytesOf("tb,100000,1|", ...MANY),
+  bytesOf("tb,100000,1,10|", ...MANY),
   bytesOf(`${"fw,1;".repeat(10_000)}|`, ...MANY),
 ];
 
@@ -173,7 +182,7 @@ describe("foreign values", { skip: withoutRedis }, () => {
 
   test("random bytes and truncated values are ignored", async () => {
     const policies = LIMITS.map((limits) => createPolicy("api", { limits }));
-    const whole = bytesOf("fw,3600000000;tb,100000,1|", NOW_US, 5, SOON, 5);
+    const whole = bytesOf("fw,3600000000;tb,100000,1,10|", NOW_US, 5, SOON, 5);
     const bytes = fc.oneof(
       fc.uint8Array({ maxLength: 60 }).map((list) => Buffer.from(list)),
       fc

@@ -45,13 +45,10 @@ inEveryStore("spent units", ({ check, peek, run, pass }) => {
       assert.equal(await used(), 5_000);
     });
 
-    test(`another rule takes over a whole settlement: ${rule.algorithm}`, async () => {
+    test(`a raised limit takes over a whole settlement: ${rule.algorithm}`, async () => {
       await reserve(upTo(1_000), 1, "job");
       await settle(upTo(1_000), 5_000, "job");
-      const hourly = policyOf([
-        { algorithm: "fixed-window", limit: 9_000, window: "1h", name: "quota" },
-      ]);
-      assert.equal((await check(hourly)).remaining, 3_999);
+      assert.equal((await check(upTo(9_000))).remaining, 3_999);
     });
 
     test(`the largest costs cannot overflow a count: ${rule.algorithm}`, async () => {

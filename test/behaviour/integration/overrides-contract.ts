@@ -32,6 +32,17 @@ export function overridesContract(open: OpenLimiter, suite: number): void {
     }
   });
 
+  test("an override and its count follow the only limit to another period or a name", async () => {
+    const bucket = tokenBucket({ capacity: 10, refill: "10/s" });
+    for (const change of [{ refill: "600/m" }, { name: "burst" }]) {
+      const { limiter, policy, request } = limiterOf([bucket]);
+      limiter.setOverride(policy, "k*", { limits: [tokenBucket({ capacity: 25, refill: "1/d" })] });
+      await limiter.check({ ...request, cost: 5 });
+      limiter.setPolicy(policy, { limits: [{ ...bucket, ...change }], timeout: "1s" });
+      assert.equal(await unitsAllowed(limiter, request, 1), 20);
+    }
+  });
+
   test("an override for the minute leaves the daily limit of another request alone", async () => {
     for (const window of ["1m", "1h", "1d"]) {
       const { limiter, policy, request } = limiterOf([per(window, 100)]);

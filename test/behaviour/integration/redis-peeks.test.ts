@@ -71,7 +71,7 @@ describe("peeks in Redis", { skip: withoutRedis }, () => {
     await store.ping();
     const fast = policyOf([tokenBucket({ capacity: 100, refill: "100/s" })]);
     const hoursOf = async (name: string) => {
-      return Math.round((await server.client.pttl(`life:v2:{api:k}${name}`)) / HOUR_MS);
+      return Math.round((await server.client.pttl(`life:v3:{api:k}${name}`)) / HOUR_MS);
     };
     await store.decide(policyOf([slidingLog({ limit: 3, window: "5h" })]), "k", 1, true);
     for (let time = 0; time < 2; time += 1) await store.decide(fast, "k", 1, true);

@@ -169,7 +169,7 @@ describe("work in Redis", { skip: withoutRedis }, () => {
   test("trap 13: a full Redis rejects all work, stores nothing for it, and recovers", async () => {
     await limiter.check({ policy: "log", key: "known" });
     await server.client.config("SET", "maxmemory", "1");
-    const names = await server.client.keys("tidegate:v2:*");
+    const names = await server.client.keys("tidegate:v3:*");
     try {
       for (const key of ["known", "new"]) {
         const full = { code: "STORE_UNAVAILABLE", message: /^Redis gave no answer: OOM / };
@@ -180,7 +180,7 @@ describe("work in Redis", { skip: withoutRedis }, () => {
         await assert.rejects(limiter.check({ policy: "log", key }, { id: "1" }), full);
       }
       assert.equal((await limiter.peek({ policy: "log", key: "known" })).remaining, 19);
-      assert.deepEqual((await server.client.keys("tidegate:v2:*")).sort(), names.sort());
+      assert.deepEqual((await server.client.keys("tidegate:v3:*")).sort(), names.sort());
       await limiter.reset({ policy: "log", key: "known" });
     } finally {
       await server.client.config("SET", "maxmemory", "0");
@@ -222,7 +222,7 @@ describe("work in Redis", { skip: withoutRedis }, () => {
     assert.ok(names.length > 20, names.join("\n"));
     // The limiter of the key "ping" checks the connection.
     const known =
-      /^tidegate:\{ping\}(:.+)?$|^tidegate:v2:\{(bucket|log|mixed|job):[^}]+\}(:sl,\d+|:cc|:id:.+)?$/s;
+      /^tidegate:\{ping\}(:.+)?$|^tidegate:v3:\{(bucket|log|mixed|job):[^}]+\}(:sl,\d+|:cc|:id:.+)?$/s;
     for (const name of names) {
       assert.match(name, known);
       const ttlMs = await server.client.pttl(name);

@@ -1,9 +1,9 @@
-// Both stages of the Redis script give the same answers, and store the same bytes with the same expiries. So do
-// takeShare() and take(). The differential test compares only answers, and replaces the expiries.
+// Both stages of the Redis script give the same answers, and store the same bytes with the same expiries.
+// The differential test compares only answers, and replaces the expiries.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { calendarWindow, fairShare, fixedWindow, slidingWindow, tokenBucket } from "tidegate";
+import { calendarWindow, fixedWindow, slidingWindow, tokenBucket } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
 import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
 import { nameTwins } from "tidegate-test-support/name-twins";
@@ -22,10 +22,6 @@ const LIMITS = [
   calendarWindow({ limit: 60, per: "day" }),
 ];
 
-const SHARES = [undefined, "2/s"].map((guaranteed) => {
-  return createPolicy("api", { limits: [fairShare({ capacity: 20, refill: "5/s", guaranteed })] });
-});
-
 const HOLDING = ["reserve", "reserve", "reserve", "settle", "settle"];
 
 const steps = fc.array(
@@ -41,7 +37,7 @@ type Step = typeof steps extends fc.Arbitrary<(infer One)[]> ? One : never;
 
 function run(store: StoreProtocol, policy: Policy, key: string, { call, units, node }: Step) {
   const part = { policy, key, cost: units };
-  if (call === "check" || policy.fairShare) return store.decide(policy, key, units, true);
+  if (call === "check") return store.decide(policy, key, units, true);
   if (call === "list") return store.run({ kind: "take", parts: [part] });
   if (call === "reset") return store.run({ kind: "reset", part });
   const id = `${node}${units % 2}`;
@@ -76,7 +72,7 @@ test("both stages of the script agree", { skip: withoutRedis }, async (context) 
     `call('SET', key .. ':ends', lastExpiryText) ${expire}`,
   );
   const second = replace(
-    replace(both, "commons and letter == 't'", "false"),
+    both,
     "for position = 1, #values do",
     "nextKey = 1 for position = 1, 0 do",
   );
@@ -86,8 +82,7 @@ test("both stages of the script agree", { skip: withoutRedis }, async (context) 
   const sides = [open("both", both), open("second", second)];
   let keys = 0;
   const limits = fc.shuffledSubarray(LIMITS, { minLength: 1, maxLength: 2 }).map(nameTwins);
-  const plain = limits.map((own) => createPolicy("api", { limits: own }));
-  const policies = fc.oneof({ arbitrary: plain, weight: 4 }, fc.constantFrom(...SHARES));
+  const policies = limits.map((own) => createPolicy("api", { limits: own }));
   const property = fc.asyncProperty(policies, steps, async (policy, history) => {
     const key = `k${keys++}`;
     for (const step of history) {

@@ -8,7 +8,6 @@ import {
   fixedWindow,
   type Limiter,
   type PolicyOptions,
-  slidingLog,
   slidingWindow,
   tokenBucket,
 } from "tidegate";
@@ -197,12 +196,8 @@ export function storeContract(
       assert.equal(await asked([tokenBucket({ capacity: 100, refill: "1/1h" })], 60), 40);
       assert.equal(await asked([tokenBucket({ capacity: 150, refill: "1/1h" })], 0), 90);
       assert.equal(await asked([tokenBucket({ capacity: 150, refill: "1/2h" })], 0), 90);
-      assert.equal(await asked([fixedWindow({ limit: 70, window: AGES })], 0), 10);
-      const two = [
-        fixedWindow({ limit: 70, window: AGES }),
-        fixedWindow({ limit: 8, window: "36499d" }),
-      ];
-      assert.equal(await asked(two, 0), 8);
+      assert.equal(await asked([fixedWindow({ limit: 70, window: AGES })], 5), 65);
+      assert.equal(await asked([fixedWindow({ limit: 80, window: AGES })], 0), 75);
     });
 
     test("a limit keeps its count if others are added before it", async () => {
@@ -211,22 +206,21 @@ export function storeContract(
       const hour = slidingWindow({ limit: 100, window: "1h" });
       const spend = { limit: 50, window: "36499d" };
       await limiterWith([fixedWindow({ ...spend, name: "spend" }), month], policy).check("k", 7);
-      // The month is found by its kind and window, the other by its name, although its kind has changed.
-      const log = slidingLog({ ...spend, name: "spend" });
-      const { check } = limiterWith([hour, month, log], policy);
+      // The month is found by its window, the other by its name.
+      const named = fixedWindow({ ...spend, name: "spend" });
+      const { check } = limiterWith([hour, month, named], policy);
       const denied = await check("k", 4);
       assert.deepEqual([denied.allowed, denied.remaining], [false, 3]);
-      assert.equal((await limiterWith([hour, log], policy).check("k", 0)).remaining, 43);
+      assert.equal((await limiterWith([hour, named], policy).check("k", 0)).remaining, 43);
     });
 
-    test("two definitions at once, as in a rolling deploy, allow no more than the larger", async () => {
+    test("several buckets at once, as in a rolling deploy, allow no more than the largest", async () => {
       const policy = `rolling${suite}`;
       const definitions = [
         tokenBucket({ capacity: 100, refill: "1/1h" }),
         tokenBucket({ capacity: 20, refill: "1/1h" }),
-        tokenBucket({ capacity: 30, refill: "7/2h" }),
-        fixedWindow({ limit: 40, window: AGES }),
-        tokenBucket({ capacity: 10, refill: "1/1d" }),
+        tokenBucket({ capacity: 30, refill: "7/1h" }),
+        tokenBucket({ capacity: 10, refill: "2/1h" }),
       ];
       const nodes = definitions.map((limit) => limiterWith([limit], policy));
       let allowed = 0;

@@ -49,7 +49,7 @@ describe("permits, in 8 processes at once", { skip: onlyLong || withoutRedis }, 
               extendedMs,
             );
           }
-          const name = `tidegate:v2:{expiring:${key}}:cc`;
+          const name = `tidegate:v3:{expiring:${key}}:cc`;
           const units = Number(await redis.client.eval(HELD_NOW, 1, name));
           assert.ok(units <= limit, `Redis holds ${units} of ${limit} units of ${key}`);
         }

@@ -3,7 +3,6 @@
 
 import {
   concurrency,
-  fairShare,
   fixedWindow,
   type PolicyOptions,
   slidingLog,
@@ -72,16 +71,6 @@ export const policies: Readonly<Record<PolicyName, PolicyOptions>> = {
   expiring: { limits: [concurrency({ limit: LIMITS.expiring, ttl: TTL_MS })] },
   guarded: { limits: [concurrency({ limit: LIMITS.guarded, ttl: TTL_MS })] },
 };
-
-/** A bucket that regains one unit a day, beside a limit of each key. */
-export const SHARED_UNITS = 20_000;
-export const SHARED = {
-  limits: [
-    fairShare({ capacity: SHARED_UNITS, refill: "1/d" }),
-    fixedWindow({ limit: SHARED_UNITS, window: AGE }),
-  ],
-  plans: { heavy: [fairShare({ weight: 4 })] },
-} satisfies PolicyOptions;
 
 export const QUOTA_UNITS = 1_000;
 const quotaOf = (soft: boolean) => ({

@@ -37,7 +37,7 @@ describe("turns of four processes", { skip: withoutRedis }, () => {
     /** Resolves when Redis has recorded a waiter that came more than a second ago. */
     const untilOld = () =>
       eventually(async () => {
-        const entry = await redis.client.getBuffer(`tidegate:v2:{guarded:${key}}:waiter`);
+        const entry = await redis.client.getBuffer(`tidegate:v3:{guarded:${key}}:waiter`);
         assert.ok(entry!.readDoubleLE(0) / 1_000 < (await nowMs(redis.client)) - 1_000);
       });
     return {

@@ -14,7 +14,7 @@ import { redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts, patient } from "tidegate-test-support/patient";
 import type { Answer, Ask, WorkerCalls } from "tidegate-test-support/worker-calls";
-import { BUDGETS, policies, QUOTAS, SHARED } from "./policies.ts";
+import { BUDGETS, policies, QUOTAS } from "./policies.ts";
 
 process.on("disconnect", () => process.exit());
 extendTimeouts();
@@ -32,7 +32,7 @@ async function openStore(url: string): Promise<Store> {
 async function connect(): Promise<Limiter> {
   const opened = createLimiter({
     store: await openStore(process.argv[2]!),
-    policies: patient({ ...policies, ...BUDGETS, ...QUOTAS, shared: SHARED }),
+    policies: patient({ ...policies, ...BUDGETS, ...QUOTAS }),
   });
   // Eight processes that start together keep a busy machine so busy that a connection may be late. In a Cluster, the
   // keys are on all masters.

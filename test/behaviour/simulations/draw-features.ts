@@ -1,6 +1,6 @@
-// Adds the features of a request to a scenario: units, plans, overrides, fair shares, permits and settlements.
+// Adds the features of a request to a scenario: units, plans, overrides, permits and settlements.
 
-import { concurrency, fairShare, type Limit, tokenBucket } from "tidegate";
+import { concurrency, type Limit, tokenBucket } from "tidegate";
 import { readLimitId } from "tidegate/internal/options";
 import { type ConfigurationOptions, type Scenario, validateScenario } from "tidegate-simulator";
 import { chance, type SeededRandom } from "tidegate-test-support/seeded-random";
@@ -13,19 +13,15 @@ export function withFeatures(scenario: Scenario, random: SeededRandom): Scenario
     capacity: random.between(10, 900),
     refill: `${random.between(10, 900)}/s`,
   });
-  const shares = some(0.5, fairShare({ ...bucket(), unit: random.pick([undefined, "tokens"]) }));
   const added: Limit[] = [
-    ...shares,
     ...some(0.5, tokenBucket({ ...bucket(), unit: "tokens" })),
     ...some(
       hasBackend ? 0.4 : 0,
       concurrency({ limit: random.between(1, 20), ttl: random.pick([50, 2_000]) }),
     ),
   ];
-  const [pro, raised] = [{ weight: 4 }, { guaranteed: "5/s" }].map((own) => [
-    tokenBucket(bucket()),
-    ...shares.map(({ unit }) => fairShare({ ...own, unit })),
-  ]) as [Limit[], Limit[]];
+  const pro = [tokenBucket(bucket())];
+  const raised = tokenBucket(bucket());
   const traffic = scenario.traffic.map((stream) => ({
     ...stream,
     cost: { tokens: random.between(1, 20) },
@@ -47,7 +43,7 @@ export function withFeatures(scenario: Scenario, random: SeededRandom): Scenario
       plans: { pro },
       overrides: keys.map((key) => ({
         key,
-        limits: raised.with(0, { ...raised[0]!, name: readLimitId(given.limits[0]!) }),
+        limits: [{ ...raised, name: readLimitId(given.limits[0]!) }],
       })),
     };
     return "checked" in validateScenario({ ...next, configurations: { one } }) ? [[name, one]] : [];

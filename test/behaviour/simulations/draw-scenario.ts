@@ -152,7 +152,7 @@ function drawLimits(random: SeededRandom): Limit[] {
   return chance(random) < 0.2 ? [first, random.pick(draws)()] : [first];
 }
 
-/** Returns every coordination that the limits support. Logs and queues can neither be leased nor counted by gossip. */
+/** Returns every coordination that the limits support. Gossip cannot count logs and queues. */
 function drawConfigurations(
   random: SeededRandom,
   limits: readonly Limit[],

@@ -8,7 +8,15 @@ import { eventually } from "tidegate-test-support/eventually";
 import { createConfiguration } from "../../../packages/server/src/configuration.ts";
 import { startNode } from "../../../packages/server/test/frontends/admin/support.ts";
 import { ROOT } from "../../tidy/repository-files.ts";
-import { openDashboard, press, save, see, visit } from "./dashboard-browser.ts";
+import {
+  assertUsable,
+  openDashboard,
+  press,
+  save,
+  see,
+  submit,
+  visit,
+} from "./dashboard-browser.ts";
 
 test("a raised burst does not replace the daily limit that a deployment lists first", async (t) => {
   const burst = tokenBucket({ capacity: 20, refill: "1000/s" });
@@ -40,4 +48,21 @@ test("a raised burst does not replace the daily limit that a deployment lists fi
   await page.reload();
   await see(page, /still in force: 100 in any 1d/);
   await shoot("deployed");
+});
+
+test("another window is saved only after a warning", async (t) => {
+  const limits = [slidingLog({ limit: 100, window: "1d" })];
+  const { service, changes } = await startNode(t, { policies: { api: { limits } } });
+  const page = await openDashboard(t, { adminPort: service.addresses.admin.port });
+  await visit(page, "key?policy=api&key=ada");
+  await press(page, "Override limits");
+  await page.getByLabel("Window", { exact: true }).fill("1h");
+  await submit(page);
+  await page.getByText(/hands out a fresh limit: 100 in any 1h/).waitFor();
+  assert.deepEqual(await changes(), []);
+  await page.screenshot({ path: join(ROOT, "node_modules/.cache/screenshots/override-fresh.png") });
+  await assertUsable(page);
+  await page.getByLabel("Hand out the fresh limit").check();
+  await save(page);
+  assert.equal((await changes()).length, 1);
 });

@@ -244,6 +244,8 @@ test("limits are edited, downloaded and reverted", async (t) => {
   await submit(page);
   await see(page.getByRole("alert"), /window.*soon/);
   await page.getByLabel("Window", { exact: true }).fill("1d");
+  await submit(page);
+  await page.getByLabel("Hand out the fresh limit").check();
   await save(page);
   assert.equal((await check(node, KEY, 2)).allowed, false);
   const limits = [{ algorithm: "sliding-log", limit: 1, window: "1d" }];

@@ -7,7 +7,6 @@ import { Redis } from "ioredis";
 import {
   concurrency,
   createLimiter,
-  fairShare,
   fixedWindow,
   slidingLog,
   tokenBucket,
@@ -33,12 +32,6 @@ const policies = patient({
   window: { limits: [fixedWindow({ limit: 10, window: "36500d" })] },
   pair: { limits: [fixedWindow({ limit: 20, window: "36500d" })] },
   leased: { limits: [tokenBucket({ capacity: 10, refill: "1/d" })], coordination: "hybrid" },
-  fair: {
-    limits: [
-      fairShare({ capacity: 30, refill: "1/d" }),
-      fixedWindow({ limit: 5, window: "36500d" }),
-    ],
-  },
   jobs: { limits: [concurrency({ limit: 2, ttl: "1h" })] },
 });
 
@@ -86,12 +79,6 @@ async function assertExact(context: TestContext, options: RedisStoreOptions): Pr
   }
   assert.deepEqual(passed, { bucket: 400, log: 400, leased: 400, window: 400 });
   assert.equal((await limiter.peek({ policy: "pair", key: KEYS[0]! })).remaining, 10);
-
-  const shares = await Promise.all(KEYS.map((key) => limiter.reserve({ policy: "fair", key })));
-  const held = shares.filter(({ allowed }) => allowed);
-  assert.equal(held.length, 30);
-  await limiter.settle(held[0]!, 0);
-  assert.equal((await limiter.check({ policy: "fair", key: "new" })).allowed, true);
 
   const reservation = await limiter.reserve({ policy: "log", key: "a", cost: 9 });
   assert.equal((await limiter.settle(reservation, 4)).remaining, 6);

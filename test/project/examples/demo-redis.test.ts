@@ -28,7 +28,7 @@ test("nodes with separate connections share one limit in Redis", {
     assert.match(stdout, /alone: +(100 \+ ){4}100 = 500 allowed\n/);
     assert.match(stdout, /in Redis: +(\d+ \+ ){4}\d+ = 100 allowed: exactly the limit\n/);
   }
-  const keys = await redis.client.keys("tidegate:v2:*shared*");
+  const keys = await redis.client.keys("tidegate:v3:*shared*");
   assert.equal(new Set(keys.join().match(/demo:[\w-]+/g)).size, 2, "a key of its own for each run");
   for (const key of keys) assert.ok((await redis.client.pttl(key)) > 0, "which expires");
 });

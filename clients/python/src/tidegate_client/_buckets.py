@@ -52,12 +52,9 @@ class Buckets:
     def find(self, policy: str, key: str, limit: Json) -> tuple[Bucket, bool]:
         """Returns False, and a bucket that is not kept, if there is no room for a limit of the request."""
         name = name_of(policy, key, limit)
-        slot = name % SHARED_SLOTS
-        if limit["algorithm"] == "fair-share":
-            slot = 0
-        elif name in self._own or len(self._own) < MAX_BUCKETS:
+        if name in self._own or len(self._own) < MAX_BUCKETS:
             return self._own.setdefault(name, Bucket()), True
-        name, table = name_of(policy, slot, limit), self._shared
+        name, table = name_of(policy, name % SHARED_SLOTS, limit), self._shared
         if limit.get("isAdHoc"):
             table = self._ad_hoc
             if name not in table and len(table) >= MAX_BUCKETS:

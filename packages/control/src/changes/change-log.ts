@@ -3,7 +3,7 @@
 
 import { hash } from "node:crypto";
 import type { LimitStatus } from "tidegate";
-import { canonicalKey, LargeMap } from "tidegate/internal/options";
+import { canonicalKey, LargeMap, type PolicyIds } from "tidegate/internal/options";
 import { toIso, toMs } from "../base/dates.ts";
 import type { Steps } from "../base/timers.ts";
 import { DIGEST_RANGE, type LogEntry, type LogPage, PAGE_BYTES } from "../cluster/cluster.ts";
@@ -41,6 +41,8 @@ export interface Change {
   readonly fileDigest?: string | undefined;
   /** The override's limits and units that its policy did not have at that time. See LivePolicy.lacks(). */
   readonly adds?: readonly string[] | undefined;
+  /** For an override with limits: the ids that its policy had at that time. */
+  readonly ids?: PolicyIds | undefined;
 }
 
 /** The subject of a change. A key's plan and its other override are separate targets, which change independently. */

@@ -105,9 +105,7 @@ export function summarizeReplaced(
   const plans = plan === undefined ? [undefined, ...Object.keys(policy.plans ?? {})] : [plan];
   const lists = plans.map((plan) =>
     summarizeLimits(
-      writtenLimits(name, policy, { plan }).filter(
-        (limit) => (only && limit.algorithm !== "fair-share") || isReplaced(limit, limits),
-      ),
+      writtenLimits(name, policy, { plan }).filter((limit) => only || isReplaced(limit, limits)),
     ),
   );
   if (lists.every((list) => list === lists[0])) return lists[0]!;
@@ -117,12 +115,5 @@ export function summarizeReplaced(
 }
 
 function isReplaced(limit: Limit, by: readonly Limit[]): boolean {
-  // A fair share may leave out the name and the unit of the one that it replaces.
-  return by
-    .flatMap(validateLimit)
-    .some((other) =>
-      other.algorithm === "fair-share"
-        ? limit.algorithm === "fair-share" && (other.unit ?? limit.unit) === limit.unit
-        : readLimitId(other) === readLimitId(limit),
-    );
+  return by.flatMap(validateLimit).some((other) => readLimitId(other) === readLimitId(limit));
 }

@@ -2,13 +2,21 @@
 
 import { createHash, hash } from "node:crypto";
 import type { OverrideOptions, PolicyOptions } from "tidegate";
-import { type CompiledPolicy, canonicalKey, LargeMap, readPolicy } from "tidegate/internal/options";
+import {
+  type CompiledPolicy,
+  canonicalKey,
+  LargeMap,
+  type PolicyIds,
+  readPolicy,
+  readPolicyIds,
+} from "tidegate/internal/options";
 import type { Steps } from "../base/timers.ts";
 import type { Change } from "./change-log.ts";
 import { defineOverride, definePolicy, type PolicyDefinition } from "./definitions.ts";
 
 export interface FilePolicy {
   readonly definition: PolicyDefinition;
+  readonly ids: PolicyIds;
   /** By canonical key. */
   readonly overrides: LargeMap<OverrideOptions>;
   /** Equal for policies with the same meaning. */
@@ -46,7 +54,7 @@ export function* indexPolicy(name: string, options: PolicyOptions): Steps<FilePo
     digest.update(JSON.stringify([override.key, defineOverride(override)]));
     yield;
   }
-  return { definition, overrides, digest: digest.digest("base64") };
+  return { definition, ids: readPolicyIds(definition), overrides, digest: digest.digest("base64") };
 }
 
 /** Returns the definition of a policy, or of its override for `key`; null if there is none. */

@@ -6,6 +6,7 @@ import {
   type CompiledPolicy,
   compileLimits,
   compilePolicy,
+  followLimits,
   optionError,
 } from "tidegate/internal/options";
 import type { Steps } from "../base/timers.ts";
@@ -30,7 +31,7 @@ export class LivePolicy {
   readonly coordination: CoordinationName;
   readonly compiled: CompiledPolicy;
   /** A read-only view of the limiter's overrides. Change them with setOverride(). */
-  readonly overrides: Pick<CompiledPolicy["overrides"], "size" | "get" | "entries" | "pin">;
+  readonly overrides: Pick<CompiledPolicy["overrides"], "size" | "get" | "entries" | "pin" | "ids">;
   /** Whether an override has, or had, a soft limit. */
   hasSoftOverride = false;
   /** Undefined until the policy is in force. */
@@ -52,21 +53,27 @@ export class LivePolicy {
   *addOverridesOf(file: FilePolicy | undefined): Steps<this> {
     // A change must fit the overrides of an application's code. PolicyBuild sets them.
     for (const { options } of (this.change && file?.code?.entries()) || []) {
-      this.compiled.overrides.check(options.key, [options]);
+      this.compiled.overrides.check(options.key, [this.follow(options, file)]);
       yield;
     }
     for (const override of file?.overrides.values() ?? []) {
-      this.setOverride(override.key, [override]);
+      this.setOverride(override.key, [this.follow(override, file)]);
       yield;
     }
     return this;
+  }
+
+  /** Adapts an override of the file or of a change to the ids of this version. */
+  follow(override: OverrideOptions, origin: Pick<Change, "ids"> | undefined): OverrideOptions {
+    return origin?.ids ? followLimits(override, origin.ids, this.overrides.ids) : override;
   }
 
   /** Checks that the frontends can enforce the policy, and the overrides of the file. */
   *checkFrontends(rules: PolicyRules, file: FilePolicy | undefined): Steps {
     this.#checkFrontendsWith(rules, []);
     for (const override of file?.overrides.values() ?? []) {
-      if (override.limits !== undefined) this.#checkFrontendsWith(rules, [override]);
+      if (override.limits !== undefined)
+        this.#checkFrontendsWith(rules, [this.follow(override, file)]);
       yield;
     }
   }
@@ -84,12 +91,9 @@ export class LivePolicy {
     const lists = [standard, ...Array.from(plans.values(), ({ assigned }) => assigned)];
     const known = lists.flatMap((list) => list.limits);
     const below = plans.get(plan ?? "")?.assigned.limits ?? known;
-    return compileLimits(limits).flatMap(({ id, unit, algorithm }) => {
+    return compileLimits(limits).flatMap(({ id, unit }) => {
       if (unit && !known.some((limit) => limit.unit === unit)) return `unit "${unit}"`;
-      const isFound =
-        only ||
-        algorithm === "fair-share" ||
-        below.some((limit) => limit.id === id && limit.unit === unit);
+      const isFound = only || below.some((limit) => limit.id === id && limit.unit === unit);
       return isFound ? [] : `limit "${id}"`;
     });
   }

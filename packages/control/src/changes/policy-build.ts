@@ -97,7 +97,7 @@ export class PolicyBuild {
       // A rejected override must not prevent the new definition.
       const isRejected = this.problems.get(canonicalKey(change.key ?? ""))?.isRejected;
       if (isAboutOverride(change) && endOf(change) > nowMs && !isRejected)
-        policy.checkOverride(rules, optionsOf(change));
+        policy.checkOverride(rules, policy.follow(optionsOf(change), change));
       yield;
     }
   }
@@ -116,7 +116,8 @@ export class PolicyBuild {
   /** Whether an override of the code fits the policy in force. A change may have removed its plan. */
   fits(override: OverrideOptions): boolean {
     try {
-      if (this.policy!.change !== undefined) this.policy!.checkOverride(this.rules, override);
+      if (this.policy!.change !== undefined)
+        this.policy!.checkOverride(this.rules, this.policy!.follow(override, this.file));
       return true;
     } catch {
       return false;
@@ -201,7 +202,7 @@ export class PolicyBuild {
     const removed = removedIds(definition, changed.definition);
     if (removed.length === 0) return undefined;
     for (const item of code?.entries() ?? overrides.values()) {
-      const override = "options" in item ? item.options : item;
+      const override = changed.follow("options" in item ? item.options : item, this.file);
       const id = removed.find((id) => changed.lacks(override).includes(`limit "${id}"`));
       if (id !== undefined)
         return (
@@ -215,7 +216,11 @@ export class PolicyBuild {
 
   /** Returns a key's current override and those that follow as each one expires, so that no gap loses its plan. */
   #overridesFrom(ms: number, key: string): OverrideOptions[] {
-    const first = this.#join(this.#writtenAt(ms, key), this.changesOf(key, ms));
+    const written = this.#writtenAt(ms, key);
+    const first = this.#join(
+      written && this.policy!.follow(written, this.file),
+      this.changesOf(key, ms),
+    );
     if (first?.until === undefined) return first ? [first] : [];
     return [first, ...this.#overridesFrom(untilOf(first), key)];
   }
@@ -273,7 +278,7 @@ export class PolicyBuild {
    * case, and also if no forward auth endpoint or Envoy rule builds its key.
    */
   #validateOverride(change: Change): OverrideOptions | undefined {
-    const override = optionsOf(change);
+    const override = this.policy!.follow(optionsOf(change), change);
     const { key, plan } = override;
     // A reload may remove the plan of 100,000 keys. An error for each would hold up all changes for seconds.
     const { plans = {} } = this.policy!.definition;

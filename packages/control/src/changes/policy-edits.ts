@@ -3,7 +3,14 @@
 
 import { isDeepStrictEqual } from "node:util";
 import type { Limit } from "tidegate";
-import { describeLimit, readLimitId, validateLimit } from "tidegate/internal/options";
+import {
+  describeLimit,
+  followId,
+  type PolicyIds,
+  readLimitId,
+  readPolicyIds,
+  validateLimit,
+} from "tidegate/internal/options";
 import type { PolicyDefinition } from "./definitions.ts";
 
 /** Without `from`, it adds a limit. Without `to`, it removes one. */
@@ -29,6 +36,8 @@ interface OrderEdit {
 
 export interface PolicyEdits {
   readonly edits: readonly (LimitEdit | OptionEdit | OrderEdit)[];
+  /** The ids of the definition that was edited. */
+  readonly ids?: PolicyIds | undefined;
 }
 
 /** Drops undefined properties, so that options from code compare equal to options that were stored as JSON. */
@@ -43,17 +52,15 @@ function split({ limits, plans = {}, ...options }: PolicyDefinition) {
 }
 
 /** Returns the index of the limit with the same id and unit, or -1. */
-function indexOfLimit(list: readonly Limit[], limit: Limit): number {
-  const id = readLimitId(limit);
+function indexOfLimit(list: readonly Limit[], limit: Limit, id = readLimitId(limit)): number {
   return list.findIndex((other) => readLimitId(other) === id && other.unit === limit.unit);
 }
 
-/** Returns the ids of the limits that a policy and its plans no longer have. */
+/** Returns the ids of the limits that a policy and its plans no longer have, not even under another id. */
 export function removedIds(before: PolicyDefinition, after: PolicyDefinition): string[] {
-  const [old, next] = [before, after].map((policy) =>
-    [...split(policy).lists.values()].flat().map(readLimitId),
-  );
-  return old!.filter((id) => !next!.includes(id));
+  const [old, next] = [readPolicyIds(before), readPolicyIds(after)];
+  const listIds = (ids: PolicyIds) => Object.values(ids).flatMap((list) => list.map(([id]) => id));
+  return listIds(old).filter((id) => !listIds(next).includes(followId(id, old, next)[0]!));
 }
 
 export function editsBetween(before: PolicyDefinition, after: PolicyDefinition): PolicyEdits {
@@ -80,16 +87,17 @@ export function editsBetween(before: PolicyDefinition, after: PolicyDefinition):
   const edited = split(applyEdits(before, { edits }).definition).lists;
   for (const [plan, order] of next.lists)
     if (!areEqual(edited.get(plan), order)) edits.push({ plan, order });
-  return asStored({ edits });
+  return asStored({ edits, ids: readPolicyIds(before) });
 }
 
 /**
  * Returns the edited definition. `missing` lists the edits whose limit no longer exists. `hides` is true if an edit
  * replaces a value that has changed since the edit was made.
  */
-export function applyEdits(written: PolicyDefinition, { edits }: PolicyEdits) {
+export function applyEdits(written: PolicyDefinition, { edits, ids = {} }: PolicyEdits) {
   const { lists, options } = split(written);
   const unedited = new Map(lists);
+  const present = readPolicyIds(written);
   const missing: LimitEdit[] = [];
   let hides = false;
   for (const edit of edits) {
@@ -112,11 +120,14 @@ export function applyEdits(written: PolicyDefinition, { edits }: PolicyEdits) {
     // The file already contains the result of this edit.
     if (candidates.some((limit) => areEqual(limit, to))) continue;
     // If the file now has a limit with the same id as an added one, the added one replaces it.
-    const found = list.indexOf(candidates[indexOfLimit(candidates, from ?? to!)]!);
+    const [id] = from ? followId(readLimitId(from), ids, present, plan ?? "") : [];
+    const found = list.indexOf(candidates[indexOfLimit(candidates, from ?? to!, id)]!);
     const index = from || found >= 0 ? found : list.length;
     if (index >= 0 && (addsPlan || unedited.has(plan))) {
       hides ||= !areEqual(list[index], from);
-      lists.set(plan, list.toSpliced(index, 1, ...(to ? [to] : [])));
+      // The limit keeps a name that it has got since, because thresholds refer to it.
+      const name = from && from.name === to?.name ? list[index]!.name : to?.name;
+      lists.set(plan, list.toSpliced(index, 1, ...(to ? [asStored({ ...to, name })] : [])));
     } else missing.push(edit);
   }
   const plans = [...lists].filter(([plan, list]) => plan !== undefined && list.length > 0);

@@ -17,6 +17,8 @@ export interface Context {
   readonly stdout: Output;
   /** For errors and warnings. */
   readonly stderr: Output;
+  /** Asks a question with the answers yes and no. Only in a terminal. */
+  readonly confirm?: ((question: string) => Promise<boolean>) | undefined;
 }
 
 /** The exit codes of all commands. */

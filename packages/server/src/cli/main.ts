@@ -1,5 +1,6 @@
 // The entry point of the command `tidegate`. Only this file reads process.env and process.argv.
 
+import { isatty } from "node:tty";
 import { CommanderError } from "commander";
 import { CommandError, type Context, EXIT } from "./context.ts";
 import { createProgram } from "./program.ts";
@@ -11,6 +12,7 @@ export async function main(): Promise<void> {
     directory: process.cwd(),
     stdout: process.stdout,
     stderr: process.stderr,
+    confirm: [0, 1, 2].every(isatty) ? confirm : undefined,
   };
   const args = process.argv.slice(2);
   // /bin/ratelimit of the image passes its name, and so does a Compose file that has it as its command. As in
@@ -33,6 +35,13 @@ export async function main(): Promise<void> {
     // After an error, the listener above ends the process.
     if (!error || isService) process.exit(code);
   });
+}
+
+async function confirm(question: string): Promise<boolean> {
+  const { createInterface } = await import("node:readline/promises");
+  const terminal = createInterface(process.stdin, process.stderr);
+  const answer = await terminal.question(`${question} [y/N] `).finally(() => terminal.close());
+  return /^y/i.test(answer);
 }
 
 /** Runs a command line, and returns the exit code. */

@@ -105,6 +105,7 @@ const policyEdits = resource(
         order: v.optional(listOf(v.unknown(), "Only sorts the limits, as in this list")),
       }),
     ),
+    ids: optionalOf(v.unknown(), "The ids that the limits had, so that the edits can follow them"),
   },
   "The difference of a policy from the file or the code",
 ) as v.GenericSchema<unknown, PolicyEdits>;
@@ -248,10 +249,7 @@ const outlook = resource(
         summary: text(),
         windowMs: optionalOf(
           v.number(),
-          "The time in which all units come back. Absent for permits, shares and all but the first unit",
-        ),
-        fairShare: v.optional(
-          flag("True if all keys share the limit. Then remaining is an estimate for this key"),
+          "The time in which all units come back. Absent for permits, and for all but the first unit",
         ),
       }),
       "Empty if the key is blocked or unlimited by an override, or if the counts are unknown",

@@ -1,7 +1,13 @@
 // How early each coordination and failure setting may deny a key: "False denials" in docs/measurements/bounds.md.
 
 import type { Source } from "tidegate";
-import { type CompiledLimit, type GossipStatus, type Policy, partOfLimit } from "tidegate/internal";
+import {
+  type CompiledLimit,
+  type GossipStatus,
+  isBucket,
+  type Policy,
+  partOfLimit,
+} from "tidegate/internal";
 import type { Subject } from "../measure/subject.ts";
 import { RunningTotal } from "../world/sums.ts";
 import type { SimulatedRequest } from "../world/traffic.ts";
@@ -68,7 +74,7 @@ export function findAllowance(
   const { policy, source, node, life, skewUs } = denial;
   // These counts depend on more than the key's own requests under one set of limits.
   if (all.some((other) => other.policy.identity !== policy.identity)) return "any";
-  if (policy.fairShare || policy.hasPermits) return "any";
+  if (policy.hasPermits) return "any";
   if (source === "fail-closed" && policy.onStoreFailure === "deny") return "any";
   const attempts = configuration.options.regions
     ? all.filter((other) => scenario.regions[other.node] === scenario.regions[node])
@@ -114,9 +120,7 @@ function narrowToShare(
   const limits = alone.limits.map((limit) => partOfLimit(limit, 1, nodes));
   const largest = attempts.reduce((max, { cost }) => Math.max(max, cost), 0);
   const debtsUs = limits.map((limit) =>
-    "periodUs" in limit || largest <= limit.limit
-      ? 0
-      : limit.windowUs * (1 + largest / limit.limit),
+    isBucket(limit) || largest <= limit.limit ? 0 : limit.windowUs * (1 + largest / limit.limit),
   );
   return {
     ...alone,

@@ -41,9 +41,9 @@ export function roundedUp({ configuration }: Subject, { limit }: CompiledLimit):
   return Math.max(sum(parts) - limit, 0);
 }
 
-/** The allowed requests of a key under the same limits are counted together, and those of all keys of a fair share. */
+/** The allowed requests of a key under the same limits are counted together. */
 export function accountOf({ group, policy, key }: Allowed): string {
-  return policy.fairShare ? `${group} ${policy.name}` : `${group} ${policy.identity} ${key}`;
+  return `${group} ${policy.identity} ${key}`;
 }
 
 /** Checks that all allowed requests are within the limits plus the allowances. Reports the largest breach. */
@@ -65,8 +65,7 @@ export function judge({ startUs }: Subject, bound: Bound): CheckResult {
       const { units, trueUs } = bound.excessOf(limit, requests);
       if (units <= worstUnits) continue;
       worstUnits = units;
-      const who = policy.fairShare ? "all keys together were" : `${JSON.stringify(key)} was`;
-      const detail = `${who} allowed ${formatUnits(units)} beyond limit ${limitNames[index]}`;
+      const detail = `${JSON.stringify(key)} was allowed ${formatUnits(units)} beyond limit ${limitNames[index]}`;
       verdict = { check: "bound", held: false, detail, atMs: (trueUs - startUs) / 1_000 };
     }
   }

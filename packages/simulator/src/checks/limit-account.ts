@@ -74,10 +74,9 @@ export function createUsageCounter(
   switch (limit.algorithm) {
     case "token-bucket":
     case "leaky-bucket":
-    case "fair-share":
       return bucketUse(limit.periodUs / limit.units, startUs, holdUs, max);
     case "fixed-window":
-      return limit.gridUs === 1 ? ownWindowUse(limit.windowUs) : windowUse(limit);
+      return limit.start === "first-request" ? ownWindowUse(limit.windowUs) : windowUse(limit);
     case "calendar-window":
       return windowUse(limit);
     case "sliding-window":

@@ -11,7 +11,6 @@ import type {
 import { addTo, sum } from "../world/sums.ts";
 import type { SimulatedRequest } from "../world/traffic.ts";
 import type { VirtualTime } from "../world/virtual-time.ts";
-import { FairShares } from "./fair-shares.ts";
 import { createIdeal } from "./ideal.ts";
 import { LatencyHistogram } from "./latency-histogram.ts";
 import type { Subject } from "./subject.ts";
@@ -61,7 +60,6 @@ export class Meter {
   readonly #ideal;
   readonly #keys = new Map<string, KeyUnits>();
   readonly #latency = new LatencyHistogram();
-  readonly #shares: FairShares;
   readonly #sources = new Map<Source, number>();
   readonly #traffic;
   readonly #intervals: Series;
@@ -79,7 +77,6 @@ export class Meter {
       if (allowed) this.#allowedByIdeal(request);
       else this.#getOrCreateCount(request.key).isWithin = false;
     });
-    this.#shares = new FairShares(subject);
     this.#traffic = traffic.map(({ name }) => ({
       name,
       units: 0,
@@ -112,7 +109,6 @@ export class Meter {
     count.waiting += units;
     this.#traffic[stream]!.units += units;
     this.#intervals.add("units", atUs, units);
-    this.#shares.arrived(request);
     this.#ideal(request);
   }
 
@@ -197,7 +193,7 @@ export class Meter {
       sources: Object.fromEntries(
         [...this.#sources].sort(([one], [other]) => (one < other ? -1 : 1)),
       ),
-      traffic: this.#shares.addTo(this.#traffic),
+      traffic: this.#traffic,
       timeline: this.#intervals.timeline,
     };
   }

@@ -86,9 +86,6 @@ export function createRows(report: Report): ReportRow[] {
   };
   addEach("Allowed", (traffic) => formatShare(traffic.allowedUnits, traffic.units));
   addEach("Allowed ÷ ideal", (traffic) => formatRatio(traffic.allowedUnits, traffic.idealUnits));
-  addEach("Allowed ÷ fair share", (traffic) =>
-    formatRatio(traffic.allowedUnits, traffic.fairUnits ?? 0),
-  );
   add("Messages per Envoy per second", (run) => run.messagesPerEnvoySecond?.toFixed(2) ?? "0", "0");
   add("Lost in crashes", (run) => formatNumber(run.lostRequests), "0");
   add("Never answered", (run) => formatNumber(run.unansweredRequests), "0");

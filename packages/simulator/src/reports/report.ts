@@ -171,8 +171,6 @@ export interface StreamReport {
   readonly units: number;
   readonly allowedUnits: number;
   readonly idealUnits: number;
-  /** Only if the policy's one limit is a fair share: the stream's units by exact weighted max-min fairness. */
-  readonly fairUnits?: number;
 }
 
 /**

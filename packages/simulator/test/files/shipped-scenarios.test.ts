@@ -51,7 +51,6 @@ test("every scenario of the package is valid and has a description", () => {
     "attacker",
     "envoy-quota",
     "failover",
-    "fair-shares",
     "gossip-partition",
     "gossip-restarts",
     "model-budgets",
@@ -182,12 +181,6 @@ test("regions: a remote store adds latency, gossip does not, and weights keep th
 test("a limit in a scenario equals the same limit of the library", () => {
   const limits = load("attacker").configurations.central!.limits;
   assert.deepEqual(limits, [tokenBucket({ capacity: 20, refill: "10/s" })]);
-});
-
-test("fair-shares: each stream is within 5 % of its exact share", { skip: onlyLong }, async () => {
-  const { traffic } = (await run("fair-shares", { whole: true }))["fair share"]!;
-  for (const { name, allowedUnits, fairUnits } of traffic)
-    assert.ok(Math.abs(allowedUnits / fairUnits! - 1) <= 0.05, name);
 });
 
 test("model-budgets: users keep their tokens, and the agent gets its budget", {

@@ -186,11 +186,11 @@ const wrong: readonly (readonly [Record<string, unknown>, string, RegExp])[] = [
   [
     {
       configurations: {
-        a: { limits: [leakyBucket({ rate: "5/s", queue: 3 })], coordination: "hybrid" },
+        a: { limits: [leakyBucket({ rate: "5/s", queue: 3 })], coordination: "gossip" },
       },
     },
     "configurations.a.limits",
-    /for coordination "hybrid"/,
+    /for coordination "gossip"/,
   ],
   [
     { faults: [{ at: "1s" }] },

@@ -2,18 +2,17 @@
 
 import { addCalendarWindow } from "./calendar-window/arithmetic.ts";
 import { advance, type CompiledLimit, consumed, raise } from "./dispatch.ts";
-import type { EntryLog } from "./entry-log.ts";
-import { takeSlidingLog } from "./sliding-log/arithmetic.ts";
+import { addSlidingLog } from "./sliding-log/arithmetic.ts";
+import { chargePrevious, previousCountOf } from "./sliding-window/arithmetic.ts";
 import type { State } from "./state.ts";
-import { countOf, takeCount } from "./window-count.ts";
+import { countOf, moveCount, startOfCount, takeCount } from "./window-count.ts";
 
 /**
- * Adds `other` to `state`, and advances all three. Permits and fair shares stay as they are in `state`.
+ * Adds `other` to `state`, and advances all three. Permits stay as they are in `state`.
  * @param known an earlier version of `other`, which `state` contains already.
  */
 export function addCounts(limit: CompiledLimit, state: State, other: State, known: State): void {
   if (!isAddable(limit)) return;
-  const { numbers, at } = state;
   for (const count of [state, other, known]) advance(limit, count);
   const newIn = (read: (count: State) => number) => Math.max(0, read(other) - read(known));
   switch (limit.algorithm) {
@@ -23,34 +22,22 @@ export function addCounts(limit: CompiledLimit, state: State, other: State, know
       break;
     case "fixed-window":
       // A window may start with its first request.
-      numbers[at] = Math.min(numbers[at]!, other.numbers[other.at]!);
+      moveCount(state, Math.min(startOfCount(state), startOfCount(other)));
       takeCount(state, newIn(countOf));
       break;
     case "sliding-window":
       takeCount(state, newIn(countOf));
-      numbers[at + 2]! += newIn((count) => count.numbers[count.at + 2]!);
+      chargePrevious(state, newIn(previousCountOf));
       break;
     case "calendar-window":
       addCalendarWindow(state, other, known);
       break;
-    case "sliding-log": {
-      const [lastUs = 0] = entriesOf(known).at(-1) ?? [];
-      const added = entriesOf(other).filter(([time]) => time > lastUs);
-      const all = [...entriesOf(state), ...added].sort(([a], [b]) => a - b);
-      (state.entries![state.index] as EntryLog).clear();
-      numbers.fill(0, at, at + limit.width);
-      for (const [time, units] of all) takeSlidingLog(state, units, time);
-    }
+    case "sliding-log":
+      addSlidingLog(limit, state, other, known);
   }
 }
 
-/** Permits belong to their reservations, and the numbers of a fair share to its common bucket. */
+/** Permits belong to their reservations. */
 export function isAddable({ algorithm }: CompiledLimit): boolean {
-  return algorithm !== "concurrency" && algorithm !== "fair-share";
-}
-
-/** Returns the entries of a sliding log, the oldest first. */
-export function entriesOf({ entries, index }: State): [time: number, units: number][] {
-  const log = entries![index] as EntryLog;
-  return Array.from({ length: log.size }, (_, entry) => [log.timeAt(entry), log.unitsAt(entry)]);
+  return algorithm !== "concurrency";
 }

@@ -50,7 +50,15 @@ export interface Algorithm<
    * @param written the options as the user wrote them, for messages.
    */
   compile(values: OptionValues<Options>, written: Readonly<Record<string, unknown>>): Compiled;
+  /** Returns the values that are stored beside the rule, because they cannot be read from it. */
+  encode?(limit: Compiled): unknown[];
+  /** Restores a stored limit from its rule and from the values of encode(). */
+  decode(common: CommonValues, rule: string, encoded: readonly string[]): Compiled;
+  /** Returns its kind in Lua, and the arguments of that kind's `create`. They must hold for the whole span. */
+  toLua(limit: Compiled, span: { fromUs: number; untilUs: number }): unknown[];
 }
+
+export type CommonValues = Pick<LimitBase, "limit" | "name" | "soft"> & { unit: undefined };
 
 /**
  * The words of an algorithm, for editors, forms and summaries. They stand apart, so that the bundle of a limiter has
@@ -63,7 +71,7 @@ export interface AlgorithmWords<Of extends Algorithm = Algorithm> {
   >;
   /**
    * Describes a limit, such as "burst of 100, refilled at 10/s".
-   * @param formatted the options, formatted for people by their kind; "" if one has no value.
+   * @param formatted the options, formatted for people by their kind.
    */
   describe(
     formatted: Readonly<Record<keyof Of["options"], string>>,
@@ -124,7 +132,7 @@ export const NAME: OptionRule<string | undefined> = {
   read: (field, value) => (value === undefined ? undefined : validateName(field, value)),
 };
 
-const UNNAMED_ID = /^[\w.-]{0,64}\/([1-9]\d{0,15}(ms|[smhd])|month|year|concurrency|fair-share)$/;
+const UNNAMED_ID = /^[\w.-]{0,64}\/([1-9]\d{0,15}(ms|[smhd])|month|year|concurrency)$/;
 
 /** The rule of `name`. With an id such as "/1m", the limit has that id, and no name. */
 export const NAME_OR_ID: OptionRule<string | undefined> = {

@@ -1,6 +1,6 @@
 // The list of all algorithms. The library, the service, the client and the dashboard have no other.
 
-import type { AlgorithmTraits } from "./algorithm.ts";
+import type { Algorithm, AlgorithmTraits } from "./algorithm.ts";
 import { BURST, BURST_WORDS, type BurstOptions } from "./burst/definition.ts";
 import {
   CALENDAR_WINDOW,
@@ -12,7 +12,6 @@ import {
   CONCURRENCY_WORDS,
   type ConcurrencyOptions,
 } from "./concurrency/definition.ts";
-import { FAIR_SHARE, FAIR_SHARE_WORDS, type FairShareOptions } from "./fair-share/definition.ts";
 import {
   FIXED_WINDOW,
   FIXED_WINDOW_WORDS,
@@ -43,7 +42,6 @@ export type Limit =
   | ({ readonly algorithm: "sliding-log" } & WindowOptions)
   | ({ readonly algorithm: "leaky-bucket" } & LeakyBucketOptions)
   | ({ readonly algorithm: "calendar-window" } & CalendarWindowOptions)
-  | ({ readonly algorithm: "fair-share" } & FairShareOptions)
   | ({ readonly algorithm: "concurrency" } & ConcurrencyOptions)
   | ({ readonly algorithm: "burst" } & BurstOptions);
 
@@ -57,10 +55,11 @@ export const DEFINITIONS = {
   "sliding-log": SLIDING_LOG,
   "leaky-bucket": LEAKY_BUCKET,
   "calendar-window": CALENDAR_WINDOW,
-  "fair-share": FAIR_SHARE,
   concurrency: CONCURRENCY,
   burst: BURST,
 } satisfies Record<Limit["algorithm"], unknown>;
+
+export const definitionOf = (name: AlgorithmName): Algorithm => DEFINITIONS[name];
 
 export const WORDS = {
   "token-bucket": TOKEN_BUCKET_WORDS,
@@ -69,7 +68,6 @@ export const WORDS = {
   "sliding-log": SLIDING_LOG_WORDS,
   "leaky-bucket": LEAKY_BUCKET_WORDS,
   "calendar-window": CALENDAR_WINDOW_WORDS,
-  "fair-share": FAIR_SHARE_WORDS,
   concurrency: CONCURRENCY_WORDS,
   burst: BURST_WORDS,
 } satisfies Record<Limit["algorithm"], unknown>;

@@ -1,32 +1,37 @@
-// Converts the state of a key to other limits, and loses no count: docs/decisions/0049-counts-that-stay.md. Lua twin:
-// lua/changed-limits.lua.
+// Converts the state of a key to other limits. New numbers keep the count. Another algorithm or window has a count of
+// its own, and the old one stays for an undo. A bucket keeps its level, up to its new capacity.
+//
+// Example: a key has used 80 of 100 a day. Under 150 a day, it has 70 left. Under 50 an hour, it has all 50, and the 80
+// become an absent count, which applies again if a daily limit returns before midnight.
+//
+// Reasons: docs/decisions/0129-one-rule-for-changed-limits.md. Lua twin: lua/changed-limits.lua.
 
-import { moveCalendarWindow } from "./calendar-window/arithmetic.ts";
-import { carryUnits } from "./carried-units.ts";
-import { type CompiledLimit, isPermits, raise } from "./dispatch.ts";
+import { moveCalendarWindow, movedMark } from "./calendar-window/arithmetic.ts";
+import { type CompiledLimit, isBucket, isPermits, raise } from "./dispatch.ts";
 import {
-  type Arrival,
   advanceExtras,
   endOf,
   extrasOf,
   type KeyExtras,
   type LimitCount,
   type MergedCount,
+  stateOfCount,
   usedOf,
 } from "./extras.ts";
-import { freshState, type Receipt } from "./key-state.ts";
-import { arrive, catchUp } from "./returning-limits.ts";
+import { freshState, type Receipt, TAKEN_LAST } from "./key-state.ts";
+import { entriesOf, fillSlidingLog } from "./sliding-log/arithmetic.ts";
+import { fillSlidingWindow, newestWindow } from "./sliding-window/arithmetic.ts";
 import { mapLimits, type State } from "./state.ts";
 import { countIdOf, storedIdOf } from "./stored-rules.ts";
+import { hasSameRate, levelOf, setLevel } from "./token-bucket/arithmetic.ts";
 
 /** Maximum number of absent counts of a key. Further ones are merged. */
 const MAX_ABSENT = 16;
 
 /**
- * Converts the states of the limits `before` to the limits `after`. A limit gets its own count back, if the key has
- * one. If the limit that it continues has more units in use, it takes over the difference. The other counts of `before`
- * become absent, except that of a calendar window that has moved: the new window has all its units.
- * @param isPeek whether `key` must stay as it is. Otherwise, do not use it afterwards.
+ * Converts the states of the limits `before` to the limits `after`. A count becomes absent, unless a limit with its id
+ * takes over all of it.
+ * @param isPeek whether `keyState` must stay as it is. Otherwise, do not use it afterwards.
  */
 export function carryOver(
   before: readonly CompiledLimit[],
@@ -37,54 +42,76 @@ export function carryOver(
   const { now } = keyState;
   const extras = advanceExtras(extrasOf(keyState), now);
   const present = countsOf(before, keyState);
-  const counts = [...present, ...extras.absent.filter((count) => endOf(count) > now)];
-  const continued = continuedLimits(before, after);
-  const ids = after.map(countIdOf);
+  const counts = [...present, ...extras.absent].filter((count) => endOf(count) > now);
+  const absent = new Set(counts);
+  const kept = keptCounts(before, after);
   const carried = freshState(after, now);
-  const replaced = new Set<LimitCount>();
-  const arrivals = mapLimits(after, carried, (limit, state): Arrival => {
-    const ownCount = counts.find(({ id }) => id === ids[state.index]);
-    const sameId = counts.filter((count) => hasSameId(count.limit, limit));
-    const from = continued[state.index]!;
-    const previous = present[from];
-    const arrival = extras.arrivals?.[from] ?? [0, 0];
-    const sources = [...new Set([sameId[0], previous])];
-    const moved = sameId.find((count) => isMoved(count.limit, limit) && endOf(count) > now);
-    const copied =
-      sources.findLast((count) => isCopied(limit, count, ownCount, now)) ?? ownCount ?? moved;
-    if (copied !== undefined) {
-      state.numbers.set(copied.numbers, state.at);
-      if (limit.algorithm === "calendar-window" && isMoved(copied.limit, limit)) {
-        moveCalendarWindow(limit, state);
-        if (sameId.includes(copied)) replaced.add(copied);
-      }
-      const entries = copied.entries?.[0];
-      if (entries)
-        state.entries![state.index] = isPeek || copied !== ownCount ? entries.copy() : entries;
+  mapLimits(after, carried, (limit, state) => {
+    const previous = present[kept[state.index]!];
+    if (previous?.id === countIdOf(limit)) {
+      copyCount(previous, state, !isPeek);
+      absent.delete(previous);
+      return;
     }
-    if (previous && previous === ownCount) return arrival;
-    const related = previous && !sameId.includes(previous) ? counts : sameId;
-    const hasThird = related.length > (ownCount ? 2 : 1);
-    const hasCaughtUp =
-      previous && ownCount && copied === ownCount && catchUp(previous, arrival, limit, state);
-    // With a third definition, it may also lack the units that were taken under that one.
-    if (!hasCaughtUp || hasThird)
-      for (const count of sources)
-        if (count && count !== copied) carryUnits(count, limit, state, hasThird);
-    if (ownCount === undefined) raise(limit, state, unitsOf(extras.merged, now));
-    return arrive(limit, state);
+    // After an undo, the limit may find an absent count too. The fullest one goes on.
+    const own = counts.filter((count) => count === previous || isCountOf(count, limit));
+    const [fullest] = own.sort((a, b) => usedOf(b, now) - usedOf(a, now));
+    if (fullest) continueCount(fullest, limit, state);
+    else raise(limit, state, Math.min(unitsOf(extras.merged, now), limit.limit));
+    for (const count of own) {
+      const stays =
+        !hasSameId(count.limit, limit) || (count === fullest && overflows(count, limit, now));
+      if (!stays) absent.delete(count);
+    }
   });
-  const absent = counts.filter(
-    (count) => !ids.includes(count.id) && !replaced.has(count) && endOf(count) > now,
-  );
-  return {
-    ...carried,
-    extras: withAbsent(
-      { ...extras, arrivals: absent.length > 0 ? arrivals : undefined },
-      absent,
-      now,
-    ),
-  };
+  return { ...carried, extras: withAbsent(extras, [...absent], now) };
+}
+
+/** Limits of one family differ only in their numbers, so they can share a count. */
+function familyOf(limit: CompiledLimit): string {
+  switch (limit.algorithm) {
+    case "token-bucket":
+    case "leaky-bucket":
+      return "bucket";
+    // A small sliding window is counted as a log.
+    case "sliding-window":
+    case "sliding-log":
+      return `sliding ${limit.windowUs}`;
+    case "calendar-window":
+      return limit.period;
+    default:
+      return limit.rule;
+  }
+}
+
+function isCountOf(count: LimitCount, limit: CompiledLimit): boolean {
+  return hasSameId(count.limit, limit) && familyOf(count.limit) === familyOf(limit);
+}
+
+/** Whether a new bucket is too small for a count. If that did not stay, each undo would hand out the difference. */
+function overflows(count: LimitCount, limit: CompiledLimit, now: number): boolean {
+  return isBucket(limit) && count.limit.rule !== limit.rule && usedOf(count, now) > limit.limit;
+}
+
+/** Fills the empty state of a limit with a count of its family. */
+function continueCount(count: LimitCount, limit: CompiledLimit, state: State): void {
+  const old = count.limit;
+  const oldState = stateOfCount(count, state.now);
+  if (old.rule === limit.rule) copyCount(count, state);
+  else if (isBucket(old) && isBucket(limit)) setLevel(limit, state, levelOf(old, oldState));
+  else if (limit.algorithm === "sliding-window")
+    fillSlidingWindow(limit, state, entriesOf(oldState));
+  else if (limit.algorithm === "sliding-log") fillSlidingLog(limit, state, newestWindow(oldState));
+  else if (limit.algorithm === "calendar-window") {
+    copyCount(count, state);
+    moveCalendarWindow(limit, state);
+  }
+}
+
+function copyCount(count: LimitCount, state: State, takesEntries = false): void {
+  state.numbers.set(count.numbers, state.at);
+  const [entries] = count.entries ?? [];
+  if (entries) state.entries![state.index] = takesEntries ? entries : entries.copy();
 }
 
 function hasSameId(a: CompiledLimit, b: CompiledLimit): boolean {
@@ -106,57 +133,46 @@ function continuedLimits(
     return before.findIndex((old) => {
       if (old.isOwnRule || after.some((other) => hasSameId(old, other))) return false;
       const unnamed = [old, limit].filter(({ id }) => id.includes("/")).length;
-      return isSingle ? unnamed > 0 : unnamed === 1 && old.rule === limit.rule;
+      return isSingle ? unnamed > 0 : unnamed === 1 && hasSamePace(old, limit);
     });
   });
 }
 
-/**
- * Converts a receipt of the limits `before` to the limits `after`. A limit gets units back only if it continues one
- * with the same rule, or with a moved billing day. Under another rule, its count may have the units of other requests
- * instead.
- */
+/** Whether units return under both limits in the same time. */
+function hasSamePace(a: CompiledLimit, b: CompiledLimit): boolean {
+  return isBucket(a) && isBucket(b) ? hasSameRate(a, b) : familyOf(a) === familyOf(b);
+}
+
+/** Returns, for each limit, the index of the earlier one whose count it keeps, or -1. */
+export function keptCounts(
+  before: readonly CompiledLimit[],
+  after: readonly CompiledLimit[],
+): number[] {
+  return continuedLimits(before, after).map((from, index) => {
+    return from >= 0 && familyOf(before[from]!) === familyOf(after[index]!) ? from : -1;
+  });
+}
+
+/** Converts a receipt of the limits `before` to the limits `after`. Only those that kept a count get units back. */
 export function carryReceipt(
   before: readonly CompiledLimit[],
   { cost, units, marks }: Receipt,
   after: readonly CompiledLimit[],
 ): Receipt {
-  const continued = continuedLimits(before, after).map((from, index) => {
-    return from >= 0 && withoutStart(before[from]!) === withoutStart(after[index]!) ? from : -1;
-  });
+  const kept = keptCounts(before, after);
   return {
     cost,
-    units: continued.map((from) => units[from] ?? 0),
-    marks: continued.map((from, index) => {
-      const mark = marks[from] ?? 0;
-      return mark > 0 && isMoved(before[from]!, after[index]!) ? -mark : mark;
+    units: kept.map((from) => units[from] ?? 0),
+    marks: kept.map((from, index) => {
+      return from < 0 ? 0 : carryMark(before[from]!, marks[from]!, after[index]!);
     }),
   };
 }
 
-/**
- * Whether a limit continues with a copy of another count. One that has only got or lost its name so keeps its permits,
- * and a calendar window that has only moved keeps the ends of its units.
- */
-function isCopied(
-  limit: CompiledLimit,
-  other: LimitCount | undefined,
-  ownCount: LimitCount | undefined,
-  now: number,
-): boolean {
-  if (other === undefined || withoutStart(other.limit) !== withoutStart(limit)) return false;
-  if (isMoved(other.limit, limit) && endOf(other) <= now) return false;
-  return ownCount === undefined || (isPermits(limit) && other.numbers[0]! > ownCount.numbers[0]!);
-}
-
-/** Whether both are calendar windows of the same length, with different rules. */
-function isMoved(before: CompiledLimit, after: CompiledLimit): boolean {
-  return before.rule !== after.rule && withoutStart(before) === withoutStart(after);
-}
-
-/** Returns the rule of a limit. Of a calendar window, only its length remains. */
-function withoutStart({ rule }: CompiledLimit): string {
-  return rule.replace(/^6c[wp],(\w+),[^,]*/, "$1");
+function carryMark(old: CompiledLimit, mark: number, limit: CompiledLimit): number {
+  // The mark of a bucket is the instant by which its units return, so it is void at another rate.
+  if (!hasSamePace(old, limit)) return TAKEN_LAST;
+  return limit.algorithm === "calendar-window" && old.rule !== limit.rule ? movedMark(mark) : mark;
 }
 
 export function countsOf(limits: readonly CompiledLimit[], keyState: State): LimitCount[] {
@@ -177,7 +193,7 @@ function withAbsent(extras: KeyExtras, absent: LimitCount[], now: number): KeyEx
     merged = {
       units: Math.max(unitsOf(merged, now), usedOf(count, now)),
       // The units of a bucket return evenly. Others may all stay until the end.
-      from: Math.max(merged.from, "periodUs" in count.limit ? now : endOf(count)),
+      from: Math.max(merged.from, isBucket(count.limit) ? now : endOf(count)),
       until: Math.max(merged.until, endOf(count)),
     };
   }

@@ -3,34 +3,27 @@
 import {
   advanceCalendarWindow,
   type CalendarWindowLimit,
+  calendarEndOf,
   giveCalendarWindow,
   lastingCalendarWindow,
   resetAfterCalendarWindow,
+  setCalendarWindow,
   waitCalendarWindow,
 } from "./calendar-window/arithmetic.ts";
 import {
   advanceConcurrency,
   type ConcurrencyLimit,
   followClockConcurrency,
+  heldUnitsOf,
   resetAfterConcurrency,
   takeConcurrency,
   waitConcurrency,
 } from "./concurrency/arithmetic.ts";
 import { EntryLog } from "./entry-log.ts";
 import {
-  advanceFairShare,
-  chargeFairShare,
-  type FairShareLimit,
-  followClockFairShare,
-  giveFairShare,
-  remainingFairShare,
-  resetAfterFairShare,
-  takeFairShare,
-  waitFairShare,
-} from "./fair-share/arithmetic.ts";
-import {
   advanceFixedWindow,
   type FixedWindowLimit,
+  startFixedWindow,
   startsOnRequest,
 } from "./fixed-window/arithmetic.ts";
 import type { LeakyBucketLimit } from "./leaky-bucket/arithmetic.ts";
@@ -41,6 +34,9 @@ import {
   followClockSlidingLog,
   giveSlidingLog,
   lastingSlidingLog,
+  loggedUnitsOf,
+  newestTimeOf,
+  oldestTimeOf,
   resetAfterSlidingLog,
   type SlidingLogLimit,
   takeSlidingLog,
@@ -52,13 +48,17 @@ import {
   giveSlidingWindow,
   resetAfterSlidingWindow,
   type SlidingWindowLimit,
+  startSlidingWindow,
   waitSlidingWindow,
 } from "./sliding-window/arithmetic.ts";
 import type { State } from "./state.ts";
 import {
   advanceTokenBucket,
+  type BucketLimit,
   chargeTokenBucket,
   consumedTokenBucket,
+  followClockTokenBucket,
+  fullAtOf,
   giveTokenBucket,
   raiseTokenBucket,
   resetAfterTokenBucket,
@@ -66,7 +66,15 @@ import {
   takeTokenBucket,
   waitTokenBucket,
 } from "./token-bucket/arithmetic.ts";
-import { countOf, giveCount, MAX_COUNT, takeCount, waitCount } from "./window-count.ts";
+import {
+  countOf,
+  giveCount,
+  MAX_COUNT,
+  moveCount,
+  startOfCount,
+  takeCount,
+  waitCount,
+} from "./window-count.ts";
 
 /** A limit with the numbers that its arithmetic needs. */
 export type CompiledLimit = {
@@ -79,13 +87,16 @@ export type CompiledLimit = {
   | SlidingLogLimit
   | LeakyBucketLimit
   | CalendarWindowLimit
-  | FairShareLimit
   | ConcurrencyLimit
 );
 
 /** Whether the units of a limit are permits. */
 export function isPermits({ algorithm }: { readonly algorithm: string }): boolean {
   return algorithm === "concurrency";
+}
+
+export function isBucket(limit: CompiledLimit): limit is Extract<CompiledLimit, BucketLimit> {
+  return limit.algorithm === "token-bucket" || limit.algorithm === "leaky-bucket";
 }
 
 /** Whether the state has entries beside its numbers: a log, or permits. */
@@ -115,9 +126,6 @@ export function advance(limit: CompiledLimit, state: State): void {
     case "calendar-window":
       advanceCalendarWindow(limit, state);
       break;
-    case "fair-share":
-      advanceFairShare(limit, state);
-      break;
     case "sliding-log":
       advanceSlidingLog(limit, state);
       break;
@@ -139,8 +147,6 @@ export function waitFor(limit: CompiledLimit, state: State, cost: number): numbe
       return waitCount(limit, state, cost, windowEnd(limit, state));
     case "sliding-window":
       return waitSlidingWindow(limit, state, cost);
-    case "fair-share":
-      return waitFairShare(limit, state, cost);
     case "sliding-log":
       return waitSlidingLog(limit, state, cost);
     case "concurrency":
@@ -151,9 +157,8 @@ export function waitFor(limit: CompiledLimit, state: State, cost: number): numbe
 /**
  * Takes `cost` units, which must be available.
  * @param permit id of the permit for a concurrency limit, which takes nothing without one.
- * @returns whether the guarantee of a fair share paid.
  */
-export function take(limit: CompiledLimit, state: State, cost: number, permit = ""): boolean {
+export function take(limit: CompiledLimit, state: State, cost: number, permit = ""): void {
   switch (limit.algorithm) {
     case "token-bucket":
     case "leaky-bucket":
@@ -164,8 +169,6 @@ export function take(limit: CompiledLimit, state: State, cost: number, permit = 
     case "calendar-window":
       takeCount(state, cost);
       break;
-    case "fair-share":
-      return takeFairShare(limit, state, cost);
     case "sliding-log":
       takeSlidingLog(state, cost);
       break;
@@ -173,7 +176,6 @@ export function take(limit: CompiledLimit, state: State, cost: number, permit = 
       if (permit !== "") takeConcurrency(limit, state, cost, permit);
       break;
   }
-  return false;
 }
 
 /**
@@ -191,9 +193,6 @@ export function charge(limit: CompiledLimit, state: State, units: number): void 
     case "sliding-window":
       takeCount(state, Math.max(Math.min(units, MAX_COUNT - consumed(limit, state)), 0));
       break;
-    case "fair-share":
-      chargeFairShare(limit, state, units);
-      break;
     case "sliding-log":
       chargeSlidingLog(limit, state, units);
       break;
@@ -203,9 +202,10 @@ export function charge(limit: CompiledLimit, state: State, units: number): void 
 }
 
 /** Returns a mark that identifies the units just taken, for `give`. */
-export function markOf(limit: CompiledLimit, { numbers, at }: State): number {
-  // The time of a log's newest entry, the start of a window, or the time at which a bucket is full again.
-  return numbers[limit.algorithm === "sliding-log" ? at + 1 : at]!;
+export function markOf(limit: CompiledLimit, state: State): number {
+  if (isBucket(limit)) return fullAtOf(state);
+  if (isPermits(limit)) return heldUnitsOf(state);
+  return limit.algorithm === "sliding-log" ? newestTimeOf(state) : startOfCount(state);
 }
 
 /**
@@ -227,9 +227,6 @@ export function give(limit: CompiledLimit, state: State, units: number, mark: nu
     case "sliding-window":
       giveSlidingWindow(limit, state, units, mark);
       break;
-    case "fair-share":
-      giveFairShare(limit, state, units, mark);
-      break;
     case "sliding-log":
       giveSlidingLog(state, units, mark);
       break;
@@ -246,16 +243,15 @@ export function consumed(limit: CompiledLimit, state: State): number {
     case "token-bucket":
     case "leaky-bucket":
       return consumedTokenBucket(limit, state);
-    case "fair-share":
-      return limit.limit - remainingFairShare(limit, state);
     case "sliding-window":
       return consumedSlidingWindow(limit, state);
     case "fixed-window":
     case "calendar-window":
       return countOf(state);
     case "sliding-log":
+      return loggedUnitsOf(state);
     case "concurrency":
-      return state.numbers[state.at]!;
+      return heldUnitsOf(state);
   }
 }
 
@@ -281,8 +277,6 @@ export function resetAfterUs(limit: CompiledLimit, state: State): number {
       return countOf(state) > 0 ? windowEnd(limit, state) - state.now : 0;
     case "sliding-window":
       return resetAfterSlidingWindow(limit, state);
-    case "fair-share":
-      return resetAfterFairShare(limit, state);
     case "sliding-log":
       return resetAfterSlidingLog(limit, state);
     case "concurrency":
@@ -293,16 +287,12 @@ export function resetAfterUs(limit: CompiledLimit, state: State): number {
 /** Returns the microseconds until a used-up sliding limit has a unit again; else 0. Needs no entries of a log. */
 export function nextUnitAfterUs(limit: CompiledLimit, state: State): number {
   if (limit.algorithm === "sliding-window") return waitSlidingWindow(limit, state, 1);
-  const { numbers, at, now } = state;
   // In debt, more than the oldest entry may have to expire.
-  const isFullLog = limit.algorithm === "sliding-log" && numbers[at] === limit.limit;
-  return isFullLog ? numbers[at + 2]! + limit.windowUs - now : 0;
+  const isFullLog = limit.algorithm === "sliding-log" && loggedUnitsOf(state) === limit.limit;
+  return isFullLog ? oldestTimeOf(state) + limit.windowUs - state.now : 0;
 }
 
-/**
- * Returns the units in use at `now`, to carry them over to another algorithm. The state can be at any time, and its
- * entries are not needed. Held permits do not count.
- */
+/** Returns the units in use at `now`, without held permits. The state can be at any time, and needs no entries. */
 export function lasting(limit: CompiledLimit, state: State): number {
   switch (limit.algorithm) {
     case "concurrency":
@@ -332,32 +322,26 @@ export interface ClockStep {
  * window.
  */
 export function followClock(limit: CompiledLimit, state: State, step: ClockStep): void {
-  const { numbers, at } = state;
   const { us, from, undoneTo } = step;
   switch (limit.algorithm) {
     case "fixed-window":
     case "sliding-window":
-      if (undoneTo <= from || numbers[at]! > from) break;
+      if (undoneTo <= from || startOfCount(state) > from) break;
       advance(limit, { ...state, now: from });
       // A window that starts with its first request is not tied to the wall clock.
-      if (startsOnRequest(limit)) numbers[at]! += undoneTo - from;
-      else numbers[at] = undoneTo - (undoneTo % limit.windowUs);
+      if (startsOnRequest(limit)) moveCount(state, startOfCount(state) + undoneTo - from);
+      else moveCount(state, windowStart(limit, undoneTo));
       break;
     case "calendar-window":
-      if (undoneTo <= from || numbers[at]! > from || numbers[at + 2]! <= from) break;
-      if (numbers[at + 2]! > undoneTo) break;
-      numbers[at] = limit.calendar.boundariesAround(undoneTo)[1]!;
-      numbers[at + 2] = limit.calendar.boundariesAround(undoneTo)[2]!;
+      if (startOfCount(state) > from || calendarEndOf(state) <= from) break;
+      if (calendarEndOf(state) <= undoneTo) setCalendarWindow(limit, state, undoneTo);
       break;
     case "token-bucket":
     case "leaky-bucket":
-      if (numbers[at] !== 0) numbers[at]! += us;
+      followClockTokenBucket(state, us);
       break;
     case "concurrency":
       followClockConcurrency(state, us);
-      break;
-    case "fair-share":
-      followClockFairShare(state, us);
       break;
     case "sliding-log":
       followClockSlidingLog(state, us);
@@ -371,13 +355,20 @@ export function raise(limit: CompiledLimit, state: State, used: number): void {
   advance(limit, state);
   const missing = used - consumed(limit, state);
   if (missing <= 0) return;
-  if ("unitsMax" in limit) raiseTokenBucket(limit, state, used);
+  if (isBucket(limit)) raiseTokenBucket(limit, state, used);
   else take(limit, state, missing);
 }
 
+/** Returns the start of the window that contains `now`. A bucket or a log is divided like a sliding window. */
+export function windowStart(limit: CompiledLimit, now: number): number {
+  if (limit.algorithm === "calendar-window") return limit.calendar.boundariesAround(now)[1]!;
+  if (limit.algorithm === "fixed-window") return startFixedWindow(limit, now);
+  return startSlidingWindow(limit, now);
+}
+
 /** Returns the instant at which the window of a limit ends; Infinity if it has no windows. */
-export function windowEnd({ algorithm, windowUs }: CompiledLimit, { numbers, at }: State): number {
-  if (algorithm === "calendar-window") return numbers[at + 2]!;
+export function windowEnd({ algorithm, windowUs }: CompiledLimit, state: State): number {
+  if (algorithm === "calendar-window") return calendarEndOf(state);
   const isAligned = algorithm === "fixed-window" || algorithm === "sliding-window";
-  return isAligned ? numbers[at]! + windowUs : Number.POSITIVE_INFINITY;
+  return isAligned ? startOfCount(state) + windowUs : Number.POSITIVE_INFINITY;
 }

@@ -24,12 +24,7 @@ export interface KeyExtras {
   readonly merged: MergedCount;
   /** When `absent` and `merged` have all expired; 0 if there are none. */
   readonly absentUntil: number;
-  /** One for each limit in force. They are kept only while there are absent counts. */
-  readonly arrivals?: readonly Arrival[] | undefined;
 }
-
-/** When a limit came into force for a key, or 0 if that is unknown, and its units then: see arrive(). */
-export type Arrival = readonly [since: number, units: number];
 
 /** The state of one limit, with numbers of its own. */
 export interface LimitCount {
@@ -48,12 +43,7 @@ export interface MergedCount {
 }
 
 const NO_BLOCK = { blockedUntil: 0, blockUs: 0 };
-const NO_COUNTS = {
-  absent: [],
-  merged: { units: 0, from: 0, until: 0 },
-  absentUntil: 0,
-  arrivals: undefined,
-};
+const NO_COUNTS = { absent: [], merged: { units: 0, from: 0, until: 0 }, absentUntil: 0 };
 export const NO_EXTRAS: KeyExtras = { choice: "", ...NO_BLOCK, ...NO_COUNTS };
 
 /** Sizes in memory, in bytes, as measured: of extras without their choice, and of an absent count with its limit. */
@@ -94,7 +84,6 @@ export function followClockExtras(extras: KeyExtras, step: ClockStep): KeyExtras
     blockedUntil: blockedUntil && blockedUntil + us,
     merged: { units: merged.units, from: later(merged.from), until: later(merged.until) },
     absentUntil: later(absentUntil),
-    arrivals: undefined,
   };
 }
 

@@ -3,12 +3,15 @@
 
 import { type CompiledLimit, isPermits } from "./dispatch.ts";
 import { mapLimits, type State } from "./state.ts";
+import { startOfCount } from "./window-count.ts";
 
 /** All instants are in microseconds. */
 export interface KeyHold {
-  /** The node with the lease; "" for reservations; or the name of a tally, see certain-excess.ts. */
-  readonly node: string;
-  /** Units that the node has requested. */
+  /** A tally holds no units: it counts denials, see certain-excess.ts. */
+  readonly kind: "lease" | "reservation" | "tally";
+  /** The node with the lease, or the name of the tally. Empty for reservations. */
+  readonly name: string;
+  /** Units that the node has requested, or the total of the tally. */
   readonly want: number;
   readonly held: number;
   /** When the node made its request. For reservations: see latestStart(). */
@@ -16,6 +19,8 @@ export interface KeyHold {
   /** When the units count as spent. */
   readonly until: number;
 }
+
+export type HeldUnits = Pick<KeyHold, "at" | "held" | "until">;
 
 /** The hold of a reservation, and the units by which it changes. */
 export interface HoldChange extends Pick<KeyHold, "at" | "held"> {
@@ -39,16 +44,17 @@ export function changeHolds(
   const until = ends + ((ttlUs - (ends % ttlUs)) % ttlUs);
   let held = units;
   const kept = holds.filter((hold) => {
-    const isOwn = hold.node === "" && hold.at === at && hold.until === until;
+    const isOwn = hold.kind === "reservation" && hold.at === at && hold.until === until;
     if (isOwn) held += hold.held;
     return !isOwn && hold.until > now;
   });
-  if (held > 0 && kept.length < MAX_HOLDS) kept.push({ node: "", want: 0, held, at, until });
+  if (held > 0 && kept.length < MAX_HOLDS)
+    kept.push({ kind: "reservation", name: "", want: 0, held, at, until });
   return kept;
 }
 
 /** Returns the units that are held. @param since leaves out those of windows that ended before. */
-export function heldOf(holds: readonly Omit<KeyHold, "node" | "want">[], now: number, since = 0) {
+export function heldOf(holds: readonly HeldUnits[], now: number, since = 0) {
   return holds.reduce(
     (sum, hold) => sum + (hold.until > now && hold.at >= since ? hold.held : 0),
     0,
@@ -61,8 +67,9 @@ export function takesBack(limit: CompiledLimit): boolean {
 }
 
 /** Returns the start of a limit's period; undefined if it slides or refills instead. */
-export function startOf({ algorithm }: CompiledLimit, { numbers, at }: State): number | undefined {
-  return algorithm === "fixed-window" || algorithm === "calendar-window" ? numbers[at] : undefined;
+export function startOf({ algorithm }: CompiledLimit, state: State): number | undefined {
+  const hasPeriods = algorithm === "fixed-window" || algorithm === "calendar-window";
+  return hasPeriods ? startOfCount(state) : undefined;
 }
 
 /** Returns the start of a key's newest period, or 0. Units taken since then are in the same period of each limit. */

@@ -14,6 +14,7 @@ import {
   createEntries,
   give,
   hasEntries,
+  isBucket,
   isPermits,
   markOf,
   remainingOf,
@@ -52,12 +53,15 @@ export function viewOf(limits: readonly CompiledLimit[], keyState: State): State
   return keyState.extras === undefined ? view : { ...view, extras: keyState.extras };
 }
 
+/** A mark that stands for the units taken last. */
+export const TAKEN_LAST = Number.POSITIVE_INFINITY;
+
 /** The units that a request took from each limit, so that exactly these can be given back. */
 export interface Receipt {
   readonly cost: number;
   /** By limit: the cost, or fewer units if a soft bucket had no more. */
   readonly units: readonly number[];
-  /** By limit: the mark that identifies its units. See markOf(). Negated if a guarantee paid. */
+  /** By limit: the mark that identifies its units. See markOf(). */
   readonly marks: readonly number[];
   /** Only if a reservation holds the units: the `at` of its hold. */
   readonly holdAt?: number | undefined;
@@ -82,9 +86,9 @@ export function takeFrom(
     const state = stateOfLimit(limits, keyState, index);
     units[index] = ownUnits(limit, state, cost);
     if (limit.soft) charge(limit, state, units[index]!);
-    const isCovered = !limit.soft && cost > 0 && take(limit, state, cost, permit);
+    else if (cost > 0) take(limit, state, cost, permit);
     const given = limit.algorithm === "token-bucket" ? refunds?.[index] : undefined;
-    const mark = isCovered ? -markOf(limit, state) : markOf(limit, state);
+    const mark = markOf(limit, state);
     marks[index] = given === undefined ? mark - movedOf(state) : positionTaken(given, mark);
   }
   return { cost, units, marks };
@@ -92,7 +96,7 @@ export function takeFrom(
 
 /** Returns the units to take from a limit: a soft bucket gives no more than it has left. */
 function ownUnits(limit: CompiledLimit, state: State, units: number): number {
-  return limit.soft && "periodUs" in limit ? Math.min(units, remainingOf(limit, state)) : units;
+  return limit.soft && isBucket(limit) ? Math.min(units, remainingOf(limit, state)) : units;
 }
 
 /** Returns how far the entries of a log have moved with the wall clock; 0 for other limits. */
@@ -147,9 +151,10 @@ export function giveBack(
     // No receipt lies behind the units taken last, so their refund moves none. Most keys then never get a refund.
     // Units that return within a microsecond can have the same mark as later ones.
     const isLast =
-      mark === last && "wholeUs" in limit && limit.wholeUs > 0 && given.positions.length === 0;
+      mark === last && isBucket(limit) && limit.wholeUs > 0 && given.positions.length === 0;
     // A receipt may cover some of the units taken last. With the refund placed before them, they return earlier too.
-    if (!isLast) addRefund(given, mark ?? last - size, size, now);
+    const position = mark === undefined || mark === TAKEN_LAST ? last - size : mark;
+    if (!isLast) addRefund(given, position, size, now);
   });
 }
 

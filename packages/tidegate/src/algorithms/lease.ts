@@ -14,7 +14,7 @@ export const DEMAND_US = 1_000_000;
  */
 export function otherHolds(holds: readonly KeyHold[], node: string, now: number) {
   const kept = holds
-    .filter((hold) => hold.node !== node && hold.until > now)
+    .filter((hold) => hold.name !== node && hold.until > now)
     .slice(0, MAX_HOLDS - 1);
   const isRecent = ({ at }: KeyHold) => at <= now && now - at < DEMAND_US;
   const demand = kept.filter(isRecent).reduce((sum, { want }) => sum + want, 0);

@@ -7,11 +7,6 @@ export interface LimitBase {
   readonly isOwnRule?: boolean | undefined;
   /** The unit of a cost that it counts. Absent if it has none. */
   readonly unit?: string;
-  /**
-   * A word in lower case, if the limit is counted apart from the other limits of its unit, in a part of its own. Limits
-   * with the same word and unit share that part.
-   */
-  readonly apart?: string;
   /** Maximum number of units: capacity, count or permits. */
   readonly limit: number;
   /**
@@ -23,17 +18,11 @@ export interface LimitBase {
   readonly soft: boolean;
   /**
    * Format of the state, in letters, digits, and `, / _ + . -`. States written under the same rule need no conversion;
-   * `limit`, `name` and `soft` are not part of it.
+   * `name` and `soft` are not part of it, and `limit` only for a bucket.
    */
   readonly rule: string;
   /** Length of the state, in numbers. All zeros are the state of an unused key. */
   readonly width: number;
   /** Whether the state also has the total of the window before. Only a calendar window can keep it. */
   readonly keepsPrevious?: boolean;
-}
-
-/** Returns the end of the name under which a limit is counted: "", "/tokens", "/~share" or "/tokens~share". */
-export function suffixOf({ unit = "", apart }: LimitBase): string {
-  if (apart !== undefined) return `/${unit}~${apart}`;
-  return unit && `/${unit}`;
 }

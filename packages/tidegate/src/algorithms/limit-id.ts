@@ -26,7 +26,6 @@ function periodOf(limit: Limit, windowUs: number): string {
     case "calendar-window":
       return limit.per === "month" || limit.per === "year" ? limit.per : formatPeriod(windowUs);
     case "concurrency":
-    case "fair-share":
       return limit.algorithm;
     default:
       return formatPeriod(windowUs);

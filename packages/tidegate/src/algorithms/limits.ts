@@ -2,8 +2,8 @@
 
 import { optionError, validateWord } from "../options/options.ts";
 import { type FieldName, invalid, pathOf, within } from "../options/problem.ts";
-import { type Algorithm, compileWith } from "./algorithm.ts";
-import { DEFINITIONS, type Limit } from "./algorithms.ts";
+import { compileWith } from "./algorithm.ts";
+import { DEFINITIONS, definitionOf, type Limit } from "./algorithms.ts";
 import { burst } from "./burst/definition.ts";
 import type { CompiledLimit } from "./dispatch.ts";
 import { limitIdOf } from "./limit-id.ts";
@@ -57,8 +57,7 @@ function compileLimit(limit: Limit): CompiledLimit[] {
   const { algorithm, ...options } = limit;
   const name = validateWord("algorithm", algorithm, NAMES);
   if (name === "burst") return burst(options as never).flatMap(compileLimit);
-  const definition: Algorithm = DEFINITIONS[name];
-  const numbers = compileWith(definition, name, options);
+  const numbers = compileWith(definitionOf(name), name, options);
   const compiled = { ...numbers, id: limitIdOf(limit, numbers) } as CompiledLimit;
   const { unit } = options;
   return [Object.freeze(unit === undefined ? compiled : { ...compiled, unit })];

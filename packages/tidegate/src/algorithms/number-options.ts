@@ -32,15 +32,6 @@ export function unitsOption(
   };
 }
 
-/** Returns the same rule for an option that may be left out. */
-export function optional<Value>(rule: OptionRule<Value>): OptionRule<Value | undefined> {
-  return {
-    ...rule,
-    required: false,
-    read: (field, value) => (value === undefined ? undefined : rule.read(field, value)),
-  };
-}
-
 /** A required duration. Its value is in microseconds. */
 export const DURATION: OptionRule<number> = {
   kind: "duration",

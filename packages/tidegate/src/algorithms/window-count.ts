@@ -25,6 +25,13 @@ export function giveCount({ numbers, at }: State, units: number, takenAt: number
   if (takenAt >= numbers[at]!) numbers[at + 1] = Math.max(numbers[at + 1]! - units, 0);
 }
 
+export const startOfCount = ({ numbers, at }: State) => numbers[at]!;
+
+/** Moves the count to the window that begins at `start`. */
+export function moveCount({ numbers, at }: State, start: number): void {
+  numbers[at] = start;
+}
+
 /** Returns the units taken in the window. */
 export function countOf({ numbers, at }: State): number {
   return numbers[at + 1]!;

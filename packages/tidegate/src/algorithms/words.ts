@@ -60,7 +60,6 @@ function describeOne({ algorithm: name, ...written }: Limit): string {
 }
 
 function formatValue(kind: OptionRule["kind"], value: unknown): string {
-  if (value === undefined) return "";
   if (kind === "rate") return formatRate(value as Rate);
   if (kind === "duration") return formatLength(value as number);
   return kind === "integer" ? formatNumber(value as number) : String(value);

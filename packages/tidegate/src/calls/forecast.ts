@@ -20,7 +20,6 @@ export function findDenyingStep(parts: readonly CallPart[], denial: Decision): S
   if (limit.algorithm !== "leaky-bucket" && denial.remaining >= part.cost) return undefined;
   switch (limit.algorithm) {
     case "concurrency":
-    case "fair-share":
       return undefined;
     case "token-bucket":
     case "leaky-bucket":

@@ -2,13 +2,13 @@
 // so it finds this under a registered symbol, and compiles policies with the limiter's own code.
 
 import type { Limiter } from "../limiter.ts";
+import { sharedSymbol } from "../platform/shared-by-copies.ts";
 import { compilePolicy } from "../policy/coordination-rules.ts";
 import type { StoreLink } from "../ports/shared-store.ts";
 import type { CircuitChange, InternalTelemetry } from "../ports/telemetry.ts";
 import type { CallContext } from "./call-context.ts";
 
-/** If the shape of Joinable changes, so must this name. */
-export const JOINABLE = Symbol.for("tidegate.joinable.1");
+export const JOINABLE = sharedSymbol("joinable");
 
 export interface Joinable {
   readonly context: CallContext;

@@ -107,11 +107,8 @@ export interface Decision {
 export interface StoreDecision extends Decision {
   /** In each denial and peek: see findUnreachedThresholds(). */
   readonly unreached?: readonly Crossing[];
-  /**
-   * In the denial of a fair share: the microseconds until the key alone could be allowed. `retryAfterMs` may be longer,
-   * for a backoff or for other keys of its list. 0 in a denial that must not be cached.
-   */
-  readonly earliestUs?: number;
+  /** In a denial: the next one may start a block, so it must reach the store instead of a cache. */
+  readonly mayStartBlock?: true;
   /** In the denial of a waiter: another limiter has an older one for this key. */
   readonly isBehind?: true;
 }
@@ -293,9 +290,9 @@ export function withUnreached(
 
 /** Removes the fields that no caller may see. */
 export function withoutStoreFields(decision: StoreDecision): Decision {
-  if (decision.unreached === undefined && decision.earliestUs === undefined && !decision.isBehind)
+  if (decision.unreached === undefined && !decision.mayStartBlock && !decision.isBehind)
     return decision;
-  const { unreached: _unreached, earliestUs: _earliestUs, isBehind: _isBehind, ...rest } = decision;
+  const { unreached: _unreached, mayStartBlock: _block, isBehind: _isBehind, ...rest } = decision;
   return rest;
 }
 

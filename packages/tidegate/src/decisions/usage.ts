@@ -1,5 +1,6 @@
 // The usage of a key: its spent and its held units, by limit.
 
+import { previousTotalOf } from "../algorithms/calendar-window/arithmetic.ts";
 import {
   consumed,
   isPermits,
@@ -7,7 +8,8 @@ import {
   resetAfterUs,
   windowEnd,
 } from "../algorithms/dispatch.ts";
-import { heldOf, type KeyHold, startOf, takesBack } from "../algorithms/holds.ts";
+import { startsOnRequest } from "../algorithms/fixed-window/arithmetic.ts";
+import { type HeldUnits, heldOf, startOf, takesBack } from "../algorithms/holds.ts";
 import { formatInstant, mapLimits, type State } from "../algorithms/state.ts";
 import type { Policy } from "../policy/policy.ts";
 
@@ -19,7 +21,7 @@ export interface LimitUsage {
   readonly limit: number;
   /**
    * Units that checks and settlements have spent. In a window, they may exceed `limit`. For a bucket or a sliding
-   * window: those that have not come back yet. For a fair share: those of its bucket that this key cannot take now.
+   * window: those that have not come back yet.
    */
   readonly used: number;
   /**
@@ -47,7 +49,7 @@ export interface LimitUsage {
 export function buildUsage(
   { limits, limitNames, unit }: Policy,
   { state: key, waits }: { readonly state: State; readonly waits: readonly number[] },
-  holds: readonly Pick<KeyHold, "at" | "held" | "until">[],
+  holds: readonly HeldUnits[],
 ): LimitUsage[] {
   return mapLimits(limits, key, (limit, state) => {
     const taken = consumed(limit, state);
@@ -56,8 +58,7 @@ export function buildUsage(
     const used = isPermits(limit) ? 0 : taken - onHold;
     const waitUs = waits[state.index]!;
     const isUsedUp = used >= limit.limit && waitUs > 0 && Number.isFinite(waitUs);
-    const hasPeriod =
-      start !== undefined && (taken > 0 || !("gridUs" in limit) || limit.gridUs > 1);
+    const hasPeriod = start !== undefined && (taken > 0 || !startsOnRequest(limit));
     return {
       name: limitNames[state.index]!,
       ...(unit && { unit }),
@@ -71,7 +72,7 @@ export function buildUsage(
         periodStart: formatInstant(start),
         periodEnd: formatInstant(windowEnd(limit, state)),
       }),
-      ...(limit.keepsPrevious && { previous: state.numbers[state.at + 3]! }),
+      ...(limit.keepsPrevious && { previous: previousTotalOf(state) }),
     };
   });
 }

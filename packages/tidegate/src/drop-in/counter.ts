@@ -211,7 +211,6 @@ function claimsOf(store: Store): Claims {
 }
 
 function buildLimit({ limit = MAX_UNITS, windowMs, slides }: HitRule): Limit {
-  // With a name, the count stays if the window changes.
   const options = {
     name: "hits",
     limit: Math.min(Math.floor(limit), MAX_UNITS),

@@ -1,7 +1,7 @@
 // The entry point "tidegate/internal": the parts of the library that Tidegate's other packages use. It is no public
 // API, and may change in any release.
 
-export type { CompiledLimit } from "../algorithms/dispatch.ts";
+export { type CompiledLimit, isBucket } from "../algorithms/dispatch.ts";
 export { contextOf, runCall } from "../calls/call-context.ts";
 export { type Joinable, joinableOf } from "../calls/joinable.ts";
 export { resetInStore } from "../calls/key-calls.ts";

@@ -3,6 +3,7 @@
 
 export type { AlgorithmTraits } from "../algorithms/algorithm.ts";
 export { hasTrait } from "../algorithms/algorithms.ts";
+export { keptCounts } from "../algorithms/changed-limits.ts";
 export { derivedName } from "../algorithms/limit-id.ts";
 export { compileLimits, MAX_LIMITS, readLimitId, validateLimit } from "../algorithms/limits.ts";
 export {
@@ -67,6 +68,12 @@ export { groupBy } from "../platform/es2024.ts";
 export type { CompiledPolicy } from "../policy/compile-policy.ts";
 export { compilePolicy, readPolicy } from "../policy/coordination-rules.ts";
 export { countedKey } from "../policy/counted-key.ts";
+export {
+  followId,
+  followLimits,
+  type PolicyIds,
+  readPolicyIds,
+} from "../policy/followed-limits.ts";
 export { LargeMap } from "../policy/large-map.ts";
 export type { LimitSet } from "../policy/limit-set.ts";
 export { effectText, validateOverride, writtenLimits } from "../policy/overrides.ts";

@@ -4,7 +4,7 @@ import type { RedisCommands } from "../stores/redis/client.ts";
 import type { LoginOptions } from "../stores/redis/connectors.ts";
 import { OwnConnection } from "../stores/redis/own-connection.ts";
 
-export { addBucket, addKey } from "../stores/redis/add-key.ts";
+export { addKey } from "../stores/redis/add-key.ts";
 export { createKeyNames } from "../stores/redis/key.ts";
 export type { RedisCommands };
 

@@ -1,10 +1,21 @@
 /**
- * Returns the one value with this name that all copies of the library in a process use. Bundlers load several copies,
- * and dev servers load new ones. If the shape of a value changes, so must its name.
+ * Version of the objects that copies of the library in one process exchange: stores, compiled policies, and the values
+ * of sharedByCopies(). Raise it if the shape of any of them changes.
+ */
+export const PROTOCOL_VERSION = 2;
+
+/** Returns the same symbol in all copies of this version. */
+export function sharedSymbol(name: string): symbol {
+  return Symbol.for(`tidegate.${name}.${PROTOCOL_VERSION}`);
+}
+
+/**
+ * Returns the one value with this name that all copies of this version in a process use. Bundlers load several copies,
+ * and dev servers load new ones.
  */
 export function sharedByCopies<Value>(name: string, create: () => Value): Value {
   const global = globalThis as Record<symbol, unknown>;
-  const key = Symbol.for(`tidegate.${name}`);
+  const key = sharedSymbol(name);
   global[key] ??= create();
   return global[key] as Value;
 }

@@ -1,7 +1,7 @@
 // The crossings of a policy's `thresholds`. They need no state: a store returns the levels of a key before and after
 // each atomic step. See docs/decisions/0082-thresholds.md.
 
-import { consumed, windowEnd } from "../algorithms/dispatch.ts";
+import { consumed, windowEnd, windowStart } from "../algorithms/dispatch.ts";
 import { startOf } from "../algorithms/holds.ts";
 import { formatInstant, mapLimits, type State, stateOfLimit } from "../algorithms/state.ts";
 import type { Policy } from "./policy.ts";
@@ -86,7 +86,7 @@ function createCrossing(
   const { name, suffix, limits, limitNames } = policy;
   const limit = limits[state.index]!;
   const ownStart = startOf(limit, state);
-  const start = ownStart ?? state.now - (state.now % limit.windowUs);
+  const start = ownStart ?? windowStart(limit, state.now);
   return {
     policy: name.slice(0, name.length - suffix.length),
     key,

@@ -1,8 +1,6 @@
 // The limits that apply to a request: those of its policy, a plan or an override. Stores count one number for each key,
-// so the limits of each unit become a Policy of their own, and so do limits that are counted apart.
+// so the limits of each unit become a Policy of their own.
 
-import { suffixOf } from "../algorithms/limit-base.ts";
-import { invalid, show } from "../options/problem.ts";
 import { buildPolicy, isNever, type NamedLimits, type Policy } from "./policy.ts";
 import type { PolicyBase } from "./policy-options.ts";
 import type { Cost } from "./request.ts";
@@ -17,7 +15,7 @@ export interface LimitOrigin {
 
 /** Checked limits with their origin. */
 export interface LimitSet extends LimitOrigin, NamedLimits {
-  /** One for each suffix. */
+  /** One for each unit. */
   readonly policies: readonly Policy[];
 }
 
@@ -26,24 +24,11 @@ export function createLimitSet(
   { base, plan, choice }: LimitOrigin,
   { limits, names }: NamedLimits,
 ): LimitSet {
-  const suffixes = limits.map(suffixOf);
-  const policies = [...new Set(suffixes)].map((suffix) => {
-    const isOwn = (_: unknown, index: number) => suffixes[index] === suffix;
-    const own = { limits: limits.filter(isOwn), names: names.filter(isOwn) };
-    if (own.limits.length > 1 && own.limits[0]!.algorithm === "fair-share") {
-      const got = own.names.map(show).join(" and ");
-      throw invalid({
-        path: ["policies", base.name],
-        expected: "limited by one fair share for each unit",
-        got,
-      });
-    }
-    return buildPolicy(base, own, {
-      name: base.name + suffix,
-      suffix,
-      unit: own.limits[0]!.unit,
-      choice,
-    });
+  const units = new Set(limits.map(({ unit }) => unit));
+  const policies = [...units].map((unit) => {
+    const hasUnit = (_: unknown, index: number) => limits[index]!.unit === unit;
+    const ofUnit = { limits: limits.filter(hasUnit), names: names.filter(hasUnit) };
+    return buildPolicy(base, ofUnit, { unit, choice });
   });
   return { base, plan, choice, limits, names, policies };
 }

@@ -3,7 +3,7 @@
 // Example: 10,000 units a minute on 8 nodes are a share of 1,250. A cost of 1,500 is decided under a limit of 1,500
 // with the share's rate. So it passes if the share is unused, and again 72 s later.
 
-import type { CompiledLimit } from "../algorithms/dispatch.ts";
+import { type CompiledLimit, isBucket } from "../algorithms/dispatch.ts";
 import { bucketOf } from "../algorithms/token-bucket/arithmetic.ts";
 import { type Policy, withOtherLimits } from "./policy.ts";
 import { partOfLimit } from "./share.ts";
@@ -45,7 +45,7 @@ function createShare(policy: Policy, nodes: number, cost: number): Policy {
 
 /** Enlarges a share for one cost. Its rule stays the same, and so does its count. */
 function withRoom(part: CompiledLimit, cost: number): CompiledLimit {
-  if ("unitsMax" in part) return { ...part, ...bucketOf({ ...part, capacity: cost }) };
+  if (isBucket(part)) return { ...part, ...bucketOf({ ...part, capacity: cost }) };
   // A window leaves the decision to its bucket: a sliding one takes up to two lengths to become empty.
   return { ...part, limit: isQuota(part) ? cost + part.limit : cost };
 }

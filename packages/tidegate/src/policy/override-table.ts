@@ -4,6 +4,7 @@
 import { canonicalKey } from "../options/address-ranges.ts";
 import { optionError } from "../options/options.ts";
 import { type FieldName, pathOf } from "../options/problem.ts";
+import { followId, followLimits, type PolicyIds } from "./followed-limits.ts";
 import { KeyPatterns } from "./key-patterns.ts";
 import { LargeMap } from "./large-map.ts";
 import { couldAllow, type LimitSet } from "./limit-set.ts";
@@ -40,6 +41,8 @@ const MAX_RECENT = 32;
 export class OverrideTable {
   /** Number of keys and patterns. */
   size = 0;
+  /** The limits that these overrides refer to. */
+  readonly ids: PolicyIds;
   /** By suffix: limits that an override has, or had. Keys may still have counts under them. */
   readonly units = new Map<string, Policy>();
   /** Whether find() skips the override of a pattern for a key. Only for the policies of a joined application. */
@@ -55,7 +58,8 @@ export class OverrideTable {
   /** The position of dropSomeEnded(). */
   #sweep: Iterator<TableEntry, undefined> | undefined;
 
-  constructor(policy: string, compile: Compile) {
+  constructor(policy: string, ids: PolicyIds, compile: Compile) {
+    this.ids = ids;
     this.#path = ["policies", policy, "overrides"];
     this.#compile = compile;
   }
@@ -112,12 +116,13 @@ export class OverrideTable {
       const { key } = entry.options;
       const inherited = this.#readAll(
         key,
-        lasting.map(({ options }) => options),
+        lasting.map(({ options }) => followLimits(options, earlier.ids, this.ids)),
       );
       this.#replace(key, inherited);
-      for (const [index, { effect }] of listOf(inherited).entries())
-        for (const id of lasting[index]!.effect?.replaced ?? [])
-          if (!effect!.replaced!.includes(id)) lost ??= id;
+      for (const [index, { effect, options }] of listOf(inherited).entries())
+        lost ??= lasting[index]!.effect?.replaced?.flatMap((id) =>
+          followId(id, earlier.ids, this.ids, options.plan),
+        ).find((id) => !effect!.replaced!.includes(id));
     }
     return lost;
   }

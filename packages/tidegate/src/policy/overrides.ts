@@ -4,7 +4,6 @@ import type { Limit } from "../algorithms/algorithms.ts";
 import { compileLimits, MAX_LIMITS, readLimitId, validateLimit } from "../algorithms/limits.ts";
 import { optionError, validateFlag, validateName, validateOptions } from "../options/options.ts";
 import { type FieldName, pathOf } from "../options/problem.ts";
-import { completeShares } from "./fair-shares.ts";
 import { validatePattern } from "./key-patterns.ts";
 import { createLimitSet, type LimitSet } from "./limit-set.ts";
 import { memoize } from "./memoize.ts";
@@ -41,14 +40,12 @@ export function writtenLimits(
   choice: LimitChoice,
   { limits = [], only }: Omit<OverrideOptions, "key"> = {},
 ): Limit[] {
-  const read = (list: readonly Limit[], isWhole: boolean) =>
-    completeShares("limits", list, standard, isWhole)
-      .flatMap(validateLimit)
-      .map((limit) => ({ ...limit, name: readLimitId(limit) }));
-  if (only) return read(limits, true);
-  const all = read(choice.limits ?? plans?.[choice.plan ?? ""] ?? standard, true);
+  const read = (list: readonly Limit[]) =>
+    list.flatMap(validateLimit).map((limit) => ({ ...limit, name: readLimitId(limit) }));
+  if (only) return read(limits);
+  const all = read(choice.limits ?? plans?.[choice.plan ?? ""] ?? standard);
   const below = compileLimits(all);
-  for (const written of read(limits, false)) {
+  for (const written of read(limits)) {
     const limit = compileLimits([written])[0]!;
     const index = choice.limits
       ? findReplacedRule(below, written, { name, limits: compileLimits(standard) })
@@ -65,8 +62,7 @@ export function writtenLimits(
  */
 export function validateOverride(field: FieldName, override: OverrideOptions): void {
   readOverride(field, override);
-  if (override.limits !== undefined)
-    readLimits("p", pathOf(field, "limits"), override.limits, undefined);
+  if (override.limits !== undefined) readLimits("p", pathOf(field, "limits"), override.limits);
 }
 
 const OPTIONS = ["key", "plan", "limits", "only", "unlimited", "blocked", "until"];
@@ -105,17 +101,17 @@ export function compileOverride(
     plan === undefined ? standard : findPlan(plans, pathOf(field, "plan"), plan).assigned;
   if (written === undefined) return always(below);
   const path = pathOf(field, "limits");
-  const { name, settings } = standard.base;
-  const own = readLimits(name, path, written, settings.limits, !!only);
+  const { name } = standard.base;
+  const own = readLimits(name, path, written);
   if (only) return always(createLimitSet(standard, own));
   // A copy, because the caller may change its list later.
   const given = written.map((limit) => ({ ...limit }));
-  const complete = completeShares(path, given, settings.limits, false).flatMap(validateLimit);
+  const expanded = given.flatMap(validateLimit);
   const over = (set: LimitSet) => {
     const [limits, names] = [[...set.limits], [...set.names]];
     for (const [at, limit] of own.limits.entries()) {
       const index = set.choice.startsWith("[")
-        ? findReplacedRule(set.limits, complete[at]!, { name, limits: standard.limits })
+        ? findReplacedRule(set.limits, expanded[at]!, { name, limits: standard.limits })
         : findReplaced(set.limits, limit);
       const old = limits[index];
       if (old !== undefined)

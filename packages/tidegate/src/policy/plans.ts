@@ -23,13 +23,13 @@ const MAX_LIST_LENGTH = 2_000;
 
 /** @throws TidegateError INVALID_OPTION */
 export function createPlans(standard: LimitSet, plans: PolicyOptions["plans"] = {}): Plans {
-  const { name, settings } = standard.base;
+  const { name } = standard.base;
   const path = ["policies", name, "plans"];
   if (typeof plans !== "object" || plans === null || Array.isArray(plans))
     throw optionError(path, "an object with a list of limits for each plan", plans);
   return new Map(
     Object.entries(plans).map(([plan, written]) => {
-      const limits = readLimits(name, [...path, plan], written, settings.limits);
+      const limits = readLimits(name, [...path, plan], written);
       const assigned = createLimitSet(
         { ...standard, plan: validateName([...path, plan], plan) },
         limits,
@@ -60,12 +60,12 @@ export function createChooser(standard: LimitSet, plans: Plans): (choice: LimitC
     const choice = encodeChoice(limits);
     const known = lists.get(choice);
     if (known !== undefined) return known;
-    const { name, settings } = standard.base;
-    const read = readLimits(name, "limits", limits, settings.limits);
+    const { name } = standard.base;
+    const read = readLimits(name, "limits", limits);
     const marked = read.limits.map((limit) => {
       const isUsual = idsBeside(limit, read.limits) === idsBeside(limit, standard.limits);
       // A rule with the name of the policy stands for its single limit.
-      return isUsual || limit.apart || limit.name === name ? limit : { ...limit, isOwnRule: true };
+      return isUsual || limit.name === name ? limit : { ...limit, isOwnRule: true };
     });
     const set = createLimitSet({ ...standard, choice }, { ...read, limits: marked });
     if (lists.size >= MAX_LISTS) lists.clear();
@@ -88,7 +88,7 @@ export function createChooser(standard: LimitSet, plans: Plans): (choice: LimitC
 
 /** Returns the ids of the limits that would share a state with a limit. */
 function idsBeside({ unit }: CompiledLimit, limits: readonly CompiledLimit[]): string {
-  return limits.flatMap((limit) => (limit.unit === unit && !limit.apart ? limit.id : [])).join();
+  return limits.flatMap((limit) => (limit.unit === unit ? limit.id : [])).join();
 }
 
 /** Returns limits as JSON; "" if they are so wrong that they have none. */

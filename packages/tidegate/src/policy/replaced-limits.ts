@@ -1,4 +1,4 @@
-// Which limits an override replaces. Each of its limits gets an id when the override is made, and keeps that id.
+// Which limits an override replaces. Each of its limits gets an id when the override is made.
 
 import type { Limit } from "../algorithms/algorithms.ts";
 import { type CompiledLimit, isPermits } from "../algorithms/dispatch.ts";
@@ -26,8 +26,7 @@ export function pinLimits(
   const unnamed = limits.filter(({ id, name }) => name === undefined || ids.includes(id));
   const single = ids.length === 1 && unnamed.length === 1 ? known[0] : undefined;
   const pinned = given.map((limit, index) => {
-    const { id, name, unit, algorithm } = limits[index]!;
-    if (algorithm === "fair-share") return limit;
+    const { id, name, unit } = limits[index]!;
     // Its name may be the derived one that decisions show.
     const meant = known.filter((old, at) =>
       ids.includes(id) ? old.id === id : names[at] === name,
@@ -41,8 +40,7 @@ export function pinLimits(
     if (name !== undefined) return limit;
     // With its own id as its name, it is meant for the limits that requests bring.
     if (limit.name === unnamedId(limit)) return limit;
-    const isAlike =
-      single && !single.apart && single.unit === unit && isPermits(single) === isPermits(limit);
+    const isAlike = single && single.unit === unit && isPermits(single) === isPermits(limit);
     if (isAlike && limit.name === undefined) return { ...limit, name: single.id };
     throw invalid({
       path: pathOf(field),
@@ -54,14 +52,11 @@ export function pinLimits(
   return pinned.some((limit, index) => limit !== given[index]) ? pinned : undefined;
 }
 
-const unnamedId = (limit: Limit) => readLimitId({ ...limit, name: undefined });
+export const unnamedId = (limit: Limit) => readLimitId({ ...limit, name: undefined });
 
-/** Returns the index of the limit that `limit` replaces, or -1. A unit has one fair share, whatever its name is. */
+/** Returns the index of the limit that `limit` replaces, or -1. */
 export function findReplaced(limits: readonly CompiledLimit[], limit: CompiledLimit): number {
-  return limits.findIndex(
-    ({ id, apart, unit }) =>
-      apart === limit.apart && unit === limit.unit && (apart || id === limit.id),
-  );
+  return limits.findIndex(({ id, unit }) => id === limit.id && unit === limit.unit);
 }
 
 /**

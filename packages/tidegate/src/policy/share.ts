@@ -1,8 +1,7 @@
 // Divides limits, for nodes or regions that decide without a common store.
 
-import type { CompiledLimit } from "../algorithms/dispatch.ts";
+import { type CompiledLimit, isBucket } from "../algorithms/dispatch.ts";
 import { type BucketLimit, bucketOf, MAX_FILL_US } from "../algorithms/token-bucket/arithmetic.ts";
-import type { Rate } from "../options/rate.ts";
 
 /**
  * Returns `weight` parts out of `whole` of a limit: the same rule with fewer units, rounded down, but at least one. All
@@ -10,19 +9,7 @@ import type { Rate } from "../options/rate.ts";
  */
 export function partOfLimit(limit: CompiledLimit, weight: number, whole: number): CompiledLimit {
   const units = Math.max(Math.floor((limit.limit * weight) / whole), 1);
-  if (limit.algorithm === "fair-share") {
-    const partOf = (rate: Rate) => ({
-      units: rate.units * weight,
-      periodUs: rate.periodUs * whole,
-    });
-    return Object.freeze({
-      ...limit,
-      ...partOf(limit),
-      limit: units,
-      guaranteed: partOf(limit.guaranteed),
-    });
-  }
-  if (!("periodUs" in limit)) return Object.freeze({ ...limit, limit: units });
+  if (!isBucket(limit)) return Object.freeze({ ...limit, limit: units });
   const bucket = partOfBucket(limit, units, weight, whole);
   return Object.freeze({ ...limit, ...bucket });
 }

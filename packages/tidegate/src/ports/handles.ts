@@ -3,6 +3,7 @@
 
 import { optionError } from "../options/options.ts";
 import { invalid } from "../options/problem.ts";
+import { PROTOCOL_VERSION } from "../platform/shared-by-copies.ts";
 import type { GossipProtocol } from "./gossip-context.ts";
 import type { SharedStore } from "./shared-store.ts";
 import type { LocalStore } from "./store.ts";
@@ -24,9 +25,6 @@ export interface Gossip {
 
 /** The content of a `Store` handle. */
 export type AnyStore = LocalStore | SharedStore;
-
-/** Raise it if a limiter of the last release could not use the stores of this one, or the reverse. */
-const PROTOCOL_VERSION = 1;
 
 export function wrapStore(protocol: AnyStore, options: object = {}): Store {
   // A function, so that a log of the handle shows no password.

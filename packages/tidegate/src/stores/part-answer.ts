@@ -7,7 +7,6 @@
 // With HAS_HOLD, one more number follows: if the cost was taken, the `at` of its hold; else the key's held units.
 
 import { markOf } from "../algorithms/dispatch.ts";
-import { waitFairShare } from "../algorithms/fair-share/arithmetic.ts";
 import type { Receipt } from "../algorithms/key-state.ts";
 import { briefState, type State, stateOfLimit } from "../algorithms/state.ts";
 import {
@@ -130,15 +129,8 @@ export function buildOutcome(
     const verdict = { cost, wait, taken, waits, blockedUs, source };
     const decision = createHinted(policy, key, state, verdict, held);
     decisions[index] = decision;
-    if (policy.fairShare && wait > 0) {
-      // After a refund, a blocked key has a wait, although the share has denied no cost.
-      const earliestUs =
-        waits[0] === 0 ? 0 : waitFairShare(policy.fairShare, state, cost, 0, false);
-      decisions[index] = { ...decision, earliestUs: Math.max(earliestUs, blockedUs) };
-    } else if (policy.blockUs > 0 && blockedUs === 0 && wait > 0 && Number.isFinite(wait)) {
-      // The next denial may start the block, so it must reach the store.
-      decisions[index] = { ...decision, earliestUs: 0 };
-    }
+    if (policy.blockUs > 0 && blockedUs === 0 && wait > 0 && Number.isFinite(wait))
+      decisions[index] = { ...decision, mayStartBlock: true };
     if (isBehind) decisions[index] = { ...decisions[index]!, isBehind };
     receipts[index] = receipt;
     const partWait = decision.retryAfterMs ?? wait;

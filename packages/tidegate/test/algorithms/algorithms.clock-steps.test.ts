@@ -4,6 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
+  type AlgorithmName,
   calendarWindow,
   fixedWindow,
   type Limit,
@@ -14,7 +15,7 @@ import {
 } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
 import type { CompiledLimit } from "../../src/algorithms/dispatch.ts";
-import { ALGORITHMS, type Algorithm, COUNTING, limitArbitraries } from "../support/any-limit.ts";
+import { ALGORITHMS, COUNTING, limitArbitraries } from "../support/any-limit.ts";
 import { numbersOf } from "../support/numbers-of.ts";
 import { createOpenKey, createTestKey } from "../support/test-key.ts";
 import {
@@ -107,7 +108,7 @@ function happenings(
 
 /** The longest time for which a cost within the limit is denied: without clock steps, and with them. */
 const LONGEST: Record<
-  Algorithm,
+  AlgorithmName,
   (limit: CompiledLimit, now: number) => { usual: number; max: number }
 > = {
   "token-bucket": ({ windowUs }) => ({ usual: windowUs, max: windowUs }),
@@ -207,7 +208,7 @@ for (const algorithm of COUNTING.filter((name) => name !== "token-bucket")) {
 }
 
 /** The most units allowed within the true time of one window, by the number of steps in it. */
-const FLOODS: [Algorithm, (limit: number, forward: number, back: number) => number][] = [
+const FLOODS: [AlgorithmName, (limit: number, forward: number, back: number) => number][] = [
   ["token-bucket", (limit, forward) => (2 + forward) * limit],
   ["leaky-bucket", (limit, forward) => (2 + forward) * limit],
   ["fixed-window", (limit, forward, back) => (2 + 2 * forward + back) * limit],

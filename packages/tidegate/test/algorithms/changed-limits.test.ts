@@ -1,5 +1,5 @@
 // A limit changes while a key is in use. A raised limit offers the difference at once, a lowered one denies until
-// enough units have returned, and another algorithm takes over the units in use.
+// enough units have returned, and another algorithm or window has a count of its own.
 
 import {
   calendarWindow,
@@ -22,9 +22,9 @@ runSteps(
     [bucket(5)],
     [0, 2, true, 0, 0, 5_000],
     [bucket(2)],
-    [1_000, 1, false, 0, 3_000, 4_000],
-    [3_999, 1, false, 0, 1, 1_001],
-    [4_000, 1, true, 0, 0, 2_000],
+    [1_000, 1, false, 0, 1_000, 2_000],
+    [1_999, 1, false, 0, 1, 1_001],
+    [2_000, 1, true, 0, 0, 2_000],
   ],
 );
 
@@ -38,8 +38,8 @@ runSteps(
     [queue(4)],
     [0, 1, true, 1, 0, 4_000, 3_000],
     [queue(0)],
-    [0, 1, false, 0, 4_000, 4_000],
-    [4_000, 1, true, 0, 0, 1_000],
+    [0, 1, false, 0, 1_000, 1_000],
+    [1_000, 1, true, 0, 0, 1_000],
   ],
 );
 
@@ -141,57 +141,40 @@ runPermitSteps(
 );
 
 runSteps(
-  "another algorithm: units in use stay in use, from each to the next",
+  "another algorithm has a count of its own, and the old one stays for an undo",
   [minutely(10)],
   [
     [0, 6, true, 4, 0, 60_000],
-    [counter(10)],
-    [0, 11, false, 4, null, 120_000],
     [log(10)],
-    [0, 11, false, 4, null, 60_000],
+    [0, 3, true, 7, 0, 60_000],
     [bucket(10)],
-    [0, 11, false, 4, null, 6_000],
-    [queue(9)],
-    [0, 0, true, 4, 0, 6_000, 6_000],
-    [0, 11, false, 4, null, 6_000],
-    [daily(10)],
-    [0, 11, false, 4, null, DAY],
+    [0, 2, true, 8, 0, 2_000],
     [minutely(10)],
     [0, 5, false, 4, 60_000, 60_000],
-    [0, 4, true, 0, 0, 60_000],
-  ],
-);
-
-runSteps(
-  "another algorithm: partly returned units count as in use, and expired ones do not",
-  [bucket(10)],
-  [
-    [0, 6, true, 4, 0, 6_000],
-    [500, 0, true, 4, 0, 5_500],
-    [minutely(10)],
-    [2_500, 11, false, 6, null, 57_500],
-    [counter(10)],
-    [2_500, 11, false, 6, null, 117_500],
-    [62_500, 0, true, 6, 0, 57_500],
-    [90_000, 0, true, 8, 0, 30_000],
     [log(10)],
-    // The four units count as taken at 0, 15, 30 and 45 seconds.
-    [90_000, 11, false, 9, null, 15_000],
-    [bucket(10)],
-    [150_000, 0, true, 10, 0, 0],
+    [0, 8, false, 7, 60_000, 60_000],
   ],
 );
 
 runSteps(
-  "another window: units in use stay in use in the new one",
+  "another window has a count of its own, and the old one expires meanwhile",
   [minutely(3)],
   [
     [30_000, 3, true, 0, 0, 30_000],
     [fixedWindow({ limit: 5, window: "1h" })],
-    [30_000, 2, true, 0, 0, HOUR - 30_000],
+    [30_000, 5, true, 0, 0, HOUR - 30_000],
     [minutely(3)],
-    [60_000, 1, false, 0, 60_000, 60_000],
-    [120_000, 3, true, 0, 0, 60_000],
+    [60_000, 3, true, 0, 0, 60_000],
+  ],
+);
+
+runSteps(
+  "another rate: a partly refilled unit stays so",
+  [bucket(10)],
+  [
+    [0, 10, true, 0, 0, 10_000],
+    [tokenBucket({ capacity: 10, refill: "1/m" })],
+    [750, 1, false, 0, 15_000, 555_000],
   ],
 );
 

@@ -66,20 +66,6 @@ test("a lowered limit has the remaining units, or denies until enough units retu
   }
 });
 
-test("a change between any two algorithms keeps the units in use", async () => {
-  for (const before of ALGORITHMS) {
-    for (const after of ALGORITHMS) {
-      const { limiter, left } = create({ limits: [before(10)] });
-      await limiter.check({ ...a, cost: 4 });
-      limiter.setPolicy("api", { limits: [after(20)] });
-      const names = `${before(1).algorithm} to ${after(1).algorithm}`;
-      assert.equal(await left(), 16, names);
-      limiter.setPolicy("api", { limits: [before(10)] });
-      assert.equal(await left(), 6, `${names} and back`);
-    }
-  }
-});
-
 test("added limits start unused, removed limits keep their count", async () => {
   const { limiter, left } = create();
   await limiter.check({ ...a, cost: 4 });

@@ -231,7 +231,7 @@ test("a reset drops earlier refunds, and higher costs are still charged", async 
   }
 });
 
-test("after a change of limits, a settlement is exact or the full cost stays charged", async () => {
+test("a settlement returns the rest to a bucket whose capacity or rate has changed", async () => {
   const raised = create(tokenBucket({ capacity: 100, refill: "100/100d" }));
   const reservation = await raised.limiter.reserve({ ...a, cost: 40 });
   raised.limiter.setPolicy("api", {
@@ -242,7 +242,7 @@ test("after a change of limits, a settlement is exact or the full cost stays cha
   const old = await changed.limiter.reserve({ ...a, cost: 40 });
   changed.limiter.setPolicy("api", { limits: [tokenBucket({ capacity: 100, refill: "100/1d" })] });
   const settlement = await changed.limiter.settle(old, 10);
-  assert.deepEqual([settlement.settled, settlement.remaining], [true, 60]);
+  assert.deepEqual([settlement.settled, settlement.remaining], [true, 90]);
 });
 
 test("a slot in a queue is not refunded, and a higher cost delays later requests", async () => {

@@ -169,7 +169,7 @@ const table: Rejected[] = [
     "limit without an algorithm",
     () => createLimiter({ policies: { api: { limits: [untyped({ capacity: 1 })] } } }),
     "policies.api.limits[0].algorithm must be token-bucket, fixed-window, sliding-window, sliding-log, " +
-      "leaky-bucket, calendar-window, fair-share, concurrency or burst, got nothing",
+      "leaky-bucket, calendar-window, concurrency or burst, got nothing",
   ],
   [
     "limit names twice",

@@ -139,7 +139,7 @@ const wrong: [before: string[], pattern: unknown, message: string][] = [
 
 for (const [before, pattern, message] of wrong) {
   test(`rejects: ${message}`, () => {
-    const table = new OverrideTable("api", assert.fail as never);
+    const table = new OverrideTable("api", {}, assert.fail as never);
     const keys = [...before, pattern as string];
     const fill = () => table.fill(keys.map((key) => ({ key, blocked: true })));
     const field = `policies.api.overrides[${before.length}].key`;

@@ -101,11 +101,72 @@ test("an override of a plan's limit leaves the other plans alone, and warns once
 });
 
 test("an override whose limit is gone is reported, and replaces nothing until that returns", () => {
-  const { limiter, override, sizes, warnings } = create({ limits: [per("1m", 5)] });
+  const { limiter, override, sizes, warnings } = create({ limits: [per("1m", 5), per("1d", 100)] });
   override(per("1m", 50));
   limiter.setPolicy("api", { limits: [per("1d", 100)] });
   assert.match(warnings.join(), /no longer has the limit "\/1m"/);
   assert.deepEqual(sizes(), [100]);
   limiter.setPolicy("api", { limits: [per("1d", 100), per("1m", 5)] });
   assert.deepEqual(sizes(), [100, 50]);
+});
+
+test("an override follows its limit to another id, and back", () => {
+  const day = per("1d", 100);
+  const tokens = { ...day, unit: "tokens" };
+  for (const [before, after, expected] of [
+    [[per("1s", 10)], [per("1m", 600)], [50]],
+    [[per("1s", 10)], [per("1m", 600, "burst")], [50]],
+    [[per("1s", 10, "burst")], [per("1s", 10)], [50]],
+    [
+      [per("1s", 10), day],
+      [per("1s", 10, "burst"), day],
+      [50, 100],
+    ],
+    [
+      [per("1s", 10), tokens],
+      [per("1m", 600), tokens],
+      [50, 100],
+    ],
+  ] as const) {
+    const { limiter, override, sizes, warnings } = create({ limits: before });
+    override(per("1s", 50, before[0].name));
+    for (const limits of [after, before]) {
+      limiter.setPolicy("api", { limits });
+      assert.deepEqual([sizes(), warnings], [expected, []]);
+      assert.equal(limiter.describe("api", "k").limits[0]!.windowMs, 1_000);
+    }
+  }
+});
+
+test("an override does not follow to permits, to another unit, or to one of two", () => {
+  for (const limits of [
+    [concurrency({ limit: 1, ttl: "1m" })],
+    [{ ...per("1s", 1), unit: "tokens" }],
+    [per("1m", 1), per("1h", 1)],
+  ]) {
+    const { limiter, override, sizes, warnings } = create({ limits: [per("1s", 5)] });
+    override(per("1s", 50));
+    limiter.setPolicy("api", { limits });
+    assert.deepEqual(
+      sizes(),
+      limits.map(() => 1),
+    );
+    assert.match(warnings.join(), /no longer has the limit/);
+  }
+});
+
+test("an override follows in each plan, and leaves a plan's further limit alone", () => {
+  const policy = (own: string, ...pro: string[]) => ({
+    limits: [per(own, 1)],
+    plans: { pro: pro.map((window) => per(window, 2)) },
+  });
+  const { limiter, override, sizes, warnings } = create(policy("1s", "1s"));
+  override(per("1s", 50));
+  for (const next of [policy("1m", "1s"), policy("1m", "1m")]) {
+    limiter.setPolicy("api", next);
+    assert.deepEqual([sizes(), sizes({ plan: "pro" }), warnings], [[50], [50], []]);
+  }
+  limiter.setPolicy("api", policy("1m", "1m", "1d"));
+  limiter.setPolicy("api", policy("1d", "1m", "1d"));
+  assert.deepEqual(sizes({ plan: "pro" }), [50, 2]);
 });

@@ -6,6 +6,7 @@ import { createLimiter, fixedWindow, manualClock, memoryStore, TidegateError } f
 import { gossip } from "tidegate/gossip";
 import { InMemory, wrapStore } from "tidegate/internal";
 import { asShared, type StandIn } from "tidegate-test-support/stores";
+import { sharedByCopies } from "../../src/platform/shared-by-copies.ts";
 import { SPLIT_AGAIN } from "../../src/ports/store.ts";
 import { bareStore } from "../support/bare-store.ts";
 import { createFaultyStore } from "../support/faulty-store.ts";
@@ -40,6 +41,16 @@ for (const coordination of ["local", "central", "hybrid"] as const) {
     assert.deepEqual([limits[0]!.used, limits[0]!.held], [3, 0]);
   });
 }
+
+test("the shared values of an earlier version in the process are left alone", (context) => {
+  const earlier = Symbol.for("tidegate.example");
+  Reflect.set(globalThis, earlier, "another shape");
+  context.after(() => Reflect.deleteProperty(globalThis, earlier));
+  assert.equal(
+    sharedByCopies("example", () => "this shape"),
+    "this shape",
+  );
+});
 
 test("a limiter recognises the outage of another copy's store, and sends its settlement again", async () => {
   const options = createOptions();

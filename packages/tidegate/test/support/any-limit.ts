@@ -13,9 +13,6 @@ import {
 } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
 
-/** The algorithms with a fixed size for each key. The others have tests of their own. */
-export type Algorithm = Exclude<AlgorithmName, "fair-share">;
-
 const unitsArbitrary = fc.oneof(
   { arbitrary: fc.integer({ min: 1, max: 12 }), weight: 6 },
   { arbitrary: fc.integer({ min: 13, max: 1_000_000 }), weight: 1 },
@@ -55,7 +52,9 @@ export const ZONES = ["UTC", "Europe/Berlin", "America/New_York", "Australia/Lor
  * Creates arbitraries of limits by algorithm.
  * @param soft whether they are soft, if the algorithm supports it. Default: some are.
  */
-export function limitArbitraries(soft?: boolean): Readonly<Record<Algorithm, fc.Arbitrary<Limit>>> {
+export function limitArbitraries(
+  soft?: boolean,
+): Readonly<Record<AlgorithmName, fc.Arbitrary<Limit>>> {
   return {
     "token-bucket": fc
       .tuple(rateArbitrary, softArbitrary(soft))
@@ -83,10 +82,10 @@ export function limitArbitraries(soft?: boolean): Readonly<Record<Algorithm, fc.
 }
 
 /** Every algorithm. */
-export const ALGORITHMS = Object.keys(limitArbitraries()) as readonly Algorithm[];
+export const ALGORITHMS = Object.keys(limitArbitraries()) as readonly AlgorithmName[];
 
 /** Algorithms that can be soft, and that give units back. */
-export const COUNTING: readonly Algorithm[] = ALGORITHMS.filter((name) => {
+export const COUNTING: readonly AlgorithmName[] = ALGORITHMS.filter((name) => {
   return name !== "leaky-bucket" && name !== "concurrency";
 });
 

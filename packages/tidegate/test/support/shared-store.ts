@@ -23,10 +23,7 @@ const storeFailure = (): Error => {
   return new TidegateError("STORE_UNAVAILABLE", "Redis gave no answer: test");
 };
 
-/**
- * Creates the store. If `slots` is set, keys with different first letters are in different slots, but not those of a
- * fair share.
- */
+/** Creates the store. If `slots` is set, keys with different first letters are in different slots. */
 export function createSharedStore(
   clock: ManualClock,
   { slots = false, fail = storeFailure } = {},
@@ -55,11 +52,7 @@ export function createSharedStore(
     },
     split(parts) {
       if (!slots) return [parts];
-      return [
-        ...Map.groupBy(parts, ({ policy, key }) =>
-          policy.fairShare ? policy.name : key[0],
-        ).values(),
-      ];
+      return [...Map.groupBy(parts, ({ key }) => key[0]).values()];
     },
     async ping() {},
     attach: (telemetry) => memory.attach(telemetry),

@@ -159,10 +159,9 @@ function describeAuthor({ at, author, caller, reason }: Origin): string {
 }
 
 function describeLimits({ limits }: Explanation): string[] {
-  return limits.map(({ name, remaining, limit, resetAfterMs, summary, fairShare }) => {
+  return limits.map(({ name, remaining, limit, resetAfterMs, summary }) => {
     const full = resetAfterMs === 0 ? "" : `, full again in ${formatDuration(resetAfterMs)}`;
-    const left = fairShare ? "left for this key" : `of ${formatNumber(limit)} left`;
-    return `${name}: ${formatNumber(remaining)} ${left}${full} (${summary})`;
+    return `${name}: ${formatNumber(remaining)} of ${formatNumber(limit)} left${full} (${summary})`;
   });
 }
 

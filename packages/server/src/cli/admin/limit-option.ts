@@ -56,14 +56,12 @@ export function completeOverride(
   plan: string | undefined,
   limit: Limit,
 ): Limit {
-  // The limiter itself completes a fair share, and a burst stands for two limits.
-  if (limit.algorithm === "fair-share" || limit.algorithm === "burst") return limit;
+  // A burst stands for two limits.
+  if (limit.algorithm === "burst") return limit;
   const lists = plan === undefined ? [limits, ...Object.values(plans)] : [plans[plan] ?? []];
   const replaced = lists.flatMap((list) => {
     try {
-      const present = list
-        .filter(({ algorithm }) => algorithm !== "fair-share")
-        .flatMap(validateLimit);
+      const present = list.flatMap(validateLimit);
       return present[findLimit(policy, present, limit)]!;
     } catch {
       // The service decides whether a limit without a match is added or rejected.

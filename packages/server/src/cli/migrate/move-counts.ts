@@ -3,7 +3,7 @@
 import { createHash } from "node:crypto";
 import { writeFile } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
-import { addBucket, addKey, createKeyNames, type RedisCommands } from "tidegate/internal/redis";
+import { addKey, createKeyNames, type RedisCommands } from "tidegate/internal/redis";
 import { SavedStore } from "tidegate/internal/service";
 import { namesIn } from "../../base/names-in.ts";
 import type { SaveTimes } from "../../node/counts/counts-clock.ts";
@@ -33,11 +33,10 @@ export async function moveCounts(database: Database, { redis, prefix, warn }: Ta
   const keys = store.keys();
   const work = async () => {
     for (const { policy, key, limits, state } of keys) {
-      const add = key === "" ? addBucket : addKey;
       const outcome =
         typeof key === "number"
           ? "shared"
-          : await add(redis, source, { name: nameOf(policy, key), limits, state });
+          : await addKey(redis, source, { name: nameOf(policy, key), limits, state });
       totals[outcome] += 1;
     }
   };

@@ -6,28 +6,17 @@ import { resetInStore } from "tidegate/internal/service";
 import {
   applyEdits,
   type Change,
-  type ChangeLog,
-  type ChangeTarget,
   defineOverride,
   editsBetween,
   isPlanOnly,
   type PolicyDefinition,
 } from "tidegate-control";
-import { inSlices, mapSteps, type Steps, toMs } from "tidegate-control/base";
+import { inSlices, mapSteps, toMs } from "tidegate-control/base";
 import type { OutputOf, Schema } from "tidegate-schema";
 import type { GenericSchema } from "valibot";
 import { ProblemError } from "../../base/problem.ts";
 import { readQuery } from "../../net/http/read-json.ts";
-import {
-  type Authorship,
-  buildUndoEdit,
-  type Edit,
-  findChange,
-  nothingToRemove,
-  showChange,
-  toChanges,
-} from "../../node/changes/edits.ts";
-import type { RecentBatch } from "../../node/changes/recent-batches.ts";
+import { buildUndoEdit, findChange, showChange, toChanges } from "../../node/changes/edits.ts";
 import { history } from "../../node/history-resources.ts";
 import { explain } from "../../node/insight/explain.ts";
 import { overridesAt, pageOfChanges, pageOfOverrides } from "../../node/insight/pages.ts";
@@ -35,7 +24,6 @@ import { showOverride, showPolicy } from "../../node/insight/policy-list.ts";
 import {
   type BatchResult,
   batchResult,
-  type ChangeEntry,
   type ChangeList,
   change,
   changeList,
@@ -47,10 +35,9 @@ import {
   serviceStatus,
 } from "../../node/resources.ts";
 import { type AdminCall, findPolicy, nowOf, policyNames, requirePermission } from "./admin-call.ts";
-import { planEdits, repeatable, repeatableRemoval } from "./batch-edits.ts";
+import { planEdits, repeatable } from "./batch-edits.ts";
 import { getExplanation } from "./explain-route.ts";
 import { exportCsv, exportYaml } from "./export.ts";
-import { withFileRemedy } from "./file-remedy.ts";
 import { getHistory, historyQuery, readTime } from "./history-route.ts";
 import {
   batchRequest,
@@ -66,6 +53,13 @@ import {
   readOverride,
   removalRequest,
 } from "./read-edits.ts";
+import {
+  type EditCall,
+  record,
+  recordOrAdvise,
+  remove,
+  updateAndRemember,
+} from "./record-change.ts";
 import { copyChanges, getStatus } from "./status-route.ts";
 
 export interface AdminRoute {
@@ -183,13 +177,8 @@ export const ADMIN_ROUTES: Readonly<Record<string, Readonly<Record<string, Admin
   },
 };
 
-type ChangeFields = OutputOf<typeof changeRequest>;
+type ChangeFields = OutputOf<typeof changeRequest> & { readonly keepCounts?: boolean };
 type FieldsOf<S extends Schema> = Omit<OutputOf<S>, keyof ChangeFields>;
-
-/** A call that changes something. */
-interface EditCall extends AdminCall {
-  readonly by: Authorship & { readonly revision: number | undefined };
-}
 
 function edit<S extends Schema<ChangeFields>>(
   summary: string,
@@ -203,8 +192,17 @@ function edit<S extends Schema<ChangeFields>>(
     response: change,
     answer(call) {
       const caller = call.caller.name;
-      const { reason, author = caller, revision, ...fields } = readBody(body, call.body);
-      return apply({ ...call, by: { author, caller, reason, revision } }, fields as FieldsOf<S>);
+      const {
+        reason,
+        author = caller,
+        revision,
+        keepCounts,
+        ...fields
+      } = readBody(body, call.body);
+      return apply(
+        { ...call, keepCounts, by: { author, caller, reason, revision } },
+        fields as FieldsOf<S>,
+      );
     },
   };
 }
@@ -282,38 +280,6 @@ async function changeOverrides(
   return { revision: policies.revision, changed: stored.length, conflicts };
 }
 
-/** Updates the log. The node repeats the request if an earlier change of its targets arrives later. */
-async function updateAndRemember(
-  call: EditCall,
-  request: Omit<RecentBatch, "at">,
-  changesIn: (log: ChangeLog) => Steps<Change[]>,
-): Promise<Change[]> {
-  const { changes, batches } = call.node.control;
-  let at = "";
-  let seen = 0;
-  const stored = await changes.update((log) => {
-    at = log.nextTime(nowOf(call));
-    seen = log.changes.length;
-    return changesIn(log);
-  });
-  batches.add({ at, ...request });
-  // A peer may have sent changes meanwhile.
-  batches.arrived(changes.log.changes.slice(seen));
-  return stored;
-}
-
-/** Returns a target to the file. If there is nothing to remove, this node may only lack that change so far. */
-async function remove(call: EditCall, target: ChangeTarget): Promise<ChangeEntry> {
-  const { changes, policies } = call.node.control;
-  const removal = repeatableRemoval({ ...target, value: null, ...call.by });
-  const [stored] = await updateAndRemember(call, removal, function* (log) {
-    const edits = yield* removal.buildEdits(log, nowOf(call));
-    return yield* toChanges(log, edits, policies, nowOf(call));
-  });
-  if (stored === undefined) throw nothingToRemove(call.node, target, nowOf(call));
-  return showChange(changes.log, stored);
-}
-
 function setPolicy(call: EditCall, { definition, base }: FieldsOf<typeof policyRequest>) {
   const policy = validateName("policy", requirePermission(call, call.name));
   const { policies } = call.node.control;
@@ -378,23 +344,6 @@ function undo(call: EditCall) {
   return record(call, (log) => {
     const found = findChange(log, call.name, (policy) => call.caller.may("read", policy));
     requirePermission(call, found.policy);
-    return buildUndoEdit(log, found);
+    return buildUndoEdit(log, found, call.node.control.policies);
   });
-}
-
-function recordOrAdvise(call: EditCall, editOf: () => Edit): Promise<ChangeEntry> {
-  return record(call, editOf).catch((error) => {
-    throw withFileRemedy(error, call.node, editOf);
-  });
-}
-
-async function record(call: EditCall, editOf: (log: ChangeLog) => Edit): Promise<ChangeEntry> {
-  const { changes, policies } = call.node.control;
-  const [stored] = await changes.update((log) => {
-    const change = editOf(log);
-    // An undo has a revision of its own.
-    const revision = call.by.revision ?? change.revision;
-    return toChanges(log, [{ ...change, ...call.by, revision }], policies, nowOf(call));
-  });
-  return showChange(changes.log, changes.log.find(stored!.id) ?? stored!);
 }

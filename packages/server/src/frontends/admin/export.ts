@@ -1,7 +1,7 @@
 // Writes the policies in force as a configuration file, and the plans of many keys as an `overridesFile`.
 
 import type { OverrideOptions } from "tidegate";
-import { readLimitId } from "tidegate/internal/options";
+import { readLimitId, readPolicyIds } from "tidegate/internal/options";
 import {
   defineOverride,
   endOf,
@@ -9,6 +9,7 @@ import {
   layered,
   type OverrideDefinition,
   optionsOf,
+  type PolicyDefinition,
   untilOf,
 } from "tidegate-control";
 import type { Steps } from "tidegate-control/base";
@@ -118,6 +119,8 @@ function* lasting(
   nowMs: number,
 ): Generator<OverrideOptions & { readonly isCovered?: true }> {
   const policy = policies.byName.get(name);
+  const file = policies.inFile(name, undefined) as PolicyDefinition | null;
+  const ids = file ? readPolicyIds(file) : undefined;
   for (const override of policy ? overridesAt(policy, nowMs) : []) {
     const { key } = override;
     const cover = override.until === undefined ? undefined : policies.findChange(name, key);
@@ -128,7 +131,7 @@ function* lasting(
     const written = policies.inFile(name, key) as OverrideDefinition | null;
     const plan = changes.log.inForce({ kind: "plan", policy: name, key }, nowMs);
     const below = layered(
-      written ? { key, ...written } : undefined,
+      written ? policy!.follow({ key, ...written }, { ids }) : undefined,
       plan && optionsOf(plan),
       undefined,
     );

@@ -77,15 +77,22 @@ const definition = withRun<typeof policyDefinition>(policyDefinition, (input, re
   return undefined;
 });
 
+const keepCounts = optional(flag, {
+  description:
+    "With `true`, the request gets 409 if it would hand out a fresh limit, as another algorithm or window does",
+});
+
 export const policyRequest = changeBody("PolicyRequest", {
   definition,
   // The definition that the author has edited.
   base: optional(definition),
+  keepCounts,
 });
 
 export const overrideRequest = changeBody("OverrideRequest", {
   ...overrideEntries,
   for: optional(duration(), { description: 'A duration such as "2h", instead of until' }),
+  keepCounts,
 });
 
 /** The most overrides in a request, and on a page. */

@@ -6,12 +6,14 @@ import {
   type Change,
   type ChangeLog,
   type ChangeTarget,
+  defineOverride,
   digestOf,
   endOf,
   isKnown,
   isPlanOnly,
   type LivePolicies,
   type OverrideDefinition,
+  optionsOf,
   type PolicyDefinition,
   sizeOf,
   summarizeEdits,
@@ -95,10 +97,12 @@ function draftChange(
   const written = isOwnKind ? inFile : null;
   rejectConflict(log, edit, last, wasSet);
   const adds = findAdded(policies, edit, value);
+  const hasLimits = edit.kind === "override" && value !== null && "limits" in value;
   return {
     id,
     fileDigest: digestOf(inFile),
     ...(adds.length > 0 && { adds }),
+    ...(hasLimits && { ids: policies.byName.get(edit.policy)?.overrides.ids }),
     ...fields,
     summary: summarize(edit, written, policies) + but,
     before: current?.after ?? written,
@@ -171,7 +175,7 @@ export function findChange(
 }
 
 /** Returns the edit that undoes a change. */
-export function buildUndoEdit(log: ChangeLog, change: Change): Edit {
+export function buildUndoEdit(log: ChangeLog, change: Change, policies: LivePolicies): Edit {
   const { id, kind, policy, key, wasSet, before } = change;
   if (kind === "reset") {
     const detail =
@@ -185,12 +189,18 @@ export function buildUndoEdit(log: ChangeLog, change: Change): Edit {
   const value = wasSet ? (before as Change["after"]) : null;
   const edit = { kind, policy, key, value, revision: log.revision, undoes: id };
   const earlier = wasSet ? log.find(change.replaces ?? "") : undefined;
-  return earlier ? { ...edit, fileDigest: earlier.fileDigest } : edit;
+  if (earlier === undefined) return edit;
+  const followed = earlier.ids && policies.byName.get(policy)?.follow(optionsOf(earlier), earlier);
+  return {
+    ...edit,
+    value: followed ? defineOverride(followed) : value,
+    fileDigest: earlier.fileDigest,
+  };
 }
 
 /** Returns a change as the API shows it. */
 export function showChange(log: ChangeLog, change: Change): ChangeEntry {
-  const { wasSet, isSet, replaces, fileDigest, adds, ...shown } = change;
+  const { wasSet, isSet, replaces, fileDigest, adds, ids, ...shown } = change;
   const last = log.latest(change) ?? change;
   const conflict = change.kind !== "reset" && change !== last && !log.isReplaced(change);
   const undoesRevision = log.find(change.undoes ?? "")?.revision;

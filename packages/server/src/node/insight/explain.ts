@@ -68,9 +68,6 @@ export async function explain(
   const note = misfit === undefined ? "" : ` This key cannot come from ${misfit}.`;
   const block = isFixed ? "" : await describeHiddenBlock(node, request, decision);
   const outlook = buildOutlook(decision, present);
-  const isShare = outlook.limits.some(
-    (limit) => limit.fairShare && limit.name === decision.limitName,
-  );
   const isUnused = (!lacksUnits && hasNoCounts(decision, outlook)) || undefined;
   return explainCode(node, {
     ...request,
@@ -80,10 +77,7 @@ export async function explain(
     historyNote: history && describeMissingDenials(history),
     gaps: history?.gaps,
     summary:
-      summarize(
-        decision,
-        describeReason(decision, request.cost, override, { isShare, lacksUnits }),
-      ) +
+      summarize(decision, describeReason(decision, request.cost, override, lacksUnits)) +
       (isUnused ? " This key has no counts." : block) +
       note,
     ...outlook,
@@ -138,7 +132,6 @@ function buildOutlook(decision: KeyStatus, limits: readonly ShownLimit[]): Outlo
       ...state,
       summary: describeLimit(limits[index]!.definition),
       windowMs: state.unit === usedUnit ? windowOf(limits[index]!) : undefined,
-      ...(limits[index]!.definition.algorithm === "fair-share" && { fairShare: true }),
     })),
   };
 }
@@ -160,7 +153,7 @@ function describeReason(
   decision: Decision,
   cost: Cost,
   override: OverrideEntry | undefined,
-  { isShare, lacksUnits }: { isShare: boolean; lacksUnits: boolean },
+  lacksUnits: boolean,
 ): string {
   const { limitName, limit, remaining, soft } = decision;
   if (override?.blocked) return "an override blocks the key";
@@ -171,11 +164,8 @@ function describeReason(
   if (!isCounted(decision))
     return `the policy ${decision.allowed ? "allows" : "denies"} requests while the store is unavailable`;
   if (limit === 0) return `the key is blocked, ${BLOCKERS}`;
-  const about = remaining === 0 ? "nothing" : `about ${formatNumber(remaining)}`;
   const units = `${lacksUnits && remaining > 0 ? "at most " : ""}${formatNumber(remaining)}`;
-  const left = isShare
-    ? `the fair share "${limitName}" has ${about} left for this key`
-    : `the ${soft ? "soft " : ""}limit "${limitName}" has ${units} of ${formatNumber(limit)} left`;
+  const left = `the ${soft ? "soft " : ""}limit "${limitName}" has ${units} of ${formatNumber(limit)} left`;
   return cost === 1 ? left : `${left}, and the request costs ${formatCost(cost)}`;
 }
 
@@ -198,8 +188,7 @@ function describeFreshness(
   return `From the counts of ${reachable} of ${nodes} nodes, at most ${formatDuration(lagMs)} old.`;
 }
 
-/** Fair shares and limits with permits allow no fixed number of units in a window. */
+/** Limits with permits allow no fixed number of units in a window. */
 function windowOf({ definition, windowMs }: ShownLimit): number | undefined {
-  const hasNone = definition.algorithm === "fair-share" || hasTrait([definition], "holdsPermits");
-  return hasNone ? undefined : windowMs;
+  return hasTrait([definition], "holdsPermits") ? undefined : windowMs;
 }

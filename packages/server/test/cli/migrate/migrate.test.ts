@@ -8,7 +8,6 @@ import {
   calendarWindow,
   concurrency,
   createLimiter,
-  fairShare,
   fixedWindow,
   type Limiter,
   leakyBucket,
@@ -40,7 +39,6 @@ const LIMITS = {
   leaky: [leakyBucket({ queue: 100, rate: "1/d" })],
   sliding: [slidingWindow({ limit: 100, window: "7d" })],
   week: [calendarWindow({ limit: 100, per: "week", keepPrevious: true })],
-  share: [fairShare({ capacity: 1_000, refill: "1/d" })],
   several: [concurrency({ limit: 100, ttl: "1h" }), log, credits],
   twins: nameTwins([100, 200].map((limit) => slidingLog({ limit, window: "10d" }))),
   units: [credits, fixedWindow({ unit: "tokens", limit: 500, window: "36500d" })],
@@ -120,7 +118,7 @@ describe("tidegate migrate", { skip: withoutRedis }, () => {
         const { code, stderr } = await migrate(...args);
         assert.deepEqual([code, stderr], [0, ""]);
         const requests = Object.keys(LIMITS).flatMap((policy) =>
-          (policy === "share" ? ["new"] : keys).map((key) => ({ policy, key })),
+          keys.map((key) => ({ policy, key })),
         );
         for (const request of [...requests, chosen])
           assert.deepEqual(await usageOf(inRedis, request), await usageOf(inFiles, request));
@@ -140,8 +138,7 @@ describe("tidegate migrate", { skip: withoutRedis }, () => {
     const { clock, inFiles, inRedis, save, migrate } = await setUp(t, redis.url);
     t.after(() => redis.stop());
     for (const [units, agoMs] of [
-      // A fair share rounds its refill down to 1/65,536 of a unit. After whole days, that would change `remaining`.
-      [20, 7.1 * DAY_MS],
+      [20, 7 * DAY_MS],
       [7, 1_000],
       [30, 0],
     ] as const) {
@@ -153,7 +150,7 @@ describe("tidegate migrate", { skip: withoutRedis }, () => {
     }
     await spend(inFiles, "ada", 3);
     for (const policy of Object.keys(LIMITS)) {
-      const request = { policy, key: policy === "share" ? "new" : "ada" };
+      const request = { policy, key: "ada" };
       assert.deepEqual(await usageOf(inRedis, request), await usageOf(inFiles, request));
     }
   });

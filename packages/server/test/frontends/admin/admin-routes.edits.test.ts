@@ -3,7 +3,10 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { calendarWindow, slidingWindow, tokenBucket } from "tidegate";
+import { eventually } from "tidegate-test-support/eventually";
+import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { hashToken } from "../../../src/access/token.ts";
+import { run as runCommand } from "../../../src/cli/main.ts";
 import { createConfiguration } from "../../../src/configuration.ts";
 import { runHere } from "../../cli/support.ts";
 import { adminOf, startNode } from "./support.ts";
@@ -14,15 +17,20 @@ const month = (limit: number) => calendarWindow({ name: "month", limit, per: "mo
 const api = { limits: [burst(10), month(100)] };
 const RAISE = "policy set api --reason r --limit token-bucket,capacity=50,refill=1/d";
 
-async function setUp(t: TestContext) {
-  const node = await startNode(t, { policies: { api } });
+async function setUp(t: TestContext, settings: object = {}) {
+  const { store, policies } = await createConfiguration({
+    policies: { api },
+    ...settings,
+  });
+  const node = await startNode(t, { store, policies });
   const url = `http://127.0.0.1:${node.service.addresses.admin.port}`;
   return {
     ...node,
+    url,
     run: (line: string) => runHere([...line.split(" "), "--url", url]),
     deploy: async (next: object) =>
       node.service.reload({
-        configuration: await createConfiguration({ policies: { api: next } }),
+        configuration: await createConfiguration({ ...settings, policies: { api: next } }),
       }),
     limits: async (query = {}) =>
       (await node.explain({ policy: "api", key: "ada", ...query })).limits.map(
@@ -38,7 +46,15 @@ test("a raised limit leaves later plans and the other limits to the file", async
   assert.match((await run(`${RAISE},name=burst --dry-run`)).stdout, /50.* instead of .*10/);
   assert.deepEqual(await changes(), []);
   await run(`${RAISE},name=burst`);
-  assert.deepEqual((await changes())[0]!.after, { edits: [{ from: burst(10), to: burst(50) }] });
+  assert.deepEqual((await changes())[0]!.after, {
+    edits: [{ from: burst(10), to: burst(50) }],
+    ids: {
+      "": [
+        ["burst", "/1d"],
+        ["month", "/month"],
+      ],
+    },
+  });
   await deploy({ limits: [burst(10), month(200)], plans: { pro: [month(5_000)] } });
   assert.deepEqual([await limits(), await limits({ plan: "pro" })], [[50, 200], [5_000]]);
   assert.doesNotMatch(await problems(), /policy api/);
@@ -155,17 +171,24 @@ test("a deployment cannot redirect a saved override, nor can an export", async (
   const unmatched = { key: "eve", limits: [per("1h", 1)] };
   await assert.rejects(override(unmatched), /400 limits must match .*"\/1d" or "\/1m"/);
   await assert.rejects(batch({ set: [unmatched] }), /400 set\[0\].limits must match/);
+  // Saved beside the daily limit, they must not follow to it.
+  for (const key of ["ada", "bob"]) await override({ key, limits: [per("1m", 900)], revision: 2 });
   await deploy({ limits: [per("1d", 100)] });
   assert.deepEqual(await both(), [100, 100]);
-  assert.match(await problems(), /#1 overrides the limit "\/1m".*\n.*#2 overrides/);
+  assert.match(await problems(), /#3 overrides the limit "\/1m".*\n.*#4 overrides/);
   assert.doesNotMatch((await run("policy export")).stdout, /overrides:/);
 });
 
 test("a change of the policy cannot redirect an override of the file", async (t) => {
   const { deploy, limits, problems, run } = await setUp(t);
-  await deploy({ limits: [per("1m", 5)], overrides: [{ key: "ada", limits: [per("1d", 900)] }] });
-  assert.deepEqual(await limits(), [900]);
-  const { stdout } = await run("policy set api --reason r --limit sliding-window,window=1d");
+  await deploy({
+    limits: [per("1m", 5), per("1d", 5)],
+    overrides: [{ key: "ada", limits: [per("1m", 900)] }],
+  });
+  assert.deepEqual(await limits(), [900, 5]);
+  const { stdout } = await run(
+    "policy set api --reason r --only --limit sliding-window,limit=5,window=1d",
+  );
   assert.match(stdout, /but overrides of the limit "\/1m" replace nothing/);
   assert.deepEqual(await limits(), [5]);
   assert.match(await problems(), /the override for "ada" replaces nothing/);
@@ -221,4 +244,110 @@ test("override set keeps the billing day, and both commands accept the name that
   }
   await run("policy set api --reason r --limit calendar-window,name=api-month,limit=3");
   assert.deepEqual(await limits(), [10, 3]);
+});
+
+const tenPerSecond = tokenBucket({ capacity: 10, refill: "10/s" });
+const slow = (capacity: number) => [tokenBucket({ capacity, refill: "1/d" })];
+
+for (const hasRedis of [false, true])
+  test(`overrides follow the only limit ${hasRedis ? "on Redis" : "in memory"}`, {
+    skip: hasRedis && withoutRedis,
+  }, async (t) => {
+    const redis = hasRedis ? await startRedis() : undefined;
+    const settings = (change = {}) => ({
+      store: redis?.url ?? "memory",
+      policies: {
+        api: {
+          limits: [{ ...tenPerSecond, ...change }],
+          overrides: [{ key: "file", limits: slow(70) }],
+          ...(redis && { timeout: "1s" }),
+        },
+      },
+    });
+    const node = await setUp(t, settings());
+    t.after(() => redis?.stop());
+    await node.override({ key: "ada", limits: slow(50) });
+    await node.batch({ set: [{ key: "vip-*", limits: slow(60) }] });
+    let used = 0;
+    const assertFollowed = async ({ check, limits, problems } = node) => {
+      used += 1;
+      for (const [key, size] of Object.entries({ ada: 50, "vip-1": 60, file: 70 }))
+        assert.deepEqual(
+          [await limits({ key }), (await check(key)).remaining],
+          [[size], size - used],
+          key,
+        );
+      assert.doesNotMatch(await problems(), /policy api/);
+    };
+    await assertFollowed();
+    const { stdout } = await node.run(
+      "policy set api --reason r --limit token-bucket,refill=600/m",
+    );
+    assert.match(stdout, /^Change #3(?!.*but)/);
+    await assertFollowed();
+    assert.doesNotMatch((await node.run("policy export")).stdout, /Left out/);
+    await node.run("undo 3 --reason r");
+    for (const change of [{ name: "burst" }, { refill: "600/m" }]) {
+      await node.deploy(settings(change).policies.api);
+      await assertFollowed();
+    }
+    await node.undo(await node.override({ key: "ada", blocked: true, revision: 4 }));
+    await assertFollowed();
+    if (redis === undefined) return;
+    // This node has never had the earlier file.
+    const later = await setUp(t, settings({ refill: "600/m" }));
+    await eventually(async () => assert.deepEqual(await later.limits(), [50]));
+    await assertFollowed(later);
+  });
+
+test("an edit follows the only limit of the file, and is reported because it hides the new one", async (t) => {
+  const { deploy, run, policies, problems } = await setUp(t);
+  await deploy({ limits: [tenPerSecond] });
+  await run("policy set api --reason r --limit token-bucket,capacity=50");
+  await deploy({ limits: [{ ...tenPerSecond, name: "burst", refill: "600/m" }] });
+  assert.deepEqual((await policies())[0]!.definition.limits, [
+    { ...tenPerSecond, name: "burst", capacity: 50 },
+  ]);
+  assert.match(await problems(), /was edited in the file, but a change/);
+});
+
+test("the commands warn of a fresh limit, and not of new numbers or an added limit", async (t) => {
+  const { deploy, run, override, changes } = await setUp(t);
+  await deploy({
+    limits: [per("1m", 10)],
+    plans: { pro: [per("1m", 99)], daily: [per("1d", 99)] },
+  });
+  await assert.rejects(
+    override({ key: "a", plan: "daily", keepCounts: true }),
+    /409 This change hands out/,
+  );
+  assert.deepEqual(await changes(), []);
+  for (const [line, isFresh] of [
+    ["override set api a --plan pro", false],
+    ["override set api b --plan daily", true],
+    ["override set api b --limit sliding-window,limit=500,window=1d", false],
+    ["override set api c --limit sliding-log,limit=50,window=1m", false],
+    ["override set api d* --limit fixed-window,limit=50,window=1m", true],
+    ["override set api d1 --limit fixed-window,limit=60,window=1m", false],
+    ["override set api d2 --unlimited", false],
+    ["override set api e --limit fixed-window,name=more,limit=5,window=1s", false],
+    ["policy set api --limit sliding-window,limit=50 --dry-run", false],
+    ["policy set api --limit sliding-window,window=1h --dry-run", true],
+    ["policy set api --limit sliding-window,window=1h", true],
+  ] as const) {
+    const { code, stderr } = await run(`${line} --reason r`);
+    assert.deepEqual([code, stderr.includes("hands out a fresh limit")], [0, isFresh], line);
+  }
+  assert.equal((await changes()).length, 9);
+});
+
+test("in a terminal, a fresh limit is saved only after a yes", async (t) => {
+  const { url, changes } = await setUp(t);
+  const line = `policy set api --limit calendar-window,name=month,per=day --reason r --url ${url}`;
+  const output = { write() {} };
+  const context = { environment: {}, directory: ".", stdout: output, stderr: output };
+  for (const isYes of [false, true]) {
+    const code = await runCommand(line.split(" "), { ...context, confirm: async () => isYes });
+    assert.deepEqual([code, (await changes()).length], isYes ? [0, 1] : [2, 0]);
+  }
 });

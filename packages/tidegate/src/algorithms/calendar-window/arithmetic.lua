@@ -1,6 +1,6 @@
 -- The calendar window in Redis. Twin of arithmetic.ts.
 
-local now, max, min, NEVER, chargeCount, giveCount, takeCount, countOf = ...
+local match, now, max, min, NEVER, chargeCount, giveCount, takeCount, countOf = ...
 
 -- The numbers of the state: start, count, end, previous total, earlier units, and their end.
 local function calendarWindow()
@@ -12,6 +12,11 @@ local function calendarWindow()
     create = function(capacity, start, finish, following, keepsPrevious)
       if following and now >= finish then start, finish = finish, following end
       return { kind = 'cw', capacity = capacity, start = start, finish = finish, keepsPrevious = keepsPrevious }
+    end,
+    decode = function(rule) return match(rule, '^6c[wp],%l+,[%w/_+-]+$') and { 0, 0, 0, match(rule, '^6cp') } end,
+    impliedId = function(rule)
+      local per = match(rule, ',(%l+)')
+      return per == 'day' and '/1d' or per == 'week' and '/7d' or '/' .. per
     end,
     advance = function(limit, s, at)
       if s[at + 2] <= now then

@@ -38,6 +38,9 @@ function numberOf({ numbers, at }: State, offset: number): number {
   return numbers[at + offset]!;
 }
 
+export const calendarEndOf = (state: State) => numberOf(state, END);
+export const previousTotalOf = (state: State) => numberOf(state, PREVIOUS);
+
 function longestOf({ numbers, at }: State): number {
   return LONGEST * (numbers[at + END]! - numbers[at]!);
 }
@@ -59,12 +62,16 @@ export function advanceCalendarWindow(limit: CalendarWindowLimit, state: State):
       numbers[at + PREVIOUS] = limit.keepsPrevious && end >= boundaries[1]! ? taken : 0;
       numbers[at + COUNT] = earlier;
     }
-    if (!isUsed || numbers[at] !== boundaries[2]) {
-      numbers[at] = boundaries[1]!;
-      numbers[at + END] = boundaries[2]!;
-    }
+    if (!isUsed || numbers[at] !== boundaries[2]) setCalendarWindow(limit, state, now);
   }
   if (earlier > 0) advanceEarlier(limit, state);
+}
+
+/** Moves the count to the window that contains `instant`. */
+export function setCalendarWindow(limit: CalendarWindowLimit, state: State, instant: number): void {
+  const boundaries = limit.calendar.boundariesAround(instant);
+  state.numbers[state.at] = boundaries[1]!;
+  state.numbers[state.at + END] = boundaries[2]!;
 }
 
 function advanceEarlier({ keepsPrevious }: LimitBase, state: State): void {
@@ -105,8 +112,9 @@ export function addCalendarWindow({ numbers, at }: State, other: State, known: S
   numbers[at + EARLIER_END] = Math.max(numbers[at + EARLIER_END]!, numberOf(other, EARLIER_END));
 }
 
-/** Moves the end of the earlier units to a clock that is `us` ahead. */
-export function shiftEarlier(state: State, us: number): void {
+/** Moves the ends to a clock that is `us` ahead, after the start has moved. */
+export function shiftCalendarWindow(limit: CalendarWindowLimit, state: State, us: number): void {
+  setCalendarWindow(limit, state, state.numbers[state.at]!);
   if (numberOf(state, EARLIER) > 0) state.numbers[state.at + EARLIER_END]! += us;
 }
 
@@ -133,6 +141,11 @@ export function lastingCalendarWindow(state: State): number {
   const earlier = numberOf(state, EARLIER);
   const taken = state.now < numberOf(state, END) ? countOf(state) - earlier : 0;
   return taken + (state.now < numberOf(state, EARLIER_END) ? earlier : 0);
+}
+
+/** Returns the mark of units that were taken before the windows moved. */
+export function movedMark(mark: number): number {
+  return -mark;
 }
 
 /**

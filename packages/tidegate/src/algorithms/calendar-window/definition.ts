@@ -104,6 +104,16 @@ export const CALENDAR_WINDOW = defineAlgorithm({
       keepsPrevious: keepPrevious,
     };
   },
+  encode: ({ timeZone, startsOn, startsAt }) => [timeZone, startsOn, startsAt],
+  decode(common, rule, [timeZone = "UTC", day, startsAt]): CalendarWindowLimit {
+    const startsOn = Number(day) || day || undefined;
+    const calendar = { per: rule.split(",")[1] as CalendarPeriod, timeZone, startsOn, startsAt };
+    return this.compile({ ...common, ...calendar, keepPrevious: rule.startsWith("6cp") }, {});
+  },
+  toLua({ limit, calendar, keepsPrevious }, { fromUs, untilUs }) {
+    const [, start, end, following] = calendar.boundariesAround(fromUs);
+    return ["cw", limit, start, end, end! < untilUs && following, keepsPrevious === true];
+  },
 });
 
 export const CALENDAR_WINDOW_WORDS: AlgorithmWords<typeof CALENDAR_WINDOW> = {

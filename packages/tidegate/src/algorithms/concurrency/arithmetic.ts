@@ -13,6 +13,7 @@ export interface ConcurrencyLimit extends LimitBase {
 
 // State: the permits, and numbers[at] = units held, numbers[at + 1] = end of the first ttl to end, numbers[at + 2] =
 // end of the last, numbers[at + 3] = longest ttl granted while any unit is held. All zeros: no unit is held.
+export const heldUnitsOf = ({ numbers, at }: State) => numbers[at]!;
 
 /**
  * Removes expired permits. If a ttl ends later than the longest ttl from now, the clock was stepped back; the ttl

@@ -33,6 +33,11 @@ export const CONCURRENCY = defineAlgorithm({
   compile({ limit, ttl: windowUs, name }): ConcurrencyLimit {
     return { algorithm: "concurrency", limit, windowUs, soft: false, name, rule: "cc", width: 4 };
   },
+  encode: ({ windowUs }) => [windowUs],
+  decode(common, _rule, [ttl]): ConcurrencyLimit {
+    return this.compile({ ...common, ttl: Number(ttl) }, {});
+  },
+  toLua: ({ limit, windowUs }) => ["cc", limit, windowUs],
 });
 
 export const CONCURRENCY_WORDS: AlgorithmWords<typeof CONCURRENCY> = {

@@ -12,6 +12,7 @@ local function fixedWindow()
       if not grid then grid = window end
       return { kind = 'fw', capacity = capacity, window = window, grid = grid }
     end,
+    decode = function(rule, numbersIn) return numbersIn(rule, '^fw,(%d+)$') or numbersIn(rule, '^fw,(%d+),(1)$') end,
     advance = function(limit, s, at)
       local start, window = s[at], limit.window
       if now - start >= window then s[at + 1] = 0 end

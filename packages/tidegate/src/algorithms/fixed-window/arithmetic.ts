@@ -10,13 +10,17 @@ import { waitCount } from "../window-count.ts";
 /** At most `limit` units in each window of `windowUs` microseconds. */
 export interface FixedWindowLimit extends LimitBase {
   readonly algorithm: "fixed-window";
-  /** Windows start at a multiple of this: `windowUs`, or 1 if a key's first request starts its window. */
-  readonly gridUs: number;
+  readonly start: "clock" | "first-request";
 }
 
 /** Whether each key has windows of its own. Nodes that decide from memory cannot agree on those. */
 export function startsOnRequest(limit: LimitBase): boolean {
-  return "gridUs" in limit && limit.gridUs === 1;
+  return "start" in limit && limit.start === "first-request";
+}
+
+/** Returns the start of the window that a request at `now` opens. */
+export function startFixedWindow({ start, windowUs }: FixedWindowLimit, now: number): number {
+  return start === "first-request" ? now : now - (now % windowUs);
 }
 
 // State: numbers[at] = start of the window in microseconds, numbers[at + 1] = units taken in it.
@@ -31,7 +35,7 @@ export function advanceFixedWindow(limit: FixedWindowLimit, { numbers, at, now }
   const start = numbers[at]!;
   if (now - start >= limit.windowUs) numbers[at + 1] = 0;
   if (numbers[at + 1] === 0 || start - now > limit.windowUs)
-    numbers[at] = now - (now % limit.gridUs);
+    numbers[at] = startFixedWindow(limit, now);
 }
 
 /**

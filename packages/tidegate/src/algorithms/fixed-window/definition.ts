@@ -9,7 +9,7 @@ import type { FixedWindowLimit } from "./arithmetic.ts";
 export interface FixedWindowOptions<Unit extends string = string> extends WindowOptions<Unit> {
   /**
    * "clock" starts the windows of all keys together, at multiples of their length. With "first-request", a key's window
-   * starts with its first request after the last window; "hybrid" and "gossip" reject that. Default "clock".
+   * starts with its first request after the last window; "gossip" rejects that. Default "clock".
    */
   readonly start?: "clock" | "first-request" | undefined;
 }
@@ -28,10 +28,15 @@ export const FIXED_WINDOW = defineAlgorithm({
     },
   },
   compile({ limit, window: windowUs, start, name, soft }): FixedWindowLimit {
-    const [gridUs, suffix] = start === "first-request" ? [1, ",1"] : [windowUs, ""];
-    const rule = `fw,${windowUs}${suffix}`;
-    return { algorithm: "fixed-window", limit, windowUs, soft, name, rule, width: 2, gridUs };
+    const rule = start === "first-request" ? `fw,${windowUs},1` : `fw,${windowUs}`;
+    return { algorithm: "fixed-window", limit, windowUs, soft, name, rule, width: 2, start };
   },
+  decode(common, rule): FixedWindowLimit {
+    const [, window, onRequest] = rule.split(",");
+    const start = onRequest ? "first-request" : "clock";
+    return this.compile({ ...common, window: Number(window), start }, {});
+  },
+  toLua: ({ limit, windowUs, start }) => ["fw", limit, windowUs, start === "first-request" && 1],
 });
 
 export const FIXED_WINDOW_WORDS: AlgorithmWords<typeof FIXED_WINDOW> = {
@@ -39,8 +44,8 @@ export const FIXED_WINDOW_WORDS: AlgorithmWords<typeof FIXED_WINDOW> = {
     ...WINDOW_WORDS,
     start: ["Whether the clock starts a window (default), or the first request of a key", "clock"],
   },
-  describe: ({ limit, window }, { gridUs }) =>
-    `${limit} per ${window}${gridUs === 1 ? " from the first request" : ""}`,
+  describe: ({ limit, window }, { start }) =>
+    `${limit} per ${window}${start === "first-request" ? " from the first request" : ""}`,
 };
 
 /**

@@ -11,7 +11,7 @@ import {
 } from "../algorithm.ts";
 import { RATE } from "../number-options.ts";
 import { bucketOf } from "../token-bucket/arithmetic.ts";
-import { validateBucket } from "../token-bucket/definition.ts";
+import { bucketFormat, validateBucket } from "../token-bucket/definition.ts";
 import type { LeakyBucketLimit } from "./arithmetic.ts";
 
 /** Lets units pass at `rate`, e.g. "10/s", while up to `queue` units wait. */
@@ -43,6 +43,7 @@ export const LEAKY_BUCKET = defineAlgorithm({
     validateBucket(bucket, "rate", written.rate, `a queue of ${queue}`);
     return { algorithm: "leaky-bucket", ...bucket, rule: bucket.rule.replace("tb", "lb") };
   },
+  ...bucketFormat("leaky-bucket"),
 });
 
 export const LEAKY_BUCKET_WORDS: AlgorithmWords<typeof LEAKY_BUCKET> = {

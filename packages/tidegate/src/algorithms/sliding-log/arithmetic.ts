@@ -20,6 +20,9 @@ export interface SlidingLogLimit extends LimitBase {
 
 // State: the log, and numbers[at] = units in it, numbers[at + 1] = time of its newest entry, numbers[at + 2] = time of
 // its oldest. (0, 0, 0) is an empty log.
+export const loggedUnitsOf = ({ numbers, at }: State) => numbers[at]!;
+export const newestTimeOf = ({ numbers, at }: State) => numbers[at + 1]!;
+export const oldestTimeOf = ({ numbers, at }: State) => numbers[at + 2]!;
 
 /**
  * Drops entries older than a window. If the newest entry is more than a window ahead, the clock was stepped back. All
@@ -91,6 +94,15 @@ export function chargeSlidingLog(limit: SlidingLogLimit, state: State, units: nu
   takeSlidingLog(state, charged, Math.ceil(now / stepUs) * stepUs);
 }
 
+/** Fills an empty log with one entry, unless that has expired. */
+export function fillSlidingLog(
+  limit: SlidingLogLimit,
+  state: State,
+  [time, units]: [time: number, units: number],
+): void {
+  if (units > 0 && state.now - time < limit.windowUs) takeSlidingLog(state, units, time);
+}
+
 /** Gives back `units` of the entry at `takenAt`, if it still exists; for Infinity, the units taken last. */
 export function giveSlidingLog(state: State, units: number, takenAt: number): void {
   const { numbers, at } = state;
@@ -112,6 +124,15 @@ export function giveSlidingLog(state: State, units: number, takenAt: number): vo
   settleEnds(state);
 }
 
+/** Adds the entries of another log that are newer than those of `known`. All are advanced. */
+export function addSlidingLog(limit: SlidingLogLimit, state: State, other: State, known: State) {
+  const added = entriesOf(other).filter(([time]) => time > newestTimeOf(known));
+  const all = [...entriesOf(state), ...added].sort(([a], [b]) => a - b);
+  logOf(state).clear();
+  state.numbers.fill(0, state.at, state.at + limit.width);
+  for (const [time, units] of all) takeSlidingLog(state, units, time);
+}
+
 /** Moves all entries with the wall clock, so that each lasts for one window. */
 export function followClockSlidingLog(state: State, us: number): void {
   logOf(state).followClock(us);
@@ -126,6 +147,12 @@ export function resetAfterSlidingLog(limit: SlidingLogLimit, { numbers, at, now 
 /** Returns the units in the log, for a state at any time; 0 if all entries have expired. */
 export function lastingSlidingLog(limit: SlidingLogLimit, { numbers, at, now }: State): number {
   return now - numbers[at + 1]! < limit.windowUs ? numbers[at]! : 0;
+}
+
+/** Returns the entries of a sliding log, the oldest first. */
+export function entriesOf(state: State): [time: number, units: number][] {
+  const log = logOf(state);
+  return Array.from({ length: log.size }, (_, entry) => [log.timeAt(entry), log.unitsAt(entry)]);
 }
 
 function logOf({ entries, index }: State): EntryLog {

@@ -22,6 +22,10 @@ export const SLIDING_LOG = defineAlgorithm({
     const rule = `sl,${windowUs}`;
     return { algorithm: "sliding-log", limit, windowUs, soft, name, rule, width: 3 };
   },
+  decode(common, rule): SlidingLogLimit {
+    return this.compile({ ...common, window: Number(rule.split(",")[1]) }, {});
+  },
+  toLua: ({ limit, windowUs }) => ["sl", limit, windowUs],
 });
 
 export const SLIDING_LOG_WORDS: AlgorithmWords<typeof SLIDING_LOG> = {

@@ -12,6 +12,7 @@ local function slidingWindow()
     width = 3,
     arity = 2,
     create = function(capacity, window) return { kind = 'sw', capacity = capacity, window = window } end,
+    decode = function(rule, numbersIn) return numbersIn(rule, '^sw,(%d+)$') end,
     advance = function(limit, s, at)
       local window = limit.window
       local passed = now - s[at]
@@ -64,4 +65,18 @@ local function slidingWindow()
   }
 end
 
-return slidingWindow
+-- Returns the start and the units of the window that was written last.
+local function newestWindow(s) return s[1], s[2] end
+
+-- Fills an empty state with the entries of a log.
+local function fillWindow(limit, s, at, entries)
+  local start, current, previous = now - now % limit.window, 0, 0
+  for _, entry in ipairs(entries) do
+    local time, units = unpack(entry)
+    if time >= start then current = current + units
+    elseif now - time < limit.window then previous = previous + units end
+  end
+  s[at], s[at + 1], s[at + 2] = start, current, previous
+end
+
+return slidingWindow, newestWindow, fillWindow

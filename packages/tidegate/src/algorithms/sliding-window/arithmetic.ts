@@ -18,13 +18,22 @@
 
 import type { LimitBase } from "../limit-base.ts";
 import type { State } from "../state.ts";
+import { MAX_COUNT } from "../window-count.ts";
 
 /** At most `limit` units in `windowUs` microseconds. The previous window counts in proportion to its overlap. */
 export interface SlidingWindowLimit extends LimitBase {
   readonly algorithm: "sliding-window";
 }
 
+export const startSlidingWindow = ({ windowUs }: LimitBase, now: number) => now - (now % windowUs);
+
 // State: numbers[at] = start of the window, numbers[at + 1] = units taken in it, numbers[at + 2] = in the previous one.
+export const previousCountOf = ({ numbers, at }: State) => numbers[at + 2]!;
+
+/** Adds units to the previous window. */
+export function chargePrevious(state: State, units: number): void {
+  state.numbers[state.at + 2] = Math.min(previousCountOf(state) + units, MAX_COUNT);
+}
 
 /**
  * Brings the state to `now`. As for a fixed window, a window that is at most one length ahead stays, after a small step
@@ -36,9 +45,9 @@ export function advanceSlidingWindow(limit: SlidingWindowLimit, { numbers, at, n
   if (passed >= windowUs) {
     numbers[at + 2] = passed < 2 * windowUs ? numbers[at + 1]! : 0;
     numbers[at + 1] = 0;
-    numbers[at] = now - (now % windowUs);
+    numbers[at] = startSlidingWindow(limit, now);
   } else if (-passed > windowUs || (passed < 0 && numbers[at + 1] === 0 && numbers[at + 2] === 0)) {
-    numbers[at] = now - (now % windowUs);
+    numbers[at] = startSlidingWindow(limit, now);
   }
 }
 
@@ -113,4 +122,25 @@ export function resetAfterSlidingWindow(
 ): number {
   if (numbers[at + 1]! > 0) return numbers[at]! + 2 * limit.windowUs - now;
   return numbers[at + 2]! > 0 ? numbers[at]! + limit.windowUs - now : 0;
+}
+
+/** Returns the units of the window that was written last, with its start. Older units may all have expired. */
+export function newestWindow({ numbers, at }: State): [time: number, units: number] {
+  const [start = 0, units = 0] = numbers.subarray(at);
+  return [start, units];
+}
+
+/** Fills an empty state with the entries of a log. */
+export function fillSlidingWindow(
+  limit: SlidingWindowLimit,
+  { numbers, at, now }: State,
+  entries: readonly [time: number, units: number][],
+): void {
+  const start = startSlidingWindow(limit, now);
+  let [current, previous] = [0, 0];
+  for (const [time, units] of entries) {
+    if (time >= start) current += units;
+    else if (now - time < limit.windowUs) previous += units;
+  }
+  numbers.set([start, current, previous], at);
 }

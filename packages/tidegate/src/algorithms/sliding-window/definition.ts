@@ -11,6 +11,10 @@ export const SLIDING_WINDOW = defineAlgorithm({
     const rule = `sw,${windowUs}`;
     return { algorithm: "sliding-window", limit, windowUs, soft, name, rule, width: 3 };
   },
+  decode(common, rule): SlidingWindowLimit {
+    return this.compile({ ...common, window: Number(rule.split(",")[1]) }, {});
+  },
+  toLua: ({ limit, windowUs }) => ["sw", limit, windowUs],
 });
 
 export const SLIDING_WINDOW_WORDS: AlgorithmWords<typeof SLIDING_WINDOW> = {

@@ -42,6 +42,19 @@ local function overdraw(limit, s, at, units, used)
   s[at + 1] = s[at + 1] + max(used - limit.capacity, 0) * limit.units
 end
 
+-- Returns the units in use, with the fraction of a partly refilled one.
+local function levelOf(limit, s)
+  local tat, ceilingAndRest, units = s[1], s[2], limit.units
+  return min(((tat - now) * units + ceilingAndRest % units) / limit.period, floor(ceilingAndRest / units))
+end
+
+-- Sets the units in use of an empty state, up to the capacity.
+local function setLevel(limit, s, at, level)
+  local units = min(ceil(level), limit.capacity)
+  takeBucket(limit, s, at, units)
+  s[at] = s[at] - floor(max(units - level, 0) * limit.period / limit.units + 0.5)
+end
+
 -- Returns the us until a waiter may take its slot in a leaky bucket.
 local function waitForSlot(limit, s, at, cost)
   local delay = s[at] - now + (s[at + 1] % limit.units > 0 and 1 or 0)
@@ -52,11 +65,13 @@ local function tokenBucket()
   return {
     width = 2,
     arity = 3,
+    -- `units` is false for one unit.
     create = function(capacity, period, units)
       local part, whole = 0, period
       if units then part, whole = period % units, (period - period % units) / units else units = 1 end
       return { kind = 'tb', capacity = capacity, period = period, units = units, whole = whole, part = part }
     end,
+    decode = function(rule, numbersIn) return numbersIn(rule, '^[tl]b,(%d+),(%d+),%d+$') end,
     advance = function(limit, s, at)
       local untilFullUs = s[at] - now
       local b, units = s[at + 1], limit.units
@@ -111,4 +126,4 @@ local function tokenBucket()
   }
 end
 
-return tokenBucket, unitsMax, overdraw, waitForSlot
+return tokenBucket, levelOf, setLevel, waitForSlot

@@ -4,6 +4,7 @@ import { optionError } from "../../options/options.ts";
 import { invalid, show } from "../../options/problem.ts";
 import {
   type AlgorithmWords,
+  type CommonValues,
   compileWith,
   defineAlgorithm,
   NAME,
@@ -36,6 +37,7 @@ export const TOKEN_BUCKET = defineAlgorithm({
     validateBucket(bucket, "refill", written.refill, `a capacity of ${capacity}`);
     return { algorithm: "token-bucket", ...bucket };
   },
+  ...bucketFormat("token-bucket"),
 });
 
 export const TOKEN_BUCKET_WORDS: AlgorithmWords<typeof TOKEN_BUCKET> = {
@@ -58,6 +60,21 @@ export function tokenBucket<Unit extends string = never>(
 ): { readonly algorithm: "token-bucket" } & TokenBucketOptions<NoInfer<Unit>> {
   compileWith(TOKEN_BUCKET, "tokenBucket", options);
   return { algorithm: "token-bucket", ...options };
+}
+
+/** Both buckets have one format. Decoding skips validateBucket(), because a node's share may exceed its bounds. */
+export function bucketFormat<const Name extends string>(algorithm: Name) {
+  return {
+    decode({ limit: capacity, name, soft }: CommonValues, rule: string) {
+      const [, periodUs, units] = rule.split(",");
+      const rate = { periodUs: Number(periodUs), units: Number(units) };
+      return { algorithm, ...bucketOf({ capacity, ...rate, name, soft }), rule };
+    },
+    toLua({ rule, limit, periodUs, units }: BucketLimit) {
+      // Redis reads `false` faster than a number.
+      return [rule.slice(0, 2), limit, periodUs, units !== 1 && units];
+    },
+  };
 }
 
 /** Rejects rates that the bucket cannot compute exactly, and buckets that take more than 100 years to fill. */

@@ -58,10 +58,7 @@ export class DenialCache {
   add(policy: Policy, key: string, cost: number, decision: StoreDecision, askedAt: number): void {
     if (decision.allowed || policy.hasPermits || this.#half === 0) return;
     const retryMs = decision.retryAfterMs ?? Number.POSITIVE_INFINITY;
-    const until =
-      askedAt + Math.min(decision.earliestUs ?? Number.POSITIVE_INFINITY, retryMs * 1_000);
-    // The keys of a list can exceed a fair share together, although each of them fits.
-    if (retryMs === Number.POSITIVE_INFINITY && policy.fairShare) return;
+    const until = decision.mayStartBlock ? askedAt : askedAt + retryMs * 1_000;
     const name = `${policy.name}:${key}`;
     const changedAt = this.#changes.get(name) ?? this.#oldChanges.get(name);
     if (changedAt !== undefined) {

@@ -131,7 +131,7 @@ export class FailureAnswers {
     return parts.map((part) => {
       const { policy } = part;
       if (policy.onStoreFailure === "share")
-        return { ...part, policy: shareOfPolicy(policy, this.#nodes(policy), neededBy(part, all)) };
+        return { ...part, policy: shareOfPolicy(policy, this.#nodes(policy), part.cost) };
       return lifted.includes(nameOfKey(part)) ? { ...part, policy: withoutBlock(policy) } : part;
     });
   }
@@ -170,12 +170,6 @@ export function throwUnavailable(_request: unknown, error: Error): never {
 
 function countsHere({ onStoreFailure }: Policy): boolean {
   return hasFallback(onStoreFailure);
-}
-
-/** Returns the units that a command needs from the limits of a part. The keys of a fair share use one bucket. */
-function neededBy({ policy, cost }: Part, all: readonly Part[]): number {
-  if (!policy.fairShare) return cost;
-  return all.reduce((sum, part) => sum + (part.policy.name === policy.name ? part.cost : 0), 0);
 }
 
 /** Returns a decision with the numbers of the share itself, without the room for a large cost. */

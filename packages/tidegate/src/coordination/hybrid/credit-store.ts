@@ -88,7 +88,6 @@ export class CreditStore implements PolicyStore {
 
   /** Whether a policy gives this node any credit. Warns if the credit is too small to be useful. */
   #hasCredit(policy: Policy): boolean {
-    // An override or a request may bring other limits.
     if (policy.maxOvershoot === 0 || !takesCredit(policy)) return false;
     const terms = this.#accounts.termsOf(policy);
     if (terms.maxCredit < 2 && policy.minCredit === 0)

@@ -70,7 +70,6 @@ export class LeasingStore implements PolicyStore {
 
   /** Decides from the lease of a key. */
   decideNow(policy: Policy, key: string, cost: number): Decision | undefined {
-    // An override may have limits that only the store can decide.
     if (!policy.leasable || cost === 0) return undefined;
     const now = this.#clock.now();
     return this.#spend(this.#keeper.getOrCreateLease(policy, key, now), cost, now, cost);

@@ -2,6 +2,7 @@
 
 import type { Decision } from "../../decisions/decision.ts";
 import type { Limiter } from "../../limiter.ts";
+import { sharedSymbol } from "../../platform/shared-by-copies.ts";
 import type { Question } from "./ask-limiter.ts";
 import type { DecisionHeaders } from "./combined-headers.ts";
 import type { MiddlewareSettings } from "./options.ts";
@@ -19,8 +20,8 @@ export interface Visit {
 }
 
 // A property of the request, because a WeakMap with an entry for each request burdens the garbage collector.
-const VISIT = Symbol.for("tidegate.visit");
-type Visited = { [VISIT]?: Visit | undefined };
+const VISIT = sharedSymbol("visit");
+type Visited = Record<symbol, Visit | undefined>;
 
 export function visitOf(request: object): Visit | undefined {
   return (request as Visited)[VISIT];

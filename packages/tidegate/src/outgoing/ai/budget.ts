@@ -217,10 +217,8 @@ function fit(estimate: CallCost, policies: PolicyDescription[]): CallCost[] {
     .reduce(lower, estimate);
   return policies.map(({ limits }) => {
     const cost = { ...common };
-    for (const { unit = "", limit, soft, algorithm } of limits) {
-      // A fair share gives a new key only a part of its bucket, if other keys are active.
-      const max = algorithm === "fair-share" ? Math.ceil(limit / 4) : limit;
-      if (!soft && cost[unit]! > max) cost[unit] = max;
+    for (const { unit = "", limit, soft } of limits) {
+      if (!soft && cost[unit]! > limit) cost[unit] = limit;
     }
     return cost;
   });

@@ -81,12 +81,11 @@ export class InObjects implements RemoteStore {
 
   detach(): void {}
 
-  /** A key has one object under all policies, except that a fair share has one for all keys. The hash is FNV-1a. */
-  nodeOf(policy: Policy, key: string): string {
-    const name = policy.fairShare ? policy.name : key;
+  /** A key has one object under all policies. The hash is FNV-1a. */
+  nodeOf(_policy: Policy, key: string): string {
     let hash = 0x811c9dc5;
-    for (let index = 0; index < name.length; index += 1)
-      hash = Math.imul(hash ^ name.charCodeAt(index), 0x01000193);
+    for (let index = 0; index < key.length; index += 1)
+      hash = Math.imul(hash ^ key.charCodeAt(index), 0x01000193);
     return OBJECT_PREFIX + (((hash ^ (hash >>> 16)) >>> 0) % this.#objects);
   }
 

@@ -13,7 +13,7 @@ type Tagged = [tag: string, content: never, extra: never];
  * Raise it with each change of the tags, or of the objects that calls and results consist of. During a deployment, a
  * Worker may call an object of another version.
  */
-const WIRE_VERSION = 2;
+const WIRE_VERSION = 3;
 
 /** A calendar has functions, and is slow to create. By the text of its limit. */
 const calendars = new Map<string, unknown>();

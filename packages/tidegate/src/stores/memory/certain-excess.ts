@@ -2,7 +2,6 @@
 // redis/lua/certain-excess.lua.
 
 import { consumed } from "../../algorithms/dispatch.ts";
-import { exceedsFairShare } from "../../algorithms/fair-share/arithmetic.ts";
 import { HELD_RETRY_US, heldOf, MAX_HOLDS, startOf, takesBack } from "../../algorithms/holds.ts";
 import { mapLimits } from "../../algorithms/state.ts";
 import { countOf } from "../../algorithms/window-count.ts";
@@ -20,7 +19,6 @@ export function recordDenial(keys: MemoryKeys, part: Part, found: Located): bool
     if (limit.soft || found.waits[state.index] === 0) return false;
     if (!takesBack(limit)) return true;
     const held = heldOf(keys.holdsOf(part, now), now, startOf(limit, state));
-    if (limit.algorithm === "fair-share") return exceedsFairShare(limit, state, held);
     if (held > 0 && consumed(limit, state) - held + cost <= limit.limit) {
       // The cost may be an estimate too, so this counts requests.
       const tally = { name: `held${state.index}`, windowUs: HELD_RETRY_US, min: 0, amount: 1 };
@@ -40,7 +38,7 @@ export function recordDenial(keys: MemoryKeys, part: Part, found: Located): bool
   }).includes(true);
 }
 
-/** Raises the tally of a clock-aligned window to `min`, adds `amount`, and returns it. It is a hold without units. */
+/** Raises the tally of a clock-aligned window to `min`, adds `amount`, and returns it. */
 function addToTally(
   keys: MemoryKeys,
   part: Part,
@@ -50,10 +48,10 @@ function addToTally(
   const ledger = keys.openLedger(part, now);
   const at = now - (now % windowUs);
   const until = at + windowUs;
-  const last = ledger.holds.find((hold) => hold.node === name && hold.at === at);
+  const last = ledger.holds.find((hold) => hold.name === name && hold.at === at);
   const want = Math.max(last?.until === until ? last.want : 0, min) + amount;
-  const holds = ledger.holds.filter((hold) => hold.node !== name && hold.until > now);
-  if (holds.length < MAX_HOLDS) holds.push({ node: name, want, held: 0, at, until });
+  const holds = ledger.holds.filter((hold) => hold.name !== name && hold.until > now);
+  if (holds.length < MAX_HOLDS) holds.push({ kind: "tally", name, want, held: 0, at, until });
   keys.ledgers.remember({ ...ledger, holds }, until - now, now);
   return want;
 }

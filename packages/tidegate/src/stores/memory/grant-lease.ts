@@ -27,7 +27,8 @@ export function grantLease(keys: MemoryKeys, { part, ask }: LeaseCommand, now: n
   const held = unspent + units - (unspent + units < waiting ? 0 : waiting);
   // The hold lasts while units may be given back, or else while the demand counts.
   const keepUs = unspent + units > 0 ? Math.max(ask.keepUs, DEMAND_US) : want > 0 ? DEMAND_US : 0;
-  if (keepUs > 0) others.kept.push({ node, want, held, at: now, until: now + keepUs });
+  if (keepUs > 0)
+    others.kept.push({ kind: "lease", name: node, want, held, at: now, until: now + keepUs });
   keys.ledgers.remember({ ...ledger, holds: others.kept }, keepUs, now);
   const receipt =
     units > 0 ? takeFrom(policy.limits, state, { cost: units }, ledger.refunds) : undefined;

@@ -62,7 +62,6 @@ export class MemoryCommands {
   followClock(us: number): void {
     this.records.followClock(us);
     this.keys.ledgers.followClock(us);
-    this.keys.commons.followClock(us);
   }
 
   run(command: Exclude<Command, LeaseCommand>, now: number): Outcome {

@@ -29,7 +29,6 @@ import { MAX_RECORD_MS, MAX_WIDTH, type Policy } from "../../policy/policy.ts";
 import { hasOnlyPermits } from "../../ports/parts.ts";
 import type { Part } from "../../ports/store.ts";
 import type { PartAnswer } from "../part-answer.ts";
-import { CommonBuckets } from "./common-buckets.ts";
 import { type KeyLedger, KeyLedgers } from "./key-ledgers.ts";
 import { isShared, type KeyLocation, type KeySpace, permitName, stateAt } from "./key-space.ts";
 import { OldestWaiters } from "./oldest-waiters.ts";
@@ -56,7 +55,6 @@ export class MemoryKeys {
   readonly space: KeySpace;
   readonly ledgers: KeyLedgers;
   readonly waiters: OldestWaiters;
-  readonly commons = new CommonBuckets();
   /** Called with the net units that a key was charged; below 0 if units were given back. */
   onCharge: ((policy: Policy, key: string, units: number) => void) | undefined;
   /** Measures the units that were given back, for `onCharge`. */
@@ -101,7 +99,7 @@ export class MemoryKeys {
   /** Lua twin: levels.lua. */
   levelsOf(part: Part, now: number): KeyLevels {
     if (part.policy.thresholds === undefined) return [];
-    const reserved = this.holdsOf(part, now).filter(({ node }) => node === "");
+    const reserved = this.holdsOf(part, now).filter(({ kind }) => kind === "reservation");
     return mapLimits(part.policy.limits, this.peek(part, 0, now).state, (limit, state) => {
       return Math.max(consumed(limit, state) - heldOf(reserved, now, startOf(limit, state)), 0);
     });
@@ -114,9 +112,7 @@ export class MemoryKeys {
     const state = this.advance(part, now);
     if (ledger !== undefined && returned.takenAt <= ledger.resetAt) return false;
     const before = this.usedOf?.(policy, state);
-    if (policy.fairShare) this.commons.join(policy, state);
     giveBack(policy.limits, state, returned, ledger?.refunds);
-    if (policy.fairShare) this.commons.publish(policy, state);
     this.onCharge?.(policy, key, this.usedOf!(policy, state) - before!);
     if (ledger !== undefined) this.ledgers.remember(ledger, 0, now);
     return true;
@@ -129,9 +125,7 @@ export class MemoryKeys {
     const { state, location } = located[0]!;
     if (storesChoice && !hasOnlyPermits(policy))
       location.table.choose(location.slot, policy.choice);
-    if (policy.fairShare) this.commons.join(policy, state);
     chargeTo(policy.limits, state, units);
-    if (policy.fairShare) this.commons.publish(policy, state);
     location.table.weigh(location.slot);
     this.space.trim(policy, located, now);
     this.onCharge?.(policy, key, units);
@@ -156,7 +150,6 @@ export class MemoryKeys {
   peek(part: Part, cost: number, now: number): PartAnswer {
     const { policy, key } = part;
     const state = this.space.read(policy, key, now);
-    if (policy.fairShare) this.commons.join(policy, state);
     const waits = new Array<number>(policy.limits.length);
     const blockedUs = blockedFor(state);
     const wait = Math.max(peek(policy.limits, state, cost, waits), blockedUs);

@@ -2,7 +2,6 @@
 
 import { peek } from "../../algorithms/decide.ts";
 import { blockedFor } from "../../algorithms/extras.ts";
-import { waitFairShare } from "../../algorithms/fair-share/arithmetic.ts";
 import { latestStart } from "../../algorithms/holds.ts";
 import { takeFrom } from "../../algorithms/key-state.ts";
 import { waitForSlot } from "../../algorithms/leaky-bucket/arithmetic.ts";
@@ -53,11 +52,9 @@ function findWaits(
   for (let index = 0; index < parts.length; index += 1) {
     const { policy, cost } = parts[index]!;
     const found = located[index]!;
-    const partAnswer = policy.fairShare
-      ? peekShare(keys, parts, index, found)
-      : peek(policy.limits, found.state, cost, found.waits);
+    const wait = peek(policy.limits, found.state, cost, found.waits);
     found.blockedUs = blockedFor(found.state);
-    found.wait = Math.max(partAnswer, deniedUs?.[index] ?? 0, found.blockedUs);
+    found.wait = Math.max(wait, deniedUs?.[index] ?? 0, found.blockedUs);
     if (waiter !== undefined && !policy.shadow) awaitSlots(parts[index]!, found);
     if (waiter !== undefined) found.wait ||= keys.waiters.yieldFor(waiter, parts[index]!, now);
     if (found.wait > 0 && !policy.shadow) isAllowed = false;
@@ -97,11 +94,7 @@ function takePart(
     : "";
   keys.onCharge?.(policy, key, cost);
   if (isCharged) location.table.choose(location.slot, policy.choice);
-  const isShare = policy.fairShare !== undefined && cost > 0;
-  // An earlier part may have taken from the same fair share.
-  if (isShare) keys.commons.join(policy, state);
   found.receipt = takeFrom(policy.limits, state, { cost, permit: name }, refunds);
-  if (isShare) keys.commons.publish(policy, state);
   if (record?.holds && cost > 0 && !hasOnlyPermits(policy)) {
     const at = latestStart(policy.limits, state);
     const { ttlUs } = record;
@@ -115,24 +108,6 @@ function takePart(
   }
   location.table.weigh(location.slot);
   return isCharged;
-}
-
-/** Returns the wait of a part with a fair share. The earlier parts may take from the same bucket. */
-function peekShare(
-  { commons }: MemoryKeys,
-  parts: readonly Part[],
-  index: number,
-  { state, waits }: Located,
-): number {
-  const { policy, cost } = parts[index]!;
-  let ahead = 0;
-  for (const part of parts.slice(0, index))
-    if (part.policy.name === policy.name) ahead += part.cost;
-  commons.join(policy, state);
-  // Also for a denial: it may begin the reserve, or follow a step of the clock.
-  commons.publish(policy, state);
-  waits[0] = waitFairShare(policy.fairShare!, state, cost, ahead);
-  return waits[0];
 }
 
 /**

@@ -3,7 +3,7 @@
 
 import { ownCopy } from "../../policy/counted-key.ts";
 import type { Policy } from "../../policy/policy.ts";
-import { ownerOf } from "../../ports/parts.ts";
+import { withoutUnit } from "../../ports/parts.ts";
 import type { Part } from "../../ports/store.ts";
 import { next, type PartAnswer, readPart, writePart } from "../part-answer.ts";
 import { recordName } from "./records.ts";
@@ -39,7 +39,7 @@ const CHOICE_BYTES = 20;
 
 /** Returns the name of the record under an id. All units of a policy share it. */
 export function nameOfRecord({ policy, key }: Part, id: string): string {
-  return recordName(ownerOf(policy), key, id);
+  return recordName(withoutUnit(policy.name), key, id);
 }
 
 /** An answer stored under a request id. It has few fields, because there may be millions. */

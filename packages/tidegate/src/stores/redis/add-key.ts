@@ -1,6 +1,6 @@
 // Adds the counts of a key in memory to those in Redis, exactly once: docs/decisions/0107-from-files-to-redis.md.
 
-import { addCounts, entriesOf, isAddable } from "../../algorithms/add-counts.ts";
+import { addCounts, isAddable } from "../../algorithms/add-counts.ts";
 import { countsOf } from "../../algorithms/changed-limits.ts";
 import type { CompiledLimit } from "../../algorithms/dispatch.ts";
 import { EntryLog } from "../../algorithms/entry-log.ts";
@@ -11,12 +11,7 @@ import {
   type LimitCount,
   stateOfCount,
 } from "../../algorithms/extras.ts";
-import {
-  addCommonBucket,
-  COMMON_WIDTH,
-  type FairShareLimit,
-} from "../../algorithms/fair-share/arithmetic.ts";
-import { freshState } from "../../algorithms/key-state.ts";
+import { entriesOf, loggedUnitsOf } from "../../algorithms/sliding-log/arithmetic.ts";
 import type { State } from "../../algorithms/state.ts";
 import { encodeRules } from "../../algorithms/stored-rules.ts";
 import type { RedisCommands } from "./client.ts";
@@ -77,7 +72,7 @@ type AddOutcome = "added" | "known" | "unused";
 type Reply = [now: number, ttlMs: number, value: string, ...logs: string[]];
 
 /** Adds the units that the key has not taken from this source yet. */
-export function addKey(
+export async function addKey(
   redis: RedisCommands,
   source: CountSource,
   { name, limits, state }: AddedKey,
@@ -91,51 +86,12 @@ export function addKey(
     count.id,
     { numbers: [...count.numbers], log: isLog(count) ? writeLog(count) : undefined },
   ]);
-  const moving = {
+  const nextMarker = JSON.stringify({
     counts: Object.fromEntries(written),
     blockedUntil: extras.blockedUntil,
     mergedUnits: extras.merged.units,
-  };
-  return swap(
-    redis,
-    { name, source, logs, moving },
-    (reply, moved) => endUs > reply[0] && argumentsOfSum(reply, counts, extras, moved),
-  );
-}
-
-/** Like addKey(), for the common bucket of a fair share. */
-export function addBucket(
-  redis: RedisCommands,
-  source: CountSource,
-  { name, limits, state }: AddedKey,
-): Promise<AddOutcome> {
-  const limit = limits[0] as FairShareLimit;
-  const numbers = [...state.numbers.subarray(state.at, state.at + COMMON_WIDTH)];
-  const moving = { counts: { bucket: { numbers } } };
-  return swap(redis, { name, source, logs: [], moving }, ([now, , before], moved) => {
-    const [sum, known] = [freshState(limits, now), freshState(limits, now)];
-    known.numbers.set(moved.counts.bucket?.numbers ?? []);
-    sum.numbers.set(unpackDoubles(fromHex(before)));
-    const endUs = addCommonBucket(limit, sum, { ...state, now }, known);
-    return [
-      before,
-      toHex(packDoubles([...sum.numbers.subarray(0, COMMON_WIDTH)])),
-      expiryOf(endUs),
-    ];
-  });
-}
-
-/** @param argumentsOf returns those of SWAP, or false if there is nothing to add. */
-async function swap(
-  redis: RedisCommands,
-  {
-    name,
-    source,
-    logs,
-    moving,
-  }: { name: string; source: CountSource; logs: readonly string[]; moving: MovedCounts },
-  argumentsOf: (reply: Reply, moved: MovedCounts) => string[] | false,
-): Promise<AddOutcome> {
+    version: source.version,
+  } satisfies MovedCounts);
   const keys = [name, `${name}:from:${source.id}`, ...logs];
   const run = (script: string, args: readonly string[]) =>
     redis.send(name, ["EVAL", script, String(keys.length), ...keys, ...args], CALL_TIMEOUT_MS);
@@ -143,10 +99,10 @@ async function swap(
     const [marker, ...reply] = (await run(READ, [])) as [string, ...Reply];
     const moved: MovedCounts = marker ? JSON.parse(marker) : { counts: {} };
     if ((moved.version ?? -1) >= source.version) return "known";
-    const args = argumentsOf(reply, moved);
-    if (!args) return "unused";
-    const next = JSON.stringify({ ...moving, version: source.version });
-    if ((await run(SWAP, [...args, marker, next])) === 1) return "added";
+    const [now] = reply;
+    if (endUs <= now) return "unused";
+    const args = argumentsOfSum(reply, counts, extras, moved);
+    if ((await run(SWAP, [...args, marker, nextMarker])) === 1) return "added";
   }
   throw new Error(`requests keep changing ${name}; stop the services for a moment`);
 }
@@ -166,10 +122,10 @@ function argumentsOfSum(
   const sums = counts.map((count) => {
     const numbers = Float64Array.from(others.get(count.id) ?? count.numbers.map(() => 0));
     const log = isLog(count) ? readLog(logs.shift()!) : undefined;
-    // The list may be left over from a count that has ended.
-    if (numbers[0] === 0) log?.clear();
     others.delete(count.id);
     const sum = { ...count, numbers, entries: [log] };
+    // The list may be left over from a count that has ended.
+    if (log && loggedUnitsOf(stateOfCount(sum, now)) === 0) log.clear();
     const earlier = moved.counts[count.id];
     const known = {
       ...count,

@@ -2,10 +2,11 @@
 // lua/main.lua documents the call and its reply. Plain checks, the most frequent commands, are written and read here.
 
 import { longestWait } from "../../algorithms/decide.ts";
+import { isBucket } from "../../algorithms/dispatch.ts";
 import { createState } from "../../algorithms/state.ts";
 import { createHinted, type Decision, withCrossed, withLimits } from "../../decisions/decision.ts";
 import { MAX_WIDTH, type Policy } from "../../policy/policy.ts";
-import { ownerOf, partsOf } from "../../ports/parts.ts";
+import { partsOf, withoutUnit } from "../../ports/parts.ts";
 import { type LeaseCommand, type Outcome, type Part, SPLIT_AGAIN } from "../../ports/store.ts";
 import type { NumberReader } from "../part-answer.ts";
 import { reusedId } from "../request-identity.ts";
@@ -129,10 +130,8 @@ export class ScriptBatch {
   /** Returns the commands of a key; undefined if the call has some for this key under other limits. */
   #find(policy: Policy, key: string): KeyCommands | undefined {
     let ownGroup: PolicyGroup | undefined;
-    let isFirst = true;
     for (const group of this.#groups) {
       if (group.policy.name !== policy.name) continue;
-      isFirst = false;
       if (group.policy === policy || group.policy.identity === policy.identity) ownGroup = group;
       else if (findIn(group, key)) return undefined;
     }
@@ -141,15 +140,9 @@ export class ScriptBatch {
     const name = this.#nameOf(policy.name, key);
     const commands = { key, name, own: NONE, text: "", position: 0, isListed: false };
     if (ownGroup === undefined) {
-      // The common bucket comes first, because a proxy chooses the server by the first key.
-      const first =
-        policy.fairShare && isFirst
-          ? { ...commands, key: "", name: this.#nameOf(policy.name, ""), isListed: true }
-          : commands;
-      ownGroup = { policy, keys: [first], others: undefined };
-      this.#groups.push(ownGroup);
+      this.#groups.push({ policy, keys: [commands], others: undefined });
       this.timeoutMs = Math.max(this.timeoutMs, policy.timeoutMs);
-      if (first === commands) return commands;
+      return commands;
     }
     ownGroup.others ??= new Map();
     ownGroup.others.set(key, commands);
@@ -212,7 +205,7 @@ export class ScriptBatch {
 
   /** Returns the Redis key to which the records of a part belong. */
   #ownerOf({ policy, key }: Part): string {
-    const shared = this.#nameOf(ownerOf(policy), key);
+    const shared = this.#nameOf(withoutUnit(policy.name), key);
     if (this.groupOf === undefined) return shared;
     // Behind a proxy that ignores hash tags, each unit is a group with a record of its own.
     const keyName = this.#nameOf(policy.name, key);
@@ -322,7 +315,7 @@ function readCheck(
     odd = 0;
     // A bucket whose units return after whole microseconds needs one number only.
     scratch[offset + 1] = 0;
-    if (!("partUs" in limit) || limit.partUs > 0) {
+    if (!isBucket(limit) || limit.partUs > 0) {
       for (let number = 1; number < limit.width; number += 1) {
         const value = numbers[reply.position]!;
         scratch[offset + number] = Math.abs(value);

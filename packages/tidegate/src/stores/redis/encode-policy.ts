@@ -1,7 +1,8 @@
 // Writes a policy in the form that lua/main.lua documents. Each number is a value of JSON, which Redis reads in C.
 // To parse the rules in Lua would take longer than the check.
 
-import { type CompiledLimit, hasEntries } from "../../algorithms/dispatch.ts";
+import { definitionOf } from "../../algorithms/algorithms.ts";
+import { hasEntries } from "../../algorithms/dispatch.ts";
 import { countIdOf } from "../../algorithms/stored-rules.ts";
 import type { Policy } from "../../policy/policy.ts";
 
@@ -22,8 +23,9 @@ export function writePolicy(policy: Policy, hour: number): EncodedPolicy {
   const { limits, blockUs } = policy;
   const values: unknown[] = [`${headerOf(policy)}|`];
   const suffixes: string[] = [];
+  const span = { fromUs: (hour - 1) * HOUR_US, untilUs: (hour + 2) * HOUR_US };
   for (const limit of limits) {
-    values.push(...encodeLimitValues(limit, hour * HOUR_US));
+    values.push(...definitionOf(limit.algorithm).toLua(limit, span));
     if (hasEntries(limit)) {
       suffixes.push(`:${countIdOf(limit)}`);
       values.push(suffixes.at(-1));
@@ -43,30 +45,6 @@ export function writePolicy(policy: Policy, hour: number): EncodedPolicy {
 /** Writes 60000000 as 6e7: each digit costs Redis about 50 instructions. */
 function jsonOf(value: unknown): string {
   return JSON.stringify(value).replace(/(?<=^\d+)0{4,}$/, (zeros) => `e${zeros.length}`);
-}
-
-/** Returns the kind of a limit, its capacity, and the other arguments of the kind's `create`. */
-function encodeLimitValues(limit: CompiledLimit, nowUs: number): unknown[] {
-  const kind = limit.rule.slice(0, 2);
-  switch (limit.algorithm) {
-    case "token-bucket":
-    case "leaky-bucket":
-      // Redis reads `false` faster than a number.
-      return [kind, limit.limit, limit.periodUs, limit.units !== 1 && limit.units];
-    case "fixed-window":
-      return [kind, limit.limit, limit.windowUs, limit.gridUs === 1 && 1];
-    case "calendar-window": {
-      const [, start, end, following] = limit.calendar.boundariesAround(nowUs - HOUR_US);
-      const next = end! < nowUs + 2 * HOUR_US && following;
-      return ["cw", limit.limit, start, end, next, limit.keepsPrevious === true];
-    }
-    case "fair-share": {
-      const { units, periodUs, weight, guaranteed } = limit;
-      return ["fs", limit.limit, units, periodUs, weight, guaranteed.units, guaranteed.periodUs];
-    }
-    default:
-      return [kind, limit.limit, limit.windowUs];
-  }
 }
 
 /** Returns the rules of a policy, after its choice if it has one. The script reads no separator in the choice. */

@@ -6,16 +6,13 @@ import { countedKey, MAX_COUNTED } from "../../policy/counted-key.ts";
 import { withoutUnit } from "../../ports/parts.ts";
 
 /** Version of the stored format. Values of other versions are never read; data-watch.ts reports their nodes. */
-export const KEY_VERSION = "v2";
-
-/** End of the name under which a fair share is counted. */
-const SHARE = "~share";
+export const KEY_VERSION = "v3";
 
 const NEEDS_ESCAPE = /[%}]|[\ud800-\udfff]/;
 const TO_ESCAPE = /[%}]|[\ud800-\udbff][\udc00-\udfff]|[\ud800-\udfff]/g;
 
 /**
- * Returns the Redis key of a policy key, such as `tidegate:v2:{api:user%25}`. The braces hold the Cluster hash tag, so
+ * Returns the Redis key of a policy key, such as `tidegate:v3:{api:user%25}`. The braces hold the Cluster hash tag, so
  * everything stored for one policy key is in one slot. `%` and `}` are escaped, and so are lone surrogates, which UTF-8
  * would all encode alike. A key of more than 200 characters is stored as its hash, `{api:sha256:…}`. The first colon in
  * the braces ends the policy's name, which has none. A unit follows the braces: `{api:user}/tokens`.
@@ -26,9 +23,8 @@ export type KeyNames = (policy: string, key: string) => string;
 export type HashTag = (request: { readonly policy: string; readonly key: string }) => string;
 
 /**
- * Creates the naming function for a prefix. With a `hashTag`, names are `tidegate:v2:{tag}:{api:user}`: Redis hashes
- * the first braces, and the second keep policy keys apart. The tag of a fair share is always its own name, and
- * the key "" stands for its common bucket: `tidegate:v2:{api/~share}`.
+ * Creates the naming function for a prefix. With a `hashTag`, names are `tidegate:v3:{tag}:{api:user}`: Redis hashes
+ * the first braces, and the second keep policy keys apart.
  */
 export function createKeyNames(prefix: string, hashTag: HashTag | undefined): KeyNames {
   const start = `${prefix}:${KEY_VERSION}`;
@@ -37,10 +33,6 @@ export function createKeyNames(prefix: string, hashTag: HashTag | undefined): Ke
     if (hashTag === undefined && !withUnit.includes("/")) return `${start}:{${withUnit}:${name}}`;
     const policy = withoutUnit(withUnit);
     const unit = withUnit.slice(policy.length);
-    if (unit.endsWith(SHARE))
-      return key === ""
-        ? `${start}:{${withUnit}}`
-        : `${start}:{${withUnit}}:{${policy}:${name}}${unit}`;
     if (hashTag === undefined) return `${start}:{${policy}:${name}}${unit}`;
     const tag: unknown = hashTag({ policy, key });
     // Redis ignores an empty tag.
@@ -87,11 +79,6 @@ const NOT_ASCII = /[^\0-\x7f]/;
 export function tagOf(name: string): string {
   const open = name.indexOf("{");
   return open < 0 ? name : name.slice(open + 1, name.indexOf("}", open));
-}
-
-/** Returns the name by which a proxy without hash tags chooses the server: the first key of the script call. */
-export function routeOf(name: string): string {
-  return name.endsWith(SHARE) ? tagOf(name) : name;
 }
 
 /**

@@ -8,7 +8,7 @@ import { type Timer, waitAtMost } from "../../ports/timer.ts";
 import { createSystemId } from "../../runtime/system.ts";
 import type { RedisCommands } from "./client.ts";
 import { storeUnavailable } from "./faults.ts";
-import { routeOf, slotOf, tagOf } from "./key.ts";
+import { slotOf, tagOf } from "./key.ts";
 import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";
 
 /**
@@ -82,7 +82,7 @@ export class Shards {
       // A call for one policy key is right behind any proxy: its logs and records stay on the server of that key.
       const { sharesTags } = this.#options!;
       const keepsTags = !(await this.#areApart((text) => `{ping}:${text}`));
-      this.groupOf = keepsTags ? tagOf : routeOf;
+      this.groupOf = keepsTags ? tagOf : (name) => name;
       const message =
         "hashTag has no effect: the proxy in front of Redis ignores hash tags, so each key of a list is decided " +
         'separately. Set enable_hashtagging in Envoy, or hash_tag: "{}" in twemproxy.';

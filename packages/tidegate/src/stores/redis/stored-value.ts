@@ -45,7 +45,7 @@ export function writeValue(rules: string, value: StoredValue): string {
 function readCounts(text: string): [Counts, string] {
   const counts = new Map<string, number[]>();
   let at = text.indexOf("|") + 1;
-  const head = text.slice(0, at).replace(/~|#\d+/g, "");
+  const head = text.slice(0, at).replaceAll("~", "");
   for (const id of head.match(/[^;|]+/g) ?? []) {
     const rule = id.replace(/^.*=/, "");
     const end = at + 8 * (WIDTHS[rule.slice(0, 2)] ?? Number.parseInt(rule, 10));

@@ -1,5 +1,5 @@
 // The form in which a memory store's data is kept outside of it: docs/decisions/0075-counts-in-files.md. A page is a
-// string of JSON. Each of its rows replaces one key, ledger, record or common bucket as a whole, so the last row wins,
+// string of JSON. Each of its rows replaces one key, ledger or record as a whole, so the last row wins,
 // and a row that is read twice counts nothing twice.
 
 import type { KeyHold } from "../../algorithms/holds.ts";
@@ -8,7 +8,7 @@ import type { CountName } from "../memory/key-table.ts";
 import type { Recorded } from "../memory/recorded-answers.ts";
 
 /** Raise it with each change of the rows, or of the meaning of an algorithm's numbers under the same rule. */
-export const VERSION = 1;
+export const VERSION = 2;
 
 /** Rows refer to limits by their index in `limits`, which has strings of writeLimits(). */
 export type Page = [version: number, limits: string[], rows: SavedRow[], piecesBefore?: number];
@@ -18,7 +18,6 @@ export type SavedRow =
   | PlainKeysRow
   | LedgerRow
   | RecordRow
-  | CommonRow
   | WaiterRow
   | StoreRow
   | PieceRow;
@@ -73,7 +72,6 @@ export type SavedExtras = [
   merged: [units: number, from: number, until: number],
   absentUntil: number,
   absent: [id: string, limit: number, numbers: number[], entries: SavedEntries][],
-  arrivals?: readonly (readonly [since: number, units: number])[],
 ];
 
 /** Without `ledger`, it was removed. */
@@ -84,8 +82,16 @@ export type SavedLedger = [
   resetAt: number,
   rules: string,
   refunds: readonly Refunds[],
-  holds: readonly KeyHold[],
+  holds: readonly ReturnType<typeof packHold>[],
 ];
+
+/** The kind of a hold is not stored, because its name implies it. */
+export const packHold = ({ kind: _, name, ...numbers }: KeyHold) => ({ node: name, ...numbers });
+
+export function unpackHold({ node: name, ...numbers }: ReturnType<typeof packHold>): KeyHold {
+  if (name === "") return { kind: "reservation", name, ...numbers };
+  return { kind: /^(held|sent)\d+$/.test(name) ? "tally" : "lease", name, ...numbers };
+}
 
 /** Without `record`, it was removed. */
 export type RecordRow = [kind: "r", name: string, record?: SavedRecord];
@@ -104,8 +110,6 @@ export type SavedPart = [
   cost: number,
   answer: (number | null)[],
 ];
-
-export type CommonRow = [kind: "c", policy: string, numbers: number[]];
 
 /** The oldest waiter of a key. Files have none: waiters end with their process. */
 export type WaiterRow = [

@@ -23,6 +23,7 @@ import {
   type SavedExtras,
   type SavedPermit,
   splitRecordName,
+  unpackHold,
   unpackNumbers,
   VERSION,
   type WaiterRow,
@@ -64,7 +65,7 @@ export class RowReader {
     if (piecesBefore !== this.#pieces.length) return;
     this.#limits = limits.map((limit) => cached(this.#limitsByText, limit, readLimits));
     const now = this.#memory.now();
-    const { commons, ledgers } = this.#memory.commands.keys;
+    const { ledgers } = this.#memory.commands.keys;
     for (const row of rows) {
       if (row[0] === "k") this.#key(row, now);
       else if (row[0] === "p") this.#plainKeys(row, now);
@@ -73,7 +74,6 @@ export class RowReader {
       else if (row[0] === "h") this.#ledger(row);
       else if (row[0] === "r") this.#record(row);
       else if (row[0] === "w") this.#waiter(row);
-      else if (row[0] === "c") commons.byName.set(row[1], Float64Array.from(row[2]));
       else if (row[0] === "s") {
         this.#memory.keys.hashStart = row[1] ?? undefined;
         ledgers.noRefundsUs = row[2];
@@ -172,14 +172,7 @@ export class RowReader {
     });
   }
 
-  #extras([
-    choice,
-    block,
-    [units, from, until],
-    absentUntil,
-    counts,
-    arrivals,
-  ]: SavedExtras): KeyExtras {
+  #extras([choice, block, [units, from, until], absentUntil, counts]: SavedExtras): KeyExtras {
     const absent = counts.map(([id, index, numbers, entries]) => ({
       id,
       limit: this.#limits[index]![0]!,
@@ -187,22 +180,15 @@ export class RowReader {
       entries: this.#entries(this.#limits[index]!, entries),
     }));
     const [blockedUntil, blockUs] = block;
-    return {
-      choice,
-      blockedUntil,
-      blockUs,
-      absent,
-      merged: { units, from, until },
-      absentUntil,
-      arrivals,
-    };
+    return { choice, blockedUntil, blockUs, absent, merged: { units, from, until }, absentUntil };
   }
 
   #ledger([, name, saved]: LedgerRow): void {
     const { ledgers } = this.#memory.commands.keys;
     remove(ledgers.records, name);
     if (saved === undefined) return;
-    const [expiresAt, resetAt, rules, refunds, holds] = saved;
+    const [expiresAt, resetAt, rules, refunds, packed] = saved;
+    const holds = packed.map(unpackHold);
     const unstored = { bytes: 0, before: undefined, after: undefined };
     const ledger = { name, expiresAt, resetAt, rules, refunds, holds, ...unstored };
     ledgers.remember(ledger, 0, 0);

@@ -21,6 +21,7 @@ import {
   type KeyRow,
   type Page,
   type PieceRow,
+  packHold,
   packNumbers,
   type SavedEntries,
   type SavedExtras,
@@ -157,7 +158,7 @@ export class RowWriter {
   }
 
   ledger({ name, expiresAt, resetAt, rules, refunds, holds }: KeyLedger): void {
-    this.#add(["h", name, [expiresAt, resetAt, rules, refunds, holds]], 8);
+    this.#add(["h", name, [expiresAt, resetAt, rules, refunds, holds.map(packHold)]], 8);
   }
 
   /** Adds a record, or its absence. */
@@ -181,12 +182,6 @@ export class RowWriter {
     });
     const times: [number, number, number] = [at, ttlUs, expiresAt];
     this.#add(["r", name, [status, times, asked, saved]], 12 * parts.length);
-  }
-
-  /** Adds the common bucket of a policy, if it has one. */
-  common(policy: string): void {
-    const numbers = this.#memory.commands.keys.commons.byName.get(policy);
-    if (numbers !== undefined) this.#add(["c", policy, [...numbers]]);
   }
 
   waiter({ name, id, since, headStartUs, expiresAt }: OldestWaiter): void {
@@ -229,15 +224,7 @@ export class RowWriter {
     });
   }
 
-  #extras({
-    choice,
-    blockedUntil,
-    blockUs,
-    merged,
-    absentUntil,
-    absent,
-    arrivals = [],
-  }: KeyExtras): SavedExtras {
+  #extras({ choice, blockedUntil, blockUs, merged, absentUntil, absent }: KeyExtras): SavedExtras {
     this.#weight += 1 + 4 * absent.length;
     return [
       choice,
@@ -247,7 +234,6 @@ export class RowWriter {
       absent.map(({ id, limit, numbers, entries }) => {
         return [id, this.#internLimits([limit]), [...numbers], this.#entries(entries)];
       }),
-      arrivals,
     ];
   }
 }

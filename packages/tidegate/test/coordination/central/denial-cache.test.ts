@@ -40,12 +40,6 @@ test("returns the same decision with the remaining times, rounded so that none e
   assert.deepEqual(later, { ...denial, retryAfterMs: 59_500, resetAfterMs: 59_500 });
 });
 
-test("a denial for held units of a fair share ends at its time to retry, although the refill takes longer", () => {
-  const cache = new DenialCache();
-  cache.add(policy, "k", 3, { ...denialOf(policy, "k", 100), earliestUs: 800 * MS }, NOW);
-  assert.equal(cache.find(policy, "k", 3, NOW + 100 * MS, false), undefined);
-});
-
 test("a denial is valid for 0.9 s while the store answers, and for its whole time otherwise", () => {
   const cache = createKnowing();
   const isKnown = (ms: number, down: boolean) => {

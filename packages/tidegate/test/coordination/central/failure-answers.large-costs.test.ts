@@ -5,7 +5,6 @@ import { test } from "node:test";
 import {
   calendarWindow,
   concurrency,
-  fairShare,
   fixedWindow,
   type Limit,
   leakyBucket,
@@ -20,7 +19,6 @@ const minute = { limit: 10_000, window: "1m" } as const;
 const bucket = { capacity: 10_000, refill: "10000/m" } as const;
 const LIMITS: [limit: Limit, periodMs: number][] = [
   [tokenBucket(bucket), MINUTE_MS],
-  [fairShare(bucket), MINUTE_MS],
   [leakyBucket({ rate: "10000/m", queue: 9_999 }), MINUTE_MS],
   [fixedWindow(minute), MINUTE_MS],
   [slidingWindow(minute), MINUTE_MS],
@@ -96,13 +94,6 @@ test("the other limits of a policy count a large cost in full", async () => {
     limitName: "day0",
     remaining: 1_000,
   });
-});
-
-test("the keys of a list may exceed a fair share together", async () => {
-  const { limiter } = open(fairShare(bucket));
-  const list = [costing(1_000, "a"), costing(1_000, "b")];
-  assert.equal((await limiter.check(list)).allowed, true);
-  assert.equal((await limiter.check(list)).retryAfterMs, 96_000);
 });
 
 test("small costs still get a whole share on both sides of a window's end", async () => {

@@ -3,11 +3,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
-  concurrency,
   createLimiter,
   fixedWindow,
   type Limit,
-  leakyBucket,
   memoryStore,
   slidingLog,
   tokenBucket,
@@ -166,13 +164,15 @@ test("overrides can start and end, with limits that support leases or not", asyn
     await nodes.timer.advanceMs(60_000);
     const ended = await nodes.check("vip", 20);
     assert.equal(ended.source, "lease");
-    assert.equal(ended.remaining, 40);
-    assert.equal(await nodes.allowed(50, "vip"), 40);
+    // The log has a count of its own.
+    const isShared = limit.algorithm === HOUR.algorithm;
+    assert.equal(ended.remaining, isShared ? 40 : 80);
+    assert.equal(await nodes.allowed(100, "vip"), ended.remaining);
     nodes.limiter.setPolicy("api", {
       limits: [HOUR],
       overrides: [{ key: "vip", limits: [limit] }],
     });
-    assert.equal((await nodes.check("vip", 200)).allowed, true);
+    assert.equal((await nodes.check("vip", isShared ? 200 : 260)).allowed, true);
     assert.equal((await nodes.check("vip", 1)).allowed, false);
     await nodes.close();
     assert.equal(nodes.timer.size, 0);
@@ -182,10 +182,10 @@ test("overrides can start and end, with limits that support leases or not", asyn
 test("an override that only the store can decide first returns the leased units", async () => {
   const nodes = createHybridNodes([HOUR]);
   await nodes.check("vip", 20);
-  const overrides = [{ key: "vip", limits: [slidingLog({ limit: 100, window: "1h" })] }];
+  const overrides = [{ key: "vip", limits: [{ ...HOUR, soft: true }] }];
   nodes.limiter.setPolicy("api", { limits: [HOUR], overrides });
-  const decision = await nodes.check("vip", 80);
-  assert.deepEqual([decision.allowed, decision.source, decision.remaining], [true, "store", 0]);
+  const decision = await nodes.check("vip", 70);
+  assert.deepEqual([decision.allowed, decision.source, decision.remaining], [true, "store", 10]);
   await nodes.close();
 });
 
@@ -302,37 +302,6 @@ test("hot keys are refreshed at the same rate for any key length", async () => {
   }
   assert.ok(Math.max(...perSecond.slice(1)) <= 10, `${perSecond} questions a second`);
   await nodes.close();
-});
-
-test("limits that do not support leases are rejected", () => {
-  const store = createSharedStore(createManualClock());
-  const create = (limits: readonly Limit[]) => {
-    return createLimiter({
-      store: wrapStore(store),
-      coordination: "hybrid",
-      policies: { api: { limits } },
-    });
-  };
-  const cases: [Limit, string][] = [
-    [slidingLog({ limit: 5, window: "1h" }), "a sliding-log limit"],
-    [leakyBucket({ queue: 5, rate: "1/s" }), "a leaky-bucket limit"],
-    [concurrency({ limit: 5, ttl: "1h" }), "a concurrency limit"],
-    [fixedWindow({ limit: 5, window: "1h", soft: true }), "a soft limit"],
-  ];
-  for (const [limit, what] of cases) {
-    for (const limits of [[limit], [HOUR, { ...limit, name: "other" }]]) {
-      assert.throws(() => create(limits), {
-        code: "INVALID_OPTION",
-        field: "policies.api.limits",
-        message:
-          "policies.api.limits must be token-bucket, fixed-window, sliding-window, " +
-          "calendar-window or burst limits, and not soft, " +
-          `for coordination "hybrid", got ${what}; use coordination "central" for it`,
-      });
-    }
-  }
-  const limiter = create([HOUR]);
-  assert.throws(() => limiter.setPolicy("api", { limits: [cases[0]![0]] }), /hybrid/);
 });
 
 test("hybrid without a shared store is rejected", () => {

@@ -120,9 +120,9 @@ test("a changed limit keeps the units in use", () => {
   assert.equal(store.decide(policy(50, "10/s"), "a", 0, true).remaining, 0, "lowered below");
   assert.equal(store.decide(policy(50, "1/s"), "a", 1, true).remaining, 0, "another rate");
   clock.advanceMs(20_000);
-  assert.equal(store.decide(policy(50, "1/s"), "a", 0, true).remaining, 10, "40 still in use");
+  assert.equal(store.decide(policy(50, "1/s"), "a", 0, true).remaining, 20, "30 still in use");
   const window = createPolicy("api", { limits: [fixedWindow({ limit: 100, window: "1h" })] });
-  assert.equal(store.decide(window, "a", 1, true).remaining, 59, "another algorithm");
+  assert.equal(store.decide(window, "a", 1, true).remaining, 99, "another algorithm");
   assert.equal(store.size, 1, "the key is held once");
 });
 

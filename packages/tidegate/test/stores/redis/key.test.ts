@@ -56,7 +56,7 @@ test("the hash tag contains the whole policy and key", () => {
   fc.assert(
     fc.property(policyArbitrary, keyArbitrary, (policy, key) => {
       const name = redisKey("tidegate", policy, key);
-      assert.ok(name.startsWith("tidegate:v2:{"));
+      assert.ok(name.startsWith("tidegate:v3:{"));
       assert.equal(name.indexOf("}"), name.length - 1);
     }),
   );
@@ -66,7 +66,7 @@ test("a long key has a short name", () => {
   const readable = redisKey("tidegate", "api", "a".repeat(200));
   const hashed = redisKey("tidegate", "api", "a".repeat(1_024));
   assert.ok(readable.includes("a".repeat(200)));
-  assert.match(hashed, /^tidegate:v2:\{api:sha256:[\w-]{43}\}$/);
+  assert.match(hashed, /^tidegate:v3:\{api:sha256:[\w-]{43}\}$/);
 });
 
 test("slots match the Cluster specification", () => {

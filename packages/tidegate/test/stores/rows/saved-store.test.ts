@@ -17,7 +17,6 @@ import {
 import { InMemory, type InMemoryOptions, wrapStore } from "tidegate/internal";
 import { SavedStore } from "tidegate/internal/service";
 import { EdgeFinder, withSomeEdges } from "tidegate-test-support/edges";
-import { FAIR_SHARES } from "tidegate-test-support/fair-share-histories";
 import { fc } from "tidegate-test-support/fast-check";
 import {
   ALGORITHMS,
@@ -87,7 +86,6 @@ for (const [name, histories] of [
   ["refunds and leases", BUSY_LEASES],
   ["changing limits", withLists(CHANGING_LIMITS)],
   ["moving periods", MOVING_PERIODS],
-  ["fair shares", withLists(FAIR_SHARES)],
 ] as const) {
   test(`restarts change no answer of random histories: ${name}`, () =>
     fc.assert(fc.asyncProperty(withSomeEdges(histories), compare), { numRuns: sized(100, 10) }));

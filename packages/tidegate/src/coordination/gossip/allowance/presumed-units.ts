@@ -2,6 +2,7 @@
 // Otherwise their units would look unused, and this side would spend them too. Their true counts replace the presumed
 // units when they arrive, in replication/remote-usage.ts.
 
+import { windowStart } from "../../../algorithms/dispatch.ts";
 import { MAX_LIMITS } from "../../../algorithms/limits.ts";
 import type { Policy } from "../../../policy/policy.ts";
 import { groupOf, type NodeContext } from "../counts/node-context.ts";
@@ -12,7 +13,6 @@ import {
   createRemoteUnits,
   isWindow,
   smallestLimit,
-  windowStart,
 } from "../counts/remote-units.ts";
 import { splitByDemand } from "./demand-split.ts";
 

@@ -1,7 +1,7 @@
 // The ids of the limits that the levels and windows of a register belong to. During a deployment, the reader of a
 // register may have other limits than its writer, or another order.
 
-import type { CompiledLimit } from "../../../algorithms/dispatch.ts";
+import { type CompiledLimit, isBucket } from "../../../algorithms/dispatch.ts";
 import { storedIdOf } from "../../../algorithms/stored-rules.ts";
 import { memoize } from "../../../policy/memoize.ts";
 
@@ -28,7 +28,7 @@ export function parseLimitIds(text: string): LimitIds {
 export const NO_IDS = parseLimitIds("");
 
 export const limitIdsOf = memoize((limits: readonly CompiledLimit[]): LimitIds => {
-  const ids = limits.map((limit) => ("unitsMax" in limit ? "" : "#") + storedIdOf(limit));
+  const ids = limits.map((limit) => (isBucket(limit) ? "" : "#") + storedIdOf(limit));
   return parseLimitIds(ids.join(" "));
 });
 

@@ -2,10 +2,16 @@
 // versions of a key's registers. So the receiver corrects each state by the differences, and then has exactly the
 // units of its own registers, beside those that the sender has compacted.
 
-import { shiftEarlier } from "../../../algorithms/calendar-window/arithmetic.ts";
-import { type CompiledLimit, followClock, windowEnd } from "../../../algorithms/dispatch.ts";
+import { shiftCalendarWindow } from "../../../algorithms/calendar-window/arithmetic.ts";
+import {
+  type CompiledLimit,
+  followClock,
+  windowEnd,
+  windowStart,
+} from "../../../algorithms/dispatch.ts";
 import { MAX_LIMITS } from "../../../algorithms/limits.ts";
 import { mapLimits, type State } from "../../../algorithms/state.ts";
+import { moveCount, startOfCount } from "../../../algorithms/window-count.ts";
 import { type KeyCount, raiseTo, stateOfCount } from "../counts/counting-store.ts";
 import { unitsAfter } from "../counts/cut.ts";
 import type { NodeContext } from "../counts/node-context.ts";
@@ -18,7 +24,6 @@ import {
   createRemoteUnits,
   isWindow,
   type Moment,
-  windowStart,
 } from "../counts/remote-units.ts";
 import type { ReceivedMessage, Replica } from "../replication/replica.ts";
 import { emptyCount, type KeyState } from "../wire/state-page.ts";
@@ -173,10 +178,7 @@ function shiftTimes(count: KeyCount, us: number): void {
 }
 
 function moveWindow(limit: CompiledLimit, state: State, us: number): void {
-  const { numbers, at } = state;
-  const middle = Math.floor((numbers[at]! + windowEnd(limit, state)) / 2) + us;
-  numbers[at] = windowStart(limit, middle);
-  if (limit.algorithm !== "calendar-window") return;
-  numbers[at + 2] = limit.calendar.boundariesAround(middle)[2]!;
-  shiftEarlier(state, us);
+  const middle = Math.floor((startOfCount(state) + windowEnd(limit, state)) / 2) + us;
+  moveCount(state, windowStart(limit, middle));
+  if (limit.algorithm === "calendar-window") shiftCalendarWindow(limit, state, us);
 }

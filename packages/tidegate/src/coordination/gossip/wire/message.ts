@@ -23,7 +23,7 @@ export type MessageKind = "syn" | "ack" | "push";
 export const KINDS: readonly MessageKind[] = ["syn", "ack", "push"];
 export const MAGIC: readonly number[] = [0x54, 0x47];
 /** Version of the layout. Messages of any other version are rejected, so an added field must not raise it. */
-export const MESSAGE_VERSION = 4;
+export const MESSAGE_VERSION = 5;
 
 /** The start of a message. */
 export interface Header {

@@ -2,11 +2,12 @@
 // pages from each other, and save them in files. docs/gossip-messages.md has the layout.
 
 import { DEFINITIONS } from "../../../algorithms/algorithms.ts";
-import type { CompiledLimit } from "../../../algorithms/dispatch.ts";
+import { type CompiledLimit, isBucket } from "../../../algorithms/dispatch.ts";
 import { NO_EXTRAS } from "../../../algorithms/extras.ts";
+import { startsOnRequest } from "../../../algorithms/fixed-window/arithmetic.ts";
 import { MAX_LIMITS } from "../../../algorithms/limits.ts";
-import { widthOf } from "../../../algorithms/state.ts";
-import { MAX_FILL_US } from "../../../algorithms/token-bucket/arithmetic.ts";
+import { createState, mapLimits, widthOf } from "../../../algorithms/state.ts";
+import { isInRange, MAX_FILL_US } from "../../../algorithms/token-bucket/arithmetic.ts";
 import { MAX_COUNTED } from "../../../policy/counted-key.ts";
 import { readLimits, writeLimits } from "../../../stores/rows/limit-format.ts";
 import type { KeyCount } from "../counts/counting-store.ts";
@@ -180,14 +181,11 @@ function readCount(reader: ByteReader): KeyCount {
   if (limitsByText.size > MAX_CACHED_LIMITS) limitsByText.clear();
   const limits = limitsByText.get(text) ?? limitsByText.set(text, parseLimits(text)).get(text)!;
   const count = emptyCount(limits);
-  const { numbers } = count;
-  let at = 0;
-  for (const limit of limits) {
-    for (const end = at + limit.width; at < end; at += 1) numbers[at] = reader.number();
-    // The arithmetic of a bucket is exact only up to this ceiling.
-    if ("unitsMax" in limit && numbers[at - 1]! >= (limit.unitsMax + 1) * limit.units)
+  for (let at = 0; at < count.numbers.length; at += 1) count.numbers[at] = reader.number();
+  mapLimits(limits, createState(count.numbers, 0), (limit, state) => {
+    if (isBucket(limit) && !isInRange(limit, state))
       throw new MalformedMessage("a bucket is out of range");
-  }
+  });
   return count;
 }
 
@@ -206,8 +204,7 @@ function parseLimits(text: string): CompiledLimit[] {
 function isValid(limit: CompiledLimit): boolean {
   const isWhole = (number: number, min: number) => Number.isSafeInteger(number) && number >= min;
   if (!DEFINITIONS[limit.algorithm].leasable || !isWhole(limit.limit, 0)) return false;
-  if (!("unitsMax" in limit))
-    return isWhole(limit.windowUs, 1) && (!("gridUs" in limit) || limit.gridUs === limit.windowUs);
+  if (!isBucket(limit)) return isWhole(limit.windowUs, 1) && !startsOnRequest(limit);
   const isExact = limit.limit * limit.units <= 2 ** 52 && limit.windowUs <= MAX_FILL_US;
   return isExact && isWhole(limit.units, 1) && isWhole(limit.periodUs, 1);
 }

@@ -22,7 +22,6 @@ local function recordAtLimit(state, i, cost)
   heldOf(state, function(instant, units)
     if not kind.period or instant >= s[at] then held = held + units end
   end)
-  if limit.kind == 'fs' then return kind.exceeds(limit, s, held) end
   if held > 0 and kind.consumed(limit, s, at) - held + cost <= limit.capacity then
     return addToTally(state, 'held' .. (i - 1), HELD_RETRY_US, 0, 1) > limit.capacity
   end

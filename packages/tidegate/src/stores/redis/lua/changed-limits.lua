@@ -1,7 +1,7 @@
--- Converts the state of a key to other limits, and loses no count. Twin of algorithms/changed-limits.ts.
+-- Converts the state of a key to other limits. Twin of algorithms/changed-limits.ts, which has the rule.
 
-local ceil, max, min, call, LARGEST, now, kindOf, carryUnits, raiseBucket, drop, SKIP_ALL, nameLimits,
-  readCounts, loadAbsent, catchUp, arrive, readNumbers, pack = ...
+local ceil, max, min, call, LARGEST, NEVER, now, kindOf, drop, SKIP_ALL, nameLimits, readCounts, loadAbsent, levelOf,
+  setLevel, newestWindow, fillWindow, entriesOf, fillLog = ...
 
 -- Maximum number of absent counts of a key. Further ones are merged.
 local MAX_ABSENT = 16
@@ -28,18 +28,18 @@ local function mergedUnits(merged)
   return now <= from and units or ceil(units * ((ends - now) / (ends - from)))
 end
 
--- Takes units until at least `used` are in use, even beyond the capacity.
-local function raise(limit, s, at, used)
-  if used == 0 or limit.kind == 'cc' then return end
-  local kind = kindOf(limit.kind)
-  kind.advance(limit, s, at)
-  local missing = used - kind.consumed(limit, s, at)
-  if missing <= 0 then return end
-  if limit.kind == 'tb' then raiseBucket(limit, s, at, used) else kind.take(limit, s, at, missing) end
+-- Limits of one family differ only in their numbers, so they can share a count.
+local function familyOf(limit)
+  if limit.kind == 'tb' then return 'bucket' end
+  if limit.kind == 'sw' or limit.kind == 'sl' then return limit.window end
+  return limit.kind == 'cw' and kindOf('cw').impliedId(limit.rule) or limit.rule
 end
 
--- Returns, for each limit, the present count that it continues; nil if there is none.
-local function continuedCounts(present, limits)
+-- Whether units return under both limits in the same time. Only buckets have a period and units.
+local function hasSamePace(a, b) return familyOf(a) == familyOf(b) and a.period == b.period and a.units == b.units end
+
+-- Returns, for each limit, the present count that it keeps; nil if there is none.
+local function keptCounts(present, limits)
   local isSingle, from, stays = #present == 1 and #limits == 1, {}, {}
   for i, limit in ipairs(limits) do
     stays[limit.id] = true
@@ -50,23 +50,12 @@ local function continuedCounts(present, limits)
       local old = count.limit
       if not (from[i] or limit.isOwnRule or old.isOwnRule or stays[old.id]) then
         local _, unnamed = string.gsub(old.id .. limit.id, '/', '')
-        if isSingle and unnamed > 0 or unnamed == 1 and old.rule == limit.rule then from[i] = count end
+        if isSingle and unnamed > 0 or unnamed == 1 and hasSamePace(old, limit) then from[i] = count end
       end
     end
+    if from[i] and familyOf(from[i].limit) ~= familyOf(limit) then from[i] = nil end
   end
   return from
-end
-
-local function withoutStart(limit) return (string.gsub(limit.rule, '^6c[wp],(%l+),[^,]*', '%1')) end
-
--- Whether both are calendar windows of the same length, with different rules.
-local function isMoved(old, limit) return old.rule ~= limit.rule and withoutStart(old) == withoutStart(limit) end
-
--- Whether a limit continues with a copy of another count.
-local function isCopied(limit, other, own)
-  if not other or withoutStart(other.limit) ~= withoutStart(limit) then return false end
-  if isMoved(other.limit, limit) and endOf(other) <= now then return false end
-  return not own or (limit.kind == 'cc' and other.s[1] > own.s[1])
 end
 
 -- Gives a limit a copy of the log or the permits in the Redis key `from`, or else none: its own Redis key may still
@@ -86,6 +75,42 @@ local function copyEntries(limit, from)
   else
     for n = 1, #list, 2 do call('ZADD', limit.entries, list[n + 1], list[n]) end
   end
+end
+
+-- Fills the empty state of a limit with a count of its family.
+local function continueCount(count, limit, s, at)
+  local old = count.limit
+  if old.rule == limit.rule or limit.kind == 'cw' then
+    for n = 1, #count.s do s[at + n - 1] = count.s[n] end
+  end
+  if old.rule == limit.rule then return end
+  if limit.kind == 'tb' then setLevel(limit, s, at, levelOf(old, count.s))
+  elseif limit.kind == 'sw' then fillWindow(limit, s, at, entriesOf(old, count.s))
+  elseif limit.kind == 'sl' then fillLog(limit, s, at, newestWindow(count.s))
+  elseif limit.kind == 'cw' then
+    kindOf('cw').advance(limit, s, at)
+    kindOf('cw').move(limit, s, at)
+  end
+end
+
+-- Returns the count with which a limit goes on, if any, and marks the counts that end with that.
+local function claimCount(counts, previous, limit)
+  if previous and previous.id == limit.countId then
+    previous.isClaimed = true
+    return previous
+  end
+  local fullest
+  for _, count in ipairs(counts) do
+    local isOwn = count == previous or count.limit.id == limit.id and familyOf(count.limit) == familyOf(limit)
+    if isOwn and endOf(count) > now then
+      count.isClaimed = count.limit.id == limit.id
+      if not fullest or usedOf(count) > usedOf(fullest) then fullest = count end
+    end
+  end
+  if fullest and limit.kind == 'tb' and fullest.limit.rule ~= limit.rule and usedOf(fullest) > limit.capacity then
+    fullest.isClaimed = false
+  end
+  return fullest
 end
 
 -- Sets the absent counts. Of too many, it merges those that expire first, and permits last.
@@ -110,50 +135,24 @@ local function carryOver(state, position)
   local counts, after = readCounts(state.value, position, state.key)
   if not counts or #counts == 0 then return nil end
   nameLimits(state.policy)
-  local limits, s, isInForce, arrivals = state.limits, {}, {}, ''
-  local continued = continuedCounts(counts, limits)
+  local s, kept = {}, keptCounts(counts, state.limits)
   local absent, merged = loadAbsent(state)
-  for _, count in ipairs(absent) do
-    if endOf(count) > now then counts[#counts + 1] = count end
-  end
-  for i, limit in ipairs(limits) do
-    local at, before, own, latest, moved, related = #s + 1, continued[i], nil, nil, nil, 0
-    for _, count in ipairs(counts) do
-      if count.limit.id == limit.id then
-        own, latest, related = own or count.id == limit.countId and count, latest or count, related + 1
-        moved = moved or isMoved(count.limit, limit) and endOf(count) > now and count
-      end
+  for _, count in ipairs(absent) do counts[#counts + 1] = count end
+  for i, limit in ipairs(state.limits) do
+    local kind, at, count = state.policy.kinds[i], #s + 1, claimCount(counts, kept[i], limit)
+    for n = 1, kind.width do s[at + n - 1] = 0 end
+    if limit.entries then copyEntries(limit, count and count.limit.entries) end
+    if count then
+      continueCount(count, limit, s, at)
+    elseif mergedUnits(merged) > 0 and limit.kind ~= 'cc' then
+      kind.advance(limit, s, at)
+      kind.take(limit, s, at, min(mergedUnits(merged), limit.capacity))
     end
-    local copied = isCopied(limit, before, own) and before or isCopied(limit, latest, own) and latest or own or moved
-    for n = 1, state.policy.kinds[i].width do s[at + n - 1] = copied and copied.s[n] or 0 end
-    if copied and isMoved(copied.limit, limit) then
-      kindOf('cw').advance(limit, s, at)
-      kindOf('cw').move(limit, s, at)
-      if copied.limit.id == limit.id then copied.isReplaced = true end
-    end
-    if limit.entries then copyEntries(limit, copied and copied.limit.entries) end
-    local stored = before and string.sub(state.extras.arrivals, 16 * before.index - 15) or ''
-    local arrival = #stored >= 16 and readNumbers(2, stored, 1) or { 0, 0 }
-    if not before or before ~= own then
-      local hasCaughtUp = before and own and copied == own and catchUp(before, usedOf(before), arrival, limit, s, at)
-      local hasThird = (before and before.limit.id ~= limit.id and #counts or related) > (own and 2 or 1)
-      if not hasCaughtUp or hasThird then
-        if latest and latest ~= copied then carryUnits(latest, usedOf(latest), limit, s, at, hasThird) end
-        if before and before ~= copied and before ~= latest then
-          carryUnits(before, usedOf(before), limit, s, at, hasThird)
-        end
-      end
-      if not own then raise(limit, s, at, mergedUnits(merged)) end
-      arrival = arrive(limit, s, at)
-    end
-    arrivals = arrivals .. pack('<dd', unpack(arrival))
-    isInForce[limit.countId] = true
   end
   absent = {}
   for _, count in ipairs(counts) do
-    if not isInForce[count.id] and not count.isReplaced and endOf(count) > now then absent[#absent + 1] = count end
+    if not count.isClaimed and endOf(count) > now then absent[#absent + 1] = count end
   end
-  state.extras.arrivals = #absent > 0 and arrivals or ''
   setAbsent(state.extras, absent, merged)
   return s, after
 end
@@ -171,16 +170,19 @@ local function parseLayout(rules)
   return counts and layout
 end
 
+local function carryMark(old, mark, limit)
+  if not hasSamePace(old, limit) then return NEVER end
+  return limit.kind == 'cw' and old.rule ~= limit.rule and -mark or mark
+end
+
 -- Converts a receipt of an earlier layout to the limits of a policy, as giveBack() takes it.
 local function carryReceipt(layout, policy, cost, marks, lacking)
   nameLimits(policy)
   local limits = policy.limits
-  local continued, newMarks, newLacking = continuedCounts(layout.counts, limits), {}, {}
+  local kept, newMarks, newLacking = keptCounts(layout.counts, limits), {}, {}
   for i, limit in ipairs(limits) do
-    local from = continued[i]
-    from = from and withoutStart(from.limit) == withoutStart(limit) and from
-    newMarks[i] = from and marks[from.index] or 0
-    if newMarks[i] > 0 and isMoved(from.limit, limit) then newMarks[i] = -newMarks[i] end
+    local from = kept[i]
+    newMarks[i] = from and carryMark(from.limit, marks[from.index], limit) or 0
     newLacking[i] = not from and cost or lacking and lacking[from.index] or 0
   end
   return newMarks, newLacking

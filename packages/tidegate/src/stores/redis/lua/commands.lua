@@ -3,8 +3,8 @@
 
 local now, max, min, call, given, list, nextKey, nextCommand, policyOf, readPolicy, readLeaseRequest, otherHolds,
   FIRST_POLICY, computeGrant, packHold, changeHold, heldOf, reply, NEVER, blockedFor, block, positionTaken, openLedger,
-  states, stateOf, writeState, peekState, peek, takeFrom, giveBack, commons, readCommon, writeCommons, readRecord,
-  partText, writeRecord, changeRecord, filled, push, answerStanding, repeatAnswer, take, takeShare, takeOrCharge,
+  states, stateOf, writeState, peekState, peek, takeFrom, giveBack, readRecord,
+  partText, writeRecord, changeRecord, filled, push, answerStanding, repeatAnswer, take, takeOrCharge,
   settle, extend, addLevels, pushLevels, values, AT_THEIR_COSTS = ...
 
 -- Longest life of a record: one day, in microseconds.
@@ -121,8 +121,7 @@ end
 local function runCommands()
   local from, isWatched = FIRST_POLICY, false
   while given[from] do
-    local first, policy = #policyOf + 1, readPolicy(from)
-    if policy.limits[1].kind == 'fs' then readCommon(policy, first) end
+    local policy = readPolicy(from)
     isWatched = isWatched or policy.isWatched
     from = #policyOf + policy.shift + 2
   end
@@ -135,10 +134,10 @@ local function runCommands()
   while list and list[at] do
     local letter, first, last = list[at], at + 3, at + 3 * list[at + 1]
     at = last + 3 + list[at + 2]
-    local run = commons and letter == 't' and at == first + 3 and takeShare
-      or (letter == 't' or letter == 'T') and take or letter == 's' and settle or letter == 'c' and takeOrCharge
-      or letter == 'e' and extend or letter == 'g' and give or letter == 'l' and leaseListed or letter == 'z' and reset
-      or letter == 'b' and blockKey or letter == 'u' and readUsage or peekKey
+    local run = (letter == 't' or letter == 'T') and take or letter == 's' and settle
+      or letter == 'c' and takeOrCharge or letter == 'e' and extend or letter == 'g' and give
+      or letter == 'l' and leaseListed or letter == 'z' and reset or letter == 'b' and blockKey
+      or letter == 'u' and readUsage or peekKey
     local levels
     for i = first, isWatched and last or 0, 3 do levels = addLevels(levels, list[i]) end
     run(first, last, unpack(list, last + 3, at - 1))
@@ -148,7 +147,6 @@ local function runCommands()
   for position = 1, #policyOf do
     if states[position] then writeState(states[position]) end
   end
-  if commons then writeCommons() end
   if reply.hasSkipped then push('!?') end
 end
 

@@ -3,8 +3,8 @@
 --
 -- A value with a block or absent counts begins with "!", so plain-checks.lua does not read it. Then follow doubles: the
 -- end of the block, its whole length, the end of all absent counts, and the length of their text. That text has the
--- three numbers of the merged count, the ids of the absent counts with ";" between them, "|", their numbers, and two
--- numbers for the arrival of each limit in force. It is read only if the limits change.
+-- three numbers of the merged count, the ids of the absent counts with ";" between them, "|", and their numbers.
+-- It is read only if the limits change.
 -- The choice and "@" come last, before the rules.
 
 local min, pack, match, sub, now, parseLimit, readNumbers = ...
@@ -41,7 +41,7 @@ end
 -- Reads limits and their numbers as counts: { id, limit, s }. Also returns the position after them. Returns nil if the
 -- text is malformed.
 local function readCounts(text, position, key)
-  local ids, at = match(text, '^([%w,;/_+.=#~-]*)|()', position)
+  local ids, at = match(text, '^([%w,;/_+.=~-]*)|()', position)
   if not ids then return nil end
   local counts = {}
   for id in string.gmatch(ids, '[^;]+') do
@@ -60,8 +60,7 @@ local function loadAbsent(state)
   local extras = ownExtras(state)
   if not extras.absent then
     extras.merged = #extras.text > 24 and readNumbers(3, extras.text, 1) or { 0, 0, 0 }
-    local absent, after = readCounts(extras.text, 25, state.key)
-    extras.absent, extras.arrivals = absent or {}, after and sub(extras.text, after) or ''
+    extras.absent = readCounts(extras.text, 25, state.key) or {}
   end
   return extras.absent, extras.merged
 end
@@ -77,7 +76,7 @@ local function buildHead(state)
     for i, count in ipairs(extras.absent) do
       ids[i], numbers = count.limit.text, numbers .. pack('<' .. string.rep('d', #count.s), unpack(count.s))
     end
-    text = pack('<ddd', unpack(extras.merged)) .. table.concat(ids, ';') .. '|' .. numbers .. extras.arrivals
+    text = pack('<ddd', unpack(extras.merged)) .. table.concat(ids, ';') .. '|' .. numbers
   end
   if ends > 0 then
     head = '!' .. pack('<dddd', extras.blockedUntil, extras.blockUs, extras.absentUntil, #text) .. text .. head

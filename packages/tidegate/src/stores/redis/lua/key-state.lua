@@ -1,7 +1,7 @@
 -- Operations on all limits of one key, and their answers. Twin of algorithms/key-state.ts and memory-keys.ts.
 
 local max, min, now, reply, filled, NEVER, blockedFor, choose, positionOf, positionTaken, instantOf, addRefund,
-  openLedger, readRefunds, heldOf, publish, waitForSlot = ...
+  openLedger, readRefunds, heldOf, waitForSlot = ...
 
 -- Flags of the answer for a part. stores/part-answer.ts documents its numbers.
 local TAKEN, DETAILS, HAS_PERMIT, HAS_HOLD, BEHIND = 1, 2, 4, 8, 16
@@ -35,18 +35,17 @@ local function ownUnits(limit, kind, s, at, units)
   return min(units, max(limit.capacity - kind.consumed(limit, s, at), 0))
 end
 
--- Takes a cost from all limits. `taken` is optional, and receives the units by limit, and `isCovered` if a
--- guarantee paid.
+-- Takes a cost from all limits. `taken` is optional, and receives the units by limit.
 local function takeFrom(state, cost, permit, taken)
   local policy = state.policy
   local limits, s, kinds, ats = state.limits, state.s, policy.kinds, policy.ats
   for i = 1, #limits do
     local limit = limits[i]
     local units = limit.soft and ownUnits(limit, kinds[i], s, ats[i], cost) or cost
-    local isCovered = units > 0 and (limit.soft and kinds[i].charge or kinds[i].take)(limit, s, ats[i], units, permit)
-    if taken then taken[i], taken.isCovered = units, isCovered or nil end
+    local take = limit.soft and kinds[i].charge or kinds[i].take
+    if units > 0 then take(limit, s, ats[i], units, permit) end
+    if taken then taken[i] = units end
   end
-  if policy.common and cost > 0 then publish(policy.common, s) end
   -- Without a permit, concurrency limits give nothing.
   if state.extras ~= policy.extras and cost > 0 and (permit or policy.hasCounts) then choose(state) end
 end
@@ -58,7 +57,6 @@ local function charge(state, units, storesChoice)
     kinds[i].advance(limit, s, ats[i])
     kinds[i].charge(limit, s, ats[i], ownUnits(limit, kinds[i], s, ats[i], units))
   end
-  if state.policy.common then publish(state.policy.common, s) end
 end
 
 -- Gives units back: those of a receipt, or without one those taken at `takenAt`, with NEVER for the units taken last.
@@ -80,13 +78,12 @@ local function giveBack(state, units, takenAt, marks, lacking, isUndone)
       local isLast = mark == last and limit.whole > 0 and not (refunds and refunds.list[1])
       if size > 0 and not isLast then
         ledger.refunds = ledger.refunds or readRefunds(state, '')
-        addRefund(ledger.refunds[i], mark or last - size, size)
+        addRefund(ledger.refunds[i], mark ~= NEVER and mark or last - size, size)
       end
     elseif own > 0 then
       kind.give(limit, s, at, own, mark or takenAt, isUndone)
     end
   end
-  if state.policy.common then publish(state.policy.common, s) end
   return true
 end
 
@@ -131,7 +128,7 @@ local function append(state, flags, wait, waits, units, refunds, blockedUs)
     if refunds and limit.isBucket then mark = positionTaken(refunds[i], mark) end
     reply[filled + 1] = waitNumber(waits and waits[i] or 0)
     reply[filled + 2] = units and units[i] or 0
-    reply[filled + 3] = units and units.isCovered and -mark or mark
+    reply[filled + 3] = mark
     filled = filled + 3
   end
   if held > 0 then reply[n], reply[filled + 1], filled = reply[n] + HAS_HOLD, held, filled + 1 end

@@ -1,7 +1,6 @@
 -- Runs a call: commands for any number of keys, those of each key in order.
 --
 -- KEYS  policy keys in the order of ARGV, then records and waiters, then logs and permits; all in one slot.
---       The common bucket of a fair share is a policy key without commands, see common-buckets.lua.
 -- ARGV  1. One JSON array. It begins with two values:
 --         whether the client can read a packed reply;
 --         the end of the three hours that the calendar windows cover, in hours since 1970; false if there are none.
@@ -9,12 +8,8 @@
 --         the number of its values, from this one up to those of its keys;
 --         the header of its values: its choice and "@", if it has one; its rules, with ";" between them; "|";
 --           (a choice is the plan, or the list of limits, that the request has chosen)
---         for each limit its kind, its capacity, and these values; then "soft" if it is soft:
---           tb, lb  period in us; units, or false  fw  window in us; 1 if a key's first request starts it, or false
---           sw      window in us                   cw  start and end in us; the next window's end, or false;
---                                                      whether it keeps the previous total
---           sl, cc  window or ttl in us, suffix    fs  units and period in us, weight, the same two of the guarantee
---           A bucket's false is one unit. The suffix turns a policy key into the key of its log or permits.
+--         for each limit the values of toLua() in its definition.ts; for a log or permits, the suffix that turns a
+--           policy key into the key of the entries; then "soft" if it is soft;
 --         "block" and its `blockFor` in us, if it has one; "watch" if it has thresholds;
 --         for each key:
 --           5, [1,5,-1]  checks of plain limits by their costs; -1 only peeks;

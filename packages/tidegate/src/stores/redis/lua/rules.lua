@@ -3,14 +3,19 @@
 
 local find, match, sub, LARGEST, kindOf, reply = ...
 
-local function isRuleNumber(number) return number > 0 and number < LARGEST end
+-- Returns the captures of a pattern as a list of numbers; nil if it does not match, or if one is out of range.
+local function numbersIn(rule, pattern)
+  local numbers = { match(rule, pattern) }
+  for i = 1, #numbers do
+    numbers[i] = tonumber(numbers[i])
+    if numbers[i] == 0 or numbers[i] >= LARGEST then return nil end
+  end
+  return numbers[1] and numbers
+end
 
 -- Returns the id that a rule stands for if none is stored with it.
 local function impliedId(limit)
-  if limit.kind == 'cw' then
-    local per = match(limit.rule, ',(%l+)')
-    return per == 'day' and '/1d' or per == 'week' and '/7d' or '/' .. per
-  end
+  if limit.kind == 'cw' then return kindOf('cw').impliedId(limit.rule) end
   if limit.kind == 'tb' then return '/1s' end
   if limit.kind == 'cc' then return '/concurrency' end
   for unit, us in string.gmatch(limit.window and 'd=864e8 h=36e8 m=6e7 s=1e6 ms=1e3' or '', '(%l+)=(%w+)') do
@@ -19,10 +24,10 @@ local function impliedId(limit)
   return '/' .. limit.rule
 end
 
--- Gives a limit the parts of its text, such as "cc", "burst=tb,period,units" or "~fw,window#capacity".
+-- Gives a limit the parts of its text, such as "cc", "burst=tb,period,units,capacity" or "~fw,window".
 local function named(limit, text)
-  limit.text, limit.isOwnRule, limit.countId = text, sub(text, 1, 1) == '~', match(text, '^~?([^#]*)')
-  limit.rule, limit.storedCapacity = match(limit.countId, '[^=]*$'), tonumber(match(text, '#(%d+)$') or 0)
+  limit.text, limit.isOwnRule, limit.countId = text, sub(text, 1, 1) == '~', match(text, '^~?(.*)')
+  limit.rule = match(limit.countId, '[^=]*$')
   limit.id = match(limit.countId, '^(.*)=') or impliedId(limit)
   return limit
 end
@@ -30,22 +35,13 @@ end
 -- Reads a limit without a capacity from its text. Returns nil for any other string: values of other programs must not
 -- be misread. The kinds of later versions begin with their count of numbers, as "3xy,…", and get no `kind`.
 local function parseLimit(text)
-  local rule = match(match(text, '^(.*)#%d+$') or text, '[^=~]*$')
-  local kind, first, second = match(rule, '^(%l%l),(%d+),(%d+)$')
-  if not kind then kind, first = match(rule, '^(%l%l),(%d+)$') end
-  first, second = tonumber(first), tonumber(second)
-  local limit
-  if kind == 'tb' or kind == 'lb' then
-    limit = second and isRuleNumber(first) and isRuleNumber(second) and kindOf('tb').create(0, first, second)
-  elseif kind == 'fw' and second == 1 or (kind == 'fw' or kind == 'sw' or kind == 'sl') and not second then
-    limit = isRuleNumber(first) and kindOf(kind).create(0, first, second)
-  elseif find(rule, '^6c[wp],%l+,[%w/_+-]+$') then
-    limit = kindOf('cw').create(0, 0, 0, 0, find(rule, '^6cp'))
-  elseif rule == 'cc' then limit = kindOf('cc').create(0)
-  elseif rule == '10fs' then limit = { kind = 'fs' }
+  local rule = match(text, '[^=~]*$')
+  local kind = kindOf(find(rule, '^6c') and 'cw' or sub(rule, 1, 2))
+  local arguments = kind and kind.decode(rule, numbersIn)
+  local limit = arguments and kind.create(0, unpack(arguments)) or nil
+  if limit then limit.width = kind.width
   elseif find(rule, '^%d%d?%l') then limit, reply.hasSkipped = { width = tonumber(match(rule, '^%d+')) }, true
   end
-  if limit and limit.kind then limit.width = kindOf(limit.kind).width end
   return limit and named(limit, text)
 end
 

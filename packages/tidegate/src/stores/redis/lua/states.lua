@@ -87,8 +87,6 @@ end
 -- Writes a key if it has changed. A new key that is still unused is not written, and a vacant one is deleted.
 local function writeState(state)
   local policy, s, old, ledger = state.policy, state.s, state.value, state.ledger
-  -- A key does not store its copy of the common numbers, so a denial writes nothing.
-  if policy.common then s[1], s[2], s[3], s[4], s[5] = 0, 0, 0, 0, 0 end
   local head, ends, tail, unused = policy.header, now, not ledger and state.ended or '', unusedFrom(policy, s)
   if state.extras ~= policy.extras then head, ends = buildHead(state) end
   if ledger and now < ledger.ends then
@@ -112,4 +110,4 @@ local function writeState(state)
   end
 end
 
-return states, peeked, stateOf, peekState, writeState
+return states, stateOf, peekState, writeState

@@ -1,9 +1,9 @@
 -- Takes the costs of several parts, all or nothing. Twin of memory/memory-take.ts.
 
-local now, reply, filled, pack, find, ceil, max, min, list, values, write, NEVER, readNumbers, blockedFor, block,
-  policyOf, states, peeked, stateOf, TAKEN, HAS_PERMIT, peek, takeFrom, charge, keepRefunds, append, commons, publish,
-  partText, writeRecord, push, answerStanding, repeatAnswer, answerHeld, yieldFor, recordWaiter, HAS_HOLD, changeHold,
-  latestStart, AT_THEIR_COSTS, STORE_CHOICE, BEHIND, isBehind, HELD_RETRY_US, recordDenial = ...
+local now, reply, filled, ceil, max, min, list, values, NEVER, blockedFor, block, states, stateOf, TAKEN, HAS_PERMIT,
+  peek, takeFrom, charge, keepRefunds, append, partText, writeRecord, push, answerStanding, repeatAnswer, answerHeld,
+  yieldFor, recordWaiter, HAS_HOLD, changeHold, latestStart, AT_THEIR_COSTS, STORE_CHOICE, BEHIND, isBehind,
+  HELD_RETRY_US, recordDenial = ...
 
 -- Longest life of the record of a denial, in microseconds. Twin of decision.ts, which says why.
 local DENIAL_US = 10000000
@@ -45,21 +45,11 @@ local function peekAll(first, last, waiter)
     local state = stateOf(list[i])
     local wait, waits = peek(state, list[i + 1], waiter and not list[i + 2])
     if waiter and wait == 0 then wait = yieldFor(waiter, (i - first) / 3 + 1) end
-    local common = state.policy.common
-    if common then
-      -- Also for a denial: it may begin the reserve, or follow a step of the clock.
-      publish(common, state.s)
-      common.ahead = common.ahead + list[i + 1]
-    end
     if wait > 0 or waits then
       delays = delays or {}
       delays[i] = { wait = wait, waits = waits }
       isJoined = isJoined or wait > 0 and (list[i + 2] or state.policy.blockUs > 0)
     end
-  end
-  for i = first, commons and last or 0, 3 do
-    local common = policyOf[list[i]].common
-    if common then common.ahead = 0 end
   end
   if not delays then return 0 end
   if isJoined then joinUnits(first, last, delays) end
@@ -85,7 +75,7 @@ local function take(first, last, permit, isFresh, receiptUs, number, ttlUs, aske
     local wait, waits = delay and delay.wait or 0, delay and delay.waits
     if longest == 0 and wait == 0 then
       local refunds = receiptUs and keepRefunds(state, receiptUs)
-      local units = (waits or refunds or commons and state.limits[1].guaranteed) and {}
+      local units = (waits or refunds) and {}
       local isHeld = permit and cost > 0 and state.policy.hasPermits
       takeFrom(state, cost, isHeld and permit, units)
       append(state, isHeld and TAKEN + HAS_PERMIT or TAKEN, 0, waits, units, refunds)
@@ -105,28 +95,6 @@ local function take(first, last, permit, isFresh, receiptUs, number, ttlUs, aske
   writeRecord(number, longest == 0 and 'A' or 'D', ttlUs, asked, hash, table.concat(parts))
 end
 
--- Like take() for one part, and a fifth faster for a check of a fair share: all keys of a share burden one server.
-local function takeShare(i)
-  local position, cost = list[i], list[i + 1]
-  local policy, value = policyOf[position], values[position]
-  local header, s = policy.header, nil
-  local isRead = states[position] or peeked[position]
-  if policy.common and policy.blockUs == 0 and cost > 0 and not list[i + 2] and not isRead then
-    local isUsual = value and #value == policy.length and find(value, header, 1, true) == 1
-    s = isUsual and readNumbers(10, value, #header + 1, policy.format) or not value and { 0, 0, 0, 0, 0, 0, 0, 0, 0, 0 }
-  end
-  if not s then return take(i, i) end
-  local kind, limit, before = policy.kinds[1], policy.limits[1], s[10]
-  kind.advance(limit, s)
-  local wait = kind.wait(limit, s, 1, cost)
-  local units = wait == 0 and kind.take(limit, s, 1, cost) and { [1] = cost, isCovered = true }
-  publish(policy.common, s)
-  push(wait == 0 and 1 or 0)
-  append({ policy = policy, s = s }, wait == 0 and TAKEN or 0, wait, wait > 0 and { wait }, units, nil, 0)
-  values[position] = (value or s[10] > now) and pack('<c0dddddddddd', header, 0, 0, 0, 0, 0, unpack(s, 6))
-  if values[position] ~= value then write(KEYS[position], values[position], s[10] > now and s[10] or now, before) end
-end
-
 -- Like take(). If that denies, drops its answer, and charges the costs as a debt. In an allowed take, only a part
 -- in shadow mode can have a wait.
 local function takeOrCharge(first, last)
@@ -142,4 +110,4 @@ local function takeOrCharge(first, last)
   answerStanding(0, first, last, AT_THEIR_COSTS)
 end
 
-return take, takeShare, takeOrCharge
+return take, takeOrCharge

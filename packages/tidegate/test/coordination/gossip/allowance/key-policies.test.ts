@@ -90,3 +90,13 @@ test("a node that lists other limits, in another order, counts the units of its 
   assertNear(await takeAll(cluster, 0, "k"), 100);
   assertNear(await takeAll(cluster, 1, "k"), 0);
 });
+
+test("after a bucket is lowered, no node waits for more than one refill", async () => {
+  const bucket = (capacity: number) => ({ limits: [tokenBucket({ capacity, refill: "1/s" })] });
+  const cluster = await createCluster(bucket(1_000));
+  assert.ok((await takeAll(cluster, 0, "k")) >= 1_000);
+  for (const { limiter } of cluster.nodes) limiter.setPolicy("api", bucket(10));
+  for (const node of [0, 1]) assert.equal(await cluster.ask(node, "api", "k", 1), 0);
+  await cluster.pass(10_000);
+  for (const node of [0, 1]) assert.equal(await cluster.ask(node, "api", "k", 2), 2);
+});

@@ -214,7 +214,7 @@ test("invalid versions, addresses, regions and names are rejected", () => {
 
 test("other versions, unknown kinds and data after the end are rejected", () => {
   const message = messageOf([]);
-  assert.equal(versionOf(message), 4);
+  assert.equal(versionOf(message), 5);
   assert.equal(versionOf(new Uint8Array(4)), undefined);
   assert.equal(versionOf(new TextEncoder().encode("TH....")), undefined);
   const changed = (at: number, to: number) => {

@@ -15,7 +15,7 @@ function writeByHand(kind: number, added: readonly number[]): Uint8Array {
   const isLater = added.length > 0;
   const total = [2, 0, 14];
   const records = {
-    start: [0x54, 0x47, 4, kind, isLater ? 0xf9 : 1, INSTANCE],
+    start: [0x54, 0x47, 5, kind, isLater ? 0xf9 : 1, INSTANCE],
     header: [string("a"), string("eu"), string("b"), string(""), 5, 6, 1, 3, extension],
     digest: [1, INSTANCE, 2, 2, 0, 0, extension],
     delta: [1, INSTANCE, 0, string("a"), string("eu"), 0, 0],

@@ -1,0 +1,126 @@
+// Hybrid accepts every algorithm. On Redis, limits that memory cannot decide stay exact beside leases and credit.
+
+import assert from "node:assert/strict";
+import { type TestContext, test } from "node:test";
+import {
+  concurrency,
+  createLimiter,
+  type Decision,
+  fixedWindow,
+  type Limiter,
+  leakyBucket,
+  type PolicyOptions,
+  slidingLog,
+  tokenBucket,
+} from "tidegate";
+import { redisStore } from "tidegate/redis";
+import { eventually } from "tidegate-test-support/eventually";
+import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+
+const bucket = tokenBucket({ name: "bucket", capacity: 10_000, refill: "1/d" });
+const log = (limit: number) => slidingLog({ limit, window: "1h" });
+const FIVE = {
+  log: [log(5)],
+  mixed: [bucket, log(5)],
+  units: [{ ...bucket, unit: "tokens" }, log(5)],
+  queue: [bucket, leakyBucket({ queue: 4, rate: "1/h" })],
+  first: [bucket, fixedWindow({ limit: 5, window: "1h", start: "first-request" })],
+};
+const LIMITS = {
+  ...FIVE,
+  plain: [bucket],
+  jobs: [bucket, concurrency({ limit: 5, ttl: "1h" })],
+  soft: [bucket, { ...log(5), soft: true }],
+};
+
+/** Starts two nodes, and waits until both decide in memory. */
+async function setUp(t: TestContext, maxOvershoot: number) {
+  const redis = await startRedis();
+  const policies: Record<string, PolicyOptions> = {};
+  for (const [name, limits] of Object.entries(LIMITS))
+    policies[name] = {
+      limits,
+      plans: { pro: [bucket] },
+      overrides: [{ key: "vip-*", limits: [log(9)], only: true }],
+      maxOvershoot,
+      timeout: "1s",
+      onStoreFailure: "local",
+    };
+  // Limiters with the same URL would share their counts in an outage.
+  const nodes: Limiter[] = ["127.0.0.1", "localhost"].map((host) =>
+    createLimiter({
+      store: redisStore({ url: `redis://${host}:${redis.port}` }),
+      coordination: "hybrid",
+      policies,
+      telemetry: { onWarning() {} },
+    }),
+  );
+  t.after(async () => {
+    for (const node of nodes) await node.close();
+    await redis.stop();
+  });
+  /** Returns the allowed ones of 40 concurrent calls. */
+  const flood = async <Answer extends Decision>(call: (node: Limiter) => Promise<Answer>) => {
+    const answers = await Promise.all(Array.from({ length: 40 }, (_, at) => call(nodes[at % 2]!)));
+    return answers.filter(({ allowed }) => allowed);
+  };
+  for (const node of nodes)
+    for (const policy of Object.keys(LIMITS))
+      await eventually(async () => {
+        const check = () => node.check({ policy, key: "ada", plan: "pro" });
+        const decisions = await Promise.all([check(), check(), check()]);
+        assert.equal(decisions[2].source, "lease");
+      });
+  return { redis, nodes, flood };
+}
+
+for (const maxOvershoot of [0, 0.25])
+  test(`every algorithm is exact with a maxOvershoot of ${maxOvershoot}`, {
+    skip: withoutRedis,
+  }, async (t) => {
+    const { redis, nodes, flood } = await setUp(t, maxOvershoot);
+
+    await t.test("after a plan that memory decided, and under an override", async () => {
+      for (const policy of Object.keys(FIVE))
+        for (const [key, expected] of [
+          ["ada", 5],
+          ["vip-1", 9],
+        ] as const)
+          assert.equal(
+            (await flood((node) => node.check({ policy, key }))).length,
+            expected,
+            policy,
+          );
+    });
+
+    await t.test("a denied list takes nothing from its bucket", async () => {
+      const list = ["plain", "mixed"].map((policy) => ({ policy, key: "bob" }));
+      assert.equal((await flood((node) => node.check(list))).length, 5);
+      assert.equal((await nodes[0]!.peek({ ...list[0]!, cost: 0 })).remaining, 9_995);
+    });
+
+    await t.test("settled permits are free for all nodes", async () => {
+      const reserve = (node: Limiter) => node.reserve({ policy: "jobs", key: "ada" });
+      const held = await flood(reserve);
+      assert.equal(held.length, 5);
+      for (const reservation of held) await nodes[0]!.settle(reservation);
+      assert.equal((await flood(reserve)).length, 5);
+    });
+
+    await t.test("a soft limit marks the requests beyond it", async () => {
+      const allowed = await flood((node) => node.check({ policy: "soft", key: "ada" }));
+      assert.deepEqual([allowed.length, allowed.filter(({ soft }) => soft).length], [40, 35]);
+    });
+
+    await t.test("in an outage, each node counts alone", async () => {
+      await redis.stop();
+      for (const policy of Object.keys(FIVE)) {
+        const allowed = await flood((node) => node.check({ policy, key: "eve" }));
+        assert.deepEqual(
+          allowed.map(({ source }) => source),
+          Array(10).fill("fallback"),
+          policy,
+        );
+      }
+    });
+  });
