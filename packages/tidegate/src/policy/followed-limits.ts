@@ -77,5 +77,5 @@ function findSuccessor(
 
 const has = (list: readonly IdPair[], id: string) => list.some(([other]) => other === id);
 
-/** Leaves the unit. Permits have no period, so they stay distinct from rates. */
+/** Reduces an id to its unit. Permits have no period, so they stay distinct from rates. */
 const withoutPeriod = (id: string) => id.replace(/\/(\d\w+|month|year)$/, "");
