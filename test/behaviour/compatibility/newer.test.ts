@@ -59,6 +59,7 @@ for (const [name, edit, message] of NEWER_PAGES) {
     const objects = openObjects(saved);
     const limiter = limiterOn(objects.store);
     await assert.rejects(limiter.refund(ANN), message);
+    await assert.rejects(limiter.usage(ANN), /run one version, and delete old rows/);
     assert.equal((await limiter.check(ANN)).source, "fail-open");
     assert.deepEqual(objects.rows(), saved);
   });

@@ -283,7 +283,7 @@ test("a page of this version stays readable, and one of another version is rejec
   const rows =
     '["k","api","a",0,[1767225600000000,1]],["p","api",["b"],0,"AACBGCEdGUMAAAAAAADwPw=="]';
   const page = `["fixed-window fw,3600000000 2"],[${rows}]]`;
-  restarting.saved.reader().read(`[1,${page}`);
+  restarting.saved.reader().read(`[2,${page}`);
   assert.deepEqual([take("a").remaining, take("b").remaining], [0, 0]);
-  assert.throws(() => restarting.saved.reader().read(`[2,${page}`), /its format is 2, not 1/);
+  assert.throws(() => restarting.saved.reader().read(`[1,${page}`), /its format is 1, not 2/);
 });
