@@ -22,7 +22,9 @@ import { longTailBenchmark } from "./hybrid/long-tail.ts";
 import { manyNodesBenchmark } from "./hybrid/many-nodes.ts";
 import { manyUsersBenchmark } from "./hybrid/many-users.ts";
 import { instructionsBenchmark } from "./instructions/benchmark.ts";
+import { largeLogBenchmark } from "./large-log/benchmark.ts";
 import { memoryBenchmark } from "./memory/benchmark.ts";
+import { manyKeysBenchmark } from "./memory/many-keys.ts";
 import { overridesBenchmark } from "./memory/overrides.ts";
 import { middlewareBenchmark } from "./middleware/benchmark.ts";
 import { outgoingBenchmark } from "./outgoing/benchmark.ts";
@@ -67,6 +69,8 @@ export const LONG_SCENARIOS: readonly Benchmark[] = [
   databasesBenchmark,
   databaseLoadBenchmark,
   overridesBenchmark,
+  manyKeysBenchmark,
+  largeLogBenchmark,
   gossipBenchmark,
   quotaBenchmark,
   quotaRestartBenchmark,

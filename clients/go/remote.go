@@ -226,12 +226,12 @@ func (r *remote) tryEndpoints(endpoints []*endpoint, calls [][]byte, queuedAt ti
 	// The meter comes first: in a flood, the wait for its mutex is long, and would count as the service's time.
 	lag, lagAt := r.lag.read(longest), time.Now()
 	started, isBehindFailure := r.silentSince(queuedAt)
-	// A flood that has made the service stall must not pass for that reason.
-	isFlood := func(e *endpoint) bool {
-		return isBusy && r.crowdedAt.Load().After(queuedAt) && e.answeredAt.Load().After(queuedAt)
+	wasAnsweredInBurst := func(e *endpoint) bool {
+		return r.crowdedAt.Load().After(queuedAt) && e.answeredAt.Load().After(queuedAt)
 	}
 	for _, e := range endpoints {
-		if isBehindFailure && isFlood(e) {
+		// Neither a flood that has made the service fail, nor the rest of a batch in a stall, may pass.
+		if (isBusy || time.Since(started) >= r.Timeout) && isBehindFailure && wasAnsweredInBurst(e) {
 			return reply{}, errOverload
 		}
 		state := e.breaker.State()
@@ -268,7 +268,7 @@ func (r *remote) tryEndpoints(endpoints []*endpoint, calls [][]byte, queuedAt ti
 			ctx, stop := withMovingDeadline(deadline, moreTime)
 			defer stop()
 			result, err := r.post(ctx, e, body, len(calls))
-			if err != nil && (context.Cause(ctx) == errOverload || ctx.Err() != nil && isFlood(e)) {
+			if err != nil && (context.Cause(ctx) == errOverload || ctx.Err() != nil && isBusy && wasAnsweredInBurst(e)) {
 				if context.Cause(ctx) != errOverload {
 					r.failedAt.Store(new(time.Now()))
 				}

@@ -153,3 +153,15 @@ func TestInABurstTheTimeoutBeginsWithTheLastAnswer(t *testing.T) {
 		})
 	}
 }
+
+func TestAStallDoesNotLetTheRestOfABatchPass(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client := silentClient(t)
+		r := client.remote
+		time.AfterFunc(100*time.Millisecond, func() { r.endpoints[0].answeredAt.Store(new(time.Now())) })
+		time.AfterFunc(350*time.Millisecond, func() { r.failedAt.Store(new(time.Now())) })
+		fill(client, 351*time.Millisecond)
+		expectSource(t, client, "overload")
+		expectSource(t, client, "fail-open")
+	})
+}

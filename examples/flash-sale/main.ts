@@ -14,6 +14,7 @@ const policy = {
 console.log(
   "Five nodes gossip, and each visitor may send 100 requests. A shopper loads a page of 40 from one node.",
 );
+console.log("A bot floods all nodes, and gets some extra requests while their counts travel.");
 const ports = await Promise.all([1, 2, 3, 4, 5].map(freePort));
 const members = ports.map((port) => `127.0.0.1:${port}`);
 const secret = randomUUID();

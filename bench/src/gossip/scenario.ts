@@ -81,12 +81,13 @@ export function bordersOf(phases: readonly Phase[]): readonly number[] {
 
 /**
  * Returns the most units of one key that may be allowed during a partition of this length. With `full`, each side
- * allows the whole limit. With `share`, all sides together allow the limit, plus the units of four rounds, until nodes
- * notice the silence of the others.
+ * allows the whole limit. With `share`, it does so only until it has detected the partition: in the first round after
+ * a silence of eight intervals, or of a second if that is longer.
  */
 export function boundWhileCut({ partition, intervalMs }: Scenario, seconds: number): number {
   const { capacity, refillPerSecond } = USERS;
   const limit = capacity + refillPerSecond * seconds;
   if (partition === "full") return 2 * limit;
-  return limit + (refillPerSecond * Math.max(4 * intervalMs, 500)) / 1_000;
+  const detectedMs = Math.max(8 * intervalMs, 1_000) + intervalMs;
+  return limit + capacity + (refillPerSecond * Math.min(detectedMs, 1_000 * seconds)) / 1_000;
 }

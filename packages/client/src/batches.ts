@@ -15,8 +15,8 @@ interface OpenBatch {
   requests: number;
   bytes: number;
   readonly reply: Promise<BatchReply>;
-  /** Receive a reply that arrives after the timeout, or one without answers if it is lost. */
-  readonly late: ((reply: BatchReply) => void)[];
+  /** The last request, which goes on after the timeout. */
+  posted?: Promise<BatchReply>;
 }
 
 /** No endpoint has answered a batch. */
@@ -43,7 +43,7 @@ export interface BatchContext {
 }
 
 export class Batches {
-  readonly #endpoints: readonly Endpoint[];
+  readonly endpoints: readonly Endpoint[];
   readonly #context: BatchContext;
   readonly #timeoutMs: number;
   readonly #inFlight = new Set<Promise<BatchReply>>();
@@ -53,7 +53,7 @@ export class Batches {
   readonly #preferring = new Map<string, Batches>();
 
   constructor(endpoints: readonly Endpoint[], context: BatchContext, timeoutMs: number) {
-    this.#endpoints = endpoints;
+    this.endpoints = endpoints;
     this.#context = context;
     this.#timeoutMs = timeoutMs;
   }
@@ -61,12 +61,14 @@ export class Batches {
   /**
    * Sends a call with this number of requests.
    * @param late receives the answer if it arrives after the timeout, or an empty one if it is lost.
+   * @param waitsOn whether to return a late answer instead. The caller then needs a timeout of its own.
    * @throws TidegateError STORE_UNAVAILABLE without an answer in time; INVALID_REQUEST if the call is too large.
    */
   async send(
     call: object,
     requests: number,
     late?: (answer: BatchAnswer) => void,
+    waitsOn = false,
   ): Promise<BatchAnswer> {
     const json = JSON.stringify(call);
     // A code unit has at most three bytes.
@@ -85,14 +87,26 @@ export class Batches {
     batch.requests += count;
     batch.bytes += bytes;
     const index = batch.calls.push(json) - 1;
-    if (late !== undefined) batch.late.push(({ answers }) => late(answers[index] ?? {}));
-    return (await batch.reply).answers[index]!;
+    try {
+      return (await batch.reply).answers[index]!;
+    } catch (error) {
+      const lateAnswer = batch.posted?.then(
+        ({ answers }) => answers[index]!,
+        (cause) => {
+          if (!(cause instanceof RejectedError)) late?.({});
+          throw error;
+        },
+      );
+      if (waitsOn && lateAnswer) return lateAnswer;
+      lateAnswer?.then(late, () => undefined);
+      throw error;
+    }
   }
 
   /** Returns batches that try this endpoint before the others. */
   preferring(url: string | undefined): Batches {
-    if (url === undefined || url === this.#endpoints[0]!.url) return this;
-    const order = this.#endpoints.toSorted((a, b) => Number(b.url === url) - Number(a.url === url));
+    if (url === undefined || url === this.endpoints[0]!.url) return this;
+    const order = this.endpoints.toSorted((a, b) => Number(b.url === url) - Number(a.url === url));
     const batches = this.#preferring.get(url) ?? new Batches(order, this.#context, this.#timeoutMs);
     this.#preferring.set(url, batches);
     return batches;
@@ -103,16 +117,16 @@ export class Batches {
     await (this.#open ?? this.#begin()).reply;
   }
 
-  /** Until the service has answered for the first time: returns a promise for the end of the batches in flight. */
+  /** If the endpoint in use is new, and so has more time: returns a promise for the end of the batches in flight. */
   connecting(): Promise<void> | undefined {
-    if (this.#context.mirror.version !== undefined) return undefined;
+    if (!this.endpoints.find(({ circuit }) => !circuit.isOpen)?.isNew) return undefined;
     return Promise.allSettled(this.#inFlight).then(() => undefined);
   }
 
   async close(): Promise<void> {
     const all = [this, ...this.#preferring.values()];
     await Promise.allSettled(all.flatMap((batches) => [...batches.#inFlight]));
-    for (const endpoint of this.#endpoints) endpoint.close();
+    for (const endpoint of this.endpoints) endpoint.close();
   }
 
   #begin(): OpenBatch {
@@ -122,7 +136,7 @@ export class Batches {
         resolve(this.#exchange(batch).finally(() => this.#inFlight.delete(reply)));
       });
     });
-    const batch: OpenBatch = { calls: [], requests: 0, bytes: 0, reply, late: [] };
+    const batch: OpenBatch = { calls: [], requests: 0, bytes: 0, reply };
     // A batch that an edge runtime cancels would stay in the set.
     if (IS_PROCESS) this.#inFlight.add(reply);
     this.#open = batch;
@@ -130,12 +144,12 @@ export class Batches {
   }
 
   async #exchange(batch: OpenBatch): Promise<BatchReply> {
-    const { mirror, timing, busyAnswers } = this.#context;
+    const { timing, busyAnswers } = this.#context;
     const { clock } = timing;
     const answersBefore = busyAnswers();
     const reasons: string[] = [];
     let spentMs = 0;
-    for (const [index, endpoint] of this.#endpoints.entries()) {
+    for (const [index, endpoint] of this.endpoints.entries()) {
       const leftMs = Math.max(this.#timeoutMs, endpoint.isNew ? CONNECT_MS : 0) - spentMs;
       if (leftMs <= 0) break;
       const { generation, reason } = endpoint.circuit;
@@ -147,11 +161,9 @@ export class Batches {
       try {
         const reply = await this.#post(endpoint, batch, leftMs);
         endpoint.succeeded(generation);
-        for (const answer of index > 0 ? reply.answers : []) answer.url = endpoint.url;
-        if (reply.catalog !== undefined) mirror.update(reply.catalog);
         return reply;
       } catch (error) {
-        // If other calls of its burst were answered, the queue sheds these, and the circuit must stay closed.
+        // If other calls of its burst were answered, the service is only busy, and the circuit must stay closed.
         if (error instanceof RejectedError || busyAnswers() === answersBefore)
           endpoint.failed(generation, messageOf(error));
         reasons.push(`${endpoint.url}: ${messageOf(error)}`);
@@ -160,7 +172,7 @@ export class Batches {
         // The endpoint may have carried the calls out, so they are not sent again.
         const restMs = this.#timeoutMs - spentMs;
         if (restMs <= 0) break;
-        const later = this.#endpoints.slice(index + 1);
+        const later = this.endpoints.slice(index + 1);
         throw new UnavailableError(reasons, new Batches(later, this.#context, restMs));
       }
     }
@@ -170,17 +182,18 @@ export class Batches {
   #post(endpoint: Endpoint, batch: OpenBatch, timeoutMs: number): Promise<BatchReply> {
     const { mirror, timing } = this.#context;
     const timeout = new Timeout(timeoutMs, { ...timing, store: { connecting: () => undefined } });
-    const reply = endpoint.post(batch.calls, mirror.version);
-    reply.catch((error) => error instanceof RejectedError || BATCHES.late(batch, { answers: [] }));
-    return new PendingCall(timeout, BATCHES, batch).wait(reply);
+    batch.posted = endpoint.post(batch.calls, mirror.version).then((reply) => {
+      if (endpoint !== this.endpoints[0])
+        for (const answer of reply.answers) answer.url = endpoint.url;
+      if (reply.catalog !== undefined) mirror.update(reply.catalog);
+      return reply;
+    });
+    return new PendingCall(timeout, BATCHES, batch).wait(batch.posted);
   }
 }
 
 const BATCHES = {
   fallback(_batch: OpenBatch, error: Error): BatchReply {
     throw error;
-  },
-  late(batch: OpenBatch, reply: BatchReply) {
-    for (const receive of batch.late) receive(reply);
   },
 };

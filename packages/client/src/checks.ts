@@ -1,7 +1,7 @@
 // check, checkEach and peek over the network.
 
 import type { Decision, Limiter } from "tidegate";
-import { runCall } from "tidegate/internal";
+import { type QueueHints, runCall } from "tidegate/internal";
 import { requestError } from "tidegate/internal/options";
 import type { Remote, RequestDenials } from "./remote.ts";
 import {
@@ -17,14 +17,14 @@ export function createChecks(remote: Remote) {
   const checkAlone = (body: RequestsBody, id: string | undefined, denials: RequestDenials) =>
     remote.decideAlone(body, denials, (known) => mirror.limiter.check(known, { id }));
   return {
-    check: (requests, options) =>
+    check: (requests, options, hints?: QueueHints) =>
       runCall("check", options, async () => {
         const asked = requestsBody(requests);
         if (options?.chargeDenied)
           throw requestError("chargeDenied", "left out for a client", true);
         const fallback = (denials: RequestDenials) => checkAlone(asked, options?.id, denials);
         const call = { method: "check", body: withId(asked, options?.id) } as const;
-        return remote.reported(await remote.call<Decision>(call, { fallback }), asked);
+        return remote.reported(await remote.call<Decision>(call, { fallback, ...hints }), asked);
       }),
     checkNow(requests) {
       remote.requireOpen();

@@ -12,7 +12,7 @@ import {
   TidegateError,
   type Warning,
 } from "tidegate";
-import { costOf, EXACT_KEY_WARNING, type InternalTelemetry } from "tidegate/internal";
+import { EXACT_KEY_WARNING, type InternalTelemetry } from "tidegate/internal";
 import {
   countedKey,
   hasFallback,
@@ -76,17 +76,13 @@ export class Mirror {
     return decision.allowed ? undefined : decision;
   }
 
-  /** Returns the largest fraction of a limit that a request takes. */
-  fractionOf(request: CheckRequest): number {
+  smallestLimitOf(request: CheckRequest): number {
     try {
       const { limits } = this.describe(request.policy ?? "", request.key, request);
-      return Math.max(
-        0,
-        ...limits.map((limit) => costOf(limit, request.cost) / Math.max(limit.limit, 1)),
-      );
+      return Math.min(...limits.map(({ limit }) => limit));
     } catch {
       // The fallback rejects an unknown policy or plan.
-      return 0;
+      return Number.POSITIVE_INFINITY;
     }
   }
 

@@ -18,6 +18,7 @@ import {
   type InternalTelemetry,
   isUnavailable,
   OVERLOADED,
+  type QueueHints,
   Resender,
   reportCrossed,
   SERVICE_MESSAGES,
@@ -47,7 +48,7 @@ export interface RemoteCall {
 /** By request: a denial because of overload, or the one that a peek at another endpoint has found. */
 export type RequestDenials = readonly (Decision | undefined)[];
 
-export interface CallHandlers<Result> {
+export interface CallHandlers<Result> extends QueueHints {
   /** Decides without the service. Without it, the call rejects with STORE_UNAVAILABLE. */
   readonly fallback?: (denials: RequestDenials) => Promise<Result>;
   /** Makes a change in the client's memory, if the service is unavailable and the policy's fallback is "local". */
@@ -64,7 +65,6 @@ export class Remote {
   readonly resender: Resender;
   /** Whether the fallback has decided a call, and so may hold units. */
   #hasFallenBack = false;
-  readonly #endpoints: readonly Endpoint[];
   readonly #batches: Batches;
   readonly #calls: QueuedCalls;
   readonly #clock = createSystemClock();
@@ -79,7 +79,6 @@ export class Remote {
     const endpoints = settings.urls.map(
       (url) => new Endpoint(url, settings, timing, createTelemetry()),
     );
-    this.#endpoints = endpoints;
     this.telemetry = createTelemetry();
     this.resender = new Resender({
       timer,
@@ -107,7 +106,7 @@ export class Remote {
   /** Like `call`, but also while the client closes. */
   async send<Result>(
     call: RemoteCall,
-    { fallback, local, late, held }: CallHandlers<Result> = {},
+    { fallback, local, late, held, maxQueueMs }: CallHandlers<Result> = {},
   ): Promise<Result> {
     const requests = listIn(call.body);
     const receiveLate =
@@ -123,6 +122,7 @@ export class Remote {
         isUrgent: call.method === "extend" || Object(held).permitTtlMs > 0,
         url,
         late: receiveLate,
+        maxQueueMs,
       });
       if (isRejection(answer.problem)) throw toTidegateError(answer.problem!);
     } catch (error) {
@@ -130,7 +130,7 @@ export class Remote {
       if (local && isDown && this.mirror.isLocal(requests[0]!.policy)) return local();
       if (fallback === undefined || !isUnavailable(error)) throw error;
       // Without policies, the fallback would allow everybody for ever.
-      const rejecting = this.#endpoints.find(({ rejection }) => rejection !== undefined);
+      const rejecting = this.#batches.endpoints.find(({ rejection }) => rejection !== undefined);
       if (rejecting && this.mirror.version === undefined) {
         const message = `the service at ${rejecting.url} rejects the client (${rejecting.rejection})`;
         throw new TidegateError("INVALID_REQUEST", message, { field: "token" });

@@ -20,7 +20,7 @@ export function createReservations(
 ) {
   const { mirror } = remote;
   const calls: Reservations = {
-    reserve: (requests, options = {}, hints = {}) =>
+    reserve: (requests, options = {}, { maxQueueMs, ...hints } = {}) =>
       runCall("reserve", options, async () => {
         const { id, ttl, signal } = options;
         const asked = requestsBody(requests);
@@ -45,7 +45,7 @@ export function createReservations(
         };
         const answer: Promise<Reservation> = remote.call(
           { method: "reserve", body },
-          { fallback, late },
+          { fallback, late, maxQueueMs },
         );
         const reservation = await answer;
         if (signal?.aborted) end(reservation, 0);

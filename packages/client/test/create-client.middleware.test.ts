@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { type Limiter, leakyBucket, manualClock, memoryStore } from "tidegate";
 import { withRateLimit } from "tidegate/fetch";
-import { systemTimer, unwrapStore } from "tidegate/internal";
+import { CallQueue, systemTimer, unwrapStore } from "tidegate/internal";
 import { createClient } from "tidegate-client";
 import { ALL_PERMISSIONS, startFrontends } from "../../server/test/frontend-support.ts";
 import { optionsOf } from "../../tidegate/test/middleware/contract-setup.ts";
@@ -48,8 +48,8 @@ testMiddleware({
   },
 });
 
-function request(limiter: Limiter): Promise<Response> {
-  const handle = withRateLimit(() => new Response(), { limiter, policy: "api", key: () => "ada" });
+function request(limiter: Limiter, policy = "api"): Promise<Response> {
+  const handle = withRateLimit(() => new Response(), { limiter, policy, key: () => "ada" });
   return handle(new Request("http://shop"));
 }
 
@@ -65,6 +65,18 @@ test("the first request of a key waits in the queue of its override", async (t) 
   const timers = t.mock.method(systemTimer, "after");
   assert.equal((await request(connect(t, { url }))).status, 200);
   assert.equal(timers.mock.calls.filter((call) => call.arguments[0] === 37).length, 1);
+});
+
+test("a request queues for half a second in the client, but the release of its permit for longer", async (t) => {
+  const limiter = connect(t, { url: (await serve(t)).url });
+  const add = t.mock.method(CallQueue.prototype, "add");
+  await request(limiter);
+  await request(limiter, "jobs");
+  await limiter.close();
+  assert.deepEqual(
+    add.mock.calls.map((call) => call.arguments[4]),
+    [500, 500, undefined],
+  );
 });
 
 test("a middleware answers although the client has never reached the service", async (t) => {

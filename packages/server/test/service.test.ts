@@ -208,11 +208,14 @@ test("a drain cuts off the calls after its timeout", async (context) => {
   const calls = [http("POST", "/v1/check", request), grpc.call("CheckLimit", request)];
   const ends = Promise.allSettled(calls);
   await until(() => store.waiting.length === 2);
-  await service.drain();
+  const drain = service.drain();
   assert.deepEqual(
     (await ends).map((end) => end.status),
     ["rejected", "rejected"],
   );
+  // The limiter still waits for its calls before it closes the store.
+  for (const { allow } of store.waiting) allow();
+  await drain;
   assert.deepEqual(messages(log).slice(-3), [
     "draining",
     "calls in flight were cut off, because they did not finish within drain.timeout",

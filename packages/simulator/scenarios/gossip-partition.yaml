@@ -1,7 +1,7 @@
 # Five nodes with gossip, fifty users at three times their limit, and a network partition of 20 seconds. Compares gossip
 # intervals: shorter ones send more messages, and stay closer to the limit while the network works. Once the nodes
-# detect the partition, each side allows the whole limit. That takes about eight intervals, so longer ones allow less in
-# total here, and at 5 s the partition ends first. "share" limits each side of the partition to its share of the limit.
+# detect the partition, each side allows the whole limit. That takes about eight intervals, so at 5 s the partition
+# ends first. Once it is detected, "share" divides the limit between the sides by their numbers of nodes.
 name: gossip at 0.1, 1 and 5 s through a partition
 duration: 60s
 nodes: { count: 5 }

@@ -9,11 +9,13 @@ import {
   POLICY_OPTIONS,
 } from "tidegate/internal/options";
 import { describeLog } from "./logs/log-warnings.ts";
-import { type Log, spreadSeconds } from "./logs/read-log.ts";
+import type { Log } from "./logs/read-log.ts";
+import { countDenials, replayExactly } from "./measure/replay-exactly.ts";
 import { formatCount } from "./reports/counts.ts";
 import type { Report } from "./reports/report.ts";
 import type { ConfigurationOptions } from "./scenario/configurations.ts";
-import { requireScenario, runScenario, type SimulateOptions } from "./simulate.ts";
+import { MAX_KEYS, MAX_REQUESTS, type ReplayedRequest } from "./scenario/replay.ts";
+import { requireScenario, runNodes, runScenario, type SimulateOptions } from "./simulate.ts";
 
 /** @internal */
 export interface LogQuestion extends SimulateOptions {
@@ -43,16 +45,62 @@ const NOTABLE_SHARE = 0.02;
  * @internal
  */
 export async function simulateLog(log: Log, question: LogQuestion): Promise<Report> {
-  const { name, nodes, sticky, seed = 1, onProgress } = question;
+  const { nodes, sticky } = question;
+  if (nodes) validateSize(log);
   const description = describeLog(log);
   question.onStart(description);
   const notes: string[] = [];
   const policy = fitPolicy(question.policy, notes);
   const unit = chooseUnit(policy.limits, question.cost, notes);
-  const run = (
+  const buildScenario = createScenarioBuilder(log, question, unit);
+  // This scenario needs only the last request, which sets its duration.
+  const exact = buildScenario(1, { exact: optionsFor("local", policy) }, [
+    { atMs: log.durationMs, key: "last" },
+  ]);
+  const report = await runScenario(exact, question, async (subject) => {
+    const result = await replayExactly(subject, log.requests);
+    if (!log.hasWholeSeconds || result.denied.requests === 0) return result;
+    const progress = (share: number) => question.onProgress?.("spread evenly", share);
+    const { requests, keys } = await countDenials({ ...subject, progress }, log.evenRequests);
+    if (Math.abs(requests / result.denied.requests - 1) > NOTABLE_SHARE)
+      notes.push(
+        "The log has whole seconds, so a caller's requests in one second count as a burst. Spread evenly, " +
+          `${formatCount(requests, "request")} of ${formatCount(keys, "caller")} would be denied.`,
+      );
+    return result;
+  });
+  const compared = nodes ? listCoordinations(policy, question.coordinations, notes) : {};
+  const compare = () =>
+    runScenario(buildScenario(nodes!, compared, log.requests), question, (subject) =>
+      runNodes(subject, { hasChecks: false }),
+    );
+  const others = Object.keys(compared).length > 0 ? (await compare()).configurations : [];
+  if (others.length > 0)
+    notes.push(
+      `On ${formatCount(nodes!, "node")}, each ${sticky ? "caller stays on one" : "request goes to a random one"}.`,
+    );
+  if (others.some(({ storeCalls, keyUpdates }) => storeCalls > 2 * keyUpdates))
+    notes.push(
+      "To be counted for an overshoot or a share, each node calls Redis once a second, also while it is idle.",
+    );
+  return {
+    ...report,
+    nodes: nodes ?? 1,
+    log: description,
+    notes,
+    configurations: [...report.configurations, ...others],
+  };
+}
+
+function createScenarioBuilder(
+  log: Log,
+  { name, sticky, seed = 1 }: LogQuestion,
+  unit: string | undefined,
+) {
+  return (
     count: number,
     configurations: Record<string, PolicyOptions>,
-    requests = log.requests,
+    requests: Iterable<ReplayedRequest>,
   ) => {
     const stream = {
       requests,
@@ -80,40 +128,18 @@ export async function simulateLog(log: Log, question: LogQuestion): Promise<Repo
         cost: unit ? { [unit]: 1 } : 1,
       })),
     }));
-    return runScenario(
-      { ...scenario, configurations: completed },
-      { onProgress, hasChecks: false },
-    );
+    return { ...scenario, configurations: completed };
   };
-  const exact = { exact: optionsFor("local", policy) };
-  const report = await run(1, exact);
-  const deniedIn = ({ configurations }: Report) => configurations[0]!.denied;
-  if (log.hasWholeSeconds && deniedIn(report).requests > 0) {
-    const { requests, keys } = deniedIn(await run(1, exact, spreadSeconds(log.requests, 1_000)));
-    if (Math.abs(requests / deniedIn(report).requests - 1) > NOTABLE_SHARE)
-      notes.push(
-        "The log has whole seconds, so a caller's requests in one second count as a burst. Spread evenly, " +
-          `${formatCount(requests, "request")} of ${formatCount(keys, "caller")} would be denied.`,
-      );
-  }
-  const compared = nodes ? listCoordinations(policy, question.coordinations, notes) : {};
-  const others =
-    Object.keys(compared).length > 0 ? (await run(nodes!, compared)).configurations : [];
-  if (others.length > 0)
-    notes.push(
-      `On ${formatCount(nodes!, "node")}, each ${sticky ? "caller stays on one" : "request goes to a random one"}.`,
-    );
-  if (others.some(({ storeCalls, keyUpdates }) => storeCalls > 2 * keyUpdates))
-    notes.push(
-      "To be counted for an overshoot or a share, each node calls Redis once a second, also while it is idle.",
-    );
-  return {
-    ...report,
-    nodes: nodes ?? 1,
-    log: description,
-    notes,
-    configurations: [...report.configurations, ...others],
-  };
+}
+
+/** A simulation of nodes keeps all requests in memory. */
+function validateSize({ requests, callers }: Log): void {
+  if (requests.length <= MAX_REQUESTS && callers.size <= MAX_KEYS) return;
+  throw invalid({
+    path: ["--nodes"],
+    wrong: `takes at most ${formatCount(MAX_REQUESTS, "request")} of ${formatCount(MAX_KEYS, "caller")}`,
+    remedy: "leave it out, or pass a part of the log, such as its busiest hour",
+  });
 }
 
 /** Leaves out the settings that a log cannot answer, and notes those that change the result. */

@@ -53,7 +53,15 @@ export interface SimulateOptions {
  * @experimental
  */
 export async function simulate(scenario: Scenario, options: SimulateOptions = {}): Promise<Report> {
-  return runScenario(requireScenario(scenario), { ...options, hasChecks: true });
+  return runScenario(requireScenario(scenario), options, (subject) =>
+    runNodes(subject, { hasChecks: true }),
+  );
+}
+
+export function runNodes(subject: Subject, { hasChecks }: { readonly hasChecks: boolean }) {
+  return (
+    subject.configuration.envoys ? new EnvoyRun(subject) : new Run(subject, hasChecks)
+  ).report();
 }
 
 /** @throws TidegateError INVALID_OPTION for the first invalid option. */
@@ -68,7 +76,8 @@ export function requireScenario(scenario: Scenario): CheckedScenario {
 
 export async function runScenario(
   checked: CheckedScenario,
-  { onProgress, hasChecks }: SimulateOptions & { readonly hasChecks: boolean },
+  { onProgress }: SimulateOptions,
+  run: (subject: Subject) => Promise<ConfigurationReport>,
 ): Promise<Report> {
   const { start, isReplay } = checked;
   const startUs = start ? Math.round(1_000 * parseInstant(start)!) : START_US;
@@ -76,8 +85,7 @@ export async function runScenario(
   for (const configuration of checked.configurations) {
     const progress = (share: number) => onProgress?.(configuration.name, share);
     const subject = { scenario: checked, configuration, startUs, progress };
-    const run = configuration.envoys ? new EnvoyRun(subject) : new Run(subject, hasChecks);
-    configurations.push(await run.report());
+    configurations.push(await run(subject));
   }
   return {
     scenario: checked.name,

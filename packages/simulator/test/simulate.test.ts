@@ -301,7 +301,7 @@ test("gossip with every fault gives a reproducible report", { skip: onlyLong }, 
 });
 
 test("each side of a partition has the limit or its share of it", { skip: onlyLong }, async () => {
-  const partition = [{ fault: "partition", at: "4s", for: "10s", sides: [[1], [2, 3]] }] as const;
+  const partition = [{ fault: "partition", at: "3s", for: "10s", sides: [[1], [2, 3]] }] as const;
   const longer = {
     duration: "20s",
     traffic: [{ rate: 1_600, keys: { count: 16 } }],
@@ -309,12 +309,11 @@ test("each side of a partition has the limit or its share of it", { skip: onlyLo
   const full = await only({ full: GOSSIP }, partition, longer);
   const share = await only({ share: { ...GOSSIP, partition: "share" } }, partition, longer);
   const meanwhile = (report: ConfigurationReport) => {
-    return between(report, "allowedUnits", [8, 14]) / between(report, "idealUnits", [8, 14]);
+    return between(report, "allowedUnits", [7, 13]) / between(report, "idealUnits", [7, 13]);
   };
   // The isolated node gets fewer requests than the whole limit.
   assert.ok(meanwhile(full) > 1.4, `full: ${meanwhile(full)}`);
-  // Each side leaves the uncertain units to the other.
-  assert.ok(meanwhile(share) > 0.8 && meanwhile(share) < 1.02, `share: ${meanwhile(share)}`);
+  assert.ok(meanwhile(share) > 0.95 && meanwhile(share) < 1.02, `share: ${meanwhile(share)}`);
   for (const { name, verdicts } of [full, share]) {
     assert.deepEqual(
       verdicts.map(({ check }) => check),

@@ -32,6 +32,8 @@ export class ModelKey {
   refunds = 0;
 
   #heldDenials = 0;
+  /** The capacities that each bucket has had. */
+  readonly #sizes = new Map<string, Set<number>>();
 
   #live({ id }: ModelLimit, nowMs: number): Charge[] {
     return this.charges.filter(({ limit, endMs }) => limit.id === id && endMs > nowMs);
@@ -43,6 +45,16 @@ export class ModelKey {
 
   left(limit: ModelLimit, nowMs: number): number {
     return Math.max(limit.size - this.used(limit, nowMs), 0);
+  }
+
+  /** A resized bucket keeps its level only up to its capacity. Drops a larger count, and then returns true. */
+  dropOverflow(limit: ModelLimit, nowMs: number): boolean {
+    if (limit.isWindow || limit.isPermit) return false;
+    const sizes = (this.#sizes.get(limit.id) ?? new Set()).add(limit.size);
+    this.#sizes.set(limit.id, sizes);
+    if (sizes.size === 1 || this.used(limit, nowMs) <= limit.size) return false;
+    for (const charge of this.#live(limit, nowMs)) charge.units = 0;
+    return true;
   }
 
   /** Returns the units of a limit that open reservations hold. */

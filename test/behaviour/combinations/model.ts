@@ -69,7 +69,10 @@ export class Model {
         this.#keys.set(name, key);
         const { plan, limits } = requests[0]!;
         key.requested.set(choiceOf({ plan, limits }), limits ? { limits } : { plan });
-        return { requests, policy, key, ...limitsOf(policy, requests[0]!, this.#now()) };
+        const inForce = limitsOf(policy, requests[0]!, this.#now());
+        for (const limit of inForce.limits)
+          if (key.dropOverflow(limit, this.#now())) this.isExact = false;
+        return { requests, policy, key, ...inForce };
       },
     );
   }
@@ -343,6 +346,8 @@ export class Model {
     const all = Array.from(key.requested.values(), (choice) => ({ ...request, ...choice }))
       // A reload may remove a plan.
       .filter(({ plan }) => plan === undefined || policy.plans?.[plan]);
+    // A bucket of any of these may be too small for its count, which ends `isExact`.
+    for (const chosen of all) this.targetsOf([chosen]);
     if (!this.isExact || override !== undefined) return all;
     const unitsInUse = (choice: string) =>
       all

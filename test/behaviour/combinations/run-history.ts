@@ -96,7 +96,7 @@ class Runner {
   }
 
   async run(step: Step): Promise<void> {
-    // The history ends if the model cannot tell whether a block has started.
+    // The history ends if the model cannot tell whether a block has started, or how full a resized bucket is.
     if (this.isExact && !this.#model.isExact) return;
     // A reset separates the units before it from those after it by their time.
     if (!isPeek(step)) await this.#world.pass(1);
@@ -282,7 +282,7 @@ class Runner {
     );
     const { cost: _, ...own } = request;
     const usage = await this.#call("usage", { requests: [own] }, (read) => read(own));
-    const judged = { nowMs: this.#world.nowMs(), isExact: this.isExact };
+    const judged = { nowMs: this.#world.nowMs(), isExact: this.#model.isExact };
     judgeAny(remembered, (chosen) => {
       const target = this.#model.targetsOf([chosen])[0]!;
       if (target.override === undefined) assert.equal(usage.plan, chosen.plan, "the plan of usage");

@@ -10,12 +10,14 @@ import { before, describe, mock, type TestContext, test } from "node:test";
 import { createServer } from "node:tls";
 import { createClient } from "redis";
 import { createLimiter, tokenBucket } from "tidegate";
+import { systemTimer } from "tidegate/internal";
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
 import {
   clusterArgs,
   type RedisServer,
   startRedis,
+  startRedisCluster,
   withoutRedis,
 } from "tidegate-test-support/redis-server";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
@@ -40,10 +42,10 @@ function open(t: TestContext, options: RedisStoreOptions) {
     telemetry: { onWarning: ({ message }) => void warnings.push(message) },
   });
   t.after(() => limiter.close());
-  const source = async () => (await limiter.check({ policy: "api", key: "ann" })).source;
+  const source = async (key = "ann") => (await limiter.check({ policy: "api", key })).source;
   return {
     warnings,
-    counts: () => eventually(async () => assert.equal(await source(), "store")),
+    counts: (key?: string) => eventually(async () => assert.equal(await source(key), "store")),
     fails: (reason: RegExp) =>
       eventually(async () => {
         assert.equal(await source(), "fail-open");
@@ -88,6 +90,9 @@ async function rotate({ client }: RedisServer, token: string): Promise<void> {
   await client.call("CLIENT", "KILL", "USER", "app");
 }
 
+const readSlowly = () =>
+  new Promise<string>((resolve) => systemTimer.after(3_000, () => resolve("slow")));
+
 describe("hosted Redis: names and tokens", { skip: withoutRedis, concurrency: true }, () => {
   before(() => {
     const { lookup } = dns;
@@ -118,7 +123,21 @@ describe("hosted Redis: names and tokens", { skip: withoutRedis, concurrency: tr
       token = "third";
       await counts();
     });
+
+    test(`rediss${kind}:// connects although each read of the password takes 3 s`, async (t) => {
+      const { server, url } = await startHosted(t, kind);
+      await rotate(server, "slow");
+      await open(t, { url, tls, password: readSlowly }).counts();
+    });
   }
+
+  test("all shards of a Cluster connect although each read of the password takes 3 s", async (t) => {
+    const { url, nodes, stop } = await startRedisCluster();
+    t.after(stop);
+    for (const node of nodes) await rotate(node, "slow");
+    const { counts } = open(t, { url: url.replace("//", "//app@"), password: readSlowly });
+    await Promise.all([..."abcdefghijkl"].map((key) => counts(key)));
+  });
 
   test("a name that leads to another server is a fault of TLS", async (t) => {
     await open(t, { url: `rediss://127.0.0.1:${await routeByName(t, 1)}`, tls }).fails(

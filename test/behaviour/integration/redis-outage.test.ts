@@ -225,10 +225,11 @@ describe("a Redis that hangs", options, () => {
   test("close() does not wait for an application's client that never responds", async () => {
     const server = await startRedis();
     const client = new Redis(server.url);
-    const limiter = open({ client });
+    // Not a bare store, which has no timeout: close() waits until the check has its answer.
+    const limiter = createLimiter({ store: redisStore({ client }), policies: { api: { limits } } });
     await check(limiter);
     process.kill(server.pid, "SIGSTOP");
-    const asked = check(limiter).catch(codeOf);
+    const asked = check(limiter);
     await closesInTime(limiter);
     client.disconnect();
     process.kill(server.pid, "SIGCONT");

@@ -98,6 +98,9 @@ describe("work in Redis", { skip: withoutRedis }, () => {
   });
 
   test("the commands of one tick are one script call", async () => {
+    // After a tick with a single command, the next command would be sent on its own.
+    await Promise.all(["x", "y", "z"].map((key) => limiter.peek({ policy: "log", key })));
+    operations.length = 0;
     const asks = Array.from({ length: 20 }, (_, index) =>
       limiter.check({ policy: "log", key: `k${index}` }),
     );

@@ -65,7 +65,7 @@ function drawSteady(seed: number, random: SeededRandom): Scenario {
   return {
     name: `seed ${seed}: a steady load on ${units} units a second`,
     seed,
-    duration: "9s",
+    duration: isCut ? "11s" : "9s",
     nodes: { count },
     traffic: [{ rate: keys * units * ratioBetween(random, 2, 3), keys: { count: keys } }],
     configurations: { ...configurations, gossip: { ...gossip!, gossip: { interval: "100ms" } } },

@@ -15,6 +15,7 @@ export interface Finding {
 
 /** One in so many seeds runs twice, to check that the simulation is deterministic. */
 const TWICE = 25;
+const MAX_QUEUE_MS = 5_000;
 
 /** Runs the scenario of a seed. */
 export async function runSeed(seed: number): Promise<Finding> {
@@ -52,7 +53,7 @@ export async function runSeed(seed: number): Promise<Finding> {
 
 /** Checks that no request waits longer than the timeout, and that a store in time answers all of them. */
 function timeoutProblems(
-  { nodes, network = {}, faults = [], configurations }: Scenario,
+  { nodes, network = {}, faults = [], configurations, traffic, backend }: Scenario,
   name: string,
   { latencyMs, sources }: Pick<ConfigurationReport, "latencyMs" | "sources">,
 ): string[] {
@@ -60,7 +61,12 @@ function timeoutProblems(
   if (typeof timeout !== "number") return [];
   const problems: string[] = [];
   const isPaused = faults.some(({ fault }) => fault === "pause");
-  if (!isPaused && latencyMs.max > timeout) {
+  // From 25 reservations or 50 checks of a log in flight, a store counts as busy, and calls may wait for it.
+  const mayQueue = traffic.some(
+    ({ rate = 0, burst }) =>
+      (rate * timeout) / 1_000 >= 50 || (backend !== undefined && burst && burst.requests >= 25),
+  );
+  if (!isPaused && latencyMs.max > (mayQueue ? MAX_QUEUE_MS : timeout)) {
     problems.push(`${name}: an answer took ${latencyMs.max} ms, with a timeout of ${timeout} ms`);
   }
   const isCalm = faults.every(({ fault }) => fault === "restart" || fault === "reload");

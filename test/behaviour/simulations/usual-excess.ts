@@ -1,8 +1,9 @@
 // The excess of gossip in the random scenarios. It is no promise: a flood exceeds it. But the bound of
-// docs/measurements/bounds.md grows with the allowed units, so only this check fails if the shares stop working.
+// docs/measurements/bounds.md grows with the allowed units, so only this check fails if early reports or thinning stop.
 
 import type { CompiledLimit } from "tidegate/internal";
 import type { CheckResult, Scenario } from "tidegate-simulator";
+import { roundUs } from "../../../packages/simulator/src/checks/gossip-spans.ts";
 import type { Subject } from "../../../packages/simulator/src/measure/subject.ts";
 import type { CheckedFault } from "../../../packages/simulator/src/scenario/faults.ts";
 import {
@@ -19,8 +20,9 @@ const ROUNDS = 5;
 /** From this loss rate on, any node can be as good as cut off. */
 const MAX_LOSS = 0.5;
 
-/** With partition "share", each side estimates its share of the limit. The shares can add up to this much over 1. */
-const SHARE_ERROR = 0.05;
+/** A peer is unreachable after a silence of this many rounds, or of `MIN_SILENCE_US`. */
+const SILENT_ROUNDS = 8;
+const MIN_SILENCE_US = 1_000_000;
 
 /** Returns a sentence for each limit that a configuration exceeded by more than usual. */
 export function unusualExcesses(
@@ -44,13 +46,16 @@ export function unusualExcesses(
 
 /** Returns the units by which all nodes together may exceed a limit at any time. */
 function gossipAllowance(subject: Subject, limit: Numbers): number {
-  const { scenario } = subject;
+  const { scenario, configuration } = subject;
+  const detectedUs = Math.max(SILENT_ROUNDS * roundUs(subject), MIN_SILENCE_US);
   const spreadUs = spreadTimeUs(subject);
   const whole = (spanUs: number) => limit.limit + refilled(limit, spanUs);
   // During a fault, and until updates have spread after it, some nodes may apply the whole limit alone.
   const alone = scenario.faults.reduce((sum, fault) => {
     const lastsUs = Math.min(fault.untilUs, scenario.durationUs) - fault.atUs;
-    return sum + soloNodes(fault, subject) * whole(lastsUs + spreadUs);
+    const isDivided = fault.fault === "partition" && configuration.policy.partition === "share";
+    const aloneUs = isDivided ? Math.min(lastsUs, detectedUs) : lastsUs;
+    return sum + soloNodes(fault, subject) * whole(aloneUs + spreadUs);
   }, 0);
   const shifted = isBucket(limit) ? 0 : shiftedWindows(subject, limit) * limit.limit;
   const largest = Math.max(...scenario.traffic.map(costOf));
@@ -92,12 +97,10 @@ function slowestMs(network: CheckedNetwork, hasRegions: boolean): number {
 }
 
 /** Returns the number of nodes, or groups of nodes, that decide alone because of a fault. */
-function soloNodes(fault: CheckedFault, { scenario, configuration }: Subject): number {
+function soloNodes(fault: CheckedFault, { scenario }: Subject): number {
   switch (fault.fault) {
-    case "partition": {
-      const sides = fault.sides?.length ?? 1;
-      return (configuration.policy.partition === "share" ? SHARE_ERROR : 1) * (sides - 1);
-    }
+    case "partition":
+      return (fault.sides?.length ?? 1) - 1;
     case "crash":
     case "pause":
     case "restart":

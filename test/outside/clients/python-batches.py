@@ -5,10 +5,11 @@ import json
 import math
 import os
 import threading
+import time
 import unittest
 from unittest import mock
 
-from tidegate_client import AsyncClient, TidegateError, _buckets, _callers
+from tidegate_client import AsyncClient, TidegateError, _buckets, _callers, _remote
 from tidegate_client._async_client import guard_request
 
 
@@ -121,6 +122,25 @@ class Batches(unittest.IsolatedAsyncioTestCase):
             may_answer.set()
             self.assertEqual([(await check).source for check in checks], ["local"] * 32 + ["overload"] * 32)
         self.assertEqual(self.sizes, [32])
+
+    def source_after_queueing(self, seconds, method):
+        _remote.queued.since = time.monotonic() - seconds
+        return self.client._sync._decide(method, {"policy": "api", "key": self.id()}).source
+
+    async def test_a_stall_does_not_let_the_rest_of_a_batch_pass(self):
+        remote, now = self.client._sync._own.remote, time.monotonic()
+        remote._timeout, remote._failed_at = 0.25, now
+        remote._answered_at = remote._endpoints[0].answered_at = now - 1
+        with mock.patch.object(_remote, "MAX_QUEUE_SECONDS", 60), self.assertLogs("tidegate_client"):
+            sources = [self.source_after_queueing(seconds, "check") for seconds in (30, 0.5)]
+        self.assertEqual((sources, self.sizes), (["overload", "fail-open"], []))
+
+    async def test_a_middleware_queues_for_less_time_than_a_check(self):
+        self.client._sync._own.remote._timeout = 0.25
+        with mock.patch.object(_remote, "MAX_QUEUE_SECONDS", 60), self.assertLogs("tidegate_client"):
+            self.assertEqual((self.source_after_queueing(0.6, "guard"), self.sizes), ("overload", []))
+            self.source_after_queueing(0.6, "check")
+        self.assertEqual(self.sizes[0], 1)
 
     async def test_a_full_fallback_keeps_its_counts_and_limits_new_keys(self):
         self.client._sync._own.remote.catalog["policies"]["api"]["onStoreFailure"] = "local"

@@ -45,10 +45,10 @@ test("reports ratio, worst second, bound and recovery time of each phase", () =>
 test("the bounds during a partition are the documented ones", () => {
   const full = scenario();
   assert.equal(boundWhileCut(full, 20), 2 * (100 + 100 * 20));
-  assert.equal(boundWhileCut({ ...full, partition: "share" }, 20), 100 + 100 * 20 + 50);
+  assert.equal(boundWhileCut({ ...full, partition: "share" }, 20), 2 * 100 + 100 * 20 + 110);
   assert.equal(
     boundWhileCut({ ...full, partition: "share", intervalMs: 1_000 }, 20),
-    100 + 100 * 20 + 400,
+    2 * 100 + 100 * 20 + 900,
   );
 });
 
@@ -59,14 +59,14 @@ test("the simulator follows the scenario's partitions and crashes", {
     { name: "steady", seconds: 2, begins: undefined },
     { name: "cut", seconds: 2, begins: "cut" },
     { name: "healed", seconds: 2, begins: "heal" },
-    { name: "killed", seconds: 1, begins: "kill" },
+    { name: "killed", seconds: 3, begins: "kill" },
     { name: "back", seconds: 1, begins: "start" },
   ];
   const row = await simulateScenario(scenario(...phases));
   const [steady, cut, healed, , , failed] = row.columns!.map(({ value }) => value);
   assert.ok(Math.abs(steady! - 1) < 0.1, `${steady} of the ideal`);
   assert.ok(cut! > 1.5, "each side enforces the whole limit");
-  assert.ok(healed! < 1, "and debts are repaid");
+  assert.ok(Math.abs(healed! - 1) < 0.2, `neither a lockout nor two limits: ${healed}`);
   assert.equal(failed, 0, "within the bound");
   const shared = await simulateScenario({ ...scenario(...phases), partition: "share" });
   assert.ok(shared.columns![3]!.value < 0.9, "the share of the killed node is not used");

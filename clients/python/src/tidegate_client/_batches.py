@@ -31,7 +31,7 @@ def decide_in_batch(client: Client, method: str, body: Json) -> asyncio.Future[D
     call = Call(method, body, name_of(body), encode_call(method, body), loop.create_future())
     if "requests" in body or len(call.encoded) > MAX_BYTES // MAX_CALLS:
         start(client, [call])
-    elif (name := (loop, body["policy"])) in batches:
+    elif (name := (loop, method, body["policy"])) in batches:
         batches[name].append(call)
     else:
         batches[name] = [call]
@@ -67,7 +67,8 @@ def send(client: Client, batch: list[Call], is_busy: bool) -> None:
         return
     failure: Exception | None = None
     try:
-        url, answers = client._own.remote.send([call.encoded for call in calls], is_busy=is_busy)
+        encoded = [call.encoded for call in calls]
+        url, answers = client._own.remote.send(encoded, is_busy=is_busy, method=calls[0].method)
     except Exception as error:
         failure = error
 

@@ -11,6 +11,7 @@ from ._decision import UnavailableError
 
 MAX_IN_FLIGHT = 64
 MAX_QUEUE_SECONDS = 5
+MAX_MIDDLEWARE_SECONDS = 0.5
 OVERLOADED = "the client has more calls than it can make in time"
 
 
@@ -21,7 +22,7 @@ class OverloadError(UnavailableError):
 @dataclass(eq=False, slots=True)
 class QueuedRequest:
     calls: int
-    end: float
+    started: float
     wake: Callable[[], None]
     has_turns: bool = False
 
@@ -35,16 +36,16 @@ class CallQueue:
         self._lock = threading.RLock()
 
     @contextmanager
-    def take(self, count: int, end: float, is_failing: Callable[[], bool]) -> Iterator[None]:
+    def take(self, count: int, started: float, end: float, is_failing: Callable[[], bool]) -> Iterator[None]:
         """Takes one for each call. After a failure the oldest calls go first, because their timeout ends first."""
         if monotonic() >= end:
             raise OverloadError(OVERLOADED)
         asleep = threading.Lock()
         asleep.acquire()
-        request = QueuedRequest(count, end, asleep.release)
+        request = QueuedRequest(count, started, asleep.release)
         try:
             with self._lock:
-                insort(self._waiting, request, key=lambda other: other.end)
+                insort(self._waiting, request, key=lambda other: other.started)
                 # Otherwise, single calls could keep a batch from ever finding enough turns.
                 if len(self._waiting) == 1:
                     self._pass_turns(0)

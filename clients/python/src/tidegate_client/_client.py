@@ -75,7 +75,7 @@ class Process:
         self.keeper = Keeper(remote, self.queues.wake)
         self.jobs: set[OpenJob] = set()
         # By event loop and policy: the calls of the current tick.
-        self.batches: dict[tuple[object, str], list[Any]] = {}
+        self.batches: dict[tuple[object, str, str], list[Any]] = {}
         # For tasks. They start threads only when used. Busy keys and settlements have their own, so that a flood
         # delays no other call.
         self.callers, self.busy_callers, self.settlers = Callers(), Callers(), Callers()

@@ -11,7 +11,7 @@ from ssl import SSLContext
 from time import monotonic
 
 from ._busy_keys import BusyKeys, name_of
-from ._call_queue import MAX_QUEUE_SECONDS, OVERLOADED, CallQueue, OverloadError
+from ._call_queue import MAX_MIDDLEWARE_SECONDS, MAX_QUEUE_SECONDS, OVERLOADED, CallQueue, OverloadError
 from ._connections import Connections, Deadline, NotSentError
 from ._decision import Json, TidegateError, UnavailableError
 
@@ -107,20 +107,22 @@ class Remote:
         calls = [encode_call(method, body)]
         is_busy = self._busy_keys.enter(name := None if first else name_of(body))
         try:
-            url, (answer,) = self.send(calls, first, is_busy)
+            url, (answer,) = self.send(calls, first, is_busy, method)
         finally:
             self._busy_keys.leave(name)
         return url, require_result(answer)
 
-    def send(self, calls: list[str], first: str = "", is_busy: bool = False) -> tuple[str, list[Json]]:
+    def send(
+        self, calls: list[str], first: str = "", is_busy: bool = False, method: str = ""
+    ) -> tuple[str, list[Json]]:
         """`first` is for a settlement or an extension: the endpoint that granted the reservation."""
         started = vars(queued).pop("since", None) or monotonic()
         version = to_json(self.catalog["version"] if self.catalog else "")
         data = BATCH % (round(self._timeout * 1000), version, ",".join(calls))
         queue = self._busy_queue if is_busy else self._quiet_queue
-        give_up_at = started + max(MAX_QUEUE_SECONDS, self._timeout)
+        give_up_at = started + max(MAX_MIDDLEWARE_SECONDS if method == "guard" else MAX_QUEUE_SECONDS, self._timeout)
         # A settlement does not wait, because a flood would then keep permits from returning.
-        with nullcontext() if first else queue.take(len(calls) or 1, give_up_at, self._is_failing):
+        with nullcontext() if first else queue.take(len(calls) or 1, started, give_up_at, self._is_failing):
             waited = 0 if first else monotonic() - started
             if waited > self._timeout / 10 or not queue.has_free_turn():
                 self._crowded_at = monotonic()
@@ -128,9 +130,10 @@ class Remote:
             silent_since = max(started, self._answered_at)
             if not (is_behind_failure := self._failed_at > silent_since):
                 silent_since = monotonic()
+            is_stalled = monotonic() >= silent_since + self._timeout
             for endpoint in sorted(self._endpoints, key=lambda one: one.url != first):
-                # A flood that has made the service stall must not pass for that reason.
-                if is_busy and is_behind_failure and self._is_in_burst(endpoint, started):
+                # Neither a flood that has made the service fail, nor the rest of a batch in a stall, may pass.
+                if (is_busy or is_stalled) and is_behind_failure and self._is_in_burst(endpoint, started):
                     raise OverloadError(OVERLOADED)
                 with self._lock:
                     if not endpoint.may_send():

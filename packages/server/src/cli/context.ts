@@ -13,6 +13,7 @@ export interface Context {
   readonly environment: Readonly<Record<string, string | undefined>>;
   /** The working directory. */
   readonly directory: string;
+  readonly openStdin?: () => AsyncIterable<Uint8Array>;
   /** For results. */
   readonly stdout: Output;
   /** For errors and warnings. */

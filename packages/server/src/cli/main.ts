@@ -10,6 +10,7 @@ export async function main(): Promise<void> {
   const context: Context = {
     environment: process.env,
     directory: process.cwd(),
+    openStdin: () => process.stdin,
     stdout: process.stdout,
     stderr: process.stderr,
     confirm: [0, 1, 2].every(isatty) ? confirm : undefined,

@@ -1,27 +1,52 @@
-import { readFileSync } from "node:fs";
+import { createReadStream, statSync } from "node:fs";
 import { resolve } from "node:path";
 import { show } from "tidegate/internal/options";
-import { type LogFields, loadLog, remarksOn } from "tidegate-simulator";
+import { type LogFields, remarksOn, streamLog } from "tidegate-simulator";
 import { printable } from "../base/words.ts";
 import { CommandError, type Context } from "./context.ts";
-import { withProgress } from "./progress.ts";
+import { type ReportProgress, withProgress } from "./progress.ts";
+
+const STDIN = "-";
+
+/** Returns one name for the files of a log. */
+export function nameLog([first, ...others]: readonly string[]): string {
+  const name = first === STDIN ? "standard input" : first!;
+  return others.length === 0 ? name : `${name} and ${others.length} more`;
+}
 
 /**
- * Reads an access log, and prints its warnings.
+ * Reads the files of an access log, and prints its warnings.
  * @throws CommandError if it cannot be read.
  */
-export async function openLog(file: string, fields: LogFields, { directory, stderr }: Context) {
+export async function openLog(files: readonly string[], fields: LogFields, context: Context) {
+  const { stderr } = context;
   const log = await withProgress(stderr, (report) =>
-    loadLog(() => readFileSync(resolve(directory, file)), {
-      ...fields,
-      onProgress: (share) => report(file, share),
-    }),
+    streamLog(files, (file) => readChunks(file, context, report), fields),
   );
-  if ("wrong" in log) throw new CommandError(`the log ${show(file)} ${printable(log.wrong)}`);
+  if ("wrong" in log) {
+    const name = nameLog(log.file ? [log.file] : files);
+    throw new CommandError(`the log ${show(name)} ${printable(log.wrong)}`);
+  }
   const warnings = Array.from(
-    remarksOn(log, show(file)),
+    remarksOn(log, show(nameLog(files))),
     (remark) => `warning: ${printable(remark)}`,
   );
   for (const warning of warnings) stderr.write(`${warning}\n`);
   return { log, warnings };
+}
+
+async function* readChunks(
+  file: string,
+  { directory, openStdin }: Context,
+  report: ReportProgress,
+) {
+  const path = resolve(directory, file);
+  const size = file === STDIN ? 0 : statSync(path).size;
+  let bytes = 0;
+  for await (const chunk of file === STDIN ? (openStdin?.() ?? []) : createReadStream(path)) {
+    bytes += chunk.length;
+    // A pipe has no size.
+    report(nameLog([file]), size > 0 ? bytes / size : `${Math.floor(bytes / 1e6)} MB`);
+    yield chunk;
+  }
 }

@@ -6,7 +6,8 @@ const DELAY_MS = 2_000;
 const EVERY_MS = 200;
 const CLEAR_LINE = "\r\x1b[K";
 
-export type ReportProgress = (step: string, share: number) => void;
+/** `done` is a share from 0 to 1, or an amount such as "5 MB" if the total is unknown. */
+export type ReportProgress = (step: string, done: number | string) => void;
 
 /** Shows the progress of long work in one line of a terminal, and removes that line afterwards. */
 export async function withProgress<Result>(
@@ -16,11 +17,12 @@ export async function withProgress<Result>(
   let dueMs = systemTimers.now() + DELAY_MS;
   let isShown = false;
   try {
-    return await work((step, share) => {
+    return await work((step, done) => {
       if (!stderr.isTTY || systemTimers.now() < dueMs) return;
       dueMs = systemTimers.now() + EVERY_MS;
       isShown = true;
-      stderr.write(`${CLEAR_LINE}  ${printable(step)}: ${Math.floor(100 * share)} %`);
+      const amount = typeof done === "string" ? done : `${Math.floor(100 * done)} %`;
+      stderr.write(`${CLEAR_LINE}  ${printable(step)}: ${amount}`);
     });
   } finally {
     if (isShown) stderr.write(CLEAR_LINE);

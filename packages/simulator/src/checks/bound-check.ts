@@ -42,8 +42,6 @@ export class BoundCheck {
   readonly #fallbacks: Allowed[] = [];
   /** Time of the first request of each part. */
   readonly #sinceUs = new Map<string, number>();
-  /** By part, the runs of nodes that got requests for it. Only with gossip. */
-  readonly #askedRuns = new Map<string, Set<string>>();
   #degradedUnits = 0;
 
   constructor(subject: Subject) {
@@ -61,12 +59,6 @@ export class BoundCheck {
     const askedUs = this.#subject.startUs + request.atUs;
     for (const name of parts.map(nameOfPart))
       this.#sinceUs.set(name, Math.min(askedUs, this.#sinceUs.get(name) ?? askedUs));
-    if (coordination === "gossip") {
-      for (const name of parts.map(nameOfPart)) {
-        const runs = this.#askedRuns.get(name) ?? new Set();
-        this.#askedRuns.set(name, runs.add(`${node.index}:${life}`));
-      }
-    }
     if (!decision.allowed) return;
     const origin =
       coordination === "gossip" ? this.#gossipBound.originOf(node, decidedUs) : undefined;
@@ -212,11 +204,8 @@ export class BoundCheck {
     const max = formatUnits(Math.floor(Math.max(0, ...largest.values())));
     const verdict = judge(this.#subject, {
       histories: [this.allowed],
-      excessOf: (limit, requests) => {
-        const isShared = this.#askedRuns.get(nameOfPart(requests[0]!))!.size > 1;
-        return this.#gossipBound.findExcess(limit, requests, isShared);
-      },
-      scope: `on nodes that reach each other, plus lag and levelling; the largest excess was ${max}`,
+      excessOf: (limit, requests) => this.#gossipBound.findExcess(limit, requests),
+      scope: `on nodes that reach each other, plus units within the lag; the largest excess was ${max}`,
     });
     const excesses = Array.from(largest, ([{ algorithm, limit, windowUs }, units]) => {
       return { algorithm, limit, windowMs: windowUs / 1_000, units };

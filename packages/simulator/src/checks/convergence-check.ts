@@ -1,14 +1,16 @@
 // The "convergence" check: soon after a partition has healed, gossip with token buckets allows as much as the ideal.
-// Before that, the nodes repay the overshoot of the partition, which takes at most the time to fill a bucket.
+// Before that, the counts spread, the nodes repay the bucket of the other side, and rule 4 corrects their levels.
+// The refill that both sides have spent is not repaid.
 
 import type { Units } from "../measure/meter.ts";
 import type { Subject } from "../measure/subject.ts";
 import type { CheckResult } from "../reports/report.ts";
 import type { CheckedFault } from "../scenario/faults.ts";
 import type { VirtualTime } from "../world/virtual-time.ts";
+import { overLimitUs, roundUs, spreadUs } from "./gossip-spans.ts";
 
-/** Gossip rounds until the nodes have converged, and the number of rounds that are measured after that. */
-const ROUNDS = 5;
+/** Rule 4 spreads the remaining units over one span, so they fall exponentially: to a twentieth in three spans. */
+const DRAIN_SPANS = 3;
 const MEASURED_ROUNDS = 10;
 /** Largest relative difference from the ideal. */
 const TOLERANCE = 0.02;
@@ -66,22 +68,24 @@ export class ConvergenceCheck {
 }
 
 /** Returns the times after partitions that have no other faults. */
-function findRecoverySpans({ scenario, configuration }: Subject): RecoverySpan[] {
+function findRecoverySpans(subject: Subject): RecoverySpan[] {
+  const { scenario, configuration } = subject;
   const { gossip, limits } = configuration;
   if (gossip === undefined) return [];
   const { faults, durationUs, regions } = scenario;
-  const hasRegions = new Set(regions).size > 1;
-  const roundUs = 1_000 * (hasRegions ? gossip.regionIntervalMs : gossip.intervalMs);
   const isPromised = limits.every(({ algorithm, limit, windowUs }) => {
     const isShared = limit >= MIN_UNITS_OF_NODE * regions.length;
-    return algorithm === "token-bucket" && isShared && windowUs >= roundUs;
+    return algorithm === "token-bucket" && isShared && windowUs >= roundUs(subject);
   });
   if (!isPromised) return [];
   const repaidUs = Math.max(...limits.map(({ windowUs }) => windowUs));
+  // A bucket stays full while its overflow lasts, and rule 4 hands out one capacity of that in each span.
+  const overflowSpans = spreadUs(subject) / Math.min(...limits.map(({ windowUs }) => windowUs));
+  const correctedUs = (overflowSpans + DRAIN_SPANS) * overLimitUs(subject);
   return faults.flatMap((fault): RecoverySpan[] => {
     if (fault.sides === undefined || fault.untilUs >= durationUs) return [];
-    const fromUs = fault.untilUs + ROUNDS * roundUs + repaidUs;
-    const untilUs = fromUs + Math.max(MEASURED_ROUNDS * roundUs, 2_000_000);
+    const fromUs = fault.untilUs + spreadUs(subject) + repaidUs + correctedUs;
+    const untilUs = fromUs + Math.max(MEASURED_ROUNDS * roundUs(subject), 2_000_000);
     const isQuiet = faults.every((other) => {
       return other === fault || other.atUs >= untilUs || other.untilUs <= fault.atUs;
     });

@@ -11,7 +11,9 @@ import {
 import type { Subject } from "../measure/subject.ts";
 import { RunningTotal } from "../world/sums.ts";
 import type { SimulatedRequest } from "../world/traffic.ts";
+import { overLimitUs, spreadUs } from "./gossip-spans.ts";
 import { isCalm, leaseUs, maxDebt } from "./lease-allowance.ts";
+import { windowOf } from "./limit-account.ts";
 import { countSharing, limitInRegion } from "./node-limits.ts";
 
 /** A cached denial has its wait in whole milliseconds. */
@@ -20,13 +22,10 @@ const CACHE_US = 1_000;
 const MIN_LEASE_RATE = 5;
 /** Up to this `leaseFraction`, the default, leases leave a key half of its limit. */
 const MODEST_FRACTION = 0.25;
-/** Gossip divides a key by the demand of this many intervals, or of `MIN_DEMAND_US`. */
-const DEMAND_INTERVALS = 10;
-const MIN_DEMAND_US = 2_000_000;
-/** The demand that a node reports is rounded, and includes a rest of older requests. */
-const DEMAND_ERROR = 1.5;
-/** If the counts of its peers are older than this, a node leaves them more, in proportion. */
-const HORIZON_MS = 500;
+/** A gossiping node rounds the units in use of a bucket up, and its overflow down. */
+const ROUNDED_UNITS = 2;
+/** A sliding window counts two windows, and the matching ones of a peer begin up to half a window earlier. */
+const SHIFTED_WINDOWS = 2.5;
 
 /** A part of a request, with its answer. */
 export interface Attempt {
@@ -42,7 +41,7 @@ export interface Attempt {
   readonly node: number;
   readonly life: number;
   /** The state of a gossiping node at a denial. */
-  readonly gossip?: Pick<GossipStatus, "joined" | "lagMs"> | undefined;
+  readonly gossip?: Pick<GossipStatus, "peers"> | undefined;
   /** The offset of the node's clock; undefined once that clock was set. */
   readonly skewUs: number | undefined;
 }
@@ -168,42 +167,49 @@ function widenForHybrid(
   };
 }
 
-/**
- * A node leaves the others as many units as they were asked for. With `partition: share`, and until it has joined, it
- * spends only its share: 1/N of a quiet key, or its part of the demand.
- */
+/** A node counts only units that were allowed, so it denies no key within its limit. The exceptions are named below. */
 function widenForGossip(
   subject: Subject,
   exact: DenialAllowance,
-  { policy, node }: Attempt,
+  { policy, node, life }: Attempt,
   attempts: readonly Attempt[],
-): DenialAllowance | "any" {
-  const { faults, network, durationUs, regions } = subject.scenario;
-  const { intervalMs, regionIntervalMs } = subject.configuration.gossip!;
-  const isOrderly = faults.length === 0 && network.loss === 0;
-  if (!isOrderly && policy.partition === "share") return "any";
-  const roundUs =
-    1_000 * (new Set(regions).size > 1 ? Math.max(regionIntervalMs, intervalMs) : intervalMs);
-  const recentUs = isOrderly ? Math.max(DEMAND_INTERVALS * roundUs, MIN_DEMAND_US) : durationUs;
-  const here = sumUp(attempts, (other) => (other.node === node && other.allowed ? other.cost : 0));
-  const elsewhere = sumUp(attempts, (other) => (other.node === node ? 0 : other.cost));
-  const nodes = countSharing(subject, node).max;
-  const nearNodes = regions.filter((region) => region === regions[node]).length;
+): DenialAllowance {
+  const isHere = (other: Attempt) => other.node === node && other.life === life;
+  const isShared = !attempts.every(isHere);
+  const overUs = overLimitUs(subject);
+  const denied = sumUp(attempts, (other) => Number(isHere(other) && !other.allowed));
+  const shifted = new Map(
+    exact.limits
+      .filter((limit) => !isBucket(limit))
+      .map((limit) => [limit, sumUpShifted(limit, exact)]),
+  );
   return {
     ...exact,
-    ageUs: 2 * roundUs,
+    // Rule 4: the debt of a peer starts the thinning here too.
+    ageUs: isShared && exact.limits.some(isBucket) ? spreadUs(subject) + overUs : 0,
     margin(denial, limit) {
-      const { atUs, cost } = denial;
-      const own = here.between(atUs - recentUs, atUs) + cost;
-      const others = elsewhere.between(atUs - recentUs, atUs);
-      const { joined, lagMs } = denial.gossip!;
-      const held =
-        policy.partition === "share" || !joined
-          ? own * (nodes - 1 + others)
-          : DEMAND_ERROR * others * Math.max(lagMs / HORIZON_MS, 1) * (nodes / nearNodes);
-      return exact.margin(denial, limit) + held;
+      const { atUs, gossip } = denial;
+      // Rule 4: each denial prolongs the thinning, so only the first of a series is judged.
+      const isThinned = isShared && denied.between(atUs - overUs, atUs - 1) > 0;
+      // Rule 5.
+      const isDivided =
+        policy.partition === "share" && gossip!.peers.some(({ state }) => state === "unreachable");
+      if (isThinned || isDivided) return Number.POSITIVE_INFINITY;
+      const late = exact.margin(denial, limit);
+      if (isBucket(limit)) return late + (isShared ? ROUNDED_UNITS : 0);
+      return late + shifted.get(limit)!.between(atUs - SHIFTED_WINDOWS * limit.windowUs, atUs);
     },
   };
+}
+
+/** Sums the units that the clock of their node puts into another window. */
+function sumUpShifted(limit: CompiledLimit, here: DenialAllowance): RunningTotal {
+  return sumUp(here.counted, ({ atUs, skewUs, cost }) => {
+    const isSame =
+      skewUs !== undefined &&
+      windowOf(limit, atUs + skewUs) === windowOf(limit, atUs + here.skewUs);
+    return isSame ? 0 : cost;
+  });
 }
 
 function sumUp(attempts: readonly Attempt[], unitsOf: (attempt: Attempt) => number): RunningTotal {

@@ -1,5 +1,5 @@
 // The bound of gossip, as docs/measurements/bounds.md states it: the nodes that reach each other exceed a limit by at
-// most the units that the deciding node cannot have received yet.
+// most the units that the deciding node cannot have received yet. A bucket may also pay late units from its overflow.
 
 import { type CompiledLimit, partOfLimit } from "tidegate/internal";
 import type { Subject } from "../measure/subject.ts";
@@ -10,13 +10,14 @@ import { type AllowedRequest, type Excess, findExcess, windowOf } from "./limit-
 /** A node publishes its counts once in a round, and a round lasts up to this many intervals. */
 export const LONGEST_ROUND = 1.1;
 
-/** Levelling may give a node this part of a bucket back, and one unit, because it rounds at random. */
-const LEVELLED = 1 / 3;
+/** A status has its times in whole milliseconds. */
+const ROUNDING_US = 1_000;
 
-/** A node with the nodes that it reaches, at one setting of its clock. */
+/** A node with the peers that it reaches, at one setting of its clock. */
 interface Side {
-  /** The instance of each of these nodes. */
-  readonly instances: ReadonlySet<string>;
+  readonly instance: string;
+  /** By instance, the time since which each peer has been reachable. */
+  readonly peers: ReadonlyMap<string, number>;
   readonly region: string;
   readonly skewUs: number;
   /** When the clock was last set. That may refill buckets and end windows, so earlier units do not count. */
@@ -25,7 +26,6 @@ interface Side {
 
 /** The state of a node when it allowed a request. */
 export interface GossipOrigin {
-  readonly instance: string;
   readonly side: Side;
   /** The node has received the units that its side allowed before this time. */
   readonly receivedUs: number;
@@ -40,7 +40,7 @@ interface Traced extends AllowedRequest {
 
 export class GossipBound {
   readonly #subject: Subject;
-  /** Equal sides are one object, so that their allowed requests are counted once. */
+  /** The latest side of each node. It stays one object until it changes, so that its requests are counted once. */
   readonly #sides = new Map<string, Side>();
 
   constructor(subject: Subject) {
@@ -53,27 +53,23 @@ export class GossipBound {
     const reached = peers.filter((peer) => {
       return peer.state === "reachable" && (!options.regions || peer.region === region);
     });
-    const instances = [instance, ...reached.map((peer) => peer.instance)].sort();
-    const skewUs = node.clockUs - nowUs;
-    const { steppedUs } = node;
-    const name = `${instances} ${skewUs} ${steppedUs}`;
-    const side = this.#sides.get(name) ?? {
-      instances: new Set(instances),
+    const present: Side = {
+      instance,
+      peers: new Map(reached.map((peer) => [peer.instance, nowUs - 1_000 * peer.sinceMs])),
       region,
-      skewUs,
-      steppedUs,
+      skewUs: node.clockUs - nowUs,
+      steppedUs: node.steppedUs,
     };
-    this.#sides.set(name, side);
+    const last = this.#sides.get(instance);
+    const side = last && isSameSide(last, present) ? last : present;
+    this.#sides.set(instance, side);
     const lagMs =
       Math.max(0, ...reached.map((peer) => peer.lagMs!)) + LONGEST_ROUND * gossip!.intervalMs;
-    return { instance, side, receivedUs: nowUs - 1_000 * lagMs, isWaiting: keysWaiting > 0 };
+    return { side, receivedUs: nowUs - 1_000 * lagMs, isWaiting: keysWaiting > 0 };
   }
 
-  /**
-   * Returns the largest excess of one key over the bound. Requests must be in order of time.
-   * @param isShared whether more than one node got requests for the key.
-   */
-  findExcess(whole: CompiledLimit, requests: readonly Traced[], isShared: boolean): Excess {
+  /** Returns the largest excess of one key over the bound. Requests must be in order of time. */
+  findExcess(whole: CompiledLimit, requests: readonly Traced[]): Excess {
     const weights = this.#subject.configuration.options.regions;
     let worst = { units: 0, trueUs: 0 };
     for (const side of new Set(requests.map(({ origin }) => origin!.side))) {
@@ -81,42 +77,61 @@ export class GossipBound {
         ? partOfLimit(whole, weights[side.region]!, sum(Object.values(weights)))
         : whole;
       const counted = requests.filter((request) => isCounted(limit, side, request));
-      const beyond =
-        isShared && limit.algorithm === "token-bucket" ? LEVELLED * limit.limit + 1 : 0;
-      const excess = findExcess(limit, withLag(side, counted), {
-        beyond,
-        max: 2 * limit.limit,
-      });
+      const excess = findExcess(limit, withLag(limit, side, counted), { beyond: 0 });
       if (excess.units > worst.units) worst = excess;
     }
     return worst;
   }
 }
 
+function isSameSide(last: Side, { peers, skewUs, steppedUs }: Side): boolean {
+  if (last.skewUs !== skewUs || last.steppedUs !== steppedUs || last.peers.size !== peers.size)
+    return false;
+  return [...peers].every(
+    ([peer, sinceUs]) => last.peers.has(peer) && sinceUs <= last.peers.get(peer)! + ROUNDING_US,
+  );
+}
+
 /** Whether a side counts an allowed request. For a window, both clocks must put it into the same one. */
 function isCounted(limit: CompiledLimit, side: Side, { origin, trueUs }: Traced): boolean {
-  const { instance, isWaiting, side: originSide } = origin!;
-  if (isWaiting || trueUs < side.steppedUs || !side.instances.has(instance)) return false;
-  if (limit.algorithm === "token-bucket") return true;
+  const { isWaiting, side: originSide } = origin!;
+  const { instance } = originSide;
+  const reachedUs =
+    instance === side.instance ? Number.NEGATIVE_INFINITY : side.peers.get(instance);
+  if (isWaiting || trueUs < side.steppedUs || reachedUs === undefined) return false;
+  // Rule 2 assumes that the refill of a partition has paid for the units of the other side.
+  if (limit.algorithm === "token-bucket") return trueUs > reachedUs + ROUNDING_US;
   const isNear = Math.abs(originSide.skewUs - side.skewUs) < limit.windowUs / 2;
   return (
     isNear && windowOf(limit, trueUs + originSide.skewUs) === windowOf(limit, trueUs + side.skewUs)
   );
 }
 
-/** Grants each request of a side the units that other nodes allowed within the lag. Those of others only count. */
-function withLag(side: Side, requests: readonly Traced[]): AllowedRequest[] {
-  const all = new RunningTotal();
-  const byNode = new Map([...side.instances].map((instance) => [instance, new RunningTotal()]));
+/** Grants each request of a side the units that its peers allowed within the lag. Other requests only count. */
+function withLag(limit: CompiledLimit, side: Side, requests: readonly Traced[]): AllowedRequest[] {
+  const refillPerUs = limit.algorithm === "token-bucket" ? limit.limit / limit.windowUs : 0;
+  const remote = new RunningTotal();
+  // The nodes that allowed a request within the lag, with the time of their last one, oldest first.
+  const writers = new Map<string, number>();
+  let longestLagUs = 0;
   return requests.map(({ origin, trueUs, cost }) => {
-    const { instance, receivedUs } = origin!;
-    const own = byNode.get(instance)!;
-    const isChecked = origin!.side === side;
-    const beyond = isChecked
-      ? all.since(receivedUs) - own.since(receivedUs)
-      : Number.POSITIVE_INFINITY;
-    all.add(trueUs, cost);
-    own.add(trueUs, cost);
-    return { atUs: trueUs + side.skewUs, trueUs, cost, beyond };
+    const { side: originSide, receivedUs } = origin!;
+    if (originSide.instance !== side.instance) remote.add(trueUs, cost);
+    writers.delete(originSide.instance);
+    writers.set(originSide.instance, trueUs);
+    for (const [writer, atUs] of writers) {
+      if (atUs >= receivedUs) break;
+      writers.delete(writer);
+    }
+    longestLagUs = Math.max(longestLagUs, trueUs - receivedUs);
+    // Rule 1: each node that spends the key adds a capacity to the largest debt.
+    const max = (1 + writers.size) * limit.limit;
+    // Rule 2: the overflow is the refill of one lag at most, and pays only for units of peers.
+    const granted = Math.min(
+      remote.since(receivedUs) + refillPerUs * longestLagUs,
+      remote.since(Number.NEGATIVE_INFINITY),
+    );
+    const beyond = originSide === side ? granted : Number.POSITIVE_INFINITY;
+    return { atUs: trueUs + side.skewUs, trueUs, cost, beyond, max };
   });
 }

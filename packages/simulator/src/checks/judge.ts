@@ -1,6 +1,6 @@
 // Compares the allowed requests of a run with the limits, for the "bound" check.
 
-import type { CompiledLimit, Policy } from "tidegate/internal";
+import { type CompiledLimit, isBucket, nameOfPart, type Policy } from "tidegate/internal";
 import type { Subject } from "../measure/subject.ts";
 import { formatCount, formatUnits } from "../reports/counts.ts";
 import type { CheckResult } from "../reports/report.ts";
@@ -57,11 +57,19 @@ export function judge({ startUs }: Subject, bound: Bound): CheckResult {
   );
   let verdict: CheckResult = { check: "bound", held: true, detail: `${keys} within the limits` };
   let worstUnits = 0;
+  const byKey = Map.groupBy(
+    accounts.map(([first]) => first!),
+    nameOfPart,
+  );
   for (const requests of accounts) {
     const { key, policy } = requests[0]!;
     const { limits, limitNames } = policy;
+    // The buckets of two plans share their level, so a faster one also refills a slower one.
+    const hasOtherBuckets = byKey
+      .get(nameOfPart({ policy, key }))!
+      .some((other) => other.policy.choice !== policy.choice && other.policy.limits.some(isBucket));
     for (const [index, limit] of limits.entries()) {
-      if (limit.soft) continue;
+      if (limit.soft || (hasOtherBuckets && isBucket(limit))) continue;
       const { units, trueUs } = bound.excessOf(limit, requests);
       if (units <= worstUnits) continue;
       worstUnits = units;

@@ -13,6 +13,8 @@ export interface AllowedRequest {
   readonly endUs?: number | undefined;
   /** Extra units that are tolerated for this request only. */
   readonly beyond?: number;
+  /** For buckets: the cost is forgiven as far as it takes the units in use beyond this number. */
+  readonly max?: number;
 }
 
 /** The units by which the allowed requests may exceed a limit. */
@@ -23,8 +25,6 @@ export interface Allowance {
   readonly holdUs?: number;
   /** Time of the key's first request, from which on its bucket refills. Default: its first allowed request. */
   readonly sinceUs?: number;
-  /** For buckets: units in use beyond this number are forgiven. */
-  readonly max?: number;
 }
 
 /** The largest excess over limit and allowance, and the virtual time of the first one. */
@@ -41,8 +41,8 @@ export function findExcess(
 ): Excess {
   let units = 0;
   let trueUs = 0;
-  const { sinceUs = Number.POSITIVE_INFINITY, holdUs = 0, max } = allowance;
-  const used = createUsageCounter(limit, Math.min(requests[0]?.atUs ?? 0, sinceUs), holdUs, max);
+  const { sinceUs = Number.POSITIVE_INFINITY, holdUs = 0 } = allowance;
+  const used = createUsageCounter(limit, Math.min(requests[0]?.atUs ?? 0, sinceUs), holdUs);
   for (const request of requests) {
     const beyond = used(request) - limit.limit - allowance.beyond - (request.beyond ?? 0);
     // Ignore rounding errors: buckets use fractions here, and whole numbers in the limiter.
@@ -69,12 +69,11 @@ export function createUsageCounter(
   limit: CompiledLimit,
   startUs: number,
   holdUs: number,
-  max = Number.POSITIVE_INFINITY,
 ): (request: AllowedRequest) => number {
   switch (limit.algorithm) {
     case "token-bucket":
     case "leaky-bucket":
-      return bucketUse(limit.periodUs / limit.units, startUs, holdUs, max);
+      return bucketUse(limit.periodUs / limit.units, startUs, holdUs);
     case "fixed-window":
       return limit.start === "first-request" ? ownWindowUse(limit.windowUs) : windowUse(limit);
     case "calendar-window":
@@ -92,17 +91,17 @@ export function createUsageCounter(
  * Returns the larger of two counts: the units in use, minus the refill of `holdUs`; and all units ever taken, minus the
  * whole refill since the start.
  */
-function bucketUse(unitUs: number, startUs: number, holdUs: number, max: number) {
+function bucketUse(unitUs: number, startUs: number, holdUs: number) {
   let total = 0;
   let backUs = 0;
-  return ({ atUs, cost }: AllowedRequest) => {
+  return ({ atUs, cost, max = Number.POSITIVE_INFINITY }: AllowedRequest) => {
     // Count from the start: microseconds since 1970 are too large for a number to keep their fractions.
     const nowUs = atUs - startUs;
     total += cost;
     backUs = Math.max(backUs, nowUs) + cost * unitUs;
     const inUse = (backUs - nowUs - holdUs) / unitUs;
     const used = Math.max(inUse, total - nowUs / unitUs);
-    const forgiven = Math.max(used - max, 0);
+    const forgiven = Math.min(Math.max(used - max, 0), cost);
     total -= forgiven;
     backUs -= forgiven * unitUs;
     return used;

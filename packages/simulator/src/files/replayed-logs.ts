@@ -10,8 +10,9 @@ import {
   text,
   whyUnreadable,
 } from "tidegate-schema";
+import type { LogFields } from "../logs/choose-fields.ts";
 import { remarksOn } from "../logs/log-warnings.ts";
-import { type Log, type LogFields, readLog } from "../logs/read-log.ts";
+import { type Log, readLog } from "../logs/read-log.ts";
 import { REQUESTS_EXPECTED, replayedRequest } from "../scenario/replay.ts";
 import { STREAM_EXAMPLE, streamEntries, type TrafficOptions } from "../scenario/streams.ts";
 

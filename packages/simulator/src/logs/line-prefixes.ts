@@ -16,7 +16,7 @@ const PREFIXES = [
   ["a pod's file", `${ISO_TIME} std(?:out|err) (?:F|(?<isPartial>P)) `],
   // Docker and kubectl write nanoseconds. The lines of AWS begin with microseconds.
   ["--timestamps", String.raw`\d{4}-\d\d-\d\dT[\d:]+\.\d{9}(?:Z|[+-][\d:]+) `],
-].map(([name, pattern]) => [name!, new RegExp(`^${pattern}`)] as const);
+].map(([name, pattern]) => ({ kind: name!, prefix: new RegExp(`^${pattern}`) }));
 
 /** rsyslog's summary of equal lines. */
 const REPEATED = /^message repeated (\d{1,6}) times: \[ ?(.*)\]$/;
@@ -32,7 +32,7 @@ export class LinePrefixes {
   remove(text: string): { line: string; times: number; source: string | undefined } {
     let line = this.#readDockerJson(text.includes("\x1b") ? stripVTControlCharacters(text) : text);
     let source: string | undefined;
-    for (const [kind, prefix] of PREFIXES) {
+    for (const { kind, prefix } of PREFIXES) {
       const found = prefix.exec(line);
       if (found === null) continue;
       this.kinds.add(kind);
@@ -42,9 +42,10 @@ export class LinePrefixes {
       this.#partial += line;
       return { line, times: 0, source };
     }
-    [line, this.#partial] = [this.#partial + line, ""];
-    const [, times = 1, repeated = line] = REPEATED.exec(line) ?? [];
-    return { line: repeated, times: Number(times), source };
+    line = this.#partial + line;
+    this.#partial = "";
+    const repeated = REPEATED.exec(line);
+    return { line: repeated?.[2] ?? line, times: Number(repeated?.[1] ?? 1), source };
   }
 
   #readDockerJson(text: string): string {

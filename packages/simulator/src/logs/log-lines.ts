@@ -13,7 +13,14 @@ export interface SkippedLine {
   readonly isRequest: boolean;
 }
 
-type ReadLine = { readonly format: string; readonly fields: LineFields } | SkippedLine;
+export interface SplitLine {
+  readonly format: string;
+  readonly fields: LineFields;
+  /** The names that the log itself gives its fields, in lower case. */
+  readonly names: readonly string[];
+}
+
+type ReadLine = SplitLine | SkippedLine;
 
 /** Splits a line. Returns undefined for a header. */
 export type LineReader = (line: string) => ReadLine | undefined;
@@ -21,7 +28,7 @@ export type LineReader = (line: string) => ReadLine | undefined;
 const REMEDY = 'convert the log to lines such as {"time":"2026-01-31T12:00:00Z","key":"user:42"}';
 const UNKNOWN_FORMAT =
   "is neither JSON nor in a format of Apache, nginx, HAProxy, Envoy, Istio, AWS load balancers or CloudFront; " +
-  REMEDY;
+  `${REMEDY}, or name the time column of a table with --time`;
 const SEVERAL_ADDRESSES = `begins with several addresses, and each can be the client's; ${REMEDY}`;
 
 const UNKNOWN_PREFIX = `has unknown fields before its time, and no IP address among them; ${REMEDY}`;
@@ -30,13 +37,14 @@ const MESSAGE = { problem: "is a message of the server, and no request", isReque
 const ERROR_LINE = /^(\d{4}\/\d\d\/\d\d [\d:]+|\[\w{3} \w{3} [^\]]+\]) \[[\w:]+\]/;
 const REQUEST_LINE = /"[A-Z]+ \S+ HTTP\//;
 
-const quoted = (name: string) => String.raw`"(?<${name}>(?:[^"\\]|\\.)*)"`;
+const GROUP_NAME = /\?<(\w+)>/g;
+const quoted = (name: string) => String.raw`"(?<${name}>[^"\\]*(?:\\.[^"\\]*)*)"`;
 
 /** Text formats of servers. */
 const FORMATS = Object.entries({
   // Apache's common, combined and vhost_combined, which nginx, Traefik and others have too.
   "Apache or nginx":
-    String.raw`^(?<caller>.+?) \[(?<time>[^\]]+)\] ${quoted("request")} (?<status>\d{1,3}|-) (?<bytes>\d+|-)` +
+    String.raw`^(?<client>.+?) \[(?<time>[^\]]+)\] ${quoted("request")} (?<status>\d{1,3}|-) (?<bytes>\d+|-)` +
     `(?: ${quoted("referrer")} ${quoted("agent")}(?: ${quoted("forwarded")})?)?`,
   // AWS Application and Classic Load Balancer. An IPv6 address has no brackets before its port.
   "AWS load balancer":
@@ -55,7 +63,14 @@ const FORMATS = Object.entries({
   CloudFront:
     String.raw`^(?<time>\d{4}-\d\d-\d\d\t[\d:]+)\t\S+\t(?<bytes>\d+)\t(?<address>\S+)\t(?<method>[A-Z]+)\t` +
     String.raw`(?<host>\S+)\t(?<path>\S+)\t(?<status>\d+)`,
-}).map(([name, pattern]) => [name, new RegExp(pattern)] as const);
+}).map(([name, pattern]) => ({
+  format: name,
+  // Named groups make a match twice as slow, so they become numbered ones.
+  pattern: new RegExp(pattern.replace(GROUP_NAME, "")),
+  groups: new Map(
+    Array.from(pattern.matchAll(GROUP_NAME), ([, group], index) => [group!, index + 1]),
+  ),
+}));
 
 /** Names of the time and the client's IP address in JSON, CSV and W3C logs. The first with a value counts. */
 const TIMES = [
@@ -74,12 +89,13 @@ const TIMES = [
 ];
 /** Times in milliseconds, also if they count from the start of the recording. */
 const MILLISECONDS = ["ms", "atms", "time_ms", "timestamp_ms"];
-const KEYS = ["key", "caller"];
+export const KEYS = ["key", "caller"];
 const ADDRESSES = [
   "address",
   "request.client_ip",
   "request.remote_ip",
   "request.remote_addr",
+  "req.remoteaddress",
   "clienthost",
   "clientip",
   "client_ip",
@@ -127,7 +143,11 @@ export function createLineReader(time = "time"): LineReader {
         problem: `does not have the ${columns.length} columns of the header`,
         isRequest: true,
       };
-    return { format, fields: withStandardNames((name) => values[columns.indexOf(name)]) };
+    return {
+      format,
+      names: columns,
+      fields: withStandardNames((name) => values[columns.indexOf(name)]),
+    };
   };
 }
 
@@ -164,20 +184,18 @@ export function lastOf(value: unknown): unknown {
   return typeof value === "string" ? value.slice(value.lastIndexOf(",") + 1).trim() : value;
 }
 
-/** Reads a line in a text format. The path has no query, which is rarely the same. */
+/** Reads a line in a text format. */
 function readServerLine(line: string): ReadLine | undefined {
   if (ERROR_LINE.test(line)) return MESSAGE;
-  for (const [format, pattern] of FORMATS) {
-    const found = pattern.exec(line)?.groups;
-    if (found === undefined) continue;
-    const { caller, request = "", remote, ...others } = found;
-    const [method, target] = request.split(" ");
-    const client = caller === undefined ? {} : readCaller(caller);
+  for (const { format, pattern, groups } of FORMATS) {
+    const match = pattern.exec(line);
+    if (match === null) continue;
+    const found = (name: string) => (groups.has(name) ? match[groups.get(name)!] : undefined);
+    const client = groups.has("client") ? readCaller(found("client")!) : {};
     if (typeof client === "string") return { problem: client, isRequest: true };
-    const address = isPresent(others.forwarded) ? others.forwarded : remote;
-    const time = others.time!.replace("\t", " ");
-    const values = { address, method, path: target?.split("?", 1)[0], ...others, time, ...client };
-    return { format, fields: withStandardNames((name) => ownField(values, name)) };
+    const read = (name: string) =>
+      Object.hasOwn(client, name) ? client[name] : readGroup(found, name);
+    return { format, names: [], fields: withStandardNames(read) };
   }
   return undefined;
 }
@@ -187,6 +205,9 @@ function readServerLine(line: string): ReadLine | undefined {
  * Returns a problem for several addresses, as in "10.0.0.1 [192.0.2.1] - -", because each can be the client's.
  */
 function readCaller(text: string): Record<string, string | undefined> | string {
+  // The usual form needs no search for addresses, which takes longer than all the rest of a line.
+  const usual = /^([\d.]+|[\da-f:]+) - ([\w-]+)$/.exec(text);
+  if (usual) return { address: usual[1], user: usual[2] };
   const words = text.split(" ");
   const [first = "", second = ""] = words;
   const hasHost =
@@ -206,10 +227,13 @@ function readCaller(text: string): Record<string, string | undefined> | string {
   return { host: hasHost ? first : undefined, address, identity, user: user.join(" ") };
 }
 
-function ownField(from: unknown, name: string): unknown {
-  return typeof from === "object" && from !== null && Object.hasOwn(from, name)
-    ? Reflect.get(from, name)
-    : undefined;
+function readGroup(found: (name: string) => string | undefined, name: string): string | undefined {
+  if (name === "time") return found(name)!.replace("\t", " ");
+  if (name === "address") return [name, "forwarded", "remote"].map(found).find(isPresent);
+  if (name === "method") return found(name) ?? found("request")?.split(" ")[0];
+  // The path has no query, which is rarely the same.
+  if (name === "path") return found(name) ?? found("request")?.split(" ")[1]?.split("?", 1)[0];
+  return found(name);
 }
 
 /** Reads a line with a JSON object. A dot separates the names of nested fields: "user.id". */
@@ -232,9 +256,18 @@ function readJson(line: string): ReadLine | undefined {
   // Caddy's other loggers repeat the requests of its access log, or have an address of their own.
   if (/^(admin|tls|http)\b(?!\.log\.access)/.test(String(values.get("logger"))) && values.has("ts"))
     return MESSAGE;
+  // Fastify repeats a request with its error, and pino-http with each message before the response.
+  const isRepeated = values.has("reqid")
+    ? values.has("res.statuscode") && !values.has("responsetime")
+    : values.has("req.id") && !values.has("res.statuscode");
+  if (isRepeated && values.has("req.remoteaddress")) return MESSAGE;
   // The loggers of Go name their own line of code.
   if (/\.go:\d+/.test(String(values.get("caller")))) values.delete("caller");
-  return { format: "JSON", fields: withStandardNames((name) => values.get(name)) };
+  return {
+    format: "JSON",
+    names: [...values.keys()],
+    fields: withStandardNames((name) => values.get(name)),
+  };
 }
 
 /** CloudFront separates values by tabs, IIS by spaces. */

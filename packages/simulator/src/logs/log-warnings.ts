@@ -25,12 +25,11 @@ const REMEDY =
 
 /** Returns lines with the format, the time span, the requests, the callers and the skipped lines. */
 export function describeLog(log: Log): string[] {
-  const { requests, callers, skipped, lines } = log;
-  const endMs = requests.at(-1)!.atMs;
+  const { requests, callers, skipped, lines, durationMs } = log;
   const precision = log.hasWholeSeconds ? ", in whole seconds" : "";
   return [
     `Format: ${log.format}`,
-    `Time: ${formatPeriod(log, endMs)} (${formatLength(endMs)}${precision})`,
+    `Time: ${formatPeriod(log, durationMs)} (${formatLength(durationMs)}${precision})`,
     `Read: ${formatCount(requests.length, "request")} of ${formatCount(callers.size, "caller")}`,
     `Skipped: ${formatNumber(skipped)} of ${formatCount(lines, "line")}`,
   ];
@@ -46,8 +45,9 @@ export function* remarksOn(log: Log, name: string): Generator<string> {
   for (const doubt of log.doubts) yield `${name} ${doubt}`;
   const total = log.requests.length;
   if (total <= MANY) return;
+  const [firstKey] = log.callers.keys();
   if (log.callers.size >= MAX * total)
-    yield `nearly every request of ${name} has a key of its own, such as ${show(log.requests[0]!.key)}; check the key`;
+    yield `nearly every request of ${name} has a key of its own, such as ${show(firstKey)}; check the key`;
   const addresses = [...log.callers]
     .filter(([key]) => isIP(addressOf(key)))
     .sort((a, b) => b[1] - a[1]);

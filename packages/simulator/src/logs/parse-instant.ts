@@ -5,10 +5,16 @@ const ISO = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(?::(\d\d(?:[.,]\d{1,9})?))?\s?(Z|
 const COMMON = /^(\d\d)\/([A-Z][a-z]{2})\/(\d{4}):(\d\d:\d\d):(\d\d(?:\.\d+)?)(?: ([+-]\d{4}))?$/;
 const NUMBER = /^\d{1,19}(\.\d+)?$/;
 
+/** Earlier times count from the start of a recording. */
+export const MIN_DATE_MS = Date.UTC(1990, 0);
+
 /** The formats that `parseInstant` accepts, for error messages. */
 export const INSTANTS =
   'such as "2026-01-31T12:00:00.5Z", "31/Jan/2026:12:00:00 +0000", or seconds, milliseconds, microseconds or ' +
   "nanoseconds since 1970";
+
+/** Neighbouring lines of a busy log mostly have the same timestamp. */
+let last: { text?: string; ms?: number | undefined } = {};
 
 /**
  * Returns milliseconds since the epoch, with fractions; undefined if `value` is not a timestamp. A timestamp without an
@@ -17,7 +23,11 @@ export const INSTANTS =
 export function parseInstant(value: unknown): number | undefined {
   if (typeof value === "number") return fromNumber(value);
   if (typeof value !== "string") return undefined;
-  const text = value.trim();
+  if (value !== last.text) last = { text: value, ms: fromText(value.trim()) };
+  return last.ms;
+}
+
+function fromText(text: string): number | undefined {
   if (NUMBER.test(text)) return fromNumber(Number(text));
   const iso = ISO.exec(text);
   if (iso !== null) {

@@ -1,34 +1,15 @@
 // Reads the requests of a log, to replay them in a simulation. Other lines are counted and skipped. If more than
 // 1 % of the requests are unreadable, the log is rejected, because the replayed traffic would differ too much.
 
-import { isUtf8 } from "node:buffer";
 import { gunzipSync } from "node:zlib";
-import {
-  addressKey,
-  DEFAULT_IPV6_PREFIX,
-  MAX_KEY_LENGTH,
-  MAX_UNITS,
-  show,
-} from "tidegate/internal/options";
-import type { ReplayedRequest } from "../scenario/replay.ts";
-import { addTo } from "../world/sums.ts";
+import { whyUnreadable } from "tidegate-schema";
+import { chooseFields, type LogFields, RejectedLog } from "./choose-fields.ts";
 import { LinePrefixes } from "./line-prefixes.ts";
-import { createLineReader, type LineFields, lastOf, type SkippedLine } from "./log-lines.ts";
-import { formatInstant, INSTANTS, parseInstant, readOffset } from "./parse-instant.ts";
-
-/**
- * Names of the fields to read from each line.
- * @internal
- */
-export interface LogFields {
-  readonly time?: string;
-  /** If it is absent: "key" or "caller" if the line has it, or else the client's IP address. */
-  readonly key?: string;
-  /** If it is absent, each request costs 1. */
-  readonly cost?: string;
-  /** Receives the share of the log that has been read. */
-  readonly onProgress?: (share: number) => void;
-}
+import { isGzip, splitLines, unpack } from "./log-bytes.ts";
+import { createLineReader, type SkippedLine, type SplitLine } from "./log-lines.ts";
+import { type LoggedRequest, LoggedRequests } from "./logged-requests.ts";
+import { formatInstant, MIN_DATE_MS, readOffset } from "./parse-instant.ts";
+import { type ChosenFields, readRequest } from "./read-request.ts";
 
 /**
  * The requests of a log, in the order of time.
@@ -41,7 +22,11 @@ export interface Log {
   readonly start: string | undefined;
   readonly format: string;
   readonly hasWholeSeconds: boolean;
-  readonly requests: readonly ReplayedRequest[];
+  /** Time from the first request to the last. */
+  readonly durationMs: number;
+  readonly requests: Iterable<LoggedRequest> & { readonly length: number };
+  /** The same, but a caller's requests in one whole second are spread evenly, and are no burst. */
+  readonly evenRequests: Iterable<LoggedRequest>;
   /** The number of requests by key. */
   readonly callers: ReadonlyMap<string, number>;
   readonly lines: number;
@@ -52,221 +37,165 @@ export interface Log {
   readonly doubts: readonly string[];
 }
 
-/** Maximum size of an unpacked log, in bytes. */
+/** Maximum size of a log that is unpacked in one piece, in bytes. */
 const MAX_LOG_BYTES = 512 * 1_048_576;
-
 /** Maximum share of unreadable requests. */
 const MAX_UNREADABLE = 0.01;
-const LINE_FEED = 10;
-/** Earlier times count from the start of a recording. */
-const MIN_DATE_MS = Date.UTC(1990, 0);
-/** If a log has whole seconds, the requests of a caller in one second arrive within this time, as those of a page. */
-const BURST_MS = 20;
-/** The key of all requests in a log without callers. */
-const EVERYBODY = "all requests";
+/** The fields are chosen from this number of lines, counted from the first line that has fields. */
+const SAMPLE_LINES = 5_000;
 
-type LoggedRequest = Required<ReplayedRequest>;
+interface Line {
+  readonly read: SplitLine | SkippedLine;
+  readonly times: number;
+  readonly source: string | undefined;
+  readonly file: string | undefined;
+  readonly number: number;
+}
 
 /** Reads a log, plain or packed with gzip. If it is rejected, `wrong` is the reason, such as "has no requests". */
 export function readLog(
   bytes: Uint8Array,
   fields: LogFields = {},
 ): Log | { readonly wrong: string } {
-  const plain = unpack(bytes);
-  if (plain === undefined || plain.length > MAX_LOG_BYTES) {
+  let plain = bytes;
+  try {
+    if (isGzip(bytes)) plain = gunzipSync(bytes, { maxOutputLength: MAX_LOG_BYTES });
+  } catch {
     return {
       wrong: `must be a text file of at most ${MAX_LOG_BYTES} bytes, or a gzip file of one`,
     };
   }
-  let scan = scanLog(plain, fields);
-  if (scan.entries.length === 0 && fields.key === undefined) {
-    scan = scanLog(plain, fields, EVERYBODY);
-    scan.doubts.add(
-      "names no callers, so all its requests share one limit; if a field has them, choose it as the key",
-    );
-  }
-  const { entries, lines, unreadable, skipped, firstSkipped, format, doubts } = scan;
-  if (entries.length + unreadable === 0)
-    return { wrong: `has no requests${firstSkipped ? `; ${firstSkipped}` : ""}` };
-  if (unreadable > MAX_UNREADABLE * (unreadable + entries.length))
-    return {
-      wrong: `has ${unreadable} of ${lines} lines that cannot be read, more than 1 %; ${firstSkipped}`,
-    };
-  entries.sort((one, other) => one.atMs - other.atMs);
-  const startMs = Math.floor(entries[0]!.atMs);
-  const hasWholeSeconds = entries.every(({ atMs }) => atMs % 1_000 === 0);
-  if (entries.at(-1)!.atMs > startMs && entries.every(({ atMs }) => atMs % 60_000 === 0))
-    doubts.add("has only whole minutes, so a caller's requests in one minute count as a burst");
-  const requests = entries.map(({ atMs, key, cost }) => ({ atMs: atMs - startMs, key, cost }));
-  const callers = new Map<string, number>();
-  for (const { key } of entries) addTo(callers, key, 1);
-  return {
-    startMs,
-    start: startMs < MIN_DATE_MS ? undefined : formatInstant(startMs, scan.offset!),
-    format,
-    hasWholeSeconds,
-    requests: hasWholeSeconds ? spreadSeconds(requests, BURST_MS) : requests,
-    callers,
-    lines,
-    skipped,
-    firstSkipped,
-    doubts: [...doubts],
-  };
-}
-
-/** @param commonKey for lines without a key. */
-function scanLog(bytes: Uint8Array, fields: LogFields, commonKey?: string) {
-  const names = { ...fields, commonKey };
-  const readLine = createLineReader(fields.time);
-  const prefixes = new LinePrefixes();
-  const entries: LoggedRequest[] = [];
-  const formats = new Set<string>();
-  const sources = new Set<string>();
-  const doubts = new Set<string>();
-  const counts = { lines: 0, skipped: 0, unreadable: 0 };
-  let firstSkipped: string | undefined;
-  let offset: string | undefined;
-  const skip = ({ problem, isRequest }: SkippedLine, number: number) => {
-    if ((isRequest ? counts.unreadable : counts.skipped) === 0)
-      firstSkipped = `line ${number} ${problem}`;
-    counts.skipped += 1;
-    counts.unreadable += Number(isRequest);
-  };
-  for (const { line: text, number } of readLines(bytes, fields.onProgress)) {
-    const { line, times, source } = prefixes.remove(text);
-    const read = times === 0 ? undefined : readLine(line);
-    if (read === undefined) continue;
-    counts.lines += 1;
-    const entry = "problem" in read ? read : readRequest(read.fields, names, doubts);
-    if ("problem" in entry) skip(entry, number);
-    else if ("fields" in read) {
-      for (let left = times; left > 0; left -= 1) entries.push(entry);
-      formats.add(read.format);
-      if (source !== undefined) sources.add(source);
-      offset ??= readOffset(read.fields(fields.time ?? "time"));
-    }
-  }
-  const writers = sources.size > 1 ? sources : formats;
-  if (writers.size > 1)
-    doubts.add(
-      `has requests of ${[...writers].slice(0, 5).join(" and ")}; if one passes them to another, they count twice`,
-    );
-  const through = Array.from(prefixes.kinds, (kind) => `, through ${kind}`).join("");
-  return {
-    ...counts,
-    entries,
-    firstSkipped,
-    offset,
-    doubts,
-    format: [...formats].join(" and ") + through,
-  };
-}
-
-function unpack(bytes: Uint8Array): Uint8Array | undefined {
-  if (bytes[0] !== 0x1f || bytes[1] !== 0x8b) return bytes;
   try {
-    return gunzipSync(bytes, { maxOutputLength: MAX_LOG_BYTES });
-  } catch {
-    return undefined;
+    const reader = new LogReader(fields);
+    const lines = reader.openFile();
+    lines.write(plain);
+    lines.end();
+    return reader.finish();
+  } catch (error) {
+    return explain(error);
   }
-}
-
-/** Yields the lines that are not blank. A log that is not valid UTF-8 is read as Latin-1. */
-function* readLines(
-  bytes: Uint8Array,
-  onProgress: LogFields["onProgress"],
-): Generator<{ readonly line: string; readonly number: number }> {
-  const decoder = new TextDecoder(isUtf8(bytes) ? "utf-8" : "latin1");
-  let number = 0;
-  for (let start = 0; start < bytes.length; ) {
-    const found = bytes.indexOf(LINE_FEED, start);
-    const end = found === -1 ? bytes.length : found;
-    number += 1;
-    if (number % 1_000 === 0) onProgress?.(start / bytes.length);
-    const line = decoder.decode(bytes.subarray(start, end)).replace(/\r$/, "");
-    if (line.trim() !== "") yield { line, number };
-    start = end + 1;
-  }
-}
-
-function readRequest(
-  read: LineFields,
-  { time, key, cost, commonKey }: LogFields & { readonly commonKey: string | undefined },
-  doubts: Set<string>,
-): LoggedRequest | SkippedLine {
-  const field = key ?? (read("key") === undefined ? "address" : "key");
-  const value = read(field) ?? commonKey;
-  // Replayed clients are counted as the middleware counts them.
-  const address =
-    field === "key" ? undefined : addressKey(String(lastOf(value)), DEFAULT_IPV6_PREFIX);
-  const named = address ?? value;
-  const text = typeof named === "number" ? String(named) : named;
-  if (typeof text !== "string" || text.length > MAX_KEY_LENGTH) {
-    const fields = key === undefined ? '"key" or "address"' : show(key);
-    const problem = `has no key of 1 to ${MAX_KEY_LENGTH} characters in ${fields}, got ${show(named)}`;
-    // A line without a key is another message, or a request to which the limit does not apply.
-    return { problem, isRequest: named !== undefined };
-  }
-  const atMs = readTime(read, time, doubts);
-  if (typeof atMs !== "number") return atMs;
-  if (field === "address" && address === undefined && value !== commonKey)
-    doubts.add(
-      "has names in place of IP addresses; if those are not your callers, choose another key",
-    );
-  if (cost !== undefined && read(cost) === undefined)
-    doubts.add(`has requests without the field ${show(cost)}, which cost 1 each`);
-  if (cost === undefined && Number(read("cost") ?? 1) !== 1)
-    doubts.add('has a field "cost", but each request costs 1 unless you choose that field');
-  const given = cost === undefined ? 1 : (read(cost) ?? 1);
-  const units = typeof given === "string" && given.trim() !== "" ? Number(given) : given;
-  if (typeof units === "number" && Number.isInteger(units) && units >= 0 && units <= MAX_UNITS)
-    return { atMs, key: text, cost: units };
-  return {
-    problem: `has no whole number of units in ${show(cost)}, got ${show(given)}`,
-    isRequest: true,
-  };
-}
-
-function readTime(
-  read: LineFields,
-  name: string | undefined,
-  doubts: Set<string>,
-): number | SkippedLine {
-  const field = name ?? (read("time") === undefined && read("ms") !== undefined ? "ms" : "time");
-  const value = read(field);
-  const atMs = parseInstant(value);
-  if (atMs === undefined)
-    return {
-      problem: `has no time in ${show(field)} ${INSTANTS}, got ${show(value)}`,
-      isRequest: true,
-    };
-  if (/(ms|millis)$/i.test(field) && Number(value) < MIN_DATE_MS) return Number(value);
-  if (atMs < MIN_DATE_MS)
-    doubts.add(
-      'has times that are no dates, so they are read as seconds; for milliseconds, name the field "ms"',
-    );
-  return atMs;
 }
 
 /**
- * Spreads the requests that a caller has in one second over `spanMs`. Each caller has its own place in all seconds, so
- * that they neither arrive together nor change their pace.
+ * Like `readLog`, for files of any size that form one log. `file` is set if only that file is at fault.
+ * @internal
  */
-export function spreadSeconds(
-  requests: readonly ReplayedRequest[],
-  spanMs: number,
-): ReplayedRequest[] {
-  const places = new Map<string, number>();
-  const spread: ReplayedRequest[] = [];
-  for (const [second, all] of Map.groupBy(requests, ({ atMs }) => Math.floor(atMs / 1_000))) {
-    for (const [key, own] of Map.groupBy(all, ({ key }) => key)) {
-      // Multiples of the golden ratio fill a range evenly.
-      if (!places.has(key))
-        places.set(key, Math.floor(((places.size * 0.618_034) % 1) * (1_000 - spanMs)));
-      const startMs = 1_000 * second + places.get(key)!;
-      for (const [rank, request] of own.entries())
-        spread.push({ ...request, atMs: startMs + (spanMs * rank) / own.length });
+export async function streamLog(
+  files: readonly string[],
+  open: (file: string) => AsyncGenerator<Uint8Array>,
+  fields: LogFields,
+): Promise<Log | { readonly wrong: string; readonly file?: string | undefined }> {
+  const reader = new LogReader(fields);
+  let file: string | undefined;
+  try {
+    // Patterns such as *.log and access* can match the same file.
+    for (file of new Set(files)) {
+      const lines = reader.openFile(files.length > 1 ? file : undefined);
+      for await (const chunk of unpack(open(file))) lines.write(chunk);
+      lines.end();
+    }
+    file = undefined;
+    return reader.finish();
+  } catch (error) {
+    return { ...explain(error), file };
+  }
+}
+
+function explain(error: unknown) {
+  return {
+    wrong: error instanceof RejectedLog ? error.message : `cannot be read: ${whyUnreadable(error)}`,
+  };
+}
+
+/** The text format of a server has fixed fields, so it needs no sample. */
+function isUnambiguous(read: Line["read"]): boolean {
+  return "fields" in read && read.names.length === 0 && read.fields("address") !== undefined;
+}
+
+class LogReader {
+  readonly #given: LogFields;
+  readonly #requests = new LoggedRequests();
+  readonly #prefixes = new LinePrefixes();
+  readonly #formats = new Set<string>();
+  readonly #sources = new Set<string>();
+  readonly #doubts = new Set<string>();
+  readonly #counts = { lines: 0, skipped: 0, unreadable: 0 };
+  /** These lines wait until the fields are chosen. */
+  readonly #sample: Line[] = [];
+  #fields: ChosenFields | undefined;
+  #firstSkipped: string | undefined;
+  #offset: string | undefined;
+
+  constructor(given: LogFields) {
+    this.#given = given;
+  }
+
+  /** Each file has its own header and line numbers. */
+  openFile(file?: string) {
+    const readLine = createLineReader(this.#given.time);
+    return splitLines((text, number) => {
+      const { line, times, source } = this.#prefixes.remove(text);
+      const read = times === 0 ? undefined : readLine(line);
+      if (read === undefined) return;
+      const next = { read, times, source, file, number };
+      if (this.#fields || ("problem" in read && this.#sample.length === 0)) this.#add(next);
+      else if (this.#sample.push(next) === SAMPLE_LINES || isUnambiguous(read)) this.#addSample();
+    });
+  }
+
+  #addSample(): void {
+    const sample = this.#sample.map(({ read }) => read).filter((read) => "fields" in read);
+    this.#fields = { ...this.#given, ...chooseFields(sample, this.#given, this.#doubts) };
+    for (const line of this.#sample.splice(0)) this.#add(line);
+  }
+
+  #add({ read, times, source, file, number }: Line): void {
+    const counts = this.#counts;
+    counts.lines += 1;
+    const entry = "problem" in read ? read : readRequest(read.fields, this.#fields!, this.#doubts);
+    if ("problem" in entry) {
+      if ((entry.isRequest ? counts.unreadable : counts.skipped) === 0)
+        this.#firstSkipped = `line ${number}${file ? ` of ${file}` : ""} ${entry.problem}`;
+      counts.skipped += 1;
+      counts.unreadable += Number(entry.isRequest);
+    } else if ("fields" in read) {
+      for (let left = times; left > 0; left -= 1) this.#requests.add(entry);
+      this.#formats.add(read.format);
+      if (source !== undefined) this.#sources.add(source);
+      this.#offset ??= readOffset(read.fields(this.#fields!.time));
     }
   }
-  return spread.sort((one, other) => one.atMs - other.atMs);
+
+  finish(): Log {
+    if (this.#fields === undefined) this.#addSample();
+    const { lines, skipped, unreadable } = this.#counts;
+    const firstSkipped = this.#firstSkipped;
+    const total = this.#requests.length + unreadable;
+    if (total === 0)
+      throw new RejectedLog(`has no requests${firstSkipped ? `; ${firstSkipped}` : ""}`);
+    if (unreadable > MAX_UNREADABLE * total)
+      throw new RejectedLog(
+        `has ${unreadable} of ${lines} lines that cannot be read, more than 1 %; ${firstSkipped}`,
+      );
+    const sorted = this.#requests.finish();
+    const doubts = [...this.#doubts];
+    const writers = this.#sources.size > 1 ? this.#sources : this.#formats;
+    if (writers.size > 1)
+      doubts.push(
+        `has requests of ${[...writers].slice(0, 5).join(" and ")}; if one passes them to another, they count twice`,
+      );
+    if (this.#requests.hasWholeMinutes && sorted.durationMs >= 60_000)
+      doubts.push("has only whole minutes, so a caller's requests in one minute count as a burst");
+    const through = Array.from(this.#prefixes.kinds, (kind) => `, through ${kind}`).join("");
+    return {
+      ...sorted,
+      start:
+        sorted.startMs < MIN_DATE_MS ? undefined : formatInstant(sorted.startMs, this.#offset!),
+      format: [...this.#formats].join(" and ") + through,
+      lines,
+      skipped,
+      firstSkipped,
+      doubts,
+    };
+  }
 }

@@ -1,6 +1,6 @@
 // The ideal: a single limiter with the same limits that sees every request without delay. It has a backend of its own.
 
-import { createLimiter } from "tidegate";
+import { createLimiter, type Decision } from "tidegate";
 import { InMemory, wrapStore } from "tidegate/internal";
 import { POLICY } from "../scenario/configurations.ts";
 import { createSeededRandom } from "../world/seeded-random.ts";
@@ -13,7 +13,7 @@ import type { Subject } from "./subject.ts";
 export function createIdeal(
   { scenario, configuration }: Subject,
   time: VirtualTime,
-  decided: (request: SimulatedRequest, allowed: boolean) => void,
+  decided: (request: SimulatedRequest, decision: Decision) => void,
 ): (request: SimulatedRequest) => void {
   const { limits, plans = {}, overrides, blockFor } = configuration.options;
   const clock = { now: () => time.nowUs };
@@ -30,11 +30,11 @@ export function createIdeal(
   const backend = scenario.backend && new SimulatedBackend(scenario.backend, time, scenario.seed);
   return (request) => {
     if (backend === undefined) {
-      decided(request, limiter.checkNow(toCheckRequest(request))!.allowed);
+      decided(request, limiter.checkNow(toCheckRequest(request))!);
       return;
     }
     void limiter.reserve(toCheckRequest(request), { ttl: backend.ttlMs }).then((reservation) => {
-      decided(request, reservation.allowed);
+      decided(request, reservation);
       if (!reservation.allowed) return;
       backend.serve(reservation, request.traffic, (use) => use(limiter));
     });

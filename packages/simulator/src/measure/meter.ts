@@ -73,9 +73,10 @@ export class Meter {
     const { durationUs, traffic, isReplay } = subject.scenario;
     this.#subject = subject;
     this.#time = time;
-    this.#ideal = createIdeal(subject, time, (request, allowed) => {
-      if (allowed) this.#allowedByIdeal(request);
+    this.#ideal = createIdeal(subject, time, (request, decision) => {
+      if (decision.allowed) this.#allowedByIdeal(request);
       else this.#getOrCreateCount(request.key).isWithin = false;
+      if (subject.isIdeal) this.answered(request, decision);
     });
     this.#traffic = traffic.map(({ name }) => ({
       name,
@@ -116,7 +117,12 @@ export class Meter {
     this.#getOrCreateCount(key).ideal += units;
     this.#traffic[stream]!.idealUnits += units;
     this.#intervals.add("idealUnits", atUs, units);
-    addTo(this.#seconds.ideal, Math.floor(atUs / 1e6), units);
+    this.#addToSecond(this.#seconds.ideal, atUs, units);
+  }
+
+  #addToSecond(seconds: Map<number, number>, atUs: number, units: number): void {
+    // No second of the ideal is worse than its first, and a long log has millions of them.
+    if (!this.#subject.isIdeal || atUs < 1e6) addTo(seconds, Math.floor(atUs / 1e6), units);
   }
 
   /** Counts the decision on a request. */
@@ -134,7 +140,7 @@ export class Meter {
       this.#traffic[stream]!.allowedUnits += units;
       this.#intervals.add("allowedUnits", nowUs, units);
       this.#intervals.add(stream, nowUs, units);
-      addTo(this.#seconds.allowed, Math.floor(atUs / 1e6), units);
+      this.#addToSecond(this.#seconds.allowed, atUs, units);
       return;
     }
     if (count.denials === 0) count.firstMs = atUs / 1_000;

@@ -8,6 +8,8 @@ export interface Subject {
   readonly scenario: CheckedScenario;
   readonly configuration: CheckedConfiguration;
   readonly startUs: number;
+  /** Whether the configuration is the ideal itself, so that no node has to answer. */
+  readonly isIdeal?: boolean;
   /** Receives the share of the traffic that has passed. */
   readonly progress?: ((share: number) => void) | undefined;
 }

@@ -14,8 +14,8 @@ import {
   section,
 } from "tidegate-schema";
 
-const MAX_REQUESTS = 5_000_000;
-const MAX_KEYS = 1_000_000;
+export const MAX_REQUESTS = 5_000_000;
+export const MAX_KEYS = 1_000_000;
 
 export const REQUESTS_EXPECTED = "a list of requests, such as [{ atMs: 0, key: a }]";
 

@@ -29,7 +29,7 @@ export function toCheckRequest({
 }: SimulatedRequest): CheckRequest & { cost: Cost } {
   const { cost, replay, plan } = traffic;
   if (replay === undefined) return { policy: POLICY, key, cost, plan };
-  const [unit] = Object.keys(cost);
+  const unit = typeof cost === "number" ? undefined : Object.keys(cost)[0];
   return { policy: POLICY, key, cost: unit === undefined ? units : { [unit]: units }, plan };
 }
 

@@ -327,7 +327,7 @@ test("gossip: allowed requests that peers have not received yet are tolerated, a
     check: "bound",
     held: false,
     detail:
-      '"a" was allowed 1 unit beyond limit simulated on nodes that reach each other, plus lag and levelling; ' +
+      '"a" was allowed 1 unit beyond limit simulated on nodes that reach each other, plus units within the lag; ' +
       "the largest excess was 4 units",
     atMs: 5,
     excesses: [{ algorithm: "fixed-window", limit: 3, windowMs: 60_000, units: 4 }],

@@ -22,6 +22,8 @@ interface Step {
   readonly cost: number;
   readonly state?: string;
   readonly skewMs?: number;
+  /** When the peers became reachable. */
+  readonly reachedMs?: number;
 }
 
 /** Returns the excess over the bound. Each node's counts of the others are 90 ms old, so the lag is 200 ms. */
@@ -30,15 +32,21 @@ function excess(limit: Limit, steps: readonly Step[]): number {
   assert.ok("checked" in result);
   const configuration = result.checked.configurations[0]!;
   const bound = new GossipBound({ scenario: result.checked, configuration, startUs: 0 });
-  const requests = steps.map(({ node, atMs, cost, state = "reachable", skewMs = 0 }) => {
-    const others = ["a", "b", "c"].filter((one) => one !== node);
-    const peers = others.map((instance) => ({ instance, state, lagMs: 90 }));
-    const fake = { clockUs: 1_000 * (atMs + skewMs), gossip: () => ({ instance: node, peers }) };
-    const origin = bound.originOf(fake as unknown as SimulatedNode, 1_000 * atMs);
-    return { atUs: 1_000 * atMs, trueUs: 1_000 * atMs, cost, origin };
-  });
-  const isShared = steps.some(({ node }) => node === "b");
-  return Math.round(bound.findExcess(configuration.limits[0]!, requests, isShared).units);
+  const requests = steps.map(
+    ({ node, atMs, cost, state = "reachable", skewMs = 0, reachedMs = -1_000 }) => {
+      const others = ["a", "b", "c"].filter((one) => one !== node);
+      const peers = others.map((instance) => ({
+        instance,
+        state,
+        lagMs: 90,
+        sinceMs: atMs - reachedMs,
+      }));
+      const fake = { clockUs: 1_000 * (atMs + skewMs), gossip: () => ({ instance: node, peers }) };
+      const origin = bound.originOf(fake as unknown as SimulatedNode, 1_000 * atMs);
+      return { atUs: 1_000 * atMs, trueUs: 1_000 * atMs, cost, origin };
+    },
+  );
+  return Math.round(bound.findExcess(configuration.limits[0]!, requests).units);
 }
 
 const a = (atMs: number, cost: number): Step => ({ node: "a", atMs, cost });
@@ -48,9 +56,16 @@ for (const [name, limit, steps, units] of [
   ["one node has the limit", BUCKET, [a(0, 30), a(0, 1)], 1],
   ["units within the lag are allowed", WINDOW, [a(0, 30), b(199, 30)], 0],
   ["older units are not", WINDOW, [a(0, 30), b(201, 1)], 1],
-  ["a bucket has a third and a unit more", BUCKET, [a(0, 30), b(500, 15 + 11 + 1)], 1],
-  ["a debt is repaid", BUCKET, [a(0, 30), b(0, 30), a(1_000, 11 + 1)], 1],
-  ["a debt beyond the limit is forgiven", BUCKET, [a(0, 41), b(0, 41), a(1_000, 11 + 1)], 1],
+  ["a bucket has the refill of one lag more", BUCKET, [a(0, 30), b(500, 15 + 6 + 1)], 1],
+  ["a debt is repaid", BUCKET, [a(0, 30), b(0, 30), a(1_000, 6 + 1)], 1],
+  [
+    "each node's bucket is repaid",
+    BUCKET,
+    [a(0, 30), b(0, 30), b(0, 30, { node: "c" }), a(2_000, 6 + 1)],
+    1,
+  ],
+  ["a bucket need not repay the other side", BUCKET, [a(0, 30), b(500, 31, { reachedMs: 400 })], 1],
+  ["a window counts the other side", WINDOW, [a(0, 30), b(500, 1, { reachedMs: 400 })], 1],
   [
     "a sliding window forgives nothing",
     SLIDING,
@@ -79,7 +94,7 @@ for (const [capacity, cost] of [
   [4, 1],
   [20, 5],
 ] as const) {
-  test(`levelling does not drift beyond the bound in a lasting flood: cost ${cost} of ${capacity}`, async () => {
+  test(`rounding does not drift beyond the bound in a lasting flood: cost ${cost} of ${capacity}`, async () => {
     const limit = tokenBucket({ capacity, refill: `${2 * capacity}/s` });
     const scenario = scenarioOf(limit, 2, [{ rate: 100, keys: ["k"], cost }]);
     const [report] = (await simulate({ ...scenario, duration: "5m" })).configurations;

@@ -99,7 +99,7 @@ for (const [from, to, said] of wrong) {
 const REPLAY = RIGHT.replace("{ rate: 10, keys: [a, b], from: 0s }", "{ log: a.csv, cost: 2 }");
 
 test("a log is replaced with its requests, with a note about unreadable lines", () => {
-  const good = "1.25,a\n2.25,b\n".repeat(100);
+  const good = "1.25,a\n".repeat(100) + "2.25,b\n".repeat(100);
   const load = (path: string) => {
     assert.equal(path, "a.csv");
     return new TextEncoder().encode(`ms,key\n${good}later,c\n`);
@@ -128,10 +128,7 @@ const wrongLogs: readonly (readonly [written: string, said: RegExp])[] = [
     "log: a.csv, fields: { key: [] }",
     /^s.yaml:5:34: .*fields.key must be the name of a field, got a list$/,
   ],
-  [
-    "log: a.csv, fields: { key: ip }",
-    /^s.yaml:5:12: .*; line 2 has no key .* in "ip", got nothing$/,
-  ],
+  ["log: a.csv, fields: { key: ip }", /^s.yaml:5:12: .*; line 2 has no caller in "ip"$/],
   ["log: a.csv, rate: 5", /^s.yaml:5:25: traffic\[0\].rate must be left out if the stream replays/],
   [
     "log: a.csv, other: b",

@@ -153,7 +153,8 @@ test("gossip-partition: each side allows the whole limit or its share, then the 
   assert.ok(Math.abs(ratio(tenth!, 25, 40) - 2) < 0.1, `two sides: ${ratio(tenth!, 25, 40)}`);
   assert.ok(Math.abs(ratio(share, 25, 40) - 1) < 0.1, `their shares: ${ratio(share, 25, 40)}`);
   assert.ok(tenth!.messages.sentBytes > 5 * second!.messages.sentBytes);
-  assert.ok(second!.messages.sentBytes > 3 * five!.messages.sentBytes);
+  // The early reports at the start of the flood weigh more with a long interval.
+  assert.ok(second!.messages.sentBytes > 2 * five!.messages.sentBytes);
   const errorBefore = (report: ConfigurationReport) =>
     Math.max(...[0, 5, 10, 15].map((from) => Math.abs(ratio(report, from, from + 5) - 1)));
   for (const [shorter, longer] of [

@@ -5,8 +5,9 @@ import { test } from "node:test";
 import { gzipSync } from "node:zlib";
 import { parse } from "tidegate-schema";
 import { streamWithLog } from "../../src/files/replayed-logs.ts";
-import { parseInstant } from "../../src/logs/parse-instant.ts";
-import { type LogFields, readLog } from "../../src/logs/read-log.ts";
+import type { LogFields } from "../../src/logs/choose-fields.ts";
+import { readLog, streamLog } from "../../src/logs/read-log.ts";
+import { simulateLog } from "../../src/simulate-log.ts";
 
 const COMBINED = `192.0.2.1 - - [31/Jan/2026:12:00:00 +0100] "GET /a?x=1 HTTP/1.1" 200 512 "-" "agent \\"x\\""
 192.0.2.2 - jane doe [31/Jan/2026:12:00:00 +0100] "POST /b HTTP/1.1" 201 - "https://example.org/" "-"
@@ -21,7 +22,7 @@ function read(text: string, fields?: LogFields) {
 }
 
 const tuples = (log: ReturnType<typeof read>) => {
-  return log.requests.map(({ atMs, key, cost }) => [atMs, key, cost]);
+  return [...log.requests].map(({ atMs, key, cost }) => [atMs, key, cost]);
 };
 
 test("access log: callers of one second are spread, offsets apply, empty lines are skipped", () => {
@@ -195,7 +196,7 @@ test("access log: other fields can be key and cost; the path has no query", () =
   assert.deepEqual(keysOf(`${first}\n${second}`, "method"), ["GET", "POST"]);
   const costs = read(`${first}\n${second}`, { cost: "bytes" });
   assert.deepEqual(
-    costs.requests.map(({ cost }) => cost),
+    [...costs.requests].map(({ cost }) => cost),
     [512, 1],
   );
 });
@@ -232,7 +233,7 @@ test("a gzip file is unpacked, and text that is not UTF-8 is read", () => {
   );
   const log = readLog(latin1, { key: "user" });
   assert.ok("requests" in log);
-  assert.equal(log.requests[0]!.key, "M\u00fcller");
+  assert.equal([...log.requests][0]!.key, "M\u00fcller");
   const broken = readLog(Uint8Array.of(0x1f, 0x8b, 1, 2));
   assert.match(
     "wrong" in broken ? broken.wrong : "",
@@ -251,11 +252,11 @@ test("a few unreadable lines are skipped; too many are an error that names the f
       /^has 1 of 51 lines that cannot be read, more than 1 %; line 51 is ne/,
     ],
     ['\n{"time":"soon","key":"a"}', /line 2 has no time in "time" such as .*, got "soon"$/],
-    ['{"time":1}', /line 1 has no key of 1 to 65536 characters in "key", got nothing$/],
+    ['{"time":1}', /line 1 has no caller in "key"$/],
     [`{"time":1,"key":"${"x".repeat(65_537)}"}`, /line 1 has no key/],
     ['{"time":1,"key":"a","cost":1.5}', /line 1 has no whole number of units in "cost", got 1.5$/],
     ['{"time":1,"key":"a","cost":"1e999"}', /line 1 has no whole number of units/],
-    ['{"__proto__":{"key":"a"},"time":1}', /line 1 has no key/],
+    ['{"__proto__":{"key":"a"},"time":1}', /line 1 has no caller/],
     ["[]", /line 1 is neither/],
     ["", /^has no requests$/],
   ];
@@ -314,11 +315,11 @@ test("the other messages of a server are skipped, however many they are", () => 
 test("a guess about callers, times or costs is reported", () => {
   const elapsed = read("ms,caller\n0,a\n1500,a");
   assert.deepEqual(
-    [elapsed.requests[1]!.atMs, elapsed.start, elapsed.doubts],
+    [[...elapsed.requests][1]!.atMs, elapsed.start, elapsed.doubts],
     [1_500, undefined, []],
   );
   assert.match(read("time,key\n0,a").doubts.join(), /read as seconds/);
-  assert.match(read("ms,user\n0,a").doubts.join(), /names no callers/);
+  assert.match(read("ms\n0").doubts.join(), /names no callers/);
   assert.match(read("ms,key,cost\n0,a,7").doubts.join(), /has a field "cost"/);
   assert.match(read("ms,key,n\n0,a,7\n1,a,", { cost: "n" }).doubts.join(), /without the field "n"/);
   assert.match(read("ms,key\n0,a\n60000,a").doubts.join(), /whole minutes/);
@@ -332,7 +333,7 @@ test("neither a file of grep, nor a virtual host, nor a line of Go is the caller
     `my.log.example:443 ${line}`,
     '{"ts":1769860800.5,"caller":"web/main.go:90","ip":"192.0.2.1"}',
   ])
-    assert.equal(read(text).requests[0]!.key, "192.0.2.1");
+    assert.equal([...read(text).requests][0]!.key, "192.0.2.1");
 });
 
 test("IP addresses in a chosen field are counted as the middleware counts them", () => {
@@ -341,29 +342,41 @@ test("IP addresses in a chosen field are counted as the middleware counts them",
   assert.deepEqual([...callers.keys()], ["192.0.2.1", "2001:db8::/64", "a, b"]);
 });
 
-const NOON_MS = 1_769_860_800_000;
-for (const [written, ms] of [
-  ["2026-01-31T12:00:00Z", NOON_MS],
-  ["2026-01-31 13:00:00.25+01:00", NOON_MS + 250],
-  ["2026-01-31T12:00", NOON_MS],
-  ["2026-01-31T06:30:00,5-0530", NOON_MS + 500],
-  ["31/Jan/2026:12:00:00 +0000", NOON_MS],
-  ["29/Feb/2024:00:00:00 +0000", 1_709_164_800_000],
-  ["1970-01-01T00:00:00Z", 0],
-  [NOON_MS, NOON_MS],
-  [NOON_MS / 1_000, NOON_MS],
-  [`${NOON_MS}000`, NOON_MS],
-  ["1769860800.5", NOON_MS + 500],
-  [1.7698608e18, NOON_MS],
-  ["2026-01-31t11:59:60.000125z", NOON_MS + 0.125],
-  ["2026-01-31T11:59:61Z", undefined],
-  ["2026-01-31T25:00:00Z", undefined],
-  ["2026-13-01T00:00:00Z", undefined],
-  ["31/Foo/2026:12:00:00 +0000", undefined],
-  ["yesterday", undefined],
-  [-1, undefined],
-  [Number.NaN, undefined],
-  [null, undefined],
-] as const) {
-  test(`the instant ${JSON.stringify(written)}`, () => assert.equal(parseInstant(written), ms));
-}
+test("a stream may be cut at any byte, and each file has its own header", async () => {
+  const files: Record<string, Buffer> = {
+    a: Buffer.from("\ufeffms,key\r\n1,M\u00fcller"),
+    b: gzipSync("key,ms\nb,2\n,3\n"),
+    empty: Buffer.of(),
+    cut: gzipSync(COMBINED).subarray(0, 30),
+  };
+  async function* open(file: string) {
+    for (const byte of files[file]!) yield Uint8Array.of(byte);
+  }
+  const log = await streamLog(["a", "empty", "b"], open, {});
+  assert.ok("requests" in log);
+  assert.deepEqual([...log.callers.keys()], ["M\u00fcller", "b"]);
+  assert.match(log.firstSkipped!, /^line 3 of b has no caller/);
+  assert.deepEqual(await streamLog(["a", "cut"], open, {}), {
+    wrong: "cannot be read: unexpected end of file",
+    file: "cut",
+  });
+});
+
+test("a wholly unsorted log of several runs is sorted stably, each time it is iterated", () => {
+  const rows = Array.from(
+    { length: 270_000 },
+    (_, n) => [(n * 7_919) % 50_021, `k${n % 7}`, n] as const,
+  );
+  const log = read(`ms,key,n\n${rows.join("\n")}`, { time: "ms", cost: "n" });
+  const expected = rows.sort((a, b) => a[0] - b[0]).join();
+  for (const pass of ["first", "second"]) assert.ok(tuples(log).join() === expected, pass);
+});
+
+test("--nodes rejects a log above its bound, with a remedy", async () => {
+  const log = read(COMBINED);
+  const large = { ...log, requests: { ...log.requests, length: 5_000_001 } };
+  await assert.rejects(
+    simulateLog(large, { name: "a", policy: { limits: [] }, nodes: 2, onStart() {} }),
+    /--nodes.* takes at most 5,000,000 requests.*leave it out/,
+  );
+});

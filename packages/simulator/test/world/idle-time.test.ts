@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { slidingWindow, tokenBucket } from "tidegate";
-import { requireScenario, runScenario } from "../../src/simulate.ts";
+import { requireScenario, runNodes, runScenario } from "../../src/simulate.ts";
 
 /** Three callers send 40 requests in four seconds, once a minute. */
 const requests = Array.from({ length: 600 }, (_, n) => ({
@@ -28,9 +28,8 @@ for (const [name, configuration] of Object.entries({
     const run = async (isReplay: boolean) => {
       let steps = 0;
       const onProgress = () => void steps++;
-      const report = await runScenario(
-        { ...scenario, isReplay },
-        { onProgress, hasChecks: isReplay },
+      const report = await runScenario({ ...scenario, isReplay }, { onProgress }, (subject) =>
+        runNodes(subject, { hasChecks: isReplay }),
       );
       const { denied, storeCalls, messages, verdicts } = report.configurations[0]!;
       assert.deepEqual(

@@ -6,7 +6,7 @@ import type { Decision } from "../decisions/decision.ts";
 import type { CheckRequest, Limiter, Requests, ScheduleOptions, Work } from "../limiter.ts";
 import { IS_WORKER } from "../platform/node-module.ts";
 import { memoize } from "../policy/memoize.ts";
-import { type ReserveHints, toRequestList } from "../policy/request.ts";
+import { type QueueHints, type ReserveHints, toRequestList } from "../policy/request.ts";
 import { systemTimer } from "../runtime/system.ts";
 
 /** In real time, whatever the limiter's timer is: the release is on its way through a network. */
@@ -68,7 +68,7 @@ export function scheduleSoon(
   limiter: Limiter,
   requests: Requests,
   work: Work<unknown>,
-  { signal }: Pick<ScheduleOptions, "signal">,
+  { signal, maxQueueMs }: Pick<ScheduleOptions, "signal"> & QueueHints,
 ): Promise<Decision> {
   const schedule: (...all: [Requests, Work<unknown>, object, unknown]) => Promise<Decision> =
     limiter.schedule.bind(limiter);
@@ -77,6 +77,6 @@ export function scheduleSoon(
       leave?.();
       return work(...all);
     };
-    return schedule(requests, run, { retry: false, signal }, hints);
+    return schedule(requests, run, { retry: false, signal }, { ...hints, maxQueueMs });
   });
 }

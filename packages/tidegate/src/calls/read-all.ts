@@ -3,7 +3,7 @@
 import type { CallOptions, KeyRequest } from "../limiter.ts";
 import { isList, validateRequests } from "../policy/request.ts";
 import type { Scheduler } from "../ports/scheduler.ts";
-import { runCall } from "./call-context.ts";
+import { runCall } from "./abort.ts";
 
 const BATCH = 100;
 

@@ -7,10 +7,11 @@ import { slidingWindow } from "../algorithms/sliding-window/definition.ts";
 import { createLimiter } from "../create-limiter.ts";
 import type { Decision } from "../decisions/decision.ts";
 import { isUnavailable, OVERLOADED, TidegateError } from "../errors.ts";
-import type { CheckRequest, Limiter } from "../limiter.ts";
+import type { CheckRequest, HintedLimiter, Limiter } from "../limiter.ts";
 import { MAX_DURATION_MS } from "../options/duration.ts";
 import { MAX_UNITS, optionError, validateOptions, validateWord } from "../options/options.ts";
 import type { PolicyOptions } from "../policy/policy-options.ts";
+import { SHORT_QUEUE } from "../policy/request.ts";
 import { identityOf, type Store, unwrapStore } from "../ports/handles.ts";
 import { isDevServer } from "../runtime/host.ts";
 import { emitWarning } from "../runtime/warnings.ts";
@@ -138,7 +139,11 @@ export class Counter {
     rule: HitRule,
   ): Promise<Decision & { readonly hits: number }> {
     const request = this.#buildRequest(key, rule);
-    let decision = await this.#limiter[method](request).catch(this.#ignoreOutage);
+    const answer =
+      method === "check"
+        ? (this.#limiter as HintedLimiter).check(request, undefined, SHORT_QUEUE)
+        : this.#limiter[method](request);
+    let decision = await answer.catch(this.#ignoreOutage);
     if (decision === undefined || decision.source === "fail-open") {
       if (this.#options.onStoreFailure === "error")
         throw new TidegateError(

@@ -2,9 +2,11 @@
 // API, and may change in any release.
 
 export { type CompiledLimit, isBucket } from "../algorithms/dispatch.ts";
-export { contextOf, runCall } from "../calls/call-context.ts";
+export { runCall } from "../calls/abort.ts";
+export { contextOf } from "../calls/call-context.ts";
 export { type Joinable, joinableOf } from "../calls/joinable.ts";
 export { resetInStore } from "../calls/key-calls.ts";
+export { OpenCalls } from "../calls/open-calls.ts";
 export type { PolicyEditor, PolicyEntries } from "../calls/policy-entries.ts";
 export { createQueuePositions } from "../calls/queue-positions.ts";
 export { readingAll } from "../calls/read-all.ts";
@@ -16,7 +18,8 @@ export { CallQueue, type QueuedKind } from "../coordination/central/call-queue.t
 export { Circuit } from "../coordination/central/circuit.ts";
 export { FailureAnswers } from "../coordination/central/failure-answers.ts";
 export { PatientReads } from "../coordination/central/patient-reads.ts";
-export { PendingCall, Timeout, type Timing } from "../coordination/central/timeout.ts";
+export { PendingCall } from "../coordination/central/pending-call.ts";
+export { Timeout, type Timing } from "../coordination/central/timeout.ts";
 export { validateGossip } from "../coordination/gossip/gossip-options.ts";
 export { shareStore } from "../coordination/share-store.ts";
 export { combineDecisions, withDegraded } from "../decisions/combine.ts";
@@ -31,6 +34,7 @@ export { costOf, unitsOf } from "../policy/limit-set.ts";
 export type { Policy } from "../policy/policy.ts";
 export {
   fieldsOf,
+  type QueueHints,
   rejectOtherFields,
   requestsOf,
   toRequestList,

@@ -67,7 +67,7 @@ export { asTrustAnchors } from "../options/trust-anchors.ts";
 export { groupBy } from "../platform/es2024.ts";
 export type { CompiledPolicy } from "../policy/compile-policy.ts";
 export { compilePolicy, readPolicy } from "../policy/coordination-rules.ts";
-export { countedKey } from "../policy/counted-key.ts";
+export { countedKey, ownCopy } from "../policy/counted-key.ts";
 export {
   followId,
   followLimits,

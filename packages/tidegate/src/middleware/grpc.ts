@@ -80,12 +80,9 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
   if (wrong !== undefined)
     throw optionError("methods", 'keyed by paths such as "/shop.Orders/Create"', wrong);
   const guardOf = createNamedRoutes(defaults, methods, (routeOptions: MethodOptions) =>
-    createCallGuard(
-      routeOptions,
-      clientIp,
-      (result) => Number.isInteger(Object(result).code),
-      HEADER_OPTIONS,
-    ),
+    createCallGuard(routeOptions, clientIp, (result) => Number.isInteger(Object(result).code), {
+      extraOptions: HEADER_OPTIONS,
+    }),
   );
   return ({ path }, transport) => {
     const decide = guardOf(path);

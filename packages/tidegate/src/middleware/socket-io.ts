@@ -102,7 +102,7 @@ export function limitMessages<Name extends string>(
 ): (socket: Socket, next?: never) => void {
   const { events, ...defaults } = { ...options };
   const guardOf = createNamedRoutes(defaults, events, (routeOptions: EventOptions) =>
-    createCallGuard(routeOptions, clientIp, isAnswer),
+    createCallGuard(routeOptions, clientIp, isAnswer, { hasBacklog: true }),
   );
   return (socket, misplaced?: (error: Error) => void) => {
     // Socket.IO skips io.use() for a recovered connection.

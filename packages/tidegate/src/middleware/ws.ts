@@ -73,7 +73,7 @@ export function limitConnections<Name extends string>(
     options,
     clientIp,
     (result) => Number.isInteger(Object(result).status) && requireJson(Object(result).body),
-    HEADER_OPTIONS,
+    { extraOptions: HEADER_OPTIONS },
   );
   return async ({ req }, done) => {
     const exchange = new ManualExchange();
@@ -113,6 +113,7 @@ export function limitMessages<Name extends string>(
     options,
     clientIp,
     (result) => typeof result === "string" || ArrayBuffer.isView(result),
+    { hasBacklog: true },
   );
   async function deliver(message: WsMessage, exchange: ManualExchange<WsOutcome>) {
     try {

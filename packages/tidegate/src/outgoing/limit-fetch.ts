@@ -1,6 +1,6 @@
 // A fetch for somebody else's API: it waits for its turn, follows the API's headers, and retries a denial.
 
-import { untilAborted } from "../calls/call-context.ts";
+import { untilAborted } from "../calls/abort.ts";
 import type { CheckRequest, KeyRequest, Reservation } from "../limiter.ts";
 import type { ByRequest } from "../middleware/core/options.ts";
 import { denialProblem, PROBLEM_HEADERS } from "../middleware/core/problem-details.ts";

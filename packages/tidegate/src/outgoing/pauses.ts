@@ -1,7 +1,7 @@
 // Follows another API's rate limit: blocks a key for all processes when a response says that its quota is used up.
 
 import { isPermits } from "../algorithms/dispatch.ts";
-import { untilAborted } from "../calls/call-context.ts";
+import { untilAborted } from "../calls/abort.ts";
 import type { KeyRequest, Limiter } from "../limiter.ts";
 import { reportError } from "../middleware/core/call-guard.ts";
 import { reportOnce } from "../middleware/core/misuse.ts";

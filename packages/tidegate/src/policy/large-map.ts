@@ -1,35 +1,58 @@
-// A map that grows without a long pause. A Map copies all its entries when it is full: 14 ms for 65,536 strings.
+// A map that grows without a long pause. V8 copies a whole Map in one step when it is full, or when enough of its keys
+// were deleted: 160 ms for a million. So only the first keys go into one Map, and the others into many, by a hash.
 
-const PART_SIZE = 16_384;
+const FIRST_KEYS = 32_768;
+const SHARDS = 256;
+const FNV_PRIME = 16_777_619;
 
-/** Its order is that of insertion, until an entry is deleted. */
-export class LargeMap<Value extends object> {
-  readonly #parts: Map<string, Value>[] = [];
+/** It keeps the order of insertion only while it is small. No value may be undefined. */
+export class LargeMap<Value, Key extends string | number = string> {
+  readonly #first = new Map<Key, Value>();
+  readonly #shards: Map<Key, Value>[] = [];
+  #inShards = 0;
 
   get size(): number {
-    return this.#parts.reduce((sum, { size }) => sum + size, 0);
+    return this.#first.size + this.#inShards;
   }
 
-  get(key: string): Value | undefined {
-    for (const part of this.#parts) {
-      const value = part.get(key);
-      if (value !== undefined) return value;
+  get(key: Key): Value | undefined {
+    return this.#first.get(key) ?? (this.#inShards > 0 ? this.#shardOf(key).get(key) : undefined);
+  }
+
+  set(key: Key, value: Value): this {
+    const first = this.#first;
+    if ((this.#inShards === 0 && first.size < FIRST_KEYS) || first.has(key)) first.set(key, value);
+    else {
+      const shard = this.#shardOf(key);
+      const { size } = shard;
+      this.#inShards += shard.set(key, value).size - size;
     }
-    return undefined;
+    return this;
   }
 
-  set(key: string, value: Value): void {
-    const parts = this.#parts;
-    const part = parts.find((part) => part.has(key)) ?? parts.find(({ size }) => size < PART_SIZE);
-    if (part === undefined) parts.push(new Map([[key, value]]));
-    else part.set(key, value);
+  delete(key: Key): void {
+    if (this.#first.delete(key) || this.#inShards === 0) return;
+    if (this.#shardOf(key).delete(key)) this.#inShards -= 1;
   }
 
-  delete(key: string): void {
-    for (const part of this.#parts) part.delete(key);
+  *entries(): Generator<[Key, Value], undefined> {
+    yield* this.#first;
+    for (const shard of this.#shards) yield* shard;
   }
 
   *values(): Generator<Value> {
-    for (const part of this.#parts) yield* part.values();
+    yield* this.#first.values();
+    for (const shard of this.#shards) yield* shard.values();
+  }
+
+  #shardOf(key: Key): Map<Key, Value> {
+    while (this.#shards.length < SHARDS) this.#shards.push(new Map());
+    const text = String(key);
+    let hash = 0;
+    for (let at = 0; at < text.length; at += 1)
+      hash = Math.imul(hash ^ text.charCodeAt(at), FNV_PRIME);
+    const place = (hash >>> 0) / 2 ** 32;
+    // The first shard gets three times as many keys as the last, so that they do not all grow at the same moment.
+    return this.#shards[Math.floor((SHARDS * place * (1 + place)) / 2)]!;
   }
 }

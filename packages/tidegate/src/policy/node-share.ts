@@ -45,7 +45,7 @@ function createShare(policy: Policy, nodes: number, cost: number): Policy {
 
 /** Enlarges a share for one cost. Its rule stays the same, and so does its count. */
 function withRoom(part: CompiledLimit, cost: number): CompiledLimit {
-  if (isBucket(part)) return { ...part, ...bucketOf({ ...part, capacity: cost }) };
+  if (isBucket(part)) return { ...part, ...bucketOf({ ...part, capacity: cost }), rule: part.rule };
   // A window leaves the decision to its bucket: a sliding one takes up to two lengths to become empty.
   return { ...part, limit: isQuota(part) ? cost + part.limit : cost };
 }
@@ -55,12 +55,12 @@ function withRoom(part: CompiledLimit, cost: number): CompiledLimit {
  * costs it holds two shares, which is the most that the window allows at once.
  */
 function buildDebtBucket({ limit, windowUs }: CompiledLimit, cost: number): CompiledLimit {
-  const capacity = cost > limit ? cost : 2 * limit;
   // Named by its rate, so that the units of a larger share do not become the debt of a smaller one.
   const name = `debt-${limit}-${windowUs}`;
-  return {
+  const bucket: CompiledLimit = {
     algorithm: "token-bucket",
-    ...bucketOf({ name, capacity, units: limit, periodUs: windowUs }),
+    ...bucketOf({ name, capacity: 2 * limit, units: limit, periodUs: windowUs }),
     id: name,
   };
+  return cost > limit ? withRoom(bucket, cost) : bucket;
 }

@@ -51,8 +51,17 @@ export type Held = { readonly id: string; readonly ttlMs?: number | undefined } 
   | { readonly requests: readonly CheckRequest[] }
 );
 
+/** A third argument of `check` and `reserve`, for middlewares. */
+export interface QueueHints {
+  /** How long the call may wait for a busy store, unless its timeout is longer. Default: the limiter's time. */
+  readonly maxQueueMs?: number | undefined;
+}
+
+/** For an incoming request. It holds memory while it waits, and its client soon gives up. */
+export const SHORT_QUEUE: QueueHints = { maxQueueMs: 500 };
+
 /** A third argument of `reserve`, for schedule() and for the client of the service. */
-export interface ReserveHints {
+export interface ReserveHints extends QueueHints {
   /** The caller waits after a denial, which therefore starts no block. It takes turns with other callers that wait. */
   readonly waiter?: WaiterHint | undefined;
   /**

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { describe, it, type TestContext } from "node:test";
 import { tokenBucket } from "tidegate";
 import { wrapStore } from "tidegate/internal";
+import { partsOf } from "../../src/ports/parts.ts";
 import { DOWN, failingStore } from "./contract-faults.ts";
 import {
   byUser,
@@ -138,6 +139,14 @@ export function testCalls(name: string, serve: ServeCalls): void {
       await timer.untilWaiting(1);
       await timer.advanceMs(2_000);
       assert.deepEqual([await staying, handled()], [200, 2]);
+    });
+
+    it("lets a check queue for half a second, unless it is for a message", async (t) => {
+      const { status, store } = await start(t, { policy: ["api", "login"], key: {} });
+      const run = t.mock.method(store, "run");
+      await status();
+      const [part] = partsOf(run.mock.calls[0]!.arguments[0]);
+      assert.equal(part!.maxQueueMs, name.endsWith("messages") ? undefined : 500);
     });
 
     it("holds a permit until the call ends or the client disconnects", async (t) => {

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import type { Decision } from "tidegate";
+import { eventually } from "tidegate-test-support/eventually";
 import { byUser, createSetup, get, pipeline, type Serve } from "./contract-setup.ts";
 
 export function describeQueues(serve: Serve): void {
@@ -72,6 +73,21 @@ export function describeQueues(serve: Serve): void {
     await timer.untilWaiting(0);
     await timer.advanceMs(5_000);
     assert.equal(server.handled(), 1);
+  });
+
+  it("starts no handler for a client that left while its check queued", async () => {
+    const { limiter, store } = createSetup();
+    const server = await serve({ guards: [{ limiter, policy: ["api", "login"] }] });
+    const release = store.hold("take");
+    const connection = await pipeline(server, 1);
+    await store.untilAsked("take", 1);
+    connection.destroy();
+    await server.untilClosed(1);
+    // A check counts as queued after 50 ms of real time.
+    const leftAt = performance.now();
+    await eventually(() => assert.ok(performance.now() - leftAt > 50));
+    release();
+    assert.deepEqual([(await get(server)).status, server.handled()], [200, 1]);
   });
 
   it("passes requests with a cost of 0 at once", async () => {

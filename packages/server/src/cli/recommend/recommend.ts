@@ -23,8 +23,8 @@ interface RecommendFlags extends LogFields {
 type Recommendation = Awaited<ReturnType<typeof evaluate>>;
 
 /** @throws CommandError if the log or an option is wrong. */
-export async function recommend(file: string, flags: RecommendFlags, context: Context) {
-  const result = await evaluate(file, flags, context).catch((error: unknown) => {
+export async function recommend(files: readonly string[], flags: RecommendFlags, context: Context) {
+  const result = await evaluate(files, flags, context).catch((error: unknown) => {
     throw new CommandError(messageOf(error));
   });
   const json = `${printable(JSON.stringify(result))}\n`;
@@ -32,13 +32,13 @@ export async function recommend(file: string, flags: RecommendFlags, context: Co
   return EXIT.ok;
 }
 
-async function evaluate(file: string, flags: RecommendFlags, context: Context) {
+async function evaluate(files: readonly string[], flags: RecommendFlags, context: Context) {
   const { algorithm, window, policy } = flags;
   const windowMs = parseDuration("--window", window);
   validateName("--policy", policy);
   const { stderr } = context;
-  const { log } = await openLog(file, flags, context);
-  const durationMs = log.requests.at(-1)!.atMs;
+  const { log } = await openLog(files, flags, context);
+  const { durationMs } = log;
   if (log.hasWholeSeconds && windowMs < 1_000)
     stderr.write(
       `warning: the log has whole seconds, so the limits for --window ${window} are guesses\n`,
@@ -47,8 +47,7 @@ async function evaluate(file: string, flags: RecommendFlags, context: Context) {
     stderr.write(
       `warning: the log is shorter than --window ${window}, so the limits are too low\n`,
     );
-  const byRequest = findCallers(log, windowMs);
-  const callers = new Set(byRequest);
+  const callers = await withProgress(stderr, (report) => findCallers(log, windowMs, report));
   const limitOf = (units: number) => {
     const options =
       algorithm === "token-bucket"
@@ -58,7 +57,7 @@ async function evaluate(file: string, flags: RecommendFlags, context: Context) {
   };
   const steps = flags.ladder ?? chooseSteps(callers);
   const ladder = await withProgress(stderr, (report) =>
-    replayLadder(log, byRequest, { steps, limitOf, report }),
+    replayLadder(log, callers, { steps, limitOf, report }),
   );
   const chosen = ladder.findLast((rung) => 100 * rung.deniedCallers <= flags.deny * callers.size);
   return {
@@ -68,17 +67,17 @@ async function evaluate(file: string, flags: RecommendFlags, context: Context) {
     ladder,
     recommended: chosen?.units ?? null,
     command: chosen ? formatCommand(policy, chosen) : null,
-    simulateCommand: chosen ? writeSimulateCommand(file, flags, chosen) : null,
+    simulateCommand: chosen ? writeSimulateCommand(files, flags, chosen) : null,
   };
 }
 
-function writeSimulateCommand(file: string, flags: LogFields, { limit }: Rung): string {
+function writeSimulateCommand(files: readonly string[], flags: LogFields, { limit }: Rung): string {
   const inShell = (word: string) =>
     /^[\w./:@-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
   const fields = (["key", "cost", "time"] as const).map((name) =>
     flags[name] ? ` --${name} ${inShell(flags[name])}` : "",
   );
-  return `tidegate simulate ${inShell(file)} --limit "${writeLimit(limit)}"${fields.join("")}`;
+  return `tidegate simulate ${files.map(inShell).join(" ")} --limit "${writeLimit(limit)}"${fields.join("")}`;
 }
 
 function formatCommand(policy: string, { limit }: Rung): string {

@@ -6,7 +6,7 @@ import { compilePolicy, messageOf, unknownName } from "tidegate/internal/options
 import { type LogFields, simulateLog } from "tidegate-simulator";
 import { parseLimit } from "../admin/limit-option.ts";
 import { CommandError, type Context } from "../context.ts";
-import { openLog } from "../open-log.ts";
+import { nameLog, openLog } from "../open-log.ts";
 import { withProgress } from "../progress.ts";
 import { reportProblems } from "../report-problems.ts";
 
@@ -24,15 +24,15 @@ export interface LogFlags extends LogFields {
  * Prints a description of the log, and replays it.
  * @throws CommandError if the log or an option is wrong.
  */
-export async function replayLog(file: string, flags: LogFlags, context: Context) {
+export async function replayLog(files: readonly string[], flags: LogFlags, context: Context) {
   if (flags.nodes === undefined && (flags.sticky || flags.coordination))
     throw new CommandError(`${flags.sticky ? "--sticky" : "--coordination"} needs --nodes`);
   const policy = flags.limit ? parseLimits(flags.limit) : await findPolicy(flags, context);
-  const { log, warnings } = await openLog(file, flags, context);
+  const { log, warnings } = await openLog(files, flags, context);
   const report = await withProgress(context.stderr, (onProgress) =>
     simulateLog(log, {
       ...flags,
-      name: basename(file),
+      name: basename(nameLog(files)),
       policy,
       coordinations: flags.coordination,
       onStart: (lines) => context.stdout.write(`\n${lines.map((line) => `  ${line}\n`).join("")}`),

@@ -24,8 +24,8 @@ import { type LogFlags, replayLog } from "./replay-log.ts";
 
 /** Options of `tidegate simulate`. */
 export interface SimulateFlags extends LogFlags {
-  /** A file, or the name of a scenario that is part of the package. */
-  readonly scenario?: string | undefined;
+  /** The files of a log, or one scenario: a file, or a name from the package. */
+  readonly files: readonly string[];
   readonly list?: boolean;
   /** The paths of the report in these formats. */
   readonly json?: string;
@@ -53,7 +53,7 @@ export async function simulate(options: SimulateFlags, context: Context): Promis
     return EXIT.ok;
   }
   const run = options.limit || options.policy ? replayLog : runFile;
-  const result = await run(options.scenario!, options, context);
+  const result = await run(options.files, options, context);
   if (result === undefined) return EXIT.unusable;
   stdout.write(formatReport(result.report, stdout.columns).replace(/[^\n]+/g, printable));
   const report = { ...result.report, notes: [...result.warnings, ...result.report.notes] };
@@ -72,11 +72,13 @@ export async function simulate(options: SimulateFlags, context: Context): Promis
   return code;
 }
 
-async function runFile(name: string, options: SimulateFlags, context: Context) {
+async function runFile(files: readonly string[], options: SimulateFlags, context: Context) {
   const flag = LOG_FLAGS.find((flag) => options[flag] !== undefined);
   if (flag !== undefined)
     throw new CommandError(`--${flag} applies only to an access log`, LOG_REMEDY);
-  const read = load(name, context);
+  if (files.length > 1 || files[0] === "-")
+    throw new CommandError("a scenario is a single file", LOG_REMEDY);
+  const read = load(files[0]!, context);
   if (read === undefined) return undefined;
   const { scenario, notes } = read;
   const seeded = options.seed === undefined ? scenario : { ...scenario, seed: options.seed };

@@ -28,7 +28,7 @@ function prepare() {
 test("the ladder comes from the log, and its command adds a shadow policy", async (context) => {
   const page = readFileSync(new URL("../../../../../docs/admin.md", import.meta.url), "utf8");
   const { stdout, stderr } = await prepare()(/^tidegate recommend .*/m.exec(page)![0]);
-  assert.equal(stderr, "");
+  assert.match(stderr, /^warning: .* has keys such as "quiet0".*\n$/);
   assert.match(stdout, /^316 requests of 100 callers/);
   assert.match(stdout, /^ {2}100 +0 % \(0\) +0 % \(0\)$/m);
   assert.match(stdout, /^> 20 +1 % \(1\) +25.3 % \(80\)$/m);
@@ -71,7 +71,7 @@ test("wrong input is named", async () => {
   for (const [line, message, expected = 2] of [
     ["missing.log", /the log "missing.log" cannot be read/],
     ["other.log", /line 1 is neither JSON/],
-    ["access.log --key user", /has no key .* in "user"/],
+    ["access.log --key user", /has no caller in "user"/],
     ["access.log --cost tokens", /"access.log" has requests without the field "tokens"/, 0],
     ["access.log --window soon", /--window must be/],
     ["access.log --window 1d", /shorter than --window 1d/, 0],

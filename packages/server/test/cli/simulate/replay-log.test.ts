@@ -1,7 +1,10 @@
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { gzipSync } from "node:zlib";
+import Fastify from "fastify";
 import { systemTimers } from "tidegate-control/base";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
@@ -117,9 +120,45 @@ test("a scenario replays all of its log, or says how much it has left out", asyn
   assert.match(await simulate(`duration: 1s, traffic: [${burst}]`), /Denied requests +10\n/);
 });
 
+test("several files and the standard input give the report of one file", async () => {
+  const part = (rest: number) => log.filter((_, n) => n % 3 === rest).join("");
+  writeFileSync(join(directory, "web.log"), part(2));
+  writeFileSync(join(directory, "web.log.1.gz"), gzipSync(part(0)));
+  const program = join(import.meta.dirname, "../../../bin/tidegate.js");
+  for (const command of [
+    ["recommend"],
+    ["simulate", "--limit", "sliding-log limit=99 window=1m"],
+  ]) {
+    const files = ["web.log", "web.log.1.gz", "-"];
+    const stdout = execFileSync(
+      process.execPath,
+      ["--conditions=@tidegate/source", program, ...command, ...files],
+      { cwd: directory, input: gzipSync(part(1)), encoding: "utf8" },
+    );
+    const whole = await runHere([...command, "access.log"], {}, directory);
+    assert.equal(stdout.replace(files.join(" "), "access.log"), whole.stdout);
+  }
+});
+
+test("in Fastify's own log, each request counts once, for its client", async () => {
+  const written: string[] = [];
+  const app = Fastify({ logger: { stream: { write: (line) => written.push(line) } } });
+  app.get("/", async (request) => request.log.info({ key: "avatar.png", ms: 3 }, "loaded"));
+  app.get("/broken", () => Promise.reject(new Error("broken")));
+  for (let client = 0; client < 20; client += 1)
+    for (const url of ["/", "/broken", "/missing"])
+      await app.inject({ url, remoteAddress: `192.0.2.${client}` });
+  await app.close();
+  writeFileSync(join(directory, "fastify.log"), written.join(""));
+  const { stdout } = await run('simulate fastify.log --limit "sliding-log limit=3 window=1h"');
+  assert.match(stdout, /Read: 60 requests of 20 callers.*Denied: 0 of/s);
+});
+
 test("wrong input gets a remedy", async () => {
   for (const [line, message] of [
     ["access.log", /is a log.*--limit/s],
+    ["access.log access.log", /a single file.*--limit/s],
+    ["access.log lost.log --policy login", /"lost.log" cannot be read: there is no such file/],
     ["attacker --nodes 3", /--nodes applies only to an access log/],
     ["access.log --policy logn", /logn.*login/],
     ["access.log --policy login --sticky", /--sticky needs --nodes/],
@@ -144,4 +183,12 @@ test("progress appears after two seconds, and only on a terminal", async (t) => 
     });
     assert.deepEqual(texts, isTTY ? ["\r\x1b[K  gossip: 50 %", "\r\x1b[K"] : []);
   }
+});
+
+test("a file that is named twice counts once", async () => {
+  const limit = '--limit "sliding-log limit=3 window=1h"';
+  const once = await run(`simulate access.log ${limit}`);
+  const twice = await run(`simulate access.log access.log ${limit}`);
+  assert.match(once.stdout, /Denied: /);
+  assert.equal(twice.stdout, once.stdout);
 });

@@ -15,8 +15,8 @@ import { query } from "./support.ts";
 const FILE = "port-0/tidegate.db";
 const hasRows = (file: string, table: string) => query(file, `SELECT 1 FROM ${table}`).length > 0;
 
-const policies = (limit: number, window = "36500d") => `policies:
-  quota: { limits: [{ algorithm: fixed-window, limit: ${limit}, window: ${window} }] }
+const policies = (limit: number) => `policies:
+  quota: { limits: [{ algorithm: fixed-window, limit: ${limit}, window: 36500d }] }
   jobs: { limits: [{ algorithm: concurrency, limit: 1, ttl: 1h }] }
 `;
 
@@ -85,7 +85,7 @@ test("counts, ids and permits outlast a stop, a kill, and a change of the limit"
   });
   await second.stop("SIGKILL");
 
-  const third = await serve(t, directory, policies(2_000, "36000d"));
+  const third = await serve(t, directory, policies(2_000));
   assert.equal(await third.take(1), 1_376);
   await third.stop("SIGTERM");
 });

@@ -13,13 +13,20 @@ export class BackgroundCalls {
   /** For checks that wait for one of these calls. Their timeouts open the circuit, but only if the store is silent. */
   readonly waiters: ResultCounter;
 
-  constructor(circuit: ResultCounter, checkTimeoutMs: number, options: TimeoutOptions) {
+  constructor(
+    circuit: ResultCounter & { readonly isUnreachable: boolean },
+    checkTimeoutMs: number,
+    options: TimeoutOptions,
+  ) {
     const { clock } = options;
     const isRecent = (instant: number) => clock.now() - instant <= 1_000 * checkTimeoutMs;
     let succeededAt = Number.NEGATIVE_INFINITY;
     this.timeout = new Timeout(MAX_TIMEOUT_MS, options, {
       get generation() {
         return circuit.generation;
+      },
+      get isOpen() {
+        return circuit.isUnreachable;
       },
       succeeded(generation, startedAt = clock.now()) {
         if (!isRecent(startedAt)) return circuit.answeredLate?.(startedAt);

@@ -54,11 +54,6 @@ export class Circuits {
     return this.of(parts[0]!.policy, parts[0]!.key, timeoutMs);
   }
 
-  /** Returns a promise for each queue whose calls still need the store. */
-  drain(): Promise<void>[] {
-    return this.#all.flatMap(({ queue }) => queue.drain() ?? []);
-  }
-
   /** Stops all probes for good. */
   stop(): void {
     this.#stopped = true;

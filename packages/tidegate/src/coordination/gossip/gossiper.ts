@@ -153,7 +153,6 @@ export class Gossiper {
       eachRound();
     });
     cluster.round += 1;
-    cluster.nextRoundAt = now + 1_000 * nextMs;
     replica.own.asOf = now;
     publisher.publish(now);
     peers.refresh(now);

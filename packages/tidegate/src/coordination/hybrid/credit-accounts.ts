@@ -2,6 +2,7 @@
 
 import type { Decision } from "../../decisions/decision.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
+import { LargeMap } from "../../policy/large-map.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { nameOfPart } from "../../ports/parts.ts";
 import type { Part, StoreContext } from "../../ports/store.ts";
@@ -33,7 +34,7 @@ interface DueAccounts {
 
 export class CreditAccounts {
   readonly #options: CreditOptions;
-  readonly #accounts = new Map<string, CreditAccount>();
+  readonly #accounts = new LargeMap<CreditAccount>();
   #sweep = this.#accounts.entries();
   #bytes = 0;
   #isClosed = false;

@@ -58,16 +58,23 @@ export class CreditStore implements PolicyStore {
     this.#startedAt = options.clock.steady();
   }
 
-  decide(policy: Policy, key: string, cost: number, consume: boolean): Eventual<Decision> {
+  decide(
+    policy: Policy,
+    key: string,
+    cost: number,
+    consume: boolean,
+    maxQueueMs?: number,
+  ): Eventual<Decision> {
     if (!policy.leasable) this.#lostSavings.reportLimits(policy);
-    if (policy.maxOvershoot === 0) return this.#leases.decide(policy, key, cost, consume);
-    const part = { policy, key, cost };
+    if (policy.maxOvershoot === 0)
+      return this.#leases.decide(policy, key, cost, consume, maxQueueMs);
+    const part = { policy, key, cost, maxQueueMs };
     if (!consume || cost === 0)
-      return this.#peekDenial(part) ?? this.#leases.decide(policy, key, cost, consume);
+      return this.#peekDenial(part) ?? this.#leases.decide(policy, key, cost, consume, maxQueueMs);
     if (this.#hasCredit(policy))
       return this.decideNow(policy, key, cost) ?? this.#decideLater(part);
     this.#accounts.payNow(part);
-    return this.#leases.decide(policy, key, cost, true);
+    return this.#leases.decide(policy, key, cost, true, maxQueueMs);
   }
 
   /** Sends the debt and the request together. If the debt takes the store's last units, the request gets credit. */
@@ -215,10 +222,12 @@ export class CreditStore implements PolicyStore {
         ? (this.takeNow(parts) ?? this.#takeLater(parts))
         : this.#askStore(command);
     if (command.kind === "reset") this.#accounts.delete(nameOfPart(command.part));
-    // A refund must find the units that it gives back, and may end a denial.
+    // A refund must find the units that it gives back, and may end a denial, unless the store is down.
     for (const part of parts) this.#accounts.payNow(part);
     return this.#leases.run(command).finally(() => {
-      for (const part of parts) this.#accounts.find(part)?.forgetAnswer();
+      for (const part of parts)
+        if (!this.#options.store.isDown(part.policy, part.key))
+          this.#accounts.find(part)?.forgetAnswer();
     });
   }
 

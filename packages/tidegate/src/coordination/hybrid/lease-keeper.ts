@@ -248,9 +248,10 @@ export class LeaseKeeper {
   #passOnUnserved(lease: Lease): void {
     const { store } = this.#options;
     for (const waiter of lease.takeUnserved()) {
-      if (!("retry" in waiter))
-        waiter.wait(store.decide(lease.policy, lease.key, waiter.request.cost, true));
-      else if (!waiter.isOver) waiter.retry();
+      if (!("retry" in waiter)) {
+        const { cost, maxQueueMs } = waiter.request;
+        waiter.wait(store.decide(lease.policy, lease.key, cost, true, maxQueueMs));
+      } else if (!waiter.isOver) waiter.retry();
     }
   }
 

@@ -2,6 +2,7 @@
 // ever.
 
 import { ownCopy } from "../../policy/counted-key.ts";
+import { LargeMap } from "../../policy/large-map.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { Lease } from "./lease.ts";
 
@@ -9,7 +10,7 @@ import { Lease } from "./lease.ts";
 const WATCH_US = 1_000_000;
 
 export class LeaseTable {
-  readonly #byPolicy = new Map<string, Map<string, Lease>>();
+  readonly #byPolicy = new Map<string, LargeMap<Lease>>();
   readonly #watched: Lease[] = [];
   /** When to inspect each lease, in microseconds. A separate array spares a sweep a CPU cache miss for each lease. */
   readonly #dueAts: number[] = [];
@@ -25,7 +26,7 @@ export class LeaseTable {
    */
   create(policy: Policy, key: string, now: number, before?: Lease): Lease {
     const lease = new Lease(policy, ownCopy(key), now, before);
-    const keys = this.#byPolicy.get(policy.name) ?? new Map();
+    const keys = this.#byPolicy.get(policy.name) ?? new LargeMap<Lease>();
     this.#byPolicy.set(policy.name, keys.set(lease.key, lease));
     this.watch(lease, lease.dueAt, now);
     return lease;

@@ -4,8 +4,8 @@ import { type Decision, withCrossed } from "../../decisions/decision.ts";
 import { createFailOpen } from "../../decisions/store-failure.ts";
 import { type Crossing, stillReached, unitsAt } from "../../policy/crossings.ts";
 import type { Policy } from "../../policy/policy.ts";
-import type { LeaseRequest, Outcome } from "../../ports/store.ts";
-import type { PendingCall } from "../central/timeout.ts";
+import type { LeaseRequest, Outcome, Part } from "../../ports/store.ts";
+import type { PendingCall } from "../central/pending-call.ts";
 import { Demand, MEMORY_S } from "./demand.ts";
 import { type HeldGrant, HeldUnits } from "./held-units.ts";
 import { LastAnswer } from "./last-answer.ts";
@@ -46,10 +46,7 @@ const JITTER = 0.25;
 export const MAX_REQUESTS = 2;
 
 /** A check that waits for a lease. */
-export interface WaitingCheck {
-  readonly policy: Policy;
-  readonly key: string;
-  readonly cost: number;
+export interface WaitingCheck extends Part {
   /** Lease requests sent while it waited. */
   requests: number;
 }

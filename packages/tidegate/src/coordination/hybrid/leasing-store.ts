@@ -63,9 +63,10 @@ export class LeasingStore implements PolicyStore {
     key: string,
     cost: number,
     consume: boolean,
+    maxQueueMs?: number,
   ): Decision | Promise<Decision> {
-    if (!consume || cost === 0) return this.#peek(policy, key, cost, consume);
-    return this.decideNow(policy, key, cost) ?? this.#ask(policy, key, cost);
+    if (!consume || cost === 0) return this.#peek({ policy, key, cost, maxQueueMs }, consume);
+    return this.decideNow(policy, key, cost) ?? this.#ask({ policy, key, cost, maxQueueMs });
   }
 
   /** Decides from the lease of a key. */
@@ -110,9 +111,9 @@ export class LeasingStore implements PolicyStore {
     try {
       return await this.#store.run(command);
     } finally {
-      // The units that came back may allow a request that was denied before.
+      // The units that came back may allow a request that was denied before. In an outage, none came back.
       for (const { policy, key } of partsOf(command))
-        this.#keeper.find(policy.name, key)?.endBackoff();
+        if (!this.#store.isDown(policy, key)) this.#keeper.find(policy.name, key)?.endBackoff();
     }
   }
 
@@ -152,7 +153,7 @@ export class LeasingStore implements PolicyStore {
    * Decides a request that takes nothing. Asks the store, and adds the units leased to this node, which the store has
    * counted as taken.
    */
-  async #peek(policy: Policy, key: string, cost: number, consume: boolean): Promise<Decision> {
+  async #peek({ policy, key, cost, maxQueueMs }: Part, consume: boolean): Promise<Decision> {
     const lease = this.#keeper.find(policy.name, key);
     // A lease under other rules may have been debited from other counts. One under larger limits may exceed these.
     const isOwn =
@@ -161,7 +162,7 @@ export class LeasingStore implements PolicyStore {
       lease.policy.limits.every(({ limit }, index) => limit <= policy.limits[index]!.limit);
     const held = isOwn ? lease.held.unitsAt(this.#clock.now()) : 0;
     const missing = isNever(policy, cost) ? cost : Math.max(cost - held, 0);
-    const decision = await this.#store.decide(policy, key, missing, consume);
+    const decision = await this.#store.decide(policy, key, missing, consume, maxQueueMs);
     if (held === 0 || decision.source !== "store" || decision.limit === 0) return decision;
     const whole = addHeld(decision, held);
     if (whole.limits === undefined) return whole;
@@ -196,15 +197,16 @@ export class LeasingStore implements PolicyStore {
   }
 
   /** Requests units for a check, or lets the store decide it if a lease cannot. */
-  #ask(policy: Policy, key: string, cost: number): Decision | Promise<Decision> {
+  #ask(part: Part): Decision | Promise<Decision> {
+    const { policy, key, cost } = part;
     const now = this.#clock.now();
     if (!policy.leasable) this.#giveBack(policy, key, now);
-    if (!policy.leasable || isNever(policy, cost)) return this.#store.check({ policy, key, cost });
+    if (!policy.leasable || isNever(policy, cost)) return this.#store.check(part);
     const lease = this.#keeper.getOrCreateLease(policy, key, now);
     lease.demand.add(cost, now);
     return this.#keeper.isRare(lease, now)
-      ? this.#store.check({ policy, key, cost })
-      : this.#waits.wait(lease, { policy, key, cost });
+      ? this.#store.check(part)
+      : this.#waits.wait(lease, part);
   }
 }
 

@@ -12,6 +12,7 @@ import type {
   Reservation,
 } from "../../limiter.ts";
 import { memoize } from "../../policy/memoize.ts";
+import type { QueueHints } from "../../policy/request.ts";
 import type { Exchange } from "./exchange.ts";
 
 /** A request to the limiter for one policy. */
@@ -57,7 +58,7 @@ export function hold(
   limiter: Limiter,
   questions: readonly Question[],
   exchange: Exchange,
-  findRefunds?: () => boolean[],
+  { findRefunds, maxQueueMs }: QueueHints & { readonly findRefunds?: () => boolean[] },
 ): Promise<Decision | undefined> {
   const gone = new AbortController();
   const forget = exchange.onceOver(() => exchange.abandoned() && gone.abort());
@@ -75,7 +76,7 @@ export function hold(
       };
       return new Promise((over) => exchange.onceOver(() => over(settle())));
     };
-    scheduleSoon(limiter, requestsOf(questions), work, { signal: gone.signal }).then(
+    scheduleSoon(limiter, requestsOf(questions), work, { signal: gone.signal, maxQueueMs }).then(
       resolve,
       (error) => (error === gone.signal.reason ? resolve(undefined) : reject(error)),
     );

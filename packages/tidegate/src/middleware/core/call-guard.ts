@@ -71,16 +71,18 @@ export async function reportError<Request>(
  * @param isAnswer whether a result of `onDenied` can be sent. An arrow function may return any value by accident, such
  * as the socket from `socket.disconnect()`.
  * @param extraOptions names of further options.
+ * @param hasBacklog see Framework.
  */
 export function createCallGuard<Request extends object, Answer, Result extends RequestOutcome>(
   options: CallGuardOptions<Request, Answer, Result>,
   clientIp: (request: Request) => string,
   isAnswer: (result: unknown) => boolean,
-  extraOptions: readonly string[] = [],
+  { extraOptions = [] as readonly string[], hasBacklog = false } = {},
 ): (request: Request, exchange: ManualExchange<Result>) => Promise<Verdict<Answer>> {
   const guard = new Guard<Request, ManualExchange<Result>>(
     {
       options: ["trustProxy", "onError", ...extraOptions],
+      hasBacklog,
       clientIp,
       exchange: (_request, exchange) => exchange,
       outcome: (exchange) => exchange.outcome,

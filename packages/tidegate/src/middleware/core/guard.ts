@@ -3,11 +3,11 @@
 import type { Limit } from "../../algorithms/algorithms.ts";
 import type { Decision } from "../../decisions/decision.ts";
 import { TidegateError } from "../../errors.ts";
-import type { Cost, PolicyDescription } from "../../limiter.ts";
+import type { Cost, HintedLimiter, PolicyDescription } from "../../limiter.ts";
 import { invalid, show } from "../../options/problem.ts";
-import { validateCost } from "../../policy/request.ts";
+import { SHORT_QUEUE, validateCost } from "../../policy/request.ts";
 import { systemTimer } from "../../runtime/system.ts";
-import { dateAfter } from "../../runtime/system-clock.ts";
+import { createSystemClock, dateAfter } from "../../runtime/system-clock.ts";
 import { createQuestion, hold, type Question, requestsOf } from "./ask-limiter.ts";
 import { combineDescriptions, combineHeaders } from "./combined-headers.ts";
 import type { Exchange } from "./exchange.ts";
@@ -30,6 +30,8 @@ import { type MiddlewareCheck, setVisit, type Visit, visitOf } from "./visit.ts"
 export interface Framework<Request, Response> {
   /** Names of its options besides the common ones. */
   readonly options: readonly string[];
+  /** Whether the requests are messages of a socket. They queue as long as a batch, even if the socket closes. */
+  readonly hasBacklog?: boolean;
   /** The default key. */
   clientIp(request: Request): string;
   exchange(request: Request, response: Response): Exchange;
@@ -57,6 +59,12 @@ type Decide<Request, Response> = (request: Request, response: Response) => Later
 
 const NO_CHECKS: readonly MiddlewareCheck[] = [];
 
+/**
+ * After a check of this length, a request is dropped if its client has left. Not earlier, because some clients never
+ * wait for a response, and their requests would be handled without the middleware.
+ */
+const QUEUED_US = 50_000;
+
 /** Decides the requests of one middleware. */
 export class Guard<Request extends object, Response> {
   /** Decides a request. Never throws: an error is a rejected promise. */
@@ -64,6 +72,7 @@ export class Guard<Request extends object, Response> {
   readonly #framework: Framework<Request, Response>;
   readonly #options: AnyOptions<Request>;
   readonly #settings: MiddlewareSettings;
+  readonly #clock = createSystemClock();
   readonly #watch: (request: Request) => void;
 
   /** @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY. */
@@ -209,16 +218,18 @@ export class Guard<Request extends object, Response> {
       ({ request: { policy, cost } }) => cost !== 0 && entryFor(refundWhen, policy),
     );
     const mayRefund = tests.some(Boolean);
+    const hints = framework.hasBacklog ? {} : SHORT_QUEUE;
     if (!mayRefund && questions.every(({ isPlain }) => isPlain))
-      return limiter.check(requestsOf(questions));
+      return (limiter as HintedLimiter).check(requestsOf(questions), undefined, hints);
     const exchange = framework.exchange(request, response);
-    if (!mayRefund) return hold(limiter, questions, exchange);
+    if (!mayRefund) return hold(limiter, questions, exchange, hints);
     const report = (message: string) =>
       reportOnce(this.#settings.warn, "TIDEGATE_REFUND_WHEN", message);
     const isRefunded = (test: unknown) =>
       typeof test === "function" &&
       wantsRefund(() => test(request, framework.outcome?.(response) ?? response), report);
-    return hold(limiter, questions, exchange, () => tests.map(isRefunded));
+    const findRefunds = () => tests.map(isRefunded);
+    return hold(limiter, questions, exchange, { ...hints, findRefunds });
   }
 
   async #decideLater(
@@ -226,8 +237,11 @@ export class Guard<Request extends object, Response> {
     response: Response,
     asked: readonly Question[],
   ): Promise<GuardResult> {
+    const askedAt = this.#clock.steady();
     const decision = await this.#ask(request, response, asked);
     if (decision === undefined) return "gone";
+    const hasQueued = !this.#framework.hasBacklog && this.#clock.steady() - askedAt > QUEUED_US;
+    if (hasQueued && this.#framework.exchange(request, response).abandoned()) return "gone";
     if (this.#options.limiter.connecting === undefined)
       return this.#conclude(request, response, asked, decision);
     // A client of the service receives the override of a key only with its decision. The override may have a queue.

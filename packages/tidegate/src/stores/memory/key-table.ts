@@ -19,6 +19,7 @@ import {
   NO_EXTRAS,
 } from "../../algorithms/extras.ts";
 import { type KeyEntries, mapLimits, type State, widthOf } from "../../algorithms/state.ts";
+import { LargeMap } from "../../policy/large-map.ts";
 import type { Random } from "../../ports/random.ts";
 import { type MemoryUsage, SharedValues } from "./shared-values.ts";
 import { CHUNK_BITS, CHUNK_MASK, CHUNK_SLOTS, SlotNumbers } from "./slot-numbers.ts";
@@ -54,7 +55,7 @@ export class KeyTable {
   readonly #entryBytes: number[] = [];
   readonly #usage: MemoryUsage;
   readonly #stride: number;
-  readonly #slots = new Map<CountName, number>();
+  readonly #slots = new LargeMap<number, CountName>();
   #lastKey: CountName | undefined;
   #lastSlot = NO_SLOT;
   /** By slot. Only this class changes it. */
@@ -262,7 +263,7 @@ export class KeyTable {
 
   /** Moves all keys to the first chunk, and releases the others. */
   #shrink(): void {
-    const copies = [...this.#slots].map(([name, slot]) => {
+    const copies = [...this.#slots.entries()].map(([name, slot]) => {
       const { numbers, at, ...rest } = this.wholeOf(slot, 0);
       const denied = this.#denied.get(slot) === 1;
       const state = { ...rest, numbers: numbers.slice(at, at + this.#stride), at: 0 };

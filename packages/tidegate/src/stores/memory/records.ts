@@ -2,6 +2,7 @@
 // records are dropped first. A repeated request is then charged again, never less.
 
 import { type Linked, LinkedList } from "../../algorithms/linked-list.ts";
+import { LargeMap } from "../../policy/large-map.ts";
 
 /** A record that expires at `expiresAt`, in microseconds. */
 export interface Remembered<Value> extends Linked<Value> {
@@ -19,7 +20,7 @@ const SWEEP = 2;
 export class Records<Value extends Remembered<Value>> {
   readonly #maxBytes: number;
   readonly #sweeps: boolean;
-  readonly #values = new Map<string, Value>();
+  readonly #values = new LargeMap<Value>();
   #bytes = 0;
   /**
    * The oldest comes first. An iterator of the map is no substitute: a new one would step over every entry dropped

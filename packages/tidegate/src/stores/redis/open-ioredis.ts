@@ -9,6 +9,7 @@ import type { RedisUrl } from "../../options/redis-url.ts";
 import type { Random } from "../../ports/random.ts";
 import { type Login, sentinelConnector, serverConnector } from "./connectors.ts";
 import { isReadOnly } from "./faults.ts";
+import { READ_MS } from "./rotating-password.ts";
 
 /** Time limit of one call, from request to reply, in milliseconds. */
 export const CALL_TIMEOUT_MS = 1_000;
@@ -99,8 +100,8 @@ export function openIoredis(login: Login, delayMs: () => number) {
   return new Cluster([...address.nodes], {
     clusterRetryStrategy: delayMs,
     retryDelayOnTryAgain: TRY_AGAIN_MS,
-    // It includes a new connection, with TLS and the password.
-    slotsRefreshTimeout: CONNECT_TIMEOUT_MS,
+    // It includes a new connection, with TLS and the login, and before that the wait for a password.
+    slotsRefreshTimeout: CONNECT_TIMEOUT_MS + (login.password ? READ_MS : 0),
     retryDelayOnFailover: 0,
     maxRedirections: MAX_REDIRECTIONS,
     redisOptions: shared,

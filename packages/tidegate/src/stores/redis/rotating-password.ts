@@ -3,7 +3,7 @@ import { waitAtMost } from "../../ports/timer.ts";
 import { systemTimer } from "../../runtime/system.ts";
 
 /** The longest wait for the application's function. A later result serves the next attempt to connect. */
-const READ_MS = 2_000;
+export const READ_MS = 2_000;
 
 /** A password that is read anew for each connection. ioredis converts it to a string only when it logs in. */
 export class RotatingPassword {

@@ -7,6 +7,7 @@ import { type Decision, fixedWindow } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
 import { assertFloodIsLimited, createPacedStore, FLOOD_LIMIT } from "tidegate-test-support/flood";
 import { onlyLong } from "tidegate-test-support/size";
+import { unavailable } from "../../../src/errors.ts";
 import { heapUsed, withHeapLimit } from "../../support/heap-used.ts";
 import { CALLS, createPacedLimiter, range, tally } from "./paced-limiter.ts";
 
@@ -35,25 +36,53 @@ for (const coordination of ["central", "hybrid"] as const) {
     });
   }
 
-  test(`if the store falls silent in a batch, onStoreFailure decides the rest (${coordination})`, async () => {
+  test(`a batch waits through a stall, and a request beside it does not (${coordination})`, async () => {
     const { check, advanceMs } = createPacedLimiter({ coordination });
     const answers = range(2_000).map((at) => check(`${at}`));
+    await advanceMs(20);
+    await advanceMs(1, 0);
+    const request = check("ann");
+    await advanceMs(50, 0);
+    assert.equal((await request).source, "fail-open");
+    await advanceMs(250, 0);
+    await advanceMs(100);
+    assert.deepEqual(await tally(answers), { "store true": 2_000 });
+  });
+
+  test(`in a lasting outage, onStoreFailure decides a batch at its deadline (${coordination})`, async () => {
+    const { check, advanceMs, timer } = createPacedLimiter({ coordination });
+    const answers = range(2_000).map((at) => check(`${at}`));
     await advanceMs(100, 5);
-    await advanceMs(45, 0);
-    await advanceMs(5, 20);
-    await advanceMs(52, 0);
-    assert.deepEqual(await tally(answers), { "store true": 600, "fail-open true": 1_400 });
+    await timer.advanceMs(4_900);
+    assert.deepEqual(await tally(answers), { "store true": 500, "fail-open true": 1_500 });
   });
 }
 
-test("a lease begins after its wait in the queue, so one request serves its checks", async () => {
-  const { check, advanceMs, calls } = createPacedLimiter({ coordination: "hybrid" });
+test("if the store rejects calls, a batch risks them singly, and then waits for the circuit", async () => {
+  const { check, advanceMs, store, events } = createPacedLimiter();
+  const { decide, ping } = store;
+  const refuse = () => Promise.reject(unavailable("connection refused", "refused"));
+  Object.assign(store, { decide: refuse, ping: refuse });
+  const answers = range(2_000).map((at) => check(`${at}`));
+  await advanceMs(300);
+  assert.ok(events.opened > 0);
+  Object.assign(store, { decide, ping });
+  await advanceMs(700);
+  assert.deepEqual(await tally(answers), { "fail-open true": 504, "store true": 1_496 });
+});
+
+test("a lease begins after its wait in the queue, so one request serves its checks", async (t) => {
+  const { check, advanceMs, store } = createPacedLimiter({ coordination: "hybrid" });
+  const { mock } = t.mock.method(store, "run");
   for (const at of range(500)) check(`first ${at}`);
   const answers = range(10).map(() => check("ann"));
   await advanceMs(6, 1);
   for (const at of range(1_500)) check(`later ${at}`);
-  await advanceMs(2_003 - 6, 1);
-  assert.equal(calls.length, 0);
+  await advanceMs(2_100, 1);
+  const asks = mock.calls.flatMap(({ arguments: [command] }) =>
+    command.kind === "lease" && command.ask.want > 0 ? [command.ask] : [],
+  );
+  assert.equal(asks.length, 1);
   assert.ok((await Promise.all(answers)).every(({ allowed }) => allowed));
 });
 
@@ -62,11 +91,8 @@ test("a moment of silence lets no more than the limit of a key's backlog through
   const answers = range(2_000).map(() => check("flooder"));
   await advanceMs(10);
   await advanceMs(52, 0);
-  assert.deepEqual(await tally(answers), {
-    "store true": 200,
-    "fail-open true": FLOOD_LIMIT,
-    "overload false": 1_000,
-  });
+  await advanceMs(100);
+  assert.equal((await Promise.all(answers)).filter(({ allowed }) => allowed).length, FLOOD_LIMIT);
 });
 
 test("a request goes before a batch and before a flood", async () => {
@@ -106,7 +132,8 @@ test("calls that get no turn in five seconds are denied, and never sent", async 
     await timer.advanceMs(19);
   }
   assert.deepEqual(await tally(answers), { "store true": sent, "overload false": 6_000 - sent });
-  assert.ok(sent > 4_950, `${sent}`);
+  // Sending stops after four seconds.
+  assert.ok(sent > 4_400, `${sent}`);
   assert.deepEqual([calls.length, timer.size, events.opened], [0, 0, 0]);
 });
 
@@ -120,17 +147,6 @@ test("a denial after a long wait answers the rest of a flood from the cache", as
   assert.ok((await tally(flood))["cache false"]! >= 500);
 });
 
-test("the calls of many ticks share one timer while they queue", async () => {
-  const { check, advanceMs, timer } = createPacedLimiter();
-  for (const at of range(600)) check(`${at}`);
-  for (const at of range(100)) {
-    check(`later ${at}`);
-    await advanceMs(1, 1);
-  }
-  await advanceMs(52, 1);
-  assert.equal(timer.size, 1);
-});
-
 test("a lost call keeps its timeout, although a busy store answers later ones", async () => {
   const { check, advanceMs, calls } = createPacedLimiter();
   let decision: Decision | undefined;
@@ -140,6 +156,17 @@ test("a lost call keeps its timeout, although a busy store answers later ones", 
   for (const at of range(2_000)) check(`${at}`);
   await advanceMs(50);
   assert.equal(decision?.source, "fail-open");
+});
+
+test("a call that has queued is not lost if the store answers out of order", async () => {
+  const { check, advanceMs, calls } = createPacedLimiter();
+  const answers = range(2_000).map((at) => check(`${at}`));
+  await advanceMs(15);
+  const slow = calls.pop()!;
+  await advanceMs(40);
+  slow();
+  await advanceMs(60);
+  assert.deepEqual(await tally(answers), { "store true": 2_000 });
 });
 
 test("close() lets a batch finish", async () => {

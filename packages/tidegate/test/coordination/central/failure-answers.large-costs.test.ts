@@ -56,6 +56,7 @@ for (const [limit, periodMs] of LIMITS) {
     clock.advanceMs(5 * periodMs);
     const denial = await limiter.check(costing(1));
     assert.partialDeepStrictEqual(denial, { allowed: false, limit: 1_250, limitName: "api" });
+    assert.ok(denial.retryAfterMs! >= periodMs, "three of the eight shares are still owed");
     clock.advanceMs(denial.retryAfterMs!);
     assert.equal((await limiter.check(costing(1))).allowed, true);
   });

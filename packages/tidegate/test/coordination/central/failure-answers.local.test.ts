@@ -58,6 +58,14 @@ for (const coordination of ["central", "hybrid"] as const) {
     assert.equal(await countAllowed(), 0);
   });
 
+  test(`${coordination}: a refund in an outage does not give a denied key a whole new limit`, async () => {
+    const { limiter, goDown, countAllowed } = open({ coordination });
+    assert.equal(await countAllowed(), 10);
+    await goDown();
+    await limiter.refund(ada);
+    assert.equal(await countAllowed(), 0);
+  });
+
   test(`${coordination}: a block that missed the store ends when the store allows the key`, async () => {
     const { limiter, goDown, comeBack, countAllowed } = open({ coordination });
     await goDown();

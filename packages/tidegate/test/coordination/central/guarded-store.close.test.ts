@@ -65,8 +65,7 @@ for (const end of ["thaw", "lose"] as const) {
     await settled();
     one.store.set("hung");
     const state = askAll(one);
-    await one.limiter.close();
-    await one.expire();
+    await Promise.all([one.limiter.close(), one.expire()]);
     one.store[end]();
     await one.expire();
     one.store[end]();
@@ -106,7 +105,7 @@ test("a limiter that closes during a registration stops registering", async () =
   }
 });
 
-test("calls that fail after close() start no probes", async () => {
+test("close() waits for ten seconds at most, and calls that fail later start no probes", async (t) => {
   const one = createGuardedLimiter(policies);
   await settled();
   one.store.set("hung");
@@ -114,12 +113,18 @@ test("calls that fail after close() start no probes", async () => {
     void one.limiter.check({ policy: "allow", key: "k" });
     await settled();
   }
-  await one.limiter.close();
+  const timers = t.mock.method(one.timer, "after");
+  const closing = one.limiter.close();
+  // Only this timer fires, as if an edge runtime had cancelled those of the calls.
+  const [ms, giveUp] = timers.mock.calls[0]!.arguments;
+  assert.equal(ms, 10_000);
+  giveUp();
+  await closing;
   await one.expire();
   assert.deepEqual([one.timer.size, one.changes.length], [0, 0]);
 });
 
-test("a list that refunds after close() settles, and leaves nothing behind", async () => {
+test("a list that refunds during close() settles, and leaves nothing behind", async () => {
   const one = createGuardedLimiter(policies, { cluster: true });
   await settled();
   await one.limiter.check({ policy: "allow", key: "b", cost: 10 });
@@ -128,8 +133,7 @@ test("a list that refunds after close() settles, and leaves nothing behind", asy
     { policy: "local", key: "a" },
     { policy: "allow", key: "b" },
   ]);
-  await one.limiter.close();
-  await one.expire();
+  await Promise.all([one.limiter.close(), one.expire()]);
   assert.equal((await asked).allowed, false);
   one.store.thaw();
   await settled();

@@ -4,9 +4,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { TidegateError } from "tidegate";
 import { Circuit } from "../../../src/coordination/central/circuit.ts";
+import { PendingCall } from "../../../src/coordination/central/pending-call.ts";
 import {
   NoAnswerError,
-  PendingCall,
   Timeout,
   withinTimeout,
 } from "../../../src/coordination/central/timeout.ts";
@@ -130,7 +130,7 @@ test("a timeout of 1 ms is one timer, since none can be shorter", () => {
     timer,
     scheduler,
   });
-  timeout.add({ giveUp: () => {} });
+  timeout.add({ judge: () => {} });
   scheduler.endTick();
   assert.deepEqual(delays, [1]);
 });

@@ -42,7 +42,7 @@ function createNode() {
     random,
     instance: "00000000000000aa",
     region: "",
-    maxBytes: 2_700,
+    maxBytes: 1_812,
     telemetry: {
       count: (name) => void counted.push(name),
       gossipWatched: (given) => {

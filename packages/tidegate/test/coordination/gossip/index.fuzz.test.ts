@@ -232,7 +232,7 @@ test("a peer that sends false state of another node silences it only for a momen
     cluster.deliver(`node-${other}`, messageOf([[forged, 0]], 0, header));
   }
   await cluster.pass(500);
-  const allowed = await cluster.ask(0, "api", "again", 30);
+  const allowed = await cluster.ask(0, "api", "again", 60);
   await cluster.pass(100);
   const answer = await cluster.nodes[1]!.limiter.peek({ policy: "api", key: "again", cost: 0 });
   assert.ok(allowed > 20 && answer.remaining < 100, `${allowed}, ${answer.remaining} remain`);

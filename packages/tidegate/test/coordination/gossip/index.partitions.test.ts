@@ -50,6 +50,8 @@ async function requireHealed(cluster: Cluster, load: ReturnType<typeof loadOf>):
   const repaying = await ask(cluster, load, (1_000 * CAPACITY) / RATE + 500);
   const max = 1.5 * RATE + 1.1 * CAPACITY;
   assert.ok(repaying.units <= max, `${repaying.units} of ${max} while it is repaid`);
+  // The units that a share has held back are handed out over a few seconds.
+  await ask(cluster, load, 2_000);
   const { units } = await ask(cluster, load, 10_000);
   assert.ok(Math.abs(units / (10 * RATE) - 1) <= 0.02, `${units} of ${10 * RATE} when healed`);
   for (const { status } of cluster.nodes) {
@@ -102,7 +104,7 @@ test('a window in a partition: "full" allows it at most once per side, "share" o
 }, async () => {
   for (const [partition, max] of [
     ["full", 600],
-    ["share", 330],
+    ["share", 360],
   ] as const) {
     const cluster = await createCluster(partition, 4);
     const load = loadOf(4, 20, "day");
@@ -118,20 +120,16 @@ test('a window in a partition: "full" allows it at most once per side, "share" o
   }
 });
 
-test('"share": a cost above the share passes once the side has saved up for it', async () => {
-  for (const limit of [
-    tokenBucket({ capacity: 100, refill: "100/s" }),
-    fixedWindow({ limit: 100, window: "1s" }),
-  ]) {
-    const policies = { api: { limits: [limit], partition: "share" as const } };
-    const cluster = new Cluster({ policies, nodes: 2, random: createSeededRandom(1) });
-    await cluster.pass(1_000);
-    cluster.kill(1);
-    await cluster.pass(2_000);
-    assert.equal(await cluster.ask(0, "api", "k", 1, 100), 0, "the other side may spend its half");
-    const { units } = await ask(cluster, { ...loadOf(1, 20), nodes: [0], cost: 100 }, 20_000);
-    assert.ok(units >= 200 && units <= 1_000, `${units} of 1,000`);
-  }
+test('"share": a cost above the share passes when the share is full, and is repaid', async () => {
+  const limits = [tokenBucket({ capacity: 100, refill: "100/s" })];
+  const policies = { api: { limits, partition: "share" as const } };
+  const cluster = new Cluster({ policies, nodes: 2, random: createSeededRandom(1) });
+  await cluster.pass(1_000);
+  cluster.kill(1);
+  await cluster.pass(2_000);
+  assert.equal(await cluster.ask(0, "api", "k", 1, 100), 100);
+  const { units } = await ask(cluster, { ...loadOf(1, 20), nodes: [0], cost: 100 }, 20_000);
+  assert.ok(units >= 800 && units <= 1_000, `${units} of 1,000`);
 });
 
 test("a one-way partition allows no more than a full one, and heals", {

@@ -44,6 +44,7 @@ export function createRig(limits: readonly Limit[], options: Omit<PolicyOptions,
     basePolicyOf: () => policy,
     intervalUs: 100_000,
     horizonUs: 500_000,
+    overUs: 1_000_000,
     retentionUs: 30_000_000,
   };
   let others = 0;
@@ -61,7 +62,6 @@ export function createRig(limits: readonly Limit[], options: Omit<PolicyOptions,
       others += 1;
       const node: NodeState = nodeStateOf(`${others}`.padStart(16, "0"));
       node.isUnreachable = false;
-      node.isStale = false;
       const register = keys.addRegister(node, 1, key.counted, limits.length);
       register.ids = limitIdsOf(policy.limits);
       setFields(register, { demand: encodeDemand(demand), ...fields });

@@ -163,6 +163,8 @@ test("in an outage onStoreFailure decides, a denied key stays denied, and debts 
   await nodes.timer.advanceMs(2_000);
   await nodes.allowed(6, "other");
   assert.deepEqual([(await nodes.check("quiet")).source, await nodes.allowed(5)], ["fail-open", 0]);
+  await assert.rejects(nodes.limiter.refund(KEY), { code: "STORE_UNAVAILABLE" });
+  assert.equal(await nodes.allowed(5), 0, "a refund that was not sent ends no denial");
   nodes.store.set("up");
   await nodes.timer.advanceMs(10_000);
   assert.equal((await nodes.check("quiet")).source, "lease");

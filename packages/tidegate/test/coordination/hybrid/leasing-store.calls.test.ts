@@ -73,6 +73,8 @@ test("checks that wait when the limiter closes are answered", async () => {
   const closed = nodes.close();
   store.set("up");
   store.thaw();
+  // The gap between two batches of lease requests.
+  await nodes.timer.advanceMs(5);
   assert.deepEqual([(await first).allowed, (await second).allowed], [true, true]);
   await closed;
   assert.equal(nodes.timer.size, 0);

@@ -19,7 +19,11 @@ const OPTIONS = {
 };
 
 /** Creates a store whose ticks end on command, and whose calls wait until they fail. */
-function createHung({ cluster = false, hashTag = undefined as HashTag | undefined } = {}) {
+function createHung({
+  cluster = false,
+  hashTag = undefined as HashTag | undefined,
+  splitsTicks = true,
+} = {}) {
   const ticks: (() => void)[] = [];
   const calls: ((error: Error) => void)[] = [];
   const send = () => new Promise<never>((_resolve, reject) => calls.push(reject));
@@ -27,7 +31,7 @@ function createHung({ cluster = false, hashTag = undefined as HashTag | undefine
     ...OPTIONS,
     nameOf: createKeyNames("tidegate", hashTag),
     maxBatch: 128,
-    splitsTicks: true,
+    splitsTicks,
     scheduler: { afterTick: (work) => void ticks.push(work) },
   });
   return {
@@ -41,6 +45,21 @@ function createHung({ cluster = false, hashTag = undefined as HashTag | undefine
 
 const log = createPolicy("log", { limits: [slidingLog({ limit: 5, window: "1h" })] });
 const bucket = createPolicy("bucket", { limits: [tokenBucket({ capacity: 5, refill: "1/s" })] });
+
+test("a check is sent before its tick ends only if the tick before had a single one", async () => {
+  const { store, calls, endTick } = createHung();
+  const sentEarly = [];
+  for (const checks of [1, 1, 4, 4, 1, 1]) {
+    const answers = Array.from({ length: checks }, (_, key) =>
+      Promise.resolve(store.decide(bucket, `${key}`, 1, true)),
+    );
+    sentEarly.push(calls.length);
+    endTick();
+    for (const fail of calls.splice(0)) fail(new Error("gone"));
+    await Promise.allSettled(answers);
+  }
+  assert.deepEqual(sentEarly, [0, 1, 1, 0, 0, 1]);
+});
 
 test("trap 8: requests to a hanging Redis are bounded, and all are answered in the end", async () => {
   const { store, calls, endTick } = createHung();
@@ -109,7 +128,7 @@ test("trap 8: each key of a combined request counts, and calls to a Cluster are 
 for (const cluster of [false, true]) {
   test(`an invalid hash tag fails only its own call${cluster ? ", in a Cluster" : ""}`, async () => {
     const hashTag: HashTag = ({ key }) => (key === "bad" ? "" : "all");
-    const { store, calls, endTick } = createHung({ cluster, hashTag });
+    const { store, calls, endTick } = createHung({ cluster, hashTag, splitsTicks: false });
     const lease = { want: 1, spare: 0, keepUs: 1, backs: [], node: "me" };
     const ways: ((key: string) => Promise<unknown>)[] = [
       async (key: string) => store.decide(bucket, key, 1, true),
@@ -173,7 +192,7 @@ test("after a busy tick, an idle Redis gets half of the next tick's checks at on
     await settled();
   };
   // The first tick waits for the connection.
-  ask(1);
+  ask(2);
   await answerAll();
   await answerAll();
   assert.equal(ask(16), 0);

@@ -1,19 +1,22 @@
 // The keys that have registers or get requests, by policy, and the memory that they take beside the store.
 
 import { ownCopy } from "../../../policy/counted-key.ts";
+import { LargeMap } from "../../../policy/large-map.ts";
 import { type Cut, mergeCuts, type Reset } from "./cut.ts";
 import {
   ActiveKey,
   CountedKey,
+  type KeyEstimates,
   type NodeState,
   type Register,
   type WindowCount,
 } from "./register.ts";
 
 /** Measured sizes in memory, in bytes. KEY_BYTES does not include the key's name. */
-const KEY_BYTES = 220;
+const KEY_BYTES = 244;
+const ESTIMATES_BYTES = 300;
 const REGISTER_BYTES = 200;
-const ACTIVE_BYTES = 700;
+const ACTIVE_BYTES = 380;
 /**
  * Counted for each window of a register, even a shared one, because each register needs its own when the window ends.
  */
@@ -35,7 +38,7 @@ export class CountedKeys {
   bytes = 0;
   /** The keys that get requests on this node, or did lately. */
   active: ActiveKey[] = [];
-  readonly byPolicy = new Map<string, Map<string, CountedKey>>();
+  readonly byPolicy = new Map<string, LargeMap<CountedKey>>();
   readonly #maxBytes: number;
   readonly #usage: { bytes: number };
 
@@ -82,7 +85,7 @@ export class CountedKeys {
   findOrAdd(policy: string, key: string): CountedKey {
     const found = this.find(policy, key);
     if (found !== undefined) return found;
-    const keys = this.byPolicy.get(policy) ?? new Map<string, CountedKey>();
+    const keys = this.byPolicy.get(policy) ?? new LargeMap<CountedKey>();
     const added = new CountedKey(policy, ownCopy(key));
     this.byPolicy.set(policy, keys.set(added.name, added));
     this.size += 1;
@@ -98,6 +101,13 @@ export class CountedKeys {
     this.active.push(key.active);
     this.#count(ACTIVE_BYTES);
     return key.active;
+  }
+
+  /** Returns the estimates of a key, to change them. */
+  estimatesOf(key: CountedKey): KeyEstimates {
+    if (key.estimates === undefined) this.#count(ESTIMATES_BYTES);
+    key.estimates ??= { uncapped: undefined, shares: undefined };
+    return key.estimates;
   }
 
   /** Keeps only the active keys for which `isNeeded` returns true. */
@@ -175,13 +185,15 @@ export class CountedKeys {
     return node.addRegister(id, key, limits);
   }
 
-  #removeIfUnused({ policyName, name, own, registers, active, cleared }: CountedKey): void {
+  #removeIfUnused(key: CountedKey): void {
+    const { policyName, name, own, registers, active, cleared, estimates } = key;
     if (own !== undefined || active !== undefined || registers.length > 0) return;
     const keys = this.byPolicy.get(policyName)!;
     keys.delete(name);
     if (keys.size === 0) this.byPolicy.delete(policyName);
     this.size -= 1;
     this.#count(-KEY_BYTES - 2 * name.length - measureCut(cleared));
+    if (estimates) this.#count(-ESTIMATES_BYTES);
   }
 
   #count(bytes: number): void {

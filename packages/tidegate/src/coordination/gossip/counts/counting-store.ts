@@ -84,8 +84,14 @@ export function countingStore(options: InMemoryOptions = {}) {
       if (state !== undefined) peek(policy.limits, state, 0);
       return state;
     },
-    measureAvailability(policy: Policy, key: KeySlot, spanUs: number, into: Availability): void {
-      measureAvailability(policy.limits, findOrUnused(policy, key), spanUs, into);
+    measureAvailability(
+      policy: Policy,
+      key: KeySlot,
+      spanUs: number,
+      into: Availability,
+      only?: number,
+    ): void {
+      measureAvailability(policy.limits, findOrUnused(policy, key), spanUs, into, only);
     },
     /** @param now the store's time, to read the clock once for many calls. */
     addRemoteUnits(policy: Policy, key: KeySlot, units: RemoteUnits, now = memory.now()): number {

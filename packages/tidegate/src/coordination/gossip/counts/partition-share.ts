@@ -1,35 +1,40 @@
-// The part of a key that is reserved for unreachable nodes, with `partition: share`. The key is charged as if they
-// spent it. allowance/presumed-units.ts calculates the numbers.
+// Rule 5. With `partition: share`, a side with 2 of 5 nodes may spend 2/5 of the units that a key has left, and 2/5 of
+// its refill. Source: P. O'Neil, "The Escrow Transactional Method" (1986).
 
-/** The value of `since` while all nodes are reachable. */
-export const UNDIVIDED = 0;
+import type { Policy } from "../../../policy/policy.ts";
+import { groupOf, type NodeContext } from "./node-context.ts";
+import type { CountedKey, Share } from "./register.ts";
+import { createAvailability } from "./remote-units.ts";
 
-export class PartitionShare {
-  /** The unreachable nodes' fraction of the demand, 0 to 1. */
-  share = 0;
-  /** `freshChangedAt` of the cluster when `share` was set. */
-  since = UNDIVIDED;
-  /** Units charged because unreachable nodes have presumably spent them. */
-  presumed = 0;
-  /** Presumed units that are still to be charged. Below 0 if levelling found that this node has presumed too many. */
-  presumedDue = 0;
-  /** Units divided with the unreachable nodes so far. */
-  divided = 0;
-  /** Units that the key would have left without any refill. Units above this are shared with the unreachable nodes. */
-  expectedRemaining = 0;
-
-  /** Forgets the units of a window that has ended. `spent` has not been subtracted from `expectedRemaining` yet. */
-  startWindow(spent: number): void {
-    this.presumed = 0;
-    this.divided = 0;
-    this.expectedRemaining -= spent;
+/**
+ * Returns this side's share of each limit; undefined if the key has its whole limit. Call it before any units are
+ * counted, so that all nodes of the side divide the same balance.
+ */
+export function advanceShares(
+  context: NodeContext,
+  key: CountedKey,
+  policy: Policy,
+): Share[] | undefined {
+  if (policy.partition !== "share") return undefined;
+  const { cluster, store, keys, intervalUs, wall } = context;
+  const { reachable, nodes } = groupOf(policy, cluster);
+  if (reachable === nodes) {
+    if (key.estimates) key.estimates.shares = undefined;
+    return undefined;
   }
-
-  /** Forgets all divided units. The share stays, because the partition may go on. */
-  reset(): void {
-    this.presumed = 0;
-    this.presumedDue = 0;
-    this.divided = 0;
-    this.expectedRemaining = 0;
-  }
+  const part = reachable / nodes;
+  const now = wall();
+  const whole = createAvailability();
+  const estimates = keys.estimatesOf(key);
+  estimates.shares = policy.limits.map(({ limit }, index) => {
+    store.measureAvailability(policy, key, intervalUs, whole, index);
+    const last = estimates.shares?.[index];
+    const refill = part * whole.refill;
+    const left =
+      last?.part === part && now < last.until
+        ? last.left + (refill * Math.max(now - last.at, 0)) / intervalUs
+        : part * whole.remaining;
+    return { part, left: Math.min(left, part * limit), refill, at: now, until: whole.windowsEndAt };
+  });
+  return estimates.shares;
 }

@@ -9,6 +9,12 @@ interface Span {
 /** Demand is averaged over this time. Counts need about as many rounds to reach a hundred nodes. */
 export const HORIZON: Span = { rounds: 4, minMs: 500 };
 
+/**
+ * A key is over its limit for this time after a denial, and its remaining units are spread over the same time. That is
+ * two horizons, so that the nodes see the effect of a correction before it is complete.
+ */
+export const OVER_LIMIT: Span = { rounds: 8, minMs: 1_000 };
+
 /** A peer is unreachable if its counts are this old: twice the time that they need in a large cluster. */
 export const UNREACHABLE_AFTER: Span = { rounds: 8, minMs: 1_000 };
 

@@ -235,6 +235,8 @@ export class Replica {
     if (this.#nodes.size >= MAX_NAMES) this.remove(this.#leastUseful());
     const isForgotten = asOf !== undefined && asOf <= this.forgottenAsOf;
     const node = Object.assign(new NodeState(instance), { address, region, hasLeft, isForgotten });
+    const earlier = this.listed().find((other) => other.address === address);
+    if (earlier !== undefined && earlier.asOf < (asOf ?? NEVER)) node.startedAfter = earlier.asOf;
     this.#nodes.set(instance, node);
     return node;
   }

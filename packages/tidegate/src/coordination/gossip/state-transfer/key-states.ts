@@ -60,7 +60,8 @@ export class KeyStates {
       return { policy: name, keys: table.keys.filter((key) => typeof key === "string") };
     });
     const others = Array.from(keys.byPolicy, ([policy, counted]) => {
-      return { policy, keys: [...counted.keys()].filter((key) => !store.locationOf(policy, key)) };
+      const names = Array.from(counted.values(), ({ name }) => name);
+      return { policy, keys: names.filter((key) => !store.locationOf(policy, key)) };
     });
     return [...stored, ...others].filter(
       ({ policy }) => !(isFar && basePolicyOf(policy)?.isRegional),

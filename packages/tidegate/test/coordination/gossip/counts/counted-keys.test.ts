@@ -22,13 +22,7 @@ test("an active key takes about the bytes that are counted for it", () => {
     const key = keys.activate("api", name);
     publisher.startWindows(key, policy);
     // Fractions take more memory than small integers.
-    key.allowance.grant(0.5, 0.5);
-    Object.assign(key.allowance, {
-      validUntil: 0.5,
-      unitsPerUs: 0.5,
-      recentUnits: 0.5,
-      recentUnitsLate: 0.5,
-    });
+    Object.assign(key, { overUntil: 0.5, turn: 0.5, retryAt: 0.5 });
     Object.assign(key.demand, { unitsPerSecond: 0.5, requestedAt: 0.5 });
   }
   const ratio = (heapUsed() - before.real) / (keys.bytes - before.counted);

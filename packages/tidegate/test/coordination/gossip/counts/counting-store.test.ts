@@ -15,7 +15,7 @@ test("a key is found in its last slot and after it has moved", () => {
   const store = countingStore({ clock, maxBytes: roomFor(2), random: createSeededRandom(1) });
   const policy = createPolicy("api", { limits: [tokenBucket({ capacity: 100, refill: "100/s" })] });
   const one = { name: "one", slot: 0 };
-  const units = { present: new Float64Array([40]), before: new Float64Array(1) };
+  const units = { present: new Float64Array([40]), before: new Float64Array(1), writers: 1 };
   const remaining = (key: { name: string; slot: number }) => {
     const availability = createAvailability();
     store.measureAvailability(policy, key, 0, availability);
@@ -42,7 +42,7 @@ test("a key that changes to other limits keeps its count", () => {
   const [fast, slow] = ["100/s", "1/s"].map((refill) => {
     return createPolicy("api", { limits: [tokenBucket({ capacity: 100, refill })] });
   });
-  const units = { present: new Float64Array([40]), before: new Float64Array(1) };
+  const units = { present: new Float64Array([40]), before: new Float64Array(1), writers: 1 };
   const one = { name: "one", slot: 0 };
   const remaining = (policy = slow!) => {
     const availability = createAvailability();

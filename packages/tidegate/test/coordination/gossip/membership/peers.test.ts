@@ -145,11 +145,10 @@ test("after a sleep, a node gives all peers the full timeout before it reports t
   peers.refresh(1_000);
   peers.refresh(30 * SECOND);
   assert.deepEqual(changes, ["b:1 reachable"]);
-  assert.equal(cluster.fresh, 1, "but its counts are old");
   receiveFrom("b:1", 30 * SECOND + 500_000, b);
   peers.refresh(30 * SECOND + 500_000);
   peers.refresh(30 * SECOND + 900_000);
-  assert.deepEqual([changes.length, cluster.fresh], [1, 2]);
+  assert.deepEqual([changes.length, cluster.reachable], [1, 2]);
 });
 
 test("nodes of other regions have a longer timeout, and are reported separately", () => {
@@ -268,7 +267,6 @@ test("the age of the state is that of the oldest active peer", () => {
   receiveFrom("c:1", 300_000);
   peers.refresh(400_000);
   assert.equal(peers.lagUs(400_000), 300_000);
-  assert.equal(cluster.lagUs, 200_000);
   assert.equal(cluster.reachableAsOf, 100_000);
   assert.equal(cluster.allAsOf, Number.NEGATIVE_INFINITY);
 });
@@ -277,7 +275,7 @@ test("until the members are identified, all of them are assumed to be active", (
   const { peers, cluster, receiveFrom, reports } = createPeers(["b:1", "c:1"]);
   cluster.hasJoined = false;
   peers.refresh(0);
-  assert.deepEqual([cluster.reachable, cluster.fresh], [3, 3]);
+  assert.equal(cluster.reachable, 3);
   receiveFrom("b:1", 1_000);
   peers.refresh(1_000);
   assert.deepEqual(

@@ -19,7 +19,7 @@ function createPublisher(limits = [bucket] as Parameters<typeof createRig>[0], m
   const own = nodeStateOf("00000000000000aa");
   const publisher = new Publisher(rig.context, own, maxKeys);
   const allow = (units: number, key = rig.key) => {
-    key.demand.since = Math.min(key.demand.since, rig.steady());
+    key.demand.isIdle = false;
     publisher.startWindows(key, key.counted.policy!);
     key.demand.requested += Math.max(units, 0);
     key.units += units;
@@ -49,7 +49,7 @@ test("a key is sent only if its sum has changed", () => {
   assert.deepEqual([own.version, key.own!.units], [3, 3]);
 });
 
-test("demand is the mean of half a second, decays, and is sent when it grows by half or ends", () => {
+test("demand is the mean of half a second, and decays without an update", () => {
   const { own, key, allow, round } = createPublisher();
   for (let time = 0; time < 30; time += 1) {
     allow(10);
@@ -57,15 +57,15 @@ test("demand is the mean of half a second, decays, and is sent when it grows by 
   }
   const demand = decodeDemand(key.own!.demand);
   assert.ok(Math.abs(demand - 100) < 15, `${demand} a second`);
-  assert.ok(Number.isFinite(key.demand.since));
+  assert.ok(!key.demand.isIdle);
   const { version } = own;
   for (let time = 0; time < 5; time += 1) round();
   assert.ok(own.version - version <= 4);
   assert.ok(decodeDemand(key.own!.demand, 1) < 60, "demand decays without an update");
   for (let time = 0; time < 8; time += 1) round();
   assert.deepEqual(
-    [key.demand.unitsPerSecond, decodeDemand(key.own!.demand, 2.6), key.demand.since],
-    [0, 0, Number.POSITIVE_INFINITY],
+    [key.demand.unitsPerSecond, decodeDemand(key.own!.demand, 2.6), key.demand.isIdle],
+    [0, 0, true],
   );
   const last = own.version;
   for (let time = 0; time < 50; time += 1) round();
@@ -197,5 +197,5 @@ test("a key that no longer uses gossip is not sent", () => {
   round();
   assert.equal(own.version, 1);
   for (let time = 0; time < 20; time += 1) round();
-  assert.equal(key.demand.since, Number.POSITIVE_INFINITY);
+  assert.ok(key.demand.isIdle);
 });

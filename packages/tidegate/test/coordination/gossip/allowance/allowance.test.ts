@@ -54,6 +54,10 @@ for (const [name, limits] of Object.entries({
       90,
     );
     assert.equal(await send(cluster, "two connections", { turns: 40, nodes: 2 }), 40);
+    assert.equal(
+      await send(cluster, "two pages", { turns: 2, nodes: 2, each: 40, gapMs: 200 }),
+      80,
+    );
     await cluster.ask(1, "api", "moved");
     await cluster.pass(300);
     assert.equal(await send(cluster, "moved", { turns: 90 }), 90);
@@ -81,19 +85,42 @@ test("a list of checks gets its burst, and the peers count all its keys", async 
     for (const request of list) assert.equal((await limiter.peek(request)).remaining, 0);
 });
 
-test('a flood on all nodes at once gets a burst from each, but only the limit with "share"', async () => {
-  const flood = { turns: 5, nodes: 5, each: 200, gapMs: 0 };
-  assert.equal(await send(await createCluster({ limits: [bucket] }), "k", flood), 500);
-  const strict = await createCluster({ limits: [bucket], partition: "share" });
-  assert.equal(await send(strict, "k", flood), 100);
+const tenASecond = tokenBucket({ capacity: 100, refill: "10/s" });
+
+test("a burst on all nodes at once is repaid, so repeating it gains nothing", async () => {
+  const cluster = await createCluster({ limits: [tenASecond] });
+  const allowed = [];
+  for (let burst = 0; burst < 3; burst += 1) {
+    allowed.push(await send(cluster, "k", { turns: 5, nodes: 5, each: 100, gapMs: 0 }));
+    await cluster.pass(19_000);
+  }
+  assert.deepEqual(allowed, [500, 0, 0]);
+  assert.equal(await cluster.ask(0, "api", "k", 100), 100);
 });
 
-test("a node that has not joined keeps to an equal share", async () => {
-  const cluster = await createCluster({ limits: [bucket] });
-  cluster.kill(0);
-  cluster.start(0);
-  await cluster.pass(0);
-  assert.equal(await cluster.ask(0, "api", "k", 100), 20);
+for (const source of ["its peers", "its saved counts"]) {
+  test(`a restarted node gets a debt of several buckets from ${source}`, async () => {
+    const cluster = await createCluster({ limits: [tenASecond] });
+    await send(cluster, "k", { turns: 5, nodes: 5, each: 100, gapMs: 0 });
+    // The registers have expired by then.
+    await cluster.pass(33_000);
+    const lines = source === "its peers" ? [] : cluster.nodes[0]!.save();
+    for (const node of source === "its peers" ? [0] : [0, 1, 2, 3, 4]) cluster.kill(node);
+    const { limiter } = cluster.start(0, lines);
+    await cluster.pass(1_000);
+    const { retryAfterMs } = await limiter.check({ policy: "api", key: "k" });
+    assert.ok(retryAfterMs! > 5_000 && retryAfterMs! < 7_000, `${retryAfterMs}`);
+  });
+}
+
+test("a caller at 95 % of a fast bucket is never denied, nor after a partition", async () => {
+  const cluster = await createCluster({
+    limits: [tokenBucket({ capacity: 100, refill: "2000/s" })],
+  });
+  for (const sides of [[], [["node-0", "node-1"]], []]) {
+    cluster.weather.sides = sides;
+    assert.equal(await send(cluster, "k", { turns: 200, nodes: 5, each: 19, gapMs: 10 }), 3_800);
+  }
 });
 
 test("peers that lack the policy take nothing from a burst", async () => {

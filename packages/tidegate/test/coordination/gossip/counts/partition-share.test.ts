@@ -29,17 +29,24 @@ test('after a partition under "share", every node counts exactly the allowed uni
     assert.deepEqual(await remaining(cluster, key), [units, units, units, units]);
 });
 
-test("levels from before a burst give none of its units back", async () => {
-  const policies = { api: { limits: [tokenBucket({ capacity: 100, refill: "1/d" })] } };
+test("a side gets the part of its nodes, or one larger request, and the rest when the partition heals", async () => {
+  const limits = [tokenBucket({ capacity: 100, refill: "1/d" })];
+  const policies = { api: { limits, partition: "share" as const } };
   const cluster = new Cluster({ policies, nodes: 5, random: createSeededRandom(1) });
-  await cluster.pass(2_500);
-  for (const node of [1, 2, 3, 4]) await cluster.ask(node, "api", "k");
-  await cluster.pass(130);
-  await cluster.ask(1, "api", "k", 10);
-  await cluster.ask(0, "api", "k", 100);
-  await cluster.pass(100);
-  for (let time = 0; time < 40; time += 1) {
-    assert.equal(await cluster.ask(0, "api", "k"), 0);
-    await cluster.pass(30);
-  }
+  await cluster.pass(1_000);
+  assert.equal(await cluster.ask(0, "api", "k", 50), 50);
+  await cluster.pass(500);
+  cluster.weather.sides = [["node-0", "node-1"]];
+  await cluster.pass(2_000);
+  assert.equal(await cluster.ask(0, "api", "k", 50), 20);
+  assert.equal(await cluster.ask(0, "api", "large", 2, 45), 45);
+  await cluster.pass(500);
+  assert.equal(await cluster.ask(1, "api", "k", 50), 0, "the nodes of a side have one share");
+  assert.equal(
+    (await cluster.nodes[0]!.limiter.check({ policy: "api", key: "k" })).retryAfterMs,
+    1_000,
+  );
+  cluster.weather.sides = [];
+  await cluster.pass(2_000);
+  assert.equal(await cluster.ask(0, "api", "k", 50), 30);
 });

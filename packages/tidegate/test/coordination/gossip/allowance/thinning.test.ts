@@ -1,0 +1,68 @@
+// A key that is over its limit gets its rate evenly, and its denials state waits that help.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { createSeededRandom } from "../../../../../simulator/src/world/seeded-random.ts";
+import { tokenBucket } from "../../../../src/index.ts";
+import { Cluster } from "../cluster.ts";
+import { ask } from "../load.ts";
+
+const request = { policy: "api", key: "k" };
+
+async function createCluster() {
+  const policies = { api: { limits: [tokenBucket({ capacity: 100, refill: "100/s" })] } };
+  const random = createSeededRandom(1);
+  const cluster = new Cluster({ policies, nodes: 5, random });
+  await cluster.pass(1_000);
+  const flood = (ms: number, nodes = [0, 1, 2, 3, 4]) =>
+    ask(cluster, { policy: "api", keys: ["k"], perSecond: 300, nodes, random }, ms);
+  return { cluster, flood };
+}
+
+test("a lasting flood gets the refill in each second, and on each node", async () => {
+  const { flood } = await createCluster();
+  await flood(3_000);
+  for (let second = 0; second < 4; second += 1) {
+    const { units, byNode } = await flood(1_000);
+    assert.ok(units >= 85 && units <= 115 && Math.min(...byNode) >= 15, `${byNode}`);
+  }
+});
+
+test("a thinned request is not thinned again after its wait, although the flood goes on elsewhere", async () => {
+  const { cluster, flood } = await createCluster();
+  const { limiter } = cluster.nodes[0]!;
+  const hasUnits = async () => (await limiter.peek(request)).allowed;
+  let retries = 0;
+  for (let round = 0; round < 8; round += 1) {
+    await flood(700);
+    const { allowed, retryAfterMs } = await limiter.check(request);
+    if (allowed || !(await hasUnits())) continue;
+    assert.ok(retryAfterMs! > 0 && retryAfterMs! <= 1_000);
+    await flood(retryAfterMs!, [1, 2, 3, 4]);
+    const expected = await hasUnits();
+    assert.equal((await limiter.check(request)).allowed, expected);
+    if (expected) retries += 1;
+  }
+  assert.ok(retries >= 3, `${retries} retries`);
+});
+
+for (const [name, roundedToMs] of [
+  ["retryAfterMs", 1],
+  ["Retry-After", 1_000],
+] as const) {
+  test(`a worker on each node that obeys ${name} gets its part of the rate`, async () => {
+    const { cluster } = await createCluster();
+    const workers = cluster.nodes.map(({ limiter }) => ({ limiter, nextMs: 0, allowed: 0 }));
+    for (let ms = 0; ms < 20_000; ms += 5) {
+      for (const worker of workers.filter(({ nextMs }) => nextMs <= ms)) {
+        const { allowed, retryAfterMs } = await worker.limiter.check(request);
+        if (allowed) worker.allowed += 1;
+        worker.nextMs = ms + Math.ceil(retryAfterMs! / roundedToMs) * roundedToMs;
+      }
+      await cluster.pass(5);
+    }
+    const counts = workers.map(({ allowed }) => allowed);
+    const ratio = counts.reduce((sum, count) => sum + count) / 2_100;
+    assert.ok(ratio >= 0.92 && ratio <= 1.05 && Math.min(...counts) >= 0.45 * 420, `${counts}`);
+  });
+}
