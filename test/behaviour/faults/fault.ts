@@ -41,6 +41,8 @@ export interface Fault {
   readonly losses?: number;
   /** Whether the fault begins before the nodes start. */
   readonly fromTheStart?: true;
+  /** Whether the store answers too late for checks, but in time to renew leases. */
+  readonly isOnlySlow?: true;
   /** Duration; by default that of the other faults. */
   readonly lastsMs?: number;
   open(): Promise<Scene>;

@@ -99,7 +99,7 @@ function wrongWhileDown({ fault }: Run, tally: Tally, mode: OnStoreFailure): str
 
 /** Leases in hand may be spent until they end, and not later. */
 function wrongLeases({ fault, reports: nodes, downAtMs }: Run, reports: readonly ModeReport[]) {
-  if (fault.leaves !== "down" || fault.fromTheStart === true) return [];
+  if (fault.leaves !== "down" || fault.fromTheStart || fault.isOnlySlow) return [];
   return reports.flatMap(({ lastLeaseAtMs }, index) => {
     const spentMs = lastLeaseAtMs - downAtMs;
     // A blocked node records the time late.

@@ -82,6 +82,7 @@ export const NETWORK_FAULTS: readonly Fault[] = [
     name: "slow-200ms",
     title: "200 ms more in each direction",
     leaves: "down",
+    isOnlySlow: true,
     open: () => weather({ kind: "delay", ms: 200 }),
   },
   {
