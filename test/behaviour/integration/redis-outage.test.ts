@@ -199,9 +199,10 @@ describe("a Redis that hangs", options, () => {
     ]);
     await closesInTime(fresh);
     process.kill(hung!.pid, "SIGCONT");
-    const { remaining } = await eventually(() => check(limiter, third));
+    // Without a cost, because an attempt that times out may still be charged.
+    const { remaining } = await eventually(() => check(limiter, third, 0));
     assert.ok(
-      remaining >= LIMIT - 4,
+      remaining >= LIMIT - 3,
       `${LIMIT - remaining} taken: checks that had timed out were sent`,
     );
     await closesInTime(limiter);
