@@ -66,8 +66,7 @@ test("flash-sale: shoppers are served, bots are curbed, and the counts converge"
   const text = await run("flash-sale");
   assert.deepEqual(numbersAfter("Shoppers:", text), [225, 225, 225]);
   const [before, during, after] = numbersAfter("bot:", text);
-  // The bot gets 50 more for each 100 ms by which a busy machine delays the counts.
-  for (const allowed of [before, after]) assertBetween(allowed, [100, 250], text);
+  for (const allowed of [before, after]) assertBetween(allowed, [100, 150], text);
   assertBetween(during, [2 * 100, 2 * 150], text);
   assert.match(text, /35, 35, 40, 40, 40.*75, 75, 75, 75, 75/s);
 });
