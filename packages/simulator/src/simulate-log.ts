@@ -58,14 +58,17 @@ export async function simulateLog(log: Log, question: LogQuestion): Promise<Repo
     { atMs: log.durationMs, key: "last" },
   ]);
   const report = await runScenario(exact, question, async (subject) => {
-    const result = await replayExactly(subject, log.requests);
+    const { report: result, deniedKeys } = await replayExactly(subject, log.requests);
     if (!log.hasWholeSeconds || result.denied.requests === 0) return result;
     const progress = (share: number) => question.onProgress?.("spread evenly", share);
-    const { requests, keys } = await countDenials({ ...subject, progress }, log.evenRequests);
+    const requests = await countDenials(
+      { ...subject, progress },
+      log.requestsOf(deniedKeys, "evenly"),
+    );
     if (Math.abs(requests / result.denied.requests - 1) > NOTABLE_SHARE)
       notes.push(
         "The log has whole seconds, so a caller's requests in one second count as a burst. Spread evenly, " +
-          `${formatCount(requests, "request")} of ${formatCount(keys, "caller")} would be denied.`,
+          `${formatCount(requests, "request")} of these callers would be denied.`,
       );
     return result;
   });

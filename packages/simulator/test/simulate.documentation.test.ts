@@ -31,7 +31,7 @@ test("the example of the docs prints the table below it", async () => {
 test("the example with access logs is valid", () => {
   const traffic = /^traffic:\n {2}- \{ log:[^`]*/m.exec(documentation)![0];
   const yaml = blockOf("yaml").replace(/^traffic:\n.*\n/m, traffic);
-  const log = Buffer.from('{"ts":1700000000,"key":"a","user":{"id":"a"},"tokens":2}\n');
+  const log = Buffer.from('{"ts":1700000000,"ip":"192.0.2.1","user":{"id":"a"},"tokens":2}\n');
   const read = readScenario("example.yaml", Buffer.from(yaml), () => log);
   assert.ok("scenario" in read, JSON.stringify(read));
 });

@@ -47,11 +47,12 @@ export function chooseFields(sample: Sample, given: LogFields, doubts: Set<strin
       `has dates in ${show(time)}; if those are not the times of the requests, choose another field with --time`,
     );
   const withAddress = valuesOf(requests, "address").length;
-  if (given.key !== undefined && withAddress > 0 && withAddress < requests.length)
+  if (given.key && key !== NO_KEY && withAddress > 0 && withAddress < requests.length)
     doubts.add(
       "has lines without an IP address, which count as requests too; if they are other messages, filter them out",
     );
-  return { key, time };
+  // Without a key, only its address tells a request from the other messages of a server.
+  return { key, time, needsAddress: key === NO_KEY && withAddress > 0 };
 }
 
 function chooseKey(sample: Sample, given: LogFields, doubts: Set<string>): string {
@@ -59,9 +60,10 @@ function chooseKey(sample: Sample, given: LogFields, doubts: Set<string>): strin
   const has = (name: string) => valuesOf(sample, name).length > 0;
   const hasAddresses = (name: string) => isMostly(valuesOf(sample, name), toAddressKey);
   // An address that never changes may be the server's own.
-  const candidates = hasAddresses("address")
-    ? ["address"]
-    : names.filter((name) => hasAddresses(name) && new Set(valuesOf(sample, name)).size > 1);
+  const changes = (name: string) => new Set(valuesOf(sample, name).map(toAddressKey)).size > 1;
+  const candidates = hasAddresses("address") ? ["address"] : [];
+  if (!candidates.some(changes))
+    candidates.push(...names.filter((name) => hasAddresses(name) && changes(name)));
   const hasFiles = isMostly(valuesOf(sample, "key"), (value) => FILE_NAME.test(String(value)));
   if (has("key") && !hasFiles && !candidates.some((name) => KEYS.includes(name)))
     candidates.push("key");
@@ -69,9 +71,7 @@ function chooseKey(sample: Sample, given: LogFields, doubts: Set<string>): strin
   const [found = "address"] = candidates;
   // Any string can be a key, so the choice is only certain if the time is the only other field.
   if (found === "key" && names.filter((name) => name !== "cost").length > (given.time ? 1 : 2))
-    doubts.add(
-      `has keys such as ${show(valuesOf(sample, "key")[0])}; if those are not your callers, choose another key`,
-    );
+    throw askFor("key", names, sample);
   if (KEYS.includes(found)) return "key";
   if (found !== "address")
     doubts.add(

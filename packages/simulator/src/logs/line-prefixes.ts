@@ -18,6 +18,11 @@ const PREFIXES = [
   ["--timestamps", String.raw`\d{4}-\d\d-\d\dT[\d:]+\.\d{9}(?:Z|[+-][\d:]+) `],
 ].map(([name, pattern]) => ({ kind: name!, prefix: new RegExp(`^${pattern}`) }));
 
+/** Most lines have none, and one test of all prefixes is faster than seven. */
+const ANY_PREFIX = new RegExp(
+  `^(?:${PREFIXES.map(({ prefix }) => prefix.source.replace(/\?<\w+>/g, "?:")).join("|")})`,
+);
+
 /** rsyslog's summary of equal lines. */
 const REPEATED = /^message repeated (\d{1,6}) times: \[ ?(.*)\]$/;
 
@@ -32,7 +37,7 @@ export class LinePrefixes {
   remove(text: string): { line: string; times: number; source: string | undefined } {
     let line = this.#readDockerJson(text.includes("\x1b") ? stripVTControlCharacters(text) : text);
     let source: string | undefined;
-    for (const { kind, prefix } of PREFIXES) {
+    for (const { kind, prefix } of ANY_PREFIX.test(line) ? PREFIXES : []) {
       const found = prefix.exec(line);
       if (found === null) continue;
       this.kinds.add(kind);

@@ -24,27 +24,33 @@ export async function* unpack(chunks: AsyncGenerator<Uint8Array>): AsyncGenerato
   yield* isGzip(first) ? pipeline(all, createGunzip(), () => {}) : all();
 }
 
-/** Calls `onLine` for each line that is not blank. A line that is not valid UTF-8 is read as Latin-1. */
+/** Calls `onLine` for each line that is not blank. */
 export function splitLines(onLine: (line: string, number: number) => void) {
-  const latin1 = new TextDecoder("latin1");
   let rest = Buffer.alloc(0);
   let number = 0;
   const write = (chunk: Uint8Array) => {
     const bytes = Buffer.concat([rest, chunk]);
-    let start = 0;
-    for (let end = bytes.indexOf(LINE_FEED); end !== -1; end = bytes.indexOf(LINE_FEED, start)) {
-      let line = bytes.toString("utf8", start, end);
-      if (line.includes("\ufffd") && !isUtf8(bytes.subarray(start, end)))
-        line = latin1.decode(bytes.subarray(start, end));
+    const end = bytes.lastIndexOf(LINE_FEED);
+    for (let line of end < 0 ? [] : decodeLines(bytes.subarray(0, end))) {
       if (line.startsWith("\ufeff")) line = line.slice(1);
       if (line.endsWith("\r")) line = line.slice(0, -1);
       number += 1;
       if (line.trim() !== "") onLine(line, number);
-      start = end + 1;
     }
-    rest = bytes.subarray(start);
+    rest = bytes.subarray(end + 1);
     if (rest.length > MAX_LINE_BYTES)
       throw new Error(`line ${number + 1} is longer than ${MAX_LINE_BYTES} bytes`);
   };
   return { write, end: () => write(Uint8Array.of(LINE_FEED)) };
+}
+
+/** A line that is not valid UTF-8 is read as Latin-1. */
+function decodeLines(bytes: Buffer): string[] {
+  if (isUtf8(bytes)) return bytes.toString().split("\n");
+  const latin1 = new TextDecoder("latin1");
+  const lines = bytes
+    .toString("binary")
+    .split("\n")
+    .map((line) => Buffer.from(line, "binary"));
+  return lines.map((line) => (isUtf8(line) ? line.toString() : latin1.decode(line)));
 }

@@ -193,9 +193,13 @@ function readServerLine(line: string): ReadLine | undefined {
     const found = (name: string) => (groups.has(name) ? match[groups.get(name)!] : undefined);
     const client = groups.has("client") ? readCaller(found("client")!) : {};
     if (typeof client === "string") return { problem: client, isRequest: true };
-    const read = (name: string) =>
-      Object.hasOwn(client, name) ? client[name] : readGroup(found, name);
-    return { format, names: [], fields: withStandardNames(read) };
+    const fields = (written: string) => {
+      const name = written.toLowerCase();
+      const value = Object.hasOwn(client, name) ? client[name] : readGroup(found, name);
+      if (!isPresent(value)) return undefined;
+      return name === "address" || name === "forwarded" ? lastOf(value) : value;
+    };
+    return { format, names: [], fields };
   }
   return undefined;
 }

@@ -12,27 +12,49 @@ export type LoggedRequest = Required<ReplayedRequest>;
 interface Caller {
   readonly key: string;
   requests: number;
+  readonly index: number;
+  firstMs: number;
   /** Its position in each second, from 0 to 1, so that callers neither arrive together nor change their pace. */
   phase: number;
+  /** Its requests in the second that is being spread, and how many of them have their time already. */
+  inSecond: number;
+  placed: number;
 }
 
 export class LoggedRequests {
   hasWholeMinutes = true;
   #hasWholeSeconds = true;
   #startMs = Number.POSITIVE_INFINITY;
+  /** The entries with the latest time. */
+  #last: Entry[] = [];
   readonly #entries = new ExternalSort();
   readonly #callers: Caller[] = [];
-  readonly #indexes = new Map<string, number>();
+  readonly #byKey = new Map<string, Caller>();
 
   add({ atMs, key, cost }: LoggedRequest): void {
-    let caller = this.#indexes.get(key);
+    let caller = this.#byKey.get(key);
     if (caller === undefined) {
+      const index = this.#callers.length;
       // A slice would keep its whole line in memory.
-      const copy = ownCopy(key);
-      caller = this.#callers.push({ key: copy, requests: 0, phase: 0 }) - 1;
-      this.#indexes.set(copy, caller);
+      caller = {
+        key: ownCopy(key),
+        index,
+        requests: 0,
+        firstMs: atMs,
+        phase: 0,
+        inSecond: 0,
+        placed: 0,
+      };
+      this.#callers.push(caller);
+      this.#byKey.set(caller.key, caller);
     }
-    this.#entries.add({ atMs, caller, cost });
+    caller.requests += 1;
+    caller.firstMs = Math.min(caller.firstMs, atMs);
+    const entry = { atMs, caller: caller.index, cost };
+    this.#entries.add(entry);
+    const lastMs = this.#last[0]?.atMs ?? atMs;
+    if (atMs > lastMs) this.#last = [entry];
+    else if (atMs === lastMs) this.#last.push(entry);
     this.#startMs = Math.min(this.#startMs, Math.floor(atMs));
     this.#hasWholeSeconds &&= atMs % 1_000 === 0;
     this.hasWholeMinutes &&= atMs % 60_000 === 0;
@@ -44,42 +66,37 @@ export class LoggedRequests {
 
   /** Call it once, after the last request. */
   finish() {
-    this.#indexes.clear();
-    const byArrival: Caller[] = [];
-    let last: Entry[] = [];
-    for (last of this.#groupByTime()) {
-      for (const entry of last) {
-        const caller = this.#callers[entry.caller]!;
-        if (caller.requests++ > 0) continue;
-        // Multiples of the golden ratio fill a range evenly.
-        caller.phase = (byArrival.length * 0.618_034) % 1;
-        byArrival.push(caller);
-      }
-    }
+    this.#byKey.clear();
+    // The order of the files must not change the result.
+    const byArrival = this.#callers.toSorted((a, b) => a.firstMs - b.firstMs);
+    // Multiples of the golden ratio fill a range evenly.
+    for (const [rank, caller] of byArrival.entries()) caller.phase = (rank * 0.618_034) % 1;
     return {
       startMs: this.#startMs,
-      durationMs: this.#spread(last, BURST_MS).at(-1)!.atMs,
+      durationMs: this.#spread(this.#last, BURST_MS).at(-1)!.atMs,
       hasWholeSeconds: this.#hasWholeSeconds,
       requests: { length: this.length, [Symbol.iterator]: () => this.#replay(BURST_MS) },
-      evenRequests: { [Symbol.iterator]: () => this.#replay(1_000) },
+      requestsOf: (keys: ReadonlySet<string>, spread?: "evenly") =>
+        this.#replay(
+          spread ? 1_000 : BURST_MS,
+          this.#callers.map(({ key }) => keys.has(key)),
+        ),
       callers: new Map(byArrival.map(({ key, requests }) => [key, requests])),
     };
   }
 
-  *#replay(spanMs: number): Generator<LoggedRequest> {
-    for (const group of this.#groupByTime()) yield* this.#spread(group, spanMs);
-  }
-
-  *#groupByTime(): Generator<Entry[]> {
+  /** @param isChosen by the index of a caller. Default: all callers. */
+  *#replay(spanMs: number, isChosen?: readonly boolean[]): Generator<LoggedRequest> {
     let group: Entry[] = [];
     for (const entry of this.#entries) {
+      if (isChosen?.[entry.caller] === false) continue;
       if (group.length > 0 && entry.atMs !== group[0]!.atMs) {
-        yield group;
+        yield* this.#spread(group, spanMs);
         group = [];
       }
       group.push(entry);
     }
-    yield group;
+    if (group.length > 0) yield* this.#spread(group, spanMs);
   }
 
   /** If the log has whole seconds, spreads the requests that each caller has in this second over `spanMs`. */
@@ -87,17 +104,14 @@ export class LoggedRequests {
     const atMs = group[0]!.atMs - this.#startMs;
     if (!this.#hasWholeSeconds)
       return group.map(({ caller, cost }) => ({ atMs, key: this.#callers[caller]!.key, cost }));
-    const spread: LoggedRequest[] = [];
-    for (const entries of Map.groupBy(group, ({ caller }) => caller).values()) {
-      const { key, phase } = this.#callers[entries[0]!.caller]!;
-      const fromMs = atMs + Math.floor(phase * (1_000 - spanMs));
-      for (let rank = 0; rank < entries.length; rank += 1)
-        spread.push({
-          atMs: fromMs + (spanMs * rank) / entries.length,
-          key,
-          cost: entries[rank]!.cost,
-        });
-    }
+    for (const { caller } of group) this.#callers[caller]!.inSecond += 1;
+    const spread = group.map((entry) => {
+      const caller = this.#callers[entry.caller]!;
+      const fromMs = atMs + Math.floor(caller.phase * (1_000 - spanMs));
+      const offsetMs = (spanMs * caller.placed++) / caller.inSecond;
+      if (caller.placed === caller.inSecond) caller.placed = caller.inSecond = 0;
+      return { atMs: fromMs + offsetMs, key: caller.key, cost: entry.cost };
+    });
     return spread.sort((a, b) => a.atMs - b.atMs);
   }
 }

@@ -25,8 +25,8 @@ export interface Log {
   /** Time from the first request to the last. */
   readonly durationMs: number;
   readonly requests: Iterable<LoggedRequest> & { readonly length: number };
-  /** The same, but a caller's requests in one whole second are spread evenly, and are no burst. */
-  readonly evenRequests: Iterable<LoggedRequest>;
+  /** Those of some callers. With "evenly", a caller's requests in one whole second are no burst. */
+  requestsOf(keys: ReadonlySet<string>, spread?: "evenly"): Iterable<LoggedRequest>;
   /** The number of requests by key. */
   readonly callers: ReadonlyMap<string, number>;
   readonly lines: number;
@@ -39,6 +39,7 @@ export interface Log {
 
 /** Maximum size of a log that is unpacked in one piece, in bytes. */
 const MAX_LOG_BYTES = 512 * 1_048_576;
+const CHUNK_BYTES = 65_536;
 /** Maximum share of unreadable requests. */
 const MAX_UNREADABLE = 0.01;
 /** The fields are chosen from this number of lines, counted from the first line that has fields. */
@@ -68,7 +69,8 @@ export function readLog(
   try {
     const reader = new LogReader(fields);
     const lines = reader.openFile();
-    lines.write(plain);
+    for (let at = 0; at < plain.length; at += CHUNK_BYTES)
+      lines.write(plain.subarray(at, at + CHUNK_BYTES));
     lines.end();
     return reader.finish();
   } catch (error) {

@@ -1,7 +1,7 @@
 // Reads the caller, the time and the cost from the fields of a line.
 
 import { MAX_KEY_LENGTH, MAX_UNITS, show } from "tidegate/internal/options";
-import { type LogFields, NO_KEY, toAddressKey } from "./choose-fields.ts";
+import { type chooseFields, type LogFields, NO_KEY, toAddressKey } from "./choose-fields.ts";
 import type { LineFields, SkippedLine } from "./log-lines.ts";
 import type { LoggedRequest } from "./logged-requests.ts";
 import { INSTANTS, MIN_DATE_MS, parseInstant } from "./parse-instant.ts";
@@ -9,13 +9,15 @@ import { INSTANTS, MIN_DATE_MS, parseInstant } from "./parse-instant.ts";
 /** The key of all requests in a log without callers. */
 const EVERYBODY = "all requests";
 
-export type ChosenFields = LogFields & { readonly key: string; readonly time: string };
+export type ChosenFields = LogFields & ReturnType<typeof chooseFields>;
 
 export function readRequest(
   read: LineFields,
-  { time, key, cost }: ChosenFields,
+  { time, key, cost, needsAddress }: ChosenFields,
   doubts: Set<string>,
 ): LoggedRequest | SkippedLine {
+  if (needsAddress && read("address") === undefined)
+    return { problem: "has no IP address, unlike the requests", isRequest: false };
   const value = key === NO_KEY ? EVERYBODY : read(key);
   // A line without a key is another message, or a request to which the limit does not apply.
   if (value === undefined) return { problem: `has no caller in ${show(key)}`, isRequest: false };

@@ -55,6 +55,7 @@ const MAX_INTERVALS = 240;
 
 /** Counts requests and decisions for the report. */
 export class Meter {
+  readonly deniedKeys = new Set<string>();
   readonly #subject: Subject;
   readonly #time: VirtualTime;
   readonly #ideal;
@@ -146,6 +147,7 @@ export class Meter {
     if (count.denials === 0) count.firstMs = atUs / 1_000;
     count.lastMs = atUs / 1_000;
     count.denials += 1;
+    this.deniedKeys.add(key);
     this.#intervals.add("deniedRequests", atUs, 1);
     // Requests without an answer may still be allowed, so they do not add to the deficit.
     count.missed = Math.max(count.missed, count.ideal - count.allowed - count.waiting);

@@ -14,12 +14,12 @@ const PROGRESS_STEPS = 1_000;
 export async function replayExactly(
   subject: Subject,
   requests: Iterable<ReplayedRequest>,
-): Promise<ConfigurationReport> {
+): Promise<{ report: ConfigurationReport; deniedKeys: Set<string> }> {
   const { name, coordination } = subject.configuration;
   const time = new VirtualTime(subject.startUs);
   const meter = new Meter({ ...subject, isIdeal: true }, time);
   await play(subject, time, requests, (request) => meter.arrived(request));
-  return {
+  const report = {
     name,
     coordination,
     ...meter.measured(),
@@ -29,21 +29,19 @@ export async function replayExactly(
     messages: { sent: 0, sentBytes: 0, arrived: 0, arrivedBytes: 0 },
     verdicts: [],
   };
+  return { report, deniedKeys: meter.deniedKeys };
 }
 
 /** Like `replayExactly`, without the time and memory for a whole report. */
 export async function countDenials(subject: Subject, requests: Iterable<ReplayedRequest>) {
   const time = new VirtualTime(subject.startUs);
-  const keys = new Set<string>();
   let [decided, denied] = [0, 0];
-  const decide = createIdeal(subject, time, ({ atUs, key }, { allowed }) => {
+  const decide = createIdeal(subject, time, ({ atUs }, { allowed }) => {
     if (decided++ % PROGRESS_STEPS === 0) subject.progress?.(atUs / subject.scenario.durationUs);
-    if (allowed) return;
-    denied += 1;
-    keys.add(key);
+    if (!allowed) denied += 1;
   });
   await play(subject, time, requests, decide);
-  return { requests: denied, keys: keys.size };
+  return denied;
 }
 
 async function play(

@@ -40,8 +40,10 @@ test("an ambiguous log is rejected with its candidates", () => {
     [() => ({ time, key: "a.pdf", user: "a" }), /--key: .*user \("a"\)/],
     [() => ({ ms: 0, user: "a" }), /--key: .*user/],
     [(n) => ({ key: "a", ms: n % 3 }), /--time: ms \(0\)$/],
-    [() => ({ key: "a", ms: 2, when: "noon" }), /--time: ms/],
-    [() => ({ key: "a", created: time, seen: time }), /--time: created .*, seen /],
+    [() => ({ time, key: "invoice-7", user: "a" }), /--key: .*key \("invoice-7"\), user/],
+    [(n) => ({ time, ip: "10.0.0.1", peer: `192.0.2.${n}` }), /--key: address .*, peer /],
+    [() => ({ ip: "192.0.2.1", ms: 2, when: "noon" }), /--time: .*ms/],
+    [() => ({ ip: "192.0.2.1", created: time, seen: time }), /--time: created .*, seen /],
   ];
   for (const [line, expected] of cases) {
     const log = readLog(Buffer.from(jsonLines(line)));
@@ -49,9 +51,9 @@ test("an ambiguous log is rejected with its candidates", () => {
   }
 });
 
-test("a guessed key or time gets a warning, unless the user has named it", () => {
+test("a guessed time gets a warning, unless the user has named it", () => {
   const text = jsonLines((n) => ({ account: 1_000_000_000 + n, caller: "app.py:12", user: "a" }));
-  assert.match(read(text).doubts.join(), /keys such as "app.py:12".*dates in "account"/);
+  assert.match(read(text, { key: "user" }).doubts.join(), /dates in "account"/);
   assert.deepEqual(read(text, { key: "caller", time: "account" }).doubts, []);
   assert.deepEqual(read(jsonLines((n) => ({ ms: n, key: "a" }))).doubts, []);
 });
@@ -80,5 +82,10 @@ for (const [logger, lines] of Object.entries({
 
 test("a key that also counts other messages gets a warning", () => {
   const text = pinoLines([{ reqId, req }, { reqId }]);
-  assert.match(read(text, { key: "none" }).doubts.join(), /lines without an IP address/);
+  assert.match(read(text, { key: "reqId" }).doubts.join(), /lines without an IP address/);
+});
+
+test("without a key, the other messages of a server are no requests", () => {
+  const text = pinoLines([{ reqId, req }, { reqId }, { reqId, ...completed }]);
+  assert.equal(read(text, { key: "none" }).requests.length, 1);
 });

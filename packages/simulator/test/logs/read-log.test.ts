@@ -218,7 +218,7 @@ test("JSON lines: nested fields, costs and unsorted times", () => {
 
 test("CSV: a header, quotes and CRLF line ends", () => {
   const text = 'key,time,note\r\n"a, ""b""",1.5,x\r\nc,2,"y"\r\n';
-  assert.deepEqual(tuples(read(text)), [
+  assert.deepEqual(tuples(read(text, { key: "key" })), [
     [0, 'a, "b"', 1],
     [500, "c", 1],
   ]);

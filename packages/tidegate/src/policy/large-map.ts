@@ -1,7 +1,8 @@
 // A map that grows without a long pause. V8 copies a whole Map in one step when it is full, or when enough of its keys
 // were deleted: 160 ms for a million. So only the first keys go into one Map, and the others into many, by a hash.
 
-const FIRST_KEYS = 32_768;
+/** Up to here, a lookup needs no hash of ours, and a copy takes at most an eighth of that time. */
+const FIRST_KEYS = 131_072;
 const SHARDS = 256;
 const FNV_PRIME = 16_777_619;
 
@@ -16,6 +17,9 @@ export class LargeMap<Value, Key extends string | number = string> {
   }
 
   get(key: Key): Value | undefined {
+    // Look first where most keys are, because a miss takes as long as a hit.
+    if (this.#inShards > this.#first.size)
+      return this.#shardOf(key).get(key) ?? this.#first.get(key);
     return this.#first.get(key) ?? (this.#inShards > 0 ? this.#shardOf(key).get(key) : undefined);
   }
 

@@ -4,10 +4,10 @@ import { LargeMap } from "../../src/policy/large-map.ts";
 
 test("a large map has each key once, across its parts", () => {
   const [large, usual] = [new LargeMap<{ step: number }>(), new Map<string, { step: number }>()];
-  for (let step = 0; step < 120_000; step += 1) {
-    const key = `${(step * 7_919) % 50_000}`;
+  for (let step = 0; step < 500_000; step += 1) {
+    const key = `${(step * 7_919) % 300_000}`;
     for (const map of [large, usual]) {
-      if (step > 60_000 && step % 3 === 0) map.delete(key);
+      if (step > 350_000 && step % 3 === 0) map.delete(key);
       else map.set(key, { step });
     }
   }

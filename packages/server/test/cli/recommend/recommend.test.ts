@@ -7,7 +7,9 @@ import { startNode } from "../../frontends/admin/support.ts";
 import { runHere } from "../support.ts";
 
 const lines = (count: number, key: string, second: number) =>
-  `{"time":${Date.UTC(2026, 0, 31) + 1_000 * second + 500},"key":"${key}","n":2}\n`.repeat(count);
+  `{"time":${Date.UTC(2026, 0, 31) + 1_000 * second + 500},"key":"${key}","cost":2}\n`.repeat(
+    count,
+  );
 
 /** 98 callers with two requests, one with 10 on each side of a full minute, and one with 100 at once. */
 function prepare() {
@@ -28,7 +30,7 @@ function prepare() {
 test("the ladder comes from the log, and its command adds a shadow policy", async (context) => {
   const page = readFileSync(new URL("../../../../../docs/admin.md", import.meta.url), "utf8");
   const { stdout, stderr } = await prepare()(/^tidegate recommend .*/m.exec(page)![0]);
-  assert.match(stderr, /^warning: .* has keys such as "quiet0".*\n$/);
+  assert.match(stderr, /^warning: .* has a field "cost".*\n$/);
   assert.match(stdout, /^316 requests of 100 callers/);
   assert.match(stdout, /^ {2}100 +0 % \(0\) +0 % \(0\)$/m);
   assert.match(stdout, /^> 20 +1 % \(1\) +25.3 % \(80\)$/m);
@@ -57,7 +59,7 @@ test("each algorithm runs on the time of the log, with its costs", async () => {
   const run = prepare();
   const expected = { "fixed-window": 90, "sliding-log": 100, "token-bucket": 100 };
   for (const [algorithm, deniedRequests] of Object.entries(expected)) {
-    const options = `--json --cost n --ladder 20 --deny 0.5 --algorithm ${algorithm}`;
+    const options = `--json --cost cost --ladder 20 --deny 0.5 --algorithm ${algorithm}`;
     const { stdout } = await run(`tidegate recommend access.log ${options}`);
     assert.partialDeepStrictEqual(JSON.parse(stdout), {
       ladder: [{ units: 20, deniedRequests }],

@@ -6,7 +6,7 @@ import { isConnectTimeout, messageOf } from "../../errors.ts";
 import { BACKGROUND, waitAtMost } from "../../ports/timer.ts";
 import { systemRandom, systemTimer } from "../../runtime/system.ts";
 import { createSystemClock } from "../../runtime/system-clock.ts";
-import { type ConnectionEvents, corkAll, type RedisCommands } from "./client.ts";
+import { type ConnectionEvents, corkAll, createCommand, type RedisCommands } from "./client.ts";
 import { CONNECTING_MS } from "./connecting.ts";
 import { type Login, type LoginOptions, readLogin } from "./connectors.ts";
 import { isOtherProtocol, isSlotMoving } from "./faults.ts";
@@ -154,10 +154,7 @@ export class OwnConnection implements RedisCommands {
   ): Promise<unknown> {
     if (this.#closed) throw new Error("the connection is closed");
     const sentAt = this.#clock.steady();
-    // ioredis is faster with a name in lower case, and if its constructor has no arguments to flatten.
-    const name = args[0] === "EVALSHA" ? "evalsha" : args[0]!;
-    const call = new this.#Call(name, undefined, { replyEncoding });
-    call.args = args.slice(1);
+    const call = createCommand(this.#Call, args, replyEncoding);
     // A command without a key, such as WAIT, would go to any node.
     if (this.cluster) call.getSlot = () => slotOf(key);
     const mayStray = this.#afterRepeat !== undefined && (isRepeat || this.#lacksNode(key));
