@@ -20,6 +20,7 @@ type Usage struct {
 type LimitUsage struct {
 	Name, Unit             string
 	Limit, Remaining       int64
+	Granted                int64     // the part of Limit that comes from grants
 	Used                   int64     // spent by checks and settlements
 	Held                   int64     // by open reservations, so it may come back
 	Previous               int64     // the total of the period before, with keepPrevious

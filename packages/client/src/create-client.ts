@@ -24,7 +24,7 @@ import { createTiming, IS_PROCESS } from "./runtime/platform.ts";
  * Creates a limiter that sends its calls to a Tidegate service. It connects at the first call. If the service is silent
  * for longer than the timeout, the policy's `onStoreFailure` decides.
  *
- * The service owns the policies: `setPolicy`, `setOverride` and `deletePolicy` throw. To have the compiler check
+ * The service owns the policies: edits such as `setPolicy` and `addGrant` throw. To have the compiler check
  * policy names, list them: `createClient<"api" | "login">(…)`.
  * @throws TidegateError INVALID_OPTION naming the option and the expected value.
  * @example
@@ -82,6 +82,8 @@ export function createClient<Name extends string = string>(options: ClientOption
       mirror.version === undefined ? remote.ping().catch(() => undefined) : undefined,
     setPolicy: rejectChange,
     setOverride: rejectChange,
+    addGrant: rejectChange,
+    deleteGrant: rejectChange,
     deletePolicy: rejectChange,
     ping: () => remote.ping(),
     onClose: waiting.onClose,

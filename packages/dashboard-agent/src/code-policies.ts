@@ -8,13 +8,16 @@ import type { LivePolicies, Publication } from "tidegate-control";
 export class CodePolicies implements PolicyEditor {
   /** They decide no request. They validate and keep each edit exactly as a limiter does that has not joined. */
   readonly #code: PolicyEntries;
+  readonly #inForce: PolicyEntries;
   readonly #live: LivePolicies;
   readonly #setsOverrides = new Set<string>();
   #published: Pick<Publication, "policies" | "setsOverrides"> | undefined;
 
   constructor(entries: PolicyEntries, live: LivePolicies) {
     this.#code = entries.copy();
+    this.#inForce = entries;
     this.#live = live;
+    for (const name of entries.grants.policies) this.#setsOverrides.add(name);
     for (const name of this.#code.written.keys()) this.#apply(name);
   }
 
@@ -38,6 +41,17 @@ export class CodePolicies implements PolicyEditor {
     this.#code.setOverride(name, key, overrides, dryRun);
     if (dryRun) return;
     this.#live.updateCode(name, key);
+    this.#publishOwnLimits(name);
+  }
+
+  /** Grants add up, so those of the code and those of the operator share one table. */
+  setGrant(...[name, grant]: Parameters<PolicyEditor["setGrant"]>): void {
+    this.#inForce.setGrant(name, grant);
+    this.#publishOwnLimits(name.policy);
+  }
+
+  /** Tells the dashboard that keys may have limits which it cannot see. */
+  #publishOwnLimits(name: string): void {
     if (!this.#setsOverrides.has(name)) this.#published = undefined;
     this.#setsOverrides.add(name);
   }

@@ -17,6 +17,7 @@ import {
   withFields,
 } from "./components.js";
 import { duration, exact, linkTo, localTime, plural, withLocalTimes } from "./format.js";
+import { GrantButton, Grants } from "./grants.js";
 import { Events, Range, useHistory } from "./history.js";
 import { html } from "./html.js";
 import { overrideForm, Release, removeOverrideForm } from "./key-forms.js";
@@ -46,7 +47,8 @@ export function KeyPage({ query }) {
   // The plan of a key stays below its other override.
   const existing = isOwn && (override.limits || !override.plan) ? override : undefined;
   const block = html`<button onClick=${() => open(overrideForm({ ...draft, isBlock: true }))}>Block</button>`;
-  const buttons = html`<button onClick=${() => open(overrideForm({ ...draft, existing }))}>Override limits</button>
+  const buttons = html`<${GrantButton} explanation=${data} />
+    <button onClick=${() => open(overrideForm({ ...draft, existing }))}>Override limits</button>
     ${data.limitName !== "blocked" && block}`;
   return html`<${PageHead} title="Key" heading=${html`<${Key} value=${key} />`}
       note=${html`Key of the policy <${PolicyLink} name=${policy} />`}>
@@ -60,6 +62,7 @@ export function KeyPage({ query }) {
       <div class="stack">
         ${denial && html`<${PastDenial} denial=${denial} />`}
         <${Card} title="Limits" aside=${data.plan && `plan ${data.plan}`}><${Usage} outlook=${data} /><//>
+        <${Grants} explanation=${data} />
         <${Override} explanation=${data} />
       </div>
       <${Source} explanation=${data} />

@@ -93,6 +93,8 @@ export function createFakeLimiter(): FakeLimiter {
     extend: method("extend"),
     reset: async (...given) => void (await method("reset")(...given)),
     block: async (...given) => void (await method("block")(...given)),
+    addGrant: unused,
+    deleteGrant: () => false,
     deletePolicy: unused,
     setOverride: unused,
     describe: (name) => ({ ...DESCRIPTION, name }),

@@ -18,6 +18,7 @@ import type { TestStore } from "tidegate-test-support/stores";
 import { countedKey } from "../../../packages/tidegate/src/policy/counted-key.ts";
 import { callsContract } from "./calls-contract.ts";
 import { AGES } from "./contract-policies.ts";
+import { grantsContract } from "./grants-contract.ts";
 import { leasesContract } from "./leases-contract.ts";
 import { overridesContract } from "./overrides-contract.ts";
 import { permitsContract } from "./permits-contract.ts";
@@ -283,6 +284,7 @@ export function storeContract(
       overridesContract,
       permitsContract,
       thresholdsContract,
+      grantsContract,
     ]) {
       contract((policies) => {
         const limiter = createLimiter({

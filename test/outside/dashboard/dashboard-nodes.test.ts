@@ -141,3 +141,24 @@ test("in an outage, the other node is unknown, and the warning links to its poli
     );
   }
 });
+
+test("a grant on the page of a key reaches another service, and is undone there", async (t) => {
+  const redis = await startRedis();
+  t.after(() => redis.stop());
+  const limits = "[{ name: month, algorithm: calendar-window, limit: 1000, per: month }]";
+  const yaml = `store: ${redis.url}\npolicies: { api: { timeout: 1s, limits: ${limits} } }\n`;
+  const [shown, other] = await Promise.all([startNode(t, yaml), startNode(t, yaml)]);
+  const answers = (allowed: boolean) =>
+    eventually(async () => assert.equal((await check(other, "acme")).allowed, allowed));
+  await check(other, "acme", 1_000);
+  await answers(false);
+  const page = await openDashboard(t, shown, "key?policy=api&key=acme");
+  await press(page, "Grant units");
+  await page.getByRole("spinbutton", { name: "Units" }).fill("500");
+  await save(page);
+  await answers(true);
+  await see(page, "1,001 of 1,500 used");
+  await press(page.locator(".entry"), "Undo");
+  await save(page);
+  await answers(false);
+});

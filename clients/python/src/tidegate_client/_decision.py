@@ -67,6 +67,8 @@ class LimitStatus:
 
 @dataclass(frozen=True, kw_only=True)
 class LimitUsage(LimitStatus):
+    granted: int | None
+    """The part of `limit` that comes from grants."""
     used: int
     held: int
     """Units of open reservations, and permits. They may come back."""
@@ -180,7 +182,7 @@ def read_crossed(result: Json) -> list[Crossing]:
 def read_usage(result: Json) -> Usage:
     limits = [
         LimitUsage(
-            **pick(one, "name", "unit", "limit", "remaining", "used", "held", "previous"),
+            **pick(one, "name", "unit", "limit", "granted", "remaining", "used", "held", "previous"),
             **pick_dates(one, period_start="periodStart", period_end="periodEnd"),
             **pick_dates(one, available_at="availableAt", reset_at="resetAt"),
         )

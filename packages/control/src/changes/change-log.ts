@@ -4,6 +4,7 @@
 import { hash } from "node:crypto";
 import type { LimitStatus } from "tidegate";
 import { canonicalKey, LargeMap, type PolicyIds } from "tidegate/internal/options";
+import type { Grant } from "tidegate/internal/service";
 import { toIso, toMs } from "../base/dates.ts";
 import type { Steps } from "../base/timers.ts";
 import { DIGEST_RANGE, type LogEntry, type LogPage, PAGE_BYTES } from "../cluster/cluster.ts";
@@ -11,7 +12,7 @@ import { type OverrideDefinition, type PolicyDefinition, untilOf } from "./defin
 import type { PolicyEdits } from "./policy-edits.ts";
 
 /** A change with a new meaning needs a new kind, which earlier versions report and do not apply. */
-export const CHANGE_KINDS = ["policy", "plan", "override", "reset"] as const;
+export const CHANGE_KINDS = ["policy", "plan", "override", "grant", "reset"] as const;
 
 export interface Change {
   readonly id: string;
@@ -25,10 +26,12 @@ export interface Change {
   readonly policy: string;
   /** Absent for a policy. */
   readonly key?: string | undefined;
+  /** Only for a grant: tells it from the other grants of its key. */
+  readonly grantId?: string | undefined;
   /** The value before the change. For a reset, it is the status of the key's limits. */
   readonly before: Change["after"] | readonly Omit<LimitStatus, "unit">[];
   /** The new value. For a policy it is a list of edits, or a whole definition if no file or code defines the policy. */
-  readonly after: PolicyDefinition | PolicyEdits | OverrideDefinition | null;
+  readonly after: PolicyDefinition | PolicyEdits | OverrideDefinition | Grant | null;
   readonly summary: string;
   /** Id of the change that this one undoes. */
   readonly undoes?: string | undefined;
@@ -46,7 +49,7 @@ export interface Change {
 }
 
 /** The subject of a change. A key's plan and its other override are separate targets, which change independently. */
-export type ChangeTarget = Pick<Change, "kind" | "policy" | "key">;
+export type ChangeTarget = Pick<Change, "kind" | "policy" | "key" | "grantId">;
 
 export class ChangeLog {
   /** The log's creation time plus random characters. It encrypts the ids of denials. The oldest secret wins a merge. */
@@ -187,7 +190,8 @@ export class ChangeLog {
   }
 }
 
-function nameOfTarget({ kind, key = "" }: ChangeTarget): string {
+function nameOfTarget({ kind, key = "", grantId }: ChangeTarget): string {
+  if (kind === "grant") return `**grant ${JSON.stringify([key, grantId])}`;
   // Most targets are plans, so a plan uses the key itself as its name, which saves a string. Other names start with
   // "**" to avoid collisions: only a removal can have such a key.
   return kind === "plan" && !key.startsWith("**")

@@ -1,5 +1,6 @@
 // Applies the log of changes to the limiter of a node: a service, or an application.
 
+import type { Grant } from "tidegate/internal/service";
 import type { Logger } from "../base/logger.ts";
 import { POLL_MS } from "../cluster/cluster.ts";
 import { type Change, type ChangeLog, isKnown } from "./change-log.ts";
@@ -33,6 +34,7 @@ export function followChanges(options: FollowerOptions, rules: PolicyRules): Fol
   const changed = async (added: readonly Change[], dropped: readonly Change[]) => {
     if (isStopped) return;
     reportUnknown(problems, added);
+    applyGrants(options, changes.log, [...added, ...dropped]);
     await policies.apply([...added, ...dropped]);
     options.applied(added.filter(isKnown));
   };
@@ -40,6 +42,7 @@ export function followChanges(options: FollowerOptions, rules: PolicyRules): Fol
   const hasOutage = () => options.readiness?.hasOutage() === true;
   const changes = new SharedLog({ file, timers, sharedClock, problems, changed, hasOutage }, saved);
   const policies = new LivePolicies({ ...options, problems, log: changes.log }, rules);
+  applyGrants(options, changes.log, changes.log.changes);
   const stopExpiry = timers.every(POLL_MS, () => {
     policies.expire();
     problems.expire();
@@ -54,6 +57,18 @@ export function followChanges(options: FollowerOptions, rules: PolicyRules): Fol
       await Promise.all([policies.stop(), changes.stop()]);
     },
   };
+}
+
+/** The limiter keeps grants apart from its policies, so they need no new build. */
+function applyGrants(
+  { entries }: FollowerOptions,
+  log: ChangeLog,
+  changes: readonly Change[],
+): void {
+  for (const change of changes.filter(({ kind }) => kind === "grant")) {
+    const grant = (log.latest(change)?.after ?? undefined) as Grant | undefined;
+    entries.setGrant({ policy: change.policy, key: change.key!, id: change.grantId! }, grant);
+  }
 }
 
 /** The log keeps a change of a newer version, and passes it on. The problem lasts until the node is upgraded. */

@@ -243,7 +243,7 @@ export class LivePolicies {
       const build = this.#builds.get(name) ?? this.#newBuild(name);
       const definition = policyUnder(value, build.file?.definition);
       if (definition !== undefined) yield* build.checkDefinition(definition, rules);
-    } else if (value !== null)
+    } else if (value !== null && kind !== "grant")
       this.byName.get(name)?.checkOverride(rules, { key, ...(value as OverrideDefinition) });
   }
 

@@ -304,7 +304,7 @@ export class PolicyBuild {
     const nowMs = this.#context.nowMs();
     let count = 0;
     for (const change of this.#context.log.latestIn(this.name)) {
-      if (isAboutOverride(change) && endOf(change) > nowMs) {
+      if (change.key !== undefined && endOf(change) > nowMs) {
         count += 1;
         this.#wakeAt(endOf(change));
       }

@@ -126,6 +126,7 @@ const limitUsage = resource("LimitUsage", {
   name: text(),
   unit: v.optional(text()),
   limit,
+  granted: v.optional(count("The part of the limit that comes from grants")),
   used: count(
     "Units that checks and settlements have spent. In a window, they may exceed the limit",
   ),

@@ -112,7 +112,14 @@ const policyEdits = resource(
 
 const limitData = limit as unknown as v.GenericSchema<unknown, Limit>;
 
-const definition = v.union([policyDefinition, policyEdits, overrideDefinition]);
+const grant = resource("Grant", {
+  limit: text("Id of the calendar window"),
+  units: count(),
+  at: time(),
+  until: time("The end of its period"),
+});
+
+const definition = v.union([policyDefinition, policyEdits, overrideDefinition, grant]);
 
 export const change = resource("Change", {
   ...origin.entries,
@@ -122,6 +129,7 @@ export const change = resource("Change", {
   ),
   policy: text(),
   key: v.optional(text("Key or pattern; absent for a policy")),
+  grantId: v.optional(text("Only for a grant: the id of its request")),
   before: about(
     v.nullable(
       v.union([
@@ -310,6 +318,7 @@ export const explanation = resource("Explanation", {
   baseLimits: listOf(limitData, "The same without the limits of its override"),
   isUnused: v.optional(flag("True if the key has no counts")),
   override: v.optional(overrideEntry),
+  grants: v.optional(listOf(change, "The grants that have not ended. Absent without any")),
   revision: count(),
   fileHash: text(),
   node: text(),

@@ -9,6 +9,7 @@ import { inOrderOf } from "../policy/limit-set.ts";
 import { readChoice } from "../policy/plans.ts";
 import type { CallPart, PartUsage } from "../ports/store.ts";
 import { contextOf } from "./call-context.ts";
+import { describePolicy } from "./describe-policy.ts";
 import { createParts, type PartList } from "./parts.ts";
 
 interface PartReading extends PartUsage {
@@ -26,7 +27,13 @@ export async function usageOfKey(asked: PartList): Promise<KeyUsage> {
   const { list, readings } = await readKey(asked);
   const { entry, key, target } = list.requests[0]!;
   const { fixed, limits } = target;
-  const usages = readings.flatMap((reading) => reading.limits);
+  const withoutGrants = limits.withoutGrants && describePolicy(limits.withoutGrants).limits;
+  const usages = readings
+    .flatMap((reading) => reading.limits)
+    .map((usage) => {
+      const base = withoutGrants?.find(({ name }) => name === usage.name) ?? usage;
+      return usage.limit > base.limit ? { ...usage, granted: usage.limit - base.limit } : usage;
+    });
   const blocked = fixed ? !fixed.allowed : readings.some(({ isBlocked }) => isBlocked);
   const until = Math.max(
     target.blockedUntil ?? 0,

@@ -19,6 +19,8 @@ export interface LimitUsage {
   /** Absent if the limit has none. */
   readonly unit?: string;
   readonly limit: number;
+  /** The part of `limit` that comes from grants. Absent without any. */
+  readonly granted?: number;
   /**
    * Units that checks and settlements have spent. In a window, they may exceed `limit`. For a bucket or a sliding
    * window: those that have not come back yet.

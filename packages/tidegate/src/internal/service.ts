@@ -3,6 +3,7 @@
 
 export { contextOf } from "../calls/call-context.ts";
 export { withDefaultTimeout } from "../calls/default-timeout.ts";
+export { readGrant } from "../calls/grants.ts";
 export { resetInStore } from "../calls/key-calls.ts";
 export { chargeAfterwards, peekBeforeCharge } from "../calls/pay-later.ts";
 export { awaitPermit } from "../calls/permit-wait.ts";
@@ -10,6 +11,7 @@ export { rememberedChoice } from "../calls/usage.ts";
 export { denialPage, PAGE_HEADERS, wantsPage } from "../middleware/core/denial-page.ts";
 export { resetSeconds } from "../middleware/core/rate-limit-headers.ts";
 export { looksLikePattern } from "../policy/exact-key.ts";
+export { findRaised, type Grant } from "../policy/grant-table.ts";
 export type { SavedLines } from "../ports/gossip-context.ts";
 export { unwrapGossip, unwrapStore, wrapGossip, wrapStore } from "../ports/handles.ts";
 export { withSteady } from "../runtime/steady-clock.ts";

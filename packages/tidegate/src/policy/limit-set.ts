@@ -17,6 +17,8 @@ export interface LimitOrigin {
 export interface LimitSet extends LimitOrigin, NamedLimits {
   /** One for each unit. */
   readonly policies: readonly Policy[];
+  /** Only if grants have raised these limits. */
+  readonly withoutGrants?: LimitSet;
 }
 
 /** @throws TidegateError INVALID_OPTION if a setting of the policy is invalid. */

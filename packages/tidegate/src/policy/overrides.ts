@@ -71,7 +71,7 @@ const OPTIONS = ["key", "plan", "limits", "only", "unlimited", "blocked", "until
 export function readOverride(field: FieldName, override: OverrideOptions): number {
   validateOptions(field, override, OPTIONS);
   const { key, plan, limits } = override;
-  const untilUs = readUntil(pathOf(field, "until"), override.until);
+  const untilUs = readInstant(pathOf(field, "until"), override.until);
   const unlimited = validateFlag(pathOf(field, "unlimited"), override.unlimited);
   const blocked = validateFlag(pathOf(field, "blocked"), override.blocked);
   if (plan !== undefined) validateName(pathOf(field, "plan"), plan);
@@ -154,7 +154,7 @@ const INSTANT =
   /^([1-9]\d{3}-\d\d-\d\d)T(?:[01]\d|2[0-3]):\d\d(?::\d\d(?:\.\d{1,9})?)?(?:Z|[+-]\d\d:\d\d)$/;
 
 /** Parses a time, in microseconds since the epoch; Infinity if it is left out. */
-function readUntil(field: FieldName, value: unknown): number {
+export function readInstant(field: FieldName, value: unknown): number {
   if (value === undefined) return Number.POSITIVE_INFINITY;
   const milliseconds = typeof value === "string" ? parseInstant(value.trim().toUpperCase()) : value;
   if (typeof milliseconds === "number" && milliseconds >= 0 && milliseconds <= MAX_INSTANT_MS) {

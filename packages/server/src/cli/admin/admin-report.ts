@@ -27,6 +27,10 @@ export function writeExplanation(explanation: Explanation): string {
       "Override",
       override ? [`${quote(override.key)}: ${override.summary}`, describeOrigin(override)] : [],
     ],
+    [
+      "Grants",
+      (explanation.grants ?? []).flatMap((origin) => [origin.summary, describeOrigin({ origin })]),
+    ],
     ["Denial", denial ? describeDenial(denial) : []],
     ["Node", [`${node}, revision ${revision}${file}`, explanation.freshness]],
   ]);

@@ -38,12 +38,14 @@ import { type AdminCall, findPolicy, nowOf, policyNames, requirePermission } fro
 import { planEdits, repeatable } from "./batch-edits.ts";
 import { getExplanation } from "./explain-route.ts";
 import { exportCsv, exportYaml } from "./export.ts";
+import { addGrant } from "./grant-route.ts";
 import { getHistory, historyQuery, readTime } from "./history-route.ts";
 import {
   batchRequest,
   changeRequest,
   changesQuery,
   explainQuery,
+  grantRequest,
   keyRequest,
   overrideRequest,
   overridesQuery,
@@ -149,6 +151,9 @@ export const ADMIN_ROUTES: Readonly<Record<string, Readonly<Record<string, Admin
       setOverride,
     ),
     DELETE: edit("Remove an override that was set at run time", removalRequest, removeOverride),
+  },
+  "/policies/{policy}/grants": {
+    POST: edit("Give a key extra units until the end of the period", grantRequest, addGrant),
   },
   "/policies/{policy}/reset": {
     POST: edit("Clear the counts of a key; cannot be undone", keyRequest, reset),

@@ -6,6 +6,7 @@ import {
   describeProblem,
   type FieldPath,
   formatPath,
+  MAX_UNITS,
   requestError,
 } from "tidegate/internal/options";
 import { toIso, toMs } from "tidegate-control/base";
@@ -62,6 +63,17 @@ export const changeRequest = changeBody("ChangeRequest", {});
 const key = about(text("a string that is not empty", /[\s\S]/), { minLength: 1 });
 
 export const keyRequest = changeBody("KeyRequest", { key });
+
+export const grantRequest = changeBody("GrantRequest", {
+  key,
+  units: whole(1, MAX_UNITS),
+  limit: optional(line(200), {
+    description: "Name or id of the calendar window. Default: the only one",
+  }),
+  id: optional(line(128), {
+    description: "A key gets one grant for each id, so the request is safe to repeat",
+  }),
+});
 
 export const removalRequest = changeBody("RemovalRequest", {
   key,

@@ -71,6 +71,8 @@ export function findCaveat(
     return looksLikePattern(key)
       ? "only for this exact key: reset does not support patterns"
       : undefined;
+  if (kind === "grant" && looksLikePattern(key))
+    return "only for this exact key: a grant takes no pattern";
   const live = policies.byName.get(policy);
   const current = live?.overrides.get(key);
   if (kind === "plan")

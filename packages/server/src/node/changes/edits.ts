@@ -1,7 +1,7 @@
 // Turns the edits of an admin into changes: checks that they overwrite nobody, and that the result works.
 
 import { isDeepStrictEqual } from "node:util";
-import { show } from "tidegate/internal/options";
+import { formatNumber, show } from "tidegate/internal/options";
 import {
   type Change,
   type ChangeLog,
@@ -89,7 +89,7 @@ function draftChange(
     const unchanged = { before: null, after: null, wasSet: false, isSet: false };
     return { id, ...unchanged, ...fields, summary: `counts cleared${but}` };
   }
-  const inFile = policies.inFile(edit.policy, edit.key);
+  const inFile = edit.kind === "grant" ? null : policies.inFile(edit.policy, edit.key);
   // A plan and another override replace only their own kind.
   const isOwnKind =
     edit.kind === "policy" ||
@@ -176,7 +176,7 @@ export function findChange(
 
 /** Returns the edit that undoes a change. */
 export function buildUndoEdit(log: ChangeLog, change: Change, policies: LivePolicies): Edit {
-  const { id, kind, policy, key, wasSet, before } = change;
+  const { id, kind, policy, key, grantId, wasSet, before } = change;
   if (kind === "reset") {
     const detail =
       "A reset cannot be undone: the counts are gone. Block the key, or lower its limits.";
@@ -187,7 +187,7 @@ export function buildUndoEdit(log: ChangeLog, change: Change, policies: LivePoli
   const last = log.latest(change)!;
   if (!canUndo(change, last)) throw conflict(last, "Undo that change first.");
   const value = wasSet ? (before as Change["after"]) : null;
-  const edit = { kind, policy, key, value, revision: log.revision, undoes: id };
+  const edit = { kind, policy, key, grantId, value, revision: log.revision, undoes: id };
   const earlier = wasSet ? log.find(change.replaces ?? "") : undefined;
   if (earlier === undefined) return edit;
   const followed = earlier.ids && policies.byName.get(policy)?.follow(optionsOf(earlier), earlier);
@@ -282,6 +282,8 @@ function summarize(
 ): string {
   const definition = value ?? written;
   if (definition === null) return "removed";
+  if ("units" in definition)
+    return `${formatNumber(definition.units)} more for "${definition.limit}" until ${definition.until}`;
   if ("edits" in definition) return summarizeEdits(definition);
   const summary =
     key === undefined

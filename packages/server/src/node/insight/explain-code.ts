@@ -43,7 +43,8 @@ function findDoubt(
   // Code cannot lift the block of an operator.
   if (override?.blocked && override.origin) return undefined;
   if (code.differs) return "the nodes have different versions of this policy";
-  if (code.setsOverrides) return "the code calls setOverride(), and may give this key other limits";
+  if (code.setsOverrides)
+    return "the code calls setOverride() or addGrant(), and may give this key other limits";
   if (override?.blocked || override?.unlimited) return undefined;
   if (coordination === "local" || coordination === "gossip")
     return `the counts are in the memory of the application (coordination ${coordination})`;

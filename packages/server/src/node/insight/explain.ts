@@ -9,10 +9,11 @@ import {
   type KeyStatus,
   type Limit,
 } from "tidegate";
-import { describeLimit, hasTrait, writtenLimits } from "tidegate/internal/options";
-import { rememberedChoice } from "tidegate/internal/service";
+import { countedKey, describeLimit, hasTrait, writtenLimits } from "tidegate/internal/options";
+import { contextOf, findRaised, rememberedChoice } from "tidegate/internal/service";
 import { toIso } from "tidegate-control/base";
 import { formatCost, formatDuration, formatNumber } from "../../base/words.ts";
+import { showChange } from "../changes/edits.ts";
 import type { History } from "../history-resources.ts";
 import type { Explanation, Outlook, OverrideEntry } from "../resources.ts";
 import type { ServiceNode } from "../service-node.ts";
@@ -87,12 +88,35 @@ export async function explain(
     baseLimits,
     isUnused,
     override,
+    grants: listGrants(node, request),
     revision,
     fileHash,
     node: node.name,
     source,
     freshness,
   });
+}
+
+function listGrants(
+  { limiter, control }: ServiceNode,
+  request: CheckRequest & { policy: string },
+): Explanation["grants"] {
+  const { policy, key } = request;
+  const { entries } = contextOf(limiter);
+  const { log } = control.changes;
+  const nowUs = entries.clock.now();
+  const { limits, fixed } = entries.target(entries.find(policy), request);
+  const grants = [...entries.grants.of(policy, key)].flatMap(([grantId, grant]) => {
+    const change = log.inForce(
+      { kind: "grant", policy, key: countedKey(key), grantId },
+      nowUs / 1_000,
+    );
+    if (change === undefined) return [];
+    const isIdle = !fixed && findRaised(limits, grant, nowUs) < 0;
+    const but = isIdle ? ", but the key's present limits do not have that window" : "";
+    return { ...showChange(log, change), summary: change.summary + but };
+  });
+  return grants.length > 0 ? grants : undefined;
 }
 
 function hasNoCounts({ allowed, shadow, source }: Decision, { limits }: Outlook): boolean {

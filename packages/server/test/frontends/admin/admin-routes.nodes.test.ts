@@ -61,6 +61,42 @@ for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
   };
 
   test(
+    `${kind}: grants add up, count once for an id, and outlast the nodes`,
+    options,
+    async (context) => {
+      const start = await prepare(context, kind);
+      let nodes = await start();
+      const month = (limit: number) => [
+        { algorithm: "calendar-window", name: "month", limit, per: "month" },
+      ];
+      const grant = (node: Node, fields: object) =>
+        node.call("POST", "/policies/paid/grants", { key: "acme", units: 500, ...fields });
+      const allHave = (limit: number) =>
+        onAll(nodes, async (node) =>
+          assert.equal((await node.check("acme", 1, "paid")).limit, limit),
+        );
+      await nodes[0]!.call("PUT", "/policies/paid", {
+        definition: { limits: month(1_000), plans: { pro: month(50_000) } },
+      });
+      await allHave(1_000);
+      await Promise.all(nodes.map((node) => grant(node, { id: "order-1" })));
+      await grant(nodes[1]!, { units: 7, limit: "month" });
+      await allHave(1_507);
+      await assert.rejects(grant(nodes[2]!, { id: "order-1", units: 1 }), /400 id must be unique/);
+      await nodes[0]!.undo(await nodes[0]!.override({ key: "acme", blocked: true }, "paid"));
+      await nodes[0]!.override({ key: "acme", plan: "pro" }, "paid");
+      await allHave(50_507);
+      await Promise.all(nodes.map(({ service }) => service.drain()));
+      nodes = await start();
+      await allHave(50_507);
+      const { grants } = await nodes[2]!.explain({ policy: "paid", key: "acme" });
+      const undo = await nodes[2]!.undo(grants!.find(({ grantId }) => grantId === "order-1")!);
+      assert.equal((await grant(nodes[2]!, { id: "order-1" })).id, undo.id);
+      await allHave(50_007);
+    },
+  );
+
+  test(
     `${kind}: a change reaches all nodes, outlasts them, and is undone on another`,
     options,
     async (context) => {

@@ -1,0 +1,129 @@
+// The grants of a limiter. A grant has no count of its own: it raises a calendar window for one key and one period.
+// It is added last, after the plan and the override have chosen the limits, so it survives a change of either.
+
+import type { CompiledLimit } from "../algorithms/dispatch.ts";
+import { limitIdOf } from "../algorithms/limit-id.ts";
+import { MAX_UNITS } from "../options/options.ts";
+import { countedKey } from "./counted-key.ts";
+import { LargeMap } from "./large-map.ts";
+import { createLimitSet, type LimitSet } from "./limit-set.ts";
+import { memoize } from "./memoize.ts";
+
+/** Extra units for one key, on top of a calendar window. */
+export interface GrantOptions {
+  /** 1 to 128 characters, such as the number of an order. A key gets one grant for each id. */
+  readonly id: string;
+  /** A whole number above 0. */
+  readonly units: number;
+  /** The name or id of the calendar window. You can leave it out if the key has only one. */
+  readonly limit?: string | undefined;
+  /** The grant is for the period that contains this time: ISO 8601, or milliseconds since the epoch. Default: now. */
+  readonly at?: string | number | undefined;
+}
+
+/** A checked grant. Its times are in ISO 8601. */
+export interface Grant {
+  /** The id of the calendar window. */
+  readonly limit: string;
+  readonly units: number;
+  readonly at: string;
+  readonly until: string;
+}
+
+interface GrantEntry extends Grant {
+  readonly atUs: number;
+  readonly untilUs: number;
+}
+
+/** A webhook may be delivered again some days into the next period, so an id is remembered for a week longer. */
+const KEEP_ENDED_US = 7 * 86_400_000_000;
+const MAX_RAISED_SETS = 10_000;
+const NO_GRANTS: ReadonlyMap<string, GrantEntry> = new Map();
+
+export class GrantTable {
+  /** By "policy:key", and then by id. */
+  readonly #keys = new LargeMap<Map<string, GrantEntry>>();
+  /** The policies that have or had a grant. Checks of the others need no lookup. */
+  readonly policies = new Set<string>();
+  /** Equal grants share one result, because leases and cached denials compare limits by reference. */
+  readonly #raisedSets = memoize((_base: LimitSet) => new Map<string, LimitSet>());
+  #sweep = this.#keys.entries();
+
+  /** Returns the grants of a key by their ids, including those that have ended lately. */
+  of(policy: string, key: string): ReadonlyMap<string, GrantEntry> {
+    return (this.policies.has(policy) && this.#keys.get(nameOf(policy, key))) || NO_GRANTS;
+  }
+
+  /** Replaces a grant; undefined deletes it. */
+  set({ policy, key, id }: GrantName, grant: Grant | undefined, nowUs: number): void {
+    const grants = this.#keys.get(nameOf(policy, key)) ?? new Map<string, GrantEntry>();
+    if (grant === undefined) grants.delete(id);
+    else grants.set(id, { ...grant, atUs: toUs(grant.at), untilUs: toUs(grant.until) });
+    this.#keys.set(nameOf(policy, key), grants);
+    this.policies.add(policy);
+    this.#dropSomeEnded(nowUs);
+  }
+
+  /** Returns the limits of a key with its grants. */
+  raise(set: LimitSet, key: string, nowUs: number): LimitSet {
+    let extras: number[] | undefined;
+    for (const grant of this.of(set.base.name, key).values()) {
+      const index = findRaised(set, grant, nowUs);
+      if (index < 0) continue;
+      extras ??= set.limits.map(() => 0);
+      extras[index]! += grant.units;
+    }
+    if (extras === undefined) return set;
+    const known = this.#raisedSets(set);
+    if (known.size > MAX_RAISED_SETS) known.clear();
+    const text = extras.join();
+    if (!known.has(text)) known.set(text, addUnits(set, extras));
+    return known.get(text)!;
+  }
+
+  /** Visits two keys for each one that is set, so ended grants cannot pile up. */
+  #dropSomeEnded(nowUs: number): void {
+    for (let count = 0; count < 2; count += 1) {
+      const next = this.#sweep.next();
+      if (next.done) {
+        this.#sweep = this.#keys.entries();
+        continue;
+      }
+      const [name, grants] = next.value;
+      for (const [id, { untilUs }] of grants)
+        if (untilUs + KEEP_ENDED_US < nowUs) grants.delete(id);
+      if (grants.size === 0) this.#keys.delete(name);
+    }
+  }
+}
+
+export type GrantName = Readonly<Record<"policy" | "key" | "id", string>>;
+
+const nameOf = (policy: string, key: string) => `${policy}:${countedKey(key)}`;
+const toUs = (time: string) => 1_000 * Date.parse(time);
+
+/** Returns the index of the limit that a grant raises now, or -1. */
+export function findRaised({ limits }: LimitSet, grant: GrantEntry, nowUs: number): number {
+  if (nowUs >= grant.untilUs) return -1;
+  // The limit may have got a name since the grant.
+  const limit =
+    limits.find(({ id }) => id === grant.limit) ??
+    limits.find((other) => unnamedIdOf(other) === grant.limit);
+  if (limit?.algorithm !== "calendar-window") return -1;
+  // Another plan may have shorter periods. Each of them would hand out the grant again.
+  const [, start, end] = limit.calendar.boundariesAround(nowUs);
+  return start! <= grant.atUs && grant.atUs < end! ? limits.indexOf(limit) : -1;
+}
+
+function unnamedIdOf(window: CompiledLimit): string | undefined {
+  if (window.algorithm !== "calendar-window") return undefined;
+  const { algorithm, limit, period: per, unit } = window;
+  return limitIdOf({ algorithm, limit, per, unit }, window);
+}
+
+function addUnits(set: LimitSet, extras: readonly number[]): LimitSet {
+  const limits = set.limits.map((limit, index) =>
+    extras[index] ? { ...limit, limit: Math.min(limit.limit + extras[index], MAX_UNITS) } : limit,
+  );
+  return { ...createLimitSet(set, { limits, names: set.names }), withoutGrants: set };
+}
