@@ -35,6 +35,11 @@ export function readGrant(
   const atUs =
     options.at === undefined ? context.entries.clock.now() : readInstant("at", options.at);
   if (!Number.isSafeInteger(atUs)) throw optionError("at", "before the year 2255", options.at);
+  // Payment providers count in seconds. Read as milliseconds, they would grant for a month of 1970.
+  if (typeof options.at === "number" && options.at >= 1e9 && options.at < 1e10)
+    throw optionError("at", "in milliseconds", options.at, "multiply seconds by 1,000");
+  // The key may have other windows by now.
+  if (earlier?.units === units && options.limit === undefined) return earlier;
   // The plan of a key is unknown until it makes a request, so the window may be in any plan.
   const window = findWindow(
     [target.limits, ...limitSetsOf(entry.limits, entry.plans)],

@@ -37,7 +37,8 @@ interface GrantEntry extends Grant {
 
 /** A webhook may be delivered again some days into the next period, so an id is remembered for a week longer. */
 const KEEP_ENDED_US = 7 * 86_400_000_000;
-const MAX_RAISED_SETS = 10_000;
+/** Beyond one for each key: after a rollover, every key may have another sum. */
+const SPARE_RAISED_SETS = 10_000;
 const NO_GRANTS: ReadonlyMap<string, GrantEntry> = new Map();
 
 export class GrantTable {
@@ -75,7 +76,7 @@ export class GrantTable {
     }
     if (extras === undefined) return set;
     const known = this.#raisedSets(set);
-    if (known.size > MAX_RAISED_SETS) known.clear();
+    if (known.size > this.#keys.size + SPARE_RAISED_SETS) known.clear();
     const text = extras.join();
     if (!known.has(text)) known.set(text, addUnits(set, extras));
     return known.get(text)!;

@@ -46,6 +46,25 @@ test("a grant lies on top of an override, and follows a limit that gets a name",
   assert.equal(await limitNow(), 205);
 });
 
+test("a grant can be repeated after the key has got a second window", async () => {
+  const { limiter, limitNow } = prepare();
+  limiter.addGrant(request, { id: "a", units: 5 });
+  limiter.setOverride("api", "acme", {
+    limits: [calendarWindow({ name: "day", limit: 900, per: "day" })],
+  });
+  limiter.addGrant(request, { id: "a", units: 5 });
+  assert.equal(await limitNow(), 105);
+});
+
+test("a key keeps the same limits, and so its lease, while many others have different grants", () => {
+  const { limiter } = prepare();
+  const described = Array.from({ length: 10_010 }, (_, index) => {
+    limiter.addGrant({ policy: "api", key: `${index}` }, { id: "a", units: index + 1 });
+    return limiter.describe("api", `${index}`);
+  });
+  assert.equal(limiter.describe("api", "0"), described[0]);
+});
+
 test("shorter periods do not hand out a grant again", async () => {
   const { clock, limiter, limitNow } = prepare();
   const limits = [{ ...quota, per: "day" }];
@@ -72,6 +91,7 @@ test("a wrong grant is rejected with its field", () => {
     [{ limit: "burst" }, /use an override/],
     [{ units: 0 }, /units must be/],
     [{ id: "" }, /id must be/],
+    [{ at: 1_800_000_000 }, /multiply seconds/],
     [{ at: "today" }, /at must be/],
   ] as const)
     assert.throws(
