@@ -157,6 +157,18 @@ cases:
     - { block: { policy: api, durationMs: 9000000000000 }, expect: {} }
     - { check: { policy: api }, expect: { limitName: blocked, retryAfterMs: '/^86\d{6}$/' } }
 
+  unblock keeps the counts, and the reset of one limit keeps the block:
+    - open: {}
+    - { check: { policy: api }, expect: { remaining: 1 } }
+    - { block: { policy: api, durationMs: 3600000 }, expect: {} }
+    - { unblock: { policy: api }, expect: {} }
+    - { check: { policy: api }, expect: { allowed: true, remaining: 0 } }
+    - { block: { policy: api, durationMs: 3600000 }, expect: {} }
+    - { reset: { policy: api, limit: typo }, expect: { error: /limit must be one of/ } }
+    - { reset: { policy: api, limit: api, previous: true }, expect: {} }
+    - { usage: { policy: api }, expect: { blocked: true } }
+    - { unblock: { policy: api }, expect: {} }
+    - { check: { policy: api, cost: 2 }, expect: { allowed: true } }
   refund, block and reset change a key:
     - open: {}
     - { check: { policy: api, cost: 2 }, expect: { remaining: 0 } }

@@ -61,14 +61,37 @@ func (c *Client) Refund(ctx context.Context, request Request) (Decision, error) 
 
 // Reset clears the counts of a key, releases its permits and ends its block. It ignores the cost.
 func (c *Client) Reset(ctx context.Context, request Request) error {
+	return c.ResetWith(ctx, request, ResetOptions{})
+}
+
+// ResetWith is like [Client.Reset], with options. With a Limit, it fails during an outage.
+func (c *Client) ResetWith(ctx context.Context, request Request, options ResetOptions) error {
+	reset := keyBody(request)
+	reset.ResetOptions = options
 	c.warnOfPattern(request.Key)
-	_, err := fetch[any](ctx, c, "reset", keyBody(request))
+	_, err := fetch[any](ctx, c, "reset", reset)
+	if options.Limit != "" {
+		return err
+	}
 	// Also after an answer, or the count of one outage would come back in the next.
 	if request.Cost = nil; err == nil || isOutage(err) {
 		if _, ok := c.fallback.change(c.remote.catalog.Load(), "reset", request, err != nil); ok {
 			return nil
 		}
 	}
+	return err
+}
+
+// ResetOptions choose the counts that [Client.ResetWith] clears.
+type ResetOptions struct {
+	Limit    string `json:"limit,omitempty"`    // the id of the only limit to clear; a block then stays
+	Previous bool   `json:"previous,omitempty"` // also the total that keepPrevious keeps
+}
+
+// Unblock ends the block of a key, and keeps its counts. It fails if an override blocks the key.
+func (c *Client) Unblock(ctx context.Context, request Request) error {
+	c.warnOfPattern(request.Key)
+	_, err := fetch[any](ctx, c, "unblock", keyBody(request))
 	return err
 }
 

@@ -37,6 +37,7 @@ type body struct {
 	TTL      string  `json:"ttl,omitempty"`
 	Duration string  `json:"duration,omitempty"`
 	Waiter   *waiter `json:"waiter,omitempty"`
+	ResetOptions
 }
 
 func keyBody(request Request) body {

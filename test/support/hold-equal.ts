@@ -169,8 +169,12 @@ function askOf(step: Step, index: number): Ask {
         return store.decide(policy, key, cost, step.act === "check");
       };
     case "reset":
-      return run((part) => ({ kind: "reset", part }));
+      return run((part) => {
+        const only = id < 2 ? undefined : cost % part.policy.limits.length;
+        return { kind: "reset", part, only, previous: id % 2 === 1 };
+      });
     case "block":
+      if (cost % 3 === 0) return run((part) => ({ kind: "unblock", part }));
       return run((part) => ({ kind: "block", part, forUs: 10 ** (3 + id) }));
     case "refund":
       return run((part) => ({

@@ -64,10 +64,18 @@ export function createClient<Name extends string = string>(options: ClientOption
       ),
     reset: (request, options) =>
       runCall("reset", options, async () => {
+        const { limit, previous } = options ?? {};
+        const body = { ...keyBody(request), limit, previous };
         const local = () => mirror.limiter.reset(request);
-        await remote.call({ method: "reset", body: keyBody(request) }, { local });
+        await remote.call({ method: "reset", body }, limit === undefined ? { local } : undefined);
         warnOfPattern(request.key);
-        await inMirror(local);
+        if (limit === undefined) await inMirror(local);
+      }),
+    unblock: (request, options) =>
+      runCall("unblock", options, async () => {
+        await remote.call({ method: "unblock", body: keyBody(request) });
+        warnOfPattern(request.key);
+        await inMirror(() => mirror.limiter.unblock(request));
       }),
     block: (request, duration, options) =>
       runCall("block", options, async () => {

@@ -1,5 +1,6 @@
 // The entry point "tidegate-control": the log of changes, the traffic and the history of a node.
 
+export { type Action, isAction, runAction } from "./changes/actions.ts";
 export {
   CHANGE_KINDS,
   type Change,

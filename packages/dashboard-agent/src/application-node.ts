@@ -4,16 +4,18 @@
 import { hostname } from "node:os";
 import { threadId } from "node:worker_threads";
 import type { Limiter, Warning } from "tidegate";
-import { type Joinable, resetInStore, type StoreLink, sharedByCopies } from "tidegate/internal";
+import { type Joinable, type StoreLink, sharedByCopies } from "tidegate/internal";
 import type { RedisCommands } from "tidegate/internal/redis";
 import {
   type Change,
   type Follower,
   followChanges,
+  isAction,
   MINUTE_MS,
   POLL_MS,
   Recorder,
   ROTATE_EVERY_MS,
+  runAction,
   ServiceTelemetry,
   SharedClock,
   type StoreHealth,
@@ -136,7 +138,7 @@ export class ApplicationNode {
       sharedClock: this.clock,
       logger: this.#logger,
       applied: (changes: readonly Change[]) => {
-        for (const change of changes) if (change.kind === "reset") void this.#reset(change);
+        for (const change of changes) if (isAction(change.kind)) void this.#runAction(change);
       },
     };
     return followChanges(options, NO_RULES);
@@ -156,8 +158,9 @@ export class ApplicationNode {
     }
   }
 
-  /** Resets the counts that the dashboard cannot reach: those in memory, and those under a hashTag. */
-  async #reset({ id, at, policy, key, revision }: Change): Promise<void> {
+  /** Resets or unblocks the keys that the dashboard cannot reach: those in memory, and those under a hashTag. */
+  async #runAction(change: Change): Promise<void> {
+    const { id, at, kind, policy, revision } = change;
     const { prefix, hasHashTag } = this.#parts.link;
     const coordination = this.#control.policies.byName.get(policy)?.coordination;
     if (coordination === undefined) return;
@@ -170,10 +173,10 @@ export class ApplicationNode {
         if (!(await this.#redis.send(mark, ["SET", mark, "1", "NX", "PX", `${60 * MINUTE_MS}`], 0)))
           return;
       }
-      await resetInStore(this.#limiter, { policy, key: key! });
+      await runAction(this.#limiter, change);
     } catch (reason) {
       if (!this.#closed)
-        this.#logger.warn({ reason }, `the reset #${revision} failed; run it again`);
+        this.#logger.warn({ reason }, `the ${kind} #${revision} failed; run it again`);
     }
   }
 

@@ -1,4 +1,4 @@
-// The forms that change a key: override, block and reset.
+// The forms that change a key: override, block, unblock and reset.
 
 import { useState } from "preact/hooks";
 import { useResource } from "./api.js";
@@ -9,7 +9,7 @@ import { changedOptions, describeDifference, LimitFields, readLimits } from "./l
 import { useService } from "./service.js";
 
 /** @import { Limit } from "tidegate" */
-/** @import { OverrideEntry } from "../src/node/resources.ts" */
+/** @import { Explanation, OverrideEntry } from "../src/node/resources.ts" */
 /** @import { Form } from "./service.js" */
 /** @typedef {{ policy: string, key: string, revision: number }} Target */
 
@@ -175,38 +175,71 @@ export function removeOverrideForm(target, override) {
   };
 }
 
-/** @param {Target} target @returns {Form} */
+/** @param {Explanation} target @returns {Form} */
 function resetForm(target) {
+  const { definitions } = target;
+  const limit = html`<label>Limit
+    <select name="limit">
+      <option value="">all limits</option>
+      ${definitions.map(({ name }) => html`<option>${name}</option>`)}
+    </select>
+  </label>`;
+  const previous = html`<label class="choice">
+    <input type="checkbox" name="previous" />Also clear the total of the previous period.
+  </label>`;
   return {
     title: "Reset a key",
     action: "Reset",
     isDangerous: true,
-    content: html`${describe(target)}
-      <p class="notice warn">The key gets all its units back. A reset cannot be undone.</p>`,
+    content: html`${describe(target)}${definitions.length > 1 && limit}
+      ${definitions.some((definition) => "keepPrevious" in definition) && previous}
+      <p class="notice warn">The key gets its units back. A reset cannot be undone.</p>`,
     method: "POST",
     path: `policies/${target.policy}/reset`,
     revision: target.revision,
-    read: () => ({ key: target.key }),
+    read: (data) => ({
+      key: target.key,
+      limit: data.get("limit") || undefined,
+      previous: data.has("previous"),
+    }),
   };
 }
 
-/**
- * The button that ends a denial: Unblock for a block, and otherwise Reset.
- * @param {{ explanation: import("../src/node/resources.ts").Explanation }} props
- */
+/** @param {Explanation} explanation @returns {Form} */
+function unblockForm(explanation) {
+  const { policy, override, revision } = explanation;
+  const key = override?.blocked ? override.key : explanation.key;
+  return {
+    title: override?.blocked && otherMatches(key) ? "Unblock many keys" : "Unblock a key",
+    action: "Unblock",
+    content: override?.blocked
+      ? removeOverrideForm({ ...explanation, key }, override).content
+      : html`${describe(explanation)}
+        <p class="notice">The counts stay. If a limit is used up, reset it too, or the key may be blocked again.</p>`,
+    method: "POST",
+    path: `policies/${policy}/unblock`,
+    revision,
+    read: () => ({ key }),
+  };
+}
+
+/** The buttons that end a denial: Unblock and Reset. @param {{ explanation: Explanation }} props */
 export function Release({ explanation }) {
   const { open, status } = useService();
-  const { policy, override, allowed, limitName } = explanation;
-  const isMany = override?.blocked && otherMatches(override.key);
-  const unblock = { title: isMany ? "Unblock many keys" : "Unblock a key", action: "Unblock" };
-  const form = override?.blocked
-    ? { ...removeOverrideForm({ ...explanation, key: override.key }, override), ...unblock }
-    : { ...resetForm(explanation), ...(limitName === "blocked" && unblock) };
+  const { policy, override, allowed, blocked } = explanation;
   const may = override?.blocked
     ? override.origin && status.mayChange.includes(policy)
     : status.mayReset.includes(policy);
-  const look = allowed === false ? "primary" : "";
-  return may && html`<button class=${look} onClick=${() => open(form)}>${form.action}</button>`;
+  const forms = override?.blocked ? [] : [resetForm(explanation)];
+  // If only an application has the counts, it may have a block too.
+  if (blocked || allowed === undefined) forms.unshift(unblockForm(explanation));
+  return (
+    may &&
+    forms.map((form, index) => {
+      const look = allowed === false && index === 0 ? "primary" : "";
+      return html`<button class=${look} onClick=${() => open(form)}>${form.action}</button>`;
+    })
+  );
 }
 
 /** @param {{ policy: string, key?: string }} target */

@@ -31,6 +31,7 @@ export type Asked =
   | "settle"
   | "refund"
   | "reset"
+  | "unblock"
   | "block"
   | "extend";
 
@@ -91,6 +92,7 @@ export function createFakeLimiter(): FakeLimiter {
     settle: method("settle"),
     refund: method("refund"),
     extend: method("extend"),
+    unblock: async (...given) => void (await method("unblock")(...given)),
     reset: async (...given) => void (await method("reset")(...given)),
     block: async (...given) => void (await method("block")(...given)),
     addGrant: unused,

@@ -23,6 +23,25 @@ import { AGES, AWKWARD, limitsOf, type OpenLimiter, policiesOf } from "./contrac
 export function callsContract(open: OpenLimiter, suite: number): void {
   const limiterOf = policiesOf(open, `calls${suite}`);
 
+  test("unblock and the reset of one limit leave the other counts", async () => {
+    for (const limit of limitsOf(20)) {
+      const paid = slidingLog({ name: "paid", limit: 100, window: "1d" });
+      const { limiter, request } = limiterOf([paid, { ...limit, name: "burst" }]);
+      const read = async () => {
+        const { blocked, limits } = await limiter.usage(request);
+        return [blocked, ...limits.map(({ used }) => used)];
+      };
+      await limiter.check({ ...request, cost: 20 });
+      await limiter.block(request, "1h");
+      assert.equal((await limiter.check(request)).allowed, false);
+      await limiter.reset(request, { limit: "burst" });
+      assert.deepEqual(await read(), [true, 20, 0]);
+      await limiter.unblock(request);
+      assert.equal((await limiter.check({ ...request, cost: 20 })).allowed, true);
+      assert.deepEqual(await read(), [false, 40, 20]);
+    }
+  });
+
   test("every algorithm allows exactly its limit under concurrent requests", async () => {
     for (const limit of limitsOf(20)) {
       const { limiter, request } = limiterOf([limit]);

@@ -45,7 +45,8 @@ const STEPS: Record<string, (fields: any) => Promise<unknown>> = {
   peek: (request) => client.peek(request),
   usage: (request) => client.usage(request.requests ?? request),
   refund: (request) => client.refund(request),
-  reset: (request) => client.reset(request),
+  reset: ({ limit, previous, ...request }) => client.reset(request, { limit, previous }),
+  unblock: (request) => client.unblock(request),
   block: ({ durationMs, ...request }) => client.block(request, durationMs),
   async reserve({ ttlMs, ...request }) {
     reservation = await client.reserve(request.requests ?? request, { ttl: ttlMs });

@@ -22,10 +22,12 @@ import { hashToken } from "../../../packages/server/src/access/token.ts";
 import { ROOT } from "../../tidy/repository-files.ts";
 import {
   assertUsable,
+  check,
   openDashboard,
   press,
   save,
   see,
+  startNode,
   submit,
   visit,
 } from "./dashboard-browser.ts";
@@ -177,4 +179,45 @@ test("a dashboard whose tunnel moves to production leaves the changes of staging
   await tidegate("copy-changes", "--reason", "on purpose", "--url", new URL(page.url()).origin);
   await eventually(async () => assert.equal((await production.limiters[0]!.peek(eve)).limit, 0));
   await see(page.locator("header"), /^Deployment: shop · /);
+});
+
+test("an unblock reaches two services, and the paid quota stays", {
+  skip: onlyRelease,
+}, async (t) => {
+  const redis = await startRedis();
+  const api = { ...policies.api, blockFor: "1h" };
+  const yaml = `store: { url: "${redis.url}" }
+policies: ${JSON.stringify({ api: { ...api, timeout: "10s" }, own: { ...api, coordination: "local" } })}`;
+  const nodes = await Promise.all([startNode(t, yaml), startNode(t, yaml)]).finally(() =>
+    t.after(redis.stop),
+  );
+  const [first, second] = nodes;
+  const page = await openDashboard(t, first);
+  for (const policy of ["own", "api"]) {
+    const allows = async (cost: number) => (await check(second, "eve", cost, policy)).allowed;
+    for (const node of [...nodes, ...nodes]) await check(node, "eve", 8, policy);
+    assert.equal(await allows(0), false);
+    await visit(page, `key?policy=${policy}&key=eve`);
+    await press(page, "Unblock");
+    await shoot(page, "unblock");
+    await save(page);
+    await eventually(async () => assert.ok(await allows(1)));
+    await page.getByRole("button", { name: "Unblock" }).waitFor({ state: "detached" });
+  }
+  await press(page, "Reset");
+  await page.getByRole("dialog").getByRole("combobox").selectOption("burst");
+  await shoot(page, "reset-limit");
+  await save(page);
+  const run = (...args: string[]) =>
+    tidegate(...args, "api", "eve", "--json", `--url=http://127.0.0.1:${second.adminPort}`);
+  const remaining = async () =>
+    JSON.parse((await run("explain")).stdout).limits.map(
+      (limit: { remaining: number }) => limit.remaining,
+    );
+  assert.deepEqual(await remaining(), [10, 991]);
+  assert.match(
+    (await run("reset", "--limit=month", "--previous", "--reason=r")).stdout,
+    /month.*previous total/,
+  );
+  assert.deepEqual(await remaining(), [10, 1_000]);
 });

@@ -82,3 +82,25 @@ test("a login succeeds if Redis stops during the password check", {
   t.after(() => redis.stop());
   assert.equal(await logIn(() => redis.stop().then(right)), 200);
 });
+
+test("a block doubles with each offence, and is short again after a quiet day", async () => {
+  const { code } = codeBlocks("docs/recipes/login.md").at(-1)!;
+  const body = `${stripTypeScriptTypes(code.replace(/^import .*/, ""))}; return check;`;
+  const clock = manualClock();
+  const create = (options: LimiterOptions) => createLimiter({ ...options, clock });
+  const check = new Function("createLimiter", "slidingLog", "isCounted", body)(
+    create,
+    slidingLog,
+    isCounted,
+  );
+  for (let day = 0; day < 3; day += 1) {
+    for (const minutes of [2, 4, 8, 16]) {
+      const flood = await Promise.all(Array.from({ length: 30 }, () => check("eve")));
+      assert.equal(flood.filter(({ allowed }) => allowed).length, 10);
+      await clock.advance(60_000 * minutes - 1_000);
+      assert.equal((await check("eve")).retryAfterMs, 1_000);
+      await clock.advance(1_000);
+    }
+    await clock.advance(86_400_000);
+  }
+});

@@ -30,6 +30,7 @@ type step struct {
 	TimeoutMs, TTLMs, DurationMs                           time.Duration
 	ExpectedClients, Count, Others, TrustProxy, IPv6Prefix int
 	Cost, Used                                             json.RawMessage
+	tidegate.ResetOptions
 }
 
 type fields map[string]any
@@ -99,7 +100,9 @@ func take(ctx context.Context, s step) (result any, err error) {
 	case "refund":
 		return decided(client.Refund(ctx, requests[0]))
 	case "reset":
-		return fields{}, client.Reset(ctx, requests[0])
+		return fields{}, client.ResetWith(ctx, requests[0], s.ResetOptions)
+	case "unblock":
+		return fields{}, client.Unblock(ctx, requests[0])
 	case "block":
 		return fields{}, client.Block(ctx, requests[0], s.DurationMs*time.Millisecond)
 	case "usage":

@@ -111,6 +111,7 @@ class AsyncClient:
     refund = awaitable(Client.refund)
     reset = awaitable(Client.reset)
     block = awaitable(Client.block)
+    unblock = awaitable(Client.unblock)
     ping = awaitable(Client.ping)
 
     async def settle(self, reservation: Decision, used: Cost | list[Cost | None] | None = None) -> Settlement:

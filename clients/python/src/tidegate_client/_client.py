@@ -199,9 +199,18 @@ class Client:
         except UnavailableError as error:
             return self._change_fallback("refund", body, error)
 
-    def reset(self, policy: str, key: str, **choice: Unpack[Choice]) -> None:
-        """Clears the counts of a key, releases its permits and ends its block. In an outage, see refund()."""
-        body = build_body(policy, key, choice)
+    def reset(
+        self, policy: str, key: str, *, limit: str | None = None, previous: bool = False, **choice: Unpack[Choice]
+    ) -> None:
+        """Clears the counts of a key, releases its permits and ends its block. In an outage, see refund().
+
+        With the id of a `limit`, it clears nothing else, and fails in an outage. `previous` also clears the total
+        that keepPrevious keeps.
+        """
+        body = build_body(policy, key, choice) | present(limit=limit, previous=previous or None)
+        if limit is not None:
+            self._change_key("reset", body)
+            return
         try:
             self._change_key("reset", body)
         except UnavailableError as error:
@@ -213,6 +222,10 @@ class Client:
     def block(self, policy: str, key: str, seconds: float | str, **choice: Unpack[Choice]) -> None:
         """Denies a key on all nodes. `seconds` may be the text of a Retry-After, which blocks for a day at most."""
         self._change_key("block", build_body(policy, key, choice) | {"duration": duration(seconds)})
+
+    def unblock(self, policy: str, key: str, **choice: Unpack[Choice]) -> None:
+        """Ends the block of a key, and keeps its counts. Raises TidegateError if an override blocks the key."""
+        self._change_key("unblock", build_body(policy, key, choice))
 
     def ping(self) -> None:
         """Raises TidegateError unless an endpoint answers."""

@@ -12,7 +12,15 @@ import { type OverrideDefinition, type PolicyDefinition, untilOf } from "./defin
 import type { PolicyEdits } from "./policy-edits.ts";
 
 /** A change with a new meaning needs a new kind, which earlier versions report and do not apply. */
-export const CHANGE_KINDS = ["policy", "plan", "override", "grant", "reset"] as const;
+export const CHANGE_KINDS = [
+  "policy",
+  "plan",
+  "override",
+  "grant",
+  "reset",
+  "reset-limit",
+  "unblock",
+] as const;
 
 export interface Change {
   readonly id: string;
@@ -28,6 +36,9 @@ export interface Change {
   readonly key?: string | undefined;
   /** Only for a grant: tells it from the other grants of its key. */
   readonly grantId?: string | undefined;
+  /** For a reset: its options. */
+  readonly limit?: string | undefined;
+  readonly previous?: boolean | undefined;
   /** The value before the change. For a reset, it is the status of the key's limits. */
   readonly before: Change["after"] | readonly Omit<LimitStatus, "unit">[];
   /** The new value. For a policy it is a list of edits, or a whole definition if no file or code defines the policy. */

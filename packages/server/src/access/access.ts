@@ -155,7 +155,7 @@ export class Access {
     if (!isOpen)
       throw this.#lacks(
         caller,
-        request.method === "GET" || request.url?.endsWith("/reset")
+        request.method === "GET" || /\/(reset|unblock)$/.test(request.url ?? "")
           ? '"read" or "admin"'
           : '"admin"',
       );

@@ -4,7 +4,7 @@
  * - `check`: check, peek and usage.
  * - `hold`: reserve, settle, extend and refund.
  * - `choose`: `plan` and `limits` in a request, beside the permission of its call.
- * - `reset`, `block`: these calls. With `read`, `reset` also allows the reset of the admin API.
+ * - `reset`, `block`: these calls. `reset` also allows `unblock`, and with `read` both in the admin API.
  * - `read`: the GET routes of the admin API.
  * - `admin`: the whole admin API.
  */

@@ -27,6 +27,7 @@ import {
   plainRequest,
   requestWithId,
   reserveRequest,
+  resetRequest,
   settleRequest,
   singleOf,
   usageRequest,
@@ -86,7 +87,10 @@ export const CALLS = {
   refund: call("hold", requestWithId, (limiter, { id, ...request }) =>
     limiter.refund(request, { id }),
   ),
-  reset: call("reset", keyRequest, (limiter, request) => limiter.reset(request)),
+  reset: call("reset", resetRequest, (limiter, { limit, previous, ...request }) =>
+    limiter.reset(request, { limit, previous }),
+  ),
+  unblock: call("reset", keyRequest, (limiter, request) => limiter.unblock(request)),
   block: call("block", blockRequest, (limiter, { duration, ...request }) =>
     limiter.block(request, duration),
   ),

@@ -178,6 +178,12 @@ export const reserveRequest = resource(
   ONE_OR_LIST,
 );
 
+export const resetRequest = resource("ResetRequest", {
+  ...keyRequest.entries,
+  limit: optionalOf(v.string("a limit's id"), "The only limit to clear. A block then stays"),
+  previous: optionalOf(v.boolean("true or false"), "Also clears the total of the previous period"),
+});
+
 export const blockRequest = resource("BlockRequest", {
   ...keyRequest.entries,
   duration: duration(

@@ -316,6 +316,7 @@ export const explanation = resource("Explanation", {
     "The limits of this key, as a start for an override. Each has its id as its name",
   ),
   baseLimits: listOf(limitData, "The same without the limits of its override"),
+  blocked: v.optional(flag("True if the key is blocked, also if a limit has a longer wait")),
   isUnused: v.optional(flag("True if the key has no counts")),
   override: v.optional(overrideEntry),
   grants: v.optional(listOf(change, "The grants that have not ended. Absent without any")),

@@ -25,7 +25,7 @@ test("commands find the ports of the file and the variables, and unblock ends on
   await run("block api 192.0.2.0/24 --reason abuse");
   assert.equal((await run("unblock api 192.0.2.0/24 --reason sorry")).stderr, "");
   await run("override set api ann --unlimited --reason launch");
-  assert.match((await run("unblock api ann --reason typo")).stderr, /is not blocked/);
+  assert.match((await run("unblock api ann --reason typo")).stdout, /found none/);
 });
 
 test("a command warns if a wrong setting may lead it to another service", async (t) => {

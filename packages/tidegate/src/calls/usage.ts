@@ -63,7 +63,7 @@ export async function rememberedChoice(
   return { plan, limits };
 }
 
-async function readKey(list: PartList): Promise<KeyReading> {
+export async function readKey(list: PartList): Promise<KeyReading> {
   const resolved = list.requests[0]!;
   const { request } = resolved;
   const readings = await readParts(resolved.parts);

@@ -52,7 +52,7 @@ function readHeader(text: unknown, nowMs: number): number {
 function shortened(duration: unknown) {
   const message =
     `block() was given ${show(duration)}, which looks like a time from a header and is more than a day away. The ` +
-    "key is blocked for one day; reset() lifts the block sooner. For a longer block, pass a duration such as " +
+    "key is blocked for one day; unblock() lifts the block sooner. For a longer block, pass a duration such as " +
     '"30d".';
   return { code: "TIDEGATE_BLOCK_SHORTENED", message } as const;
 }

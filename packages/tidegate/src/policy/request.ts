@@ -130,7 +130,8 @@ export function rejectOtherFields(request: KeyRequest): void {
   for (const name in request) {
     const value = FIELDS.includes(name) ? undefined : request[name as "key"];
     if (value === undefined) continue;
-    if (Object.values(CALL_OPTIONS).flat().includes(name))
+    // `limit` is more likely a misspelt `limits`.
+    if (name !== "limit" && Object.values(CALL_OPTIONS).flat().includes(name))
       throw requestError(name, "an option of the call, not of its request", value);
     const problem = unknownKey([name], FIELDS, "field");
     throw invalid({ ...problem, owner: "the request" }, "INVALID_REQUEST");
@@ -145,7 +146,8 @@ const CALL_OPTIONS = {
   extend: ["signal"],
   peek: ["signal"],
   usage: ["signal"],
-  reset: ["signal"],
+  reset: ["limit", "previous", "signal"],
+  unblock: ["signal"],
   block: ["signal"],
   refund: ["id", "signal"],
   schedule: ["maxWait", "retry", "ttl", "signal"],

@@ -1,8 +1,7 @@
 // The routes under /admin/v1. A caller needs the permission `read` to see a policy, and `admin` to change it.
-// `read` and `reset` are enough to reset a key.
+// `read` and `reset` are enough to reset a key, and to end a block that is no override.
 
-import { countedKey, requestError, validateName } from "tidegate/internal/options";
-import { resetInStore } from "tidegate/internal/service";
+import { requestError, validateName } from "tidegate/internal/options";
 import {
   applyEdits,
   type Change,
@@ -18,7 +17,6 @@ import { ProblemError } from "../../base/problem.ts";
 import { readQuery } from "../../net/http/read-json.ts";
 import { buildUndoEdit, findChange, showChange, toChanges } from "../../node/changes/edits.ts";
 import { history } from "../../node/history-resources.ts";
-import { explain } from "../../node/insight/explain.ts";
 import { overridesAt, pageOfChanges, pageOfOverrides } from "../../node/insight/pages.ts";
 import { showOverride, showPolicy } from "../../node/insight/policy-list.ts";
 import {
@@ -34,6 +32,7 @@ import {
   policyList,
   serviceStatus,
 } from "../../node/resources.ts";
+import { reset, unblock } from "./action-routes.ts";
 import { type AdminCall, findPolicy, nowOf, policyNames, requirePermission } from "./admin-call.ts";
 import { planEdits, repeatable } from "./batch-edits.ts";
 import { getExplanation } from "./explain-route.ts";
@@ -54,6 +53,7 @@ import {
   readBody,
   readOverride,
   removalRequest,
+  resetRequest,
 } from "./read-edits.ts";
 import {
   type EditCall,
@@ -156,7 +156,10 @@ export const ADMIN_ROUTES: Readonly<Record<string, Readonly<Record<string, Admin
     POST: edit("Give a key extra units until the end of the period", grantRequest, addGrant),
   },
   "/policies/{policy}/reset": {
-    POST: edit("Clear the counts of a key; cannot be undone", keyRequest, reset),
+    POST: edit("Clear the counts of a key; cannot be undone", resetRequest, reset),
+  },
+  "/policies/{policy}/unblock": {
+    POST: edit("End the block of a key, whatever began it; changes no count", keyRequest, unblock),
   },
   "/changes": {
     GET: {
@@ -320,29 +323,6 @@ function setOverride(call: EditCall, fields: FieldsOf<typeof overrideRequest>) {
 function removeOverride(call: EditCall, { key, plan }: FieldsOf<typeof removalRequest>) {
   const policy = requirePermission(call, call.name);
   return remove(call, { kind: plan ? "plan" : "override", policy, key });
-}
-
-async function reset(call: EditCall, { key }: FieldsOf<typeof keyRequest>) {
-  const { name: policy, node } = call;
-  if (!call.caller.may("admin", policy))
-    requirePermission({ ...call, permission: "reset" }, policy);
-  findPolicy({ ...call, permission: "read" }, policy);
-  const { limits: before } = await explain(node, { policy, key, cost: 0 });
-  // Recorded first, so that there is no reset without a record.
-  const recorded = await record(call, () => ({
-    kind: "reset",
-    policy,
-    key: countedKey(key),
-    value: null,
-    before,
-  }));
-  await resetInStore(node.limiter, { policy, key }).catch(() => {
-    throw new ProblemError(
-      "store-unavailable",
-      "The reset is recorded, but the store did not confirm it; try again.",
-    );
-  });
-  return recorded;
 }
 
 function undo(call: EditCall) {

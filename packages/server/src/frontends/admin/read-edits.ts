@@ -64,6 +64,14 @@ const key = about(text("a string that is not empty", /[\s\S]/), { minLength: 1 }
 
 export const keyRequest = changeBody("KeyRequest", { key });
 
+export const resetRequest = changeBody("ResetRequest", {
+  key,
+  limit: optional(line(200), {
+    description: "The id of the only limit to clear. A block then stays",
+  }),
+  previous: optional(flag, { description: "`true` also clears the total of the previous period" }),
+});
+
 export const grantRequest = changeBody("GrantRequest", {
   key,
   units: whole(1, MAX_UNITS),

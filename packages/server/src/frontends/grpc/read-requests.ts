@@ -28,6 +28,8 @@ const LIMITS = bytesTag(8);
 const REQUESTS = bytesTag(9);
 const RETRY_AFTER = bytesTag(14);
 const WAITER = bytesTag(15);
+const LIMIT = bytesTag(16);
+const PREVIOUS = varintTag(17);
 // CheckLimitsRequest, SettleRequest and ExtendRequest, and the entries of a map
 const FIRST = bytesTag(1);
 const USED = bytesTag(2);
@@ -59,7 +61,7 @@ export function decodeCheckRequest(bytes: Buffer): CallInput {
   return (fields.requests ?? fields.milliseconds) === undefined ? fields : inputOf(fields);
 }
 
-/** Reads a GetStatusRequest or ResetRequest. */
+/** Reads a GetStatusRequest or UnblockRequest. */
 export function decodeStatusRequest(bytes: Buffer): CheckRequest {
   return singleOf(readFields(new WireReader(bytes)));
 }
@@ -100,6 +102,17 @@ function readWaiter(reader: WireReader, requests: number): WaiterHint {
 export function decodeRefundRequest(bytes: Buffer) {
   const fields = readFields(new WireReader(bytes));
   return { ...singleOf(fields), id: fields.id };
+}
+
+export function decodeResetRequest(bytes: Buffer) {
+  const reader = new WireReader(bytes);
+  let limit: string | undefined;
+  let previous: boolean | undefined;
+  reader.readFields((field) => {
+    if (field === LIMIT) limit = reader.string("limit");
+    else if (field === PREVIOUS) previous = reader.int64() !== 0;
+  });
+  return { ...decodeStatusRequest(bytes), limit, previous };
 }
 
 /** Reads a BlockRequest. The limiter rejects an empty duration. */

@@ -94,6 +94,9 @@ export const LIMITER_ROUTES: Readonly<Record<string, LimiterRoute>> = {
   block: route(CALLS.block, () => "{}", results.done, {
     summary: "Deny a key on all nodes for a duration",
   }),
+  unblock: route(CALLS.unblock, () => "{}", results.done, {
+    summary: "End the block of a key, and keep its counts",
+  }),
 };
 
 interface RouteOptions<Input> extends Pick<LimiterRoute, "summary" | "description" | "maxBytes"> {

@@ -1,6 +1,6 @@
 // TIDEGATE.CHECK and its siblings. Each one reads its arguments, calls the limiter and encodes the result.
 
-import type { CheckRequest, Decision } from "tidegate";
+import type { CheckRequest, Decision, ResetOptions } from "tidegate";
 import { requestError } from "tidegate/internal/options";
 import { CALLS, type CallParts, CHECK_NOW, runCall, type ServiceCall } from "../../calls/calls.ts";
 import type { CallInput } from "../../calls/requests.ts";
@@ -36,8 +36,9 @@ export function createLimiterCommands(context: CallParts): Record<string, RespCo
     "TIDEGATE.CHECK": command(LIST, CALLS.check, CHECK_NOW),
     "TIDEGATE.PEEK": command(PLAIN, CALLS.peek),
     "TIDEGATE.REFUND": command(WITH_ID, CALLS.refund),
-    "TIDEGATE.RESET": command(KEY, CALLS.reset),
+    "TIDEGATE.RESET": command(RESET, CALLS.reset),
     "TIDEGATE.BLOCK": command(KEY_AND_DURATION, CALLS.block),
+    "TIDEGATE.UNBLOCK": command(KEY, CALLS.unblock),
   };
 }
 
@@ -74,6 +75,15 @@ const WITH_ID: Syntax<CheckRequest> = {
 const KEY: Syntax<CheckRequest> = {
   usage: "policy key",
   read: (parts) => (parts.length === 3 ? { policy: parts[1]!, key: parts[2]! } : undefined),
+};
+
+const RESET: Syntax<CheckRequest & ResetOptions> = {
+  usage: "policy key [LIMIT id] [PREVIOUS]",
+  read([, policy, key, ...rest]) {
+    const limit = takeWord(rest, "LIMIT", 1) ? rest.shift() : undefined;
+    const previous = takeWord(rest, "PREVIOUS", 0);
+    return key === undefined || rest.length > 0 ? undefined : { policy, key, limit, previous };
+  },
 };
 
 const KEY_AND_DURATION: Syntax<CheckRequest & { readonly duration: string | number }> = {

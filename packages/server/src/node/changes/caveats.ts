@@ -2,15 +2,18 @@
 
 import { canonicalKey } from "tidegate/internal/options";
 import { looksLikePattern } from "tidegate/internal/service";
-import type {
-  Change,
-  ChangeTarget,
-  LivePolicies,
-  LivePolicy,
-  OverrideDefinition,
-  PolicyDefinition,
+import {
+  type Change,
+  type ChangeTarget,
+  isAction,
+  type LivePolicies,
+  type LivePolicy,
+  NO_POLICIES,
+  type OverrideDefinition,
+  type PolicyDefinition,
+  policyUnder,
+  removedIds,
 } from "tidegate-control";
-import { NO_POLICIES, policyUnder, removedIds } from "tidegate-control";
 import { describeUnusedOptions } from "../store/store-settings.ts";
 
 /** Names the limits and units of an override that its policy lacks. They may be misspelt. */
@@ -36,7 +39,7 @@ export function findCaveat(
   { kind, policy, key = "" }: ChangeTarget,
   value: Change["after"],
 ): string | undefined {
-  if (kind !== "reset" && value !== null && policies.codeOf(policy)?.isRunning === false)
+  if (!isAction(kind) && value !== null && policies.codeOf(policy)?.isRunning === false)
     return "only once a process with this policy has joined";
   const { published, fileHash } = policies;
   if (value !== null && fileHash === NO_POLICIES && published.size > 0 && !published.has(policy))
@@ -56,20 +59,16 @@ export function findCaveat(
   if (added?.includes("/"))
     return `the policy has no ${added}, so this applies only to requests that bring such a limit`;
   if (added) return `the policy has no ${added}, so this adds a limit`;
-  if (
-    kind === "reset" &&
-    policies.codeOf(policy)?.hasHashTag &&
-    !policies.codeOf(policy)!.isRunning
-  )
+  if (isAction(kind) && policies.codeOf(policy)?.hasHashTag && !policies.codeOf(policy)!.isRunning)
     return "only if a process with this policy joins within a minute";
-  if (kind !== "reset" && value === null) return undefined;
+  if (!isAction(kind) && value === null) return undefined;
   const form = policies
     .keyFormsOf(policy)
-    .find((candidate) => !candidate.fits(key, kind !== "reset"));
+    .find((candidate) => !candidate.fits(key, !isAction(kind)));
   if (form !== undefined) return `it has no effect on ${form.description}`;
-  if (kind === "reset")
+  if (isAction(kind))
     return looksLikePattern(key)
-      ? "only for this exact key: reset does not support patterns"
+      ? `only for this exact key: ${kind} does not support patterns`
       : undefined;
   if (kind === "grant" && looksLikePattern(key))
     return "only for this exact key: a grant takes no pattern";

@@ -7,10 +7,12 @@ import {
   type Follower,
   type FollowerOptions,
   followChanges,
+  isAction,
   type LivePolicies,
   POLL_MS,
   type PolicyRules,
   type Problems,
+  runAction,
   TOPICS,
 } from "tidegate-control";
 import { withoutOverlap } from "tidegate-control/base";
@@ -91,18 +93,19 @@ function* controlMetrics(
   };
 }
 
-/** Logs new changes, and carries out their resets. */
+/** Logs new changes, and carries out their resets and unblocks. */
 function report(
   { logger, limiter }: ControlOptions,
   policies: LivePolicies,
   added: readonly Change[],
 ): void {
-  for (const { kind, policy, key } of added) {
+  for (const change of added) {
+    const { kind, policy } = change;
     const options = policies.byName.get(policy)?.definition;
     // Shared counts are reset once, by the node that received the request.
-    if (kind !== "reset" || options === undefined || policies.coordinationOf(options) !== "local")
+    if (!isAction(kind) || options === undefined || policies.coordinationOf(options) !== "local")
       continue;
-    limiter.reset({ policy, key: key! }).catch(() => undefined);
+    runAction(limiter, change).catch(() => undefined);
   }
   // Without the key, which may be secret or personal.
   for (const { id, revision, kind, policy, summary, author, caller, reason } of added.slice(

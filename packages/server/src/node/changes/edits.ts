@@ -3,12 +3,14 @@
 import { isDeepStrictEqual } from "node:util";
 import { formatNumber, show } from "tidegate/internal/options";
 import {
+  type Action,
   type Change,
   type ChangeLog,
   type ChangeTarget,
   defineOverride,
   digestOf,
   endOf,
+  isAction,
   isKnown,
   isPlanOnly,
   type LivePolicies,
@@ -25,13 +27,15 @@ import { ProblemError } from "../../base/problem.ts";
 import type { ChangeEntry, Origin } from "../resources.ts";
 import { findAdded, findCaveat } from "./caveats.ts";
 
-export interface Edit extends ChangeTarget {
+export interface Edit extends Action {
   /** The new definition; null returns to the file's. */
   readonly value: Change["after"];
   /** See ChangeRequest. */
   readonly revision?: number | undefined;
   /** For a reset: the numbers of the key. */
   readonly before?: Change["before"];
+  /** For a reset or an unblock. */
+  readonly summary?: string;
   readonly undoes?: string;
   /** For an undo: that of the change that it restores, so that a later block in the file stays in force. */
   readonly fileDigest?: string | undefined;
@@ -65,7 +69,7 @@ export function* toChanges(
       at,
       ...draftChange(log, edit, policies, nowMs),
     });
-    if (edit.kind !== "reset") yield* policies.validate(edit, edit.value);
+    if (!isAction(edit.kind)) yield* policies.validate(edit, edit.value);
     yield;
   }
   yield* rejectTooMany(log, changes, nowMs);
@@ -85,9 +89,9 @@ function draftChange(
   const id = drawBytes(6).toString("hex");
   const caveat = findCaveat(policies, edit, value);
   const but = caveat === undefined ? "" : `, but ${caveat}`;
-  if (edit.kind === "reset") {
+  if (isAction(edit.kind)) {
     const unchanged = { before: null, after: null, wasSet: false, isSet: false };
-    return { id, ...unchanged, ...fields, summary: `counts cleared${but}` };
+    return { id, ...unchanged, ...fields, summary: edit.summary + but };
   }
   const inFile = edit.kind === "grant" ? null : policies.inFile(edit.policy, edit.key);
   // A plan and another override replace only their own kind.
@@ -177,9 +181,11 @@ export function findChange(
 /** Returns the edit that undoes a change. */
 export function buildUndoEdit(log: ChangeLog, change: Change, policies: LivePolicies): Edit {
   const { id, kind, policy, key, grantId, wasSet, before } = change;
-  if (kind === "reset") {
+  if (isAction(kind)) {
     const detail =
-      "A reset cannot be undone: the counts are gone. Block the key, or lower its limits.";
+      kind === "unblock"
+        ? "An unblock cannot be undone. Block the key again."
+        : "A reset cannot be undone: the counts are gone. Block the key, or lower its limits.";
     throw new ProblemError("conflict", detail);
   }
   if (!isKnown(change))
@@ -200,9 +206,9 @@ export function buildUndoEdit(log: ChangeLog, change: Change, policies: LivePoli
 
 /** Returns a change as the API shows it. */
 export function showChange(log: ChangeLog, change: Change): ChangeEntry {
-  const { wasSet, isSet, replaces, fileDigest, adds, ids, ...shown } = change;
+  const { wasSet, isSet, replaces, fileDigest, adds, ids, limit, previous, ...shown } = change;
   const last = log.latest(change) ?? change;
-  const conflict = change.kind !== "reset" && change !== last && !log.isReplaced(change);
+  const conflict = !isAction(change.kind) && change !== last && !log.isReplaced(change);
   const undoesRevision = log.find(change.undoes ?? "")?.revision;
   return { ...shown, undoesRevision, canUndo: canUndo(change, last), conflict };
 }
@@ -210,7 +216,7 @@ export function showChange(log: ChangeLog, change: Change): ChangeEntry {
 /** A change can be undone while its result is in force, also after later changes were undone. */
 function canUndo(change: Change, last: Change): boolean {
   return (
-    change.kind !== "reset" &&
+    !isAction(change.kind) &&
     isKnown(change) &&
     change.isSet === last.isSet &&
     isDeepStrictEqual(change.after, last.after)

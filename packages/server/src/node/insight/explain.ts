@@ -87,6 +87,7 @@ export async function explain(
     definitions: limits,
     baseLimits,
     isUnused,
+    blocked: decision.limitName === "blocked" || block !== "" || undefined,
     override,
     grants: listGrants(node, request),
     revision,

@@ -105,7 +105,14 @@ const CALLS: readonly (readonly [
   ["Block", { ...A, duration_ms: 4_000 }, ["block", A, 4_000], {}],
   ["Block", { ...A, duration_ms: 0 }, ["block", A, 0], {}],
   ["Block", { ...A, retry_after: "2.007" }, ["block", A, "2.007"], {}],
-  ["Reset", A, ["reset", A], {}],
+  ["Reset", A, ["reset", A, {}], {}],
+  [
+    "Reset",
+    { ...A, limit: "burst", previous: true },
+    ["reset", A, { limit: "burst", previous: true }],
+    {},
+  ],
+  ["Unblock", A, ["unblock", A], {}],
 ];
 
 for (const [method, request, asked, answer] of CALLS) {

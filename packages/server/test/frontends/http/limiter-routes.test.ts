@@ -59,7 +59,14 @@ const CALLS: readonly (readonly [
   ["settle", { key: "a", id: "r-1" }, ["settle", { key: "a", id: "r-1" }], SETTLED],
   ["extend", JSON.parse(RESERVED), ["extend", HELD], '{"extended":true}'],
   ["refund", { ...A, cost: 2, id: "i" }, ["refund", { ...A, cost: 2 }, { id: "i" }], `{${FIELDS}}`],
-  ["reset", A, ["reset", A], "{}"],
+  ["reset", A, ["reset", A, {}], "{}"],
+  [
+    "reset",
+    { ...A, limit: "burst", previous: true },
+    ["reset", A, { limit: "burst", previous: true }],
+    "{}",
+  ],
+  ["unblock", A, ["unblock", A], "{}"],
   ["block", { ...A, duration: "4s" }, ["block", A, "4s"], "{}"],
 ];
 

@@ -62,6 +62,10 @@ local function calendarWindow()
       end
       if s[at + 4] == 0 then s[at + 5] = 0 end
     end,
+    clear = function(s, at)
+      if now < s[at + 5] then s[at + 1], s[at + 4], s[at + 5] = s[at + 1] - s[at + 4], 0, 0 end
+      if now < s[at + 2] then s[at + 1] = s[at + 4] end
+    end,
     consumed = countOf,
     unusedFrom = function(limit, s, at)
       local latest = s[at + 1] > s[at + 4] and s[at + 2] > s[at + 5] and s[at + 2] or s[at + 5]

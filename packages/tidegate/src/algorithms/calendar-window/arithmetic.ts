@@ -143,6 +143,15 @@ export function lastingCalendarWindow(state: State): number {
   return taken + (state.now < numberOf(state, EARLIER_END) ? earlier : 0);
 }
 
+/** Removes the units in use of a state that need not be advanced. Those of a window that has ended stay. */
+export function clearCalendarWindow({ numbers, at, now }: State): void {
+  if (now < numbers[at + EARLIER_END]!) {
+    numbers[at + COUNT]! -= numbers[at + EARLIER]!;
+    numbers.fill(0, at + EARLIER, at + CALENDAR_WIDTH);
+  }
+  if (now < numbers[at + END]!) numbers[at + COUNT] = numbers[at + EARLIER]!;
+}
+
 /** Returns the mark of units that were taken before the windows moved. */
 export function movedMark(mark: number): number {
   return -mark;

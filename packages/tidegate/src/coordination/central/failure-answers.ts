@@ -77,7 +77,8 @@ export class FailureAnswers {
   /** Refunds or resets in memory, in place of the store. Undefined for other commands, and unless under "local". */
   changeAlone(command: ChangeCommand): Outcome | undefined {
     const isRefund = command.kind === "give" && command.takenAt === Number.POSITIVE_INFINITY;
-    if (!isRefund && command.kind !== "reset") return undefined;
+    const isWholeReset = command.kind === "reset" && command.only === undefined;
+    if (!isRefund && !isWholeReset) return undefined;
     return command.part.policy.onStoreFailure === "local" ? this.#inMemory(command) : undefined;
   }
 
@@ -89,8 +90,8 @@ export class FailureAnswers {
     if (allowed && !shadow && countsHere(policy)) liftBlock(this.#memory, policy, key, askedAt);
   }
 
-  /** Clears a key in memory. */
-  reset(command: Extract<Command, { kind: "reset" }>): void {
+  /** Resets or unblocks a key in memory. */
+  reset(command: Extract<Command, { kind: "reset" | "unblock" }>): void {
     if (countsHere(command.part.policy)) this.#inMemory(command);
   }
 

@@ -221,7 +221,8 @@ export class CreditStore implements PolicyStore {
       return isPlainTake(command)
         ? (this.takeNow(parts) ?? this.#takeLater(parts))
         : this.#askStore(command);
-    if (command.kind === "reset") this.#accounts.delete(nameOfPart(command.part));
+    if (command.kind === "reset" && command.only === undefined)
+      this.#accounts.delete(nameOfPart(command.part));
     // A refund must find the units that it gives back, and may end a denial, unless the store is down.
     for (const part of parts) this.#accounts.payNow(part);
     return this.#leases.run(command).finally(() => {

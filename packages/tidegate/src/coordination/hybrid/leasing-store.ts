@@ -102,7 +102,8 @@ export class LeasingStore implements PolicyStore {
   }
 
   async run(command: Command): Promise<Outcome> {
-    if (command.kind === "reset" || command.kind === "block") return this.#endLease(command);
+    if (command.kind === "reset" || command.kind === "block" || command.kind === "unblock")
+      return this.#endLease(command);
     if (command.kind === "usage") return this.#store.run(command);
     if (command.kind === "take") {
       const isLeased = isPlainTake(command) && areLeasable(command.parts);
@@ -117,14 +118,19 @@ export class LeasingStore implements PolicyStore {
     }
   }
 
-  /** Gives up the lease of a key. A reset clears its units; after a block, they go back to the store. */
-  async #endLease(command: Extract<Command, { kind: "reset" | "block" }>): Promise<Outcome> {
+  /** Gives up the lease of a key. A reset of all limits clears its units; otherwise they go back to the store. */
+  async #endLease(
+    command: Extract<Command, { kind: "reset" | "block" | "unblock" }>,
+  ): Promise<Outcome> {
     const { policy, key } = command.part;
     const end = this.#keeper.beginReset(policy.name, key);
     let isCleared = false;
     try {
       const outcome = await this.#store.run(command);
-      isCleared = command.kind === "reset" && outcome.decision.source !== "fallback";
+      isCleared =
+        command.kind === "reset" &&
+        command.only === undefined &&
+        outcome.decision.source !== "fallback";
       return outcome;
     } finally {
       end(isCleared);

@@ -24,6 +24,7 @@ import { hasBucket, MemoryKeys } from "./memory-keys.ts";
 import { takeParts } from "./memory-take.ts";
 import { nameOfRecord, Recorded, type RecordedPart } from "./recorded-answers.ts";
 import { Records } from "./records.ts";
+import { resetKey } from "./reset-key.ts";
 
 type GiveCommand = Extract<Command, { kind: "give" }>;
 
@@ -81,7 +82,10 @@ export class MemoryCommands {
           now,
         );
       case "reset":
-        this.keys.reset(command.part, now);
+        resetKey(this.keys, command, now);
+        return this.#standing([command.part], true, now);
+      case "unblock":
+        this.keys.unblock(command.part, now);
         return this.#standing([command.part], true, now);
       case "usage":
         return this.#usage(command.part, now);

@@ -25,7 +25,7 @@ import { type PermitHeld, Permits } from "../../algorithms/permits.ts";
 import type { Refunds } from "../../algorithms/refunds.ts";
 import { createState, mapLimits, type State } from "../../algorithms/state.ts";
 import type { KeyLevels } from "../../policy/crossings.ts";
-import { MAX_RECORD_MS, MAX_WIDTH, type Policy } from "../../policy/policy.ts";
+import { MAX_WIDTH, type Policy } from "../../policy/policy.ts";
 import { hasOnlyPermits } from "../../ports/parts.ts";
 import type { Part } from "../../ports/store.ts";
 import type { PartAnswer } from "../part-answer.ts";
@@ -131,11 +131,9 @@ export class MemoryKeys {
     this.onCharge?.(policy, key, units);
   }
 
-  /** Removes a key. Units taken before can no longer be given back. */
-  reset(part: Part, now: number): void {
-    const ledger = this.openLedger(part, now);
-    this.space.remove(part.policy, part.key);
-    this.ledgers.remember({ ...ledger, resetAt: now, holds: [] }, 1_000 * MAX_RECORD_MS, now);
+  unblock({ policy, key }: Part, now: number): void {
+    const location = this.space.find(policy, key, now);
+    location?.table.unblock(location.slot);
   }
 
   /** Blocks a key. Returns false if there is no room for it: a shared location belongs to many keys. */

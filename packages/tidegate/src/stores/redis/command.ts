@@ -131,7 +131,9 @@ function encodeArguments(command: Command, recordOf: RecordNumbers): unknown[] {
     case "block":
       return ["b", command.forUs];
     case "reset":
-      return ["z"];
+      return ["z", command.only !== undefined && command.only + 1, command.previous === true];
+    case "unblock":
+      return ["b", false];
     case "usage":
       return ["u"];
   }

@@ -1,14 +1,12 @@
 -- All commands, for any policy and value. Twin of memory/memory-commands.ts: a differential test keeps the two equal,
 -- so change both sides.
 
-local now, max, min, call, given, list, nextKey, nextCommand, policyOf, readPolicy, readLeaseRequest, otherHolds,
+local now, max, min, given, list, nextKey, nextCommand, policyOf, readPolicy, readLeaseRequest, otherHolds,
   FIRST_POLICY, computeGrant, packHold, changeHold, heldOf, reply, NEVER, blockedFor, block, positionTaken, openLedger,
   states, stateOf, writeState, peekState, peek, takeFrom, giveBack, readRecord,
   partText, writeRecord, changeRecord, filled, push, answerStanding, repeatAnswer, take, takeOrCharge,
-  settle, extend, addLevels, pushLevels, values, AT_THEIR_COSTS = ...
+  settle, extend, addLevels, pushLevels, reset, AT_THEIR_COSTS = ...
 
--- Longest life of a record: one day, in microseconds.
-local RECORD_US = 86400000000
 -- For `withChoice` of pushReplyPrefix().
 local WITH_CHOICE = true
 
@@ -78,18 +76,6 @@ local function lease(state, text, returned)
     local first = state.s[ats[i]]
     push(limits[i].isBucket and positionTaken(refunds[i], first) - first or 0)
   end
-end
-
--- Clears a key. Its ledger stays, so that units taken before cannot be given back.
-local function reset(i)
-  local ledger = openLedger(stateOf(list[i]))
-  ledger.resetAt, ledger.holds, ledger.ends = now, '', max(ledger.ends, now + RECORD_US)
-  -- Reading the key as missing also deletes its logs and permits.
-  values[list[i]], states[list[i]] = false, nil
-  stateOf(list[i]).ledger = ledger
-  -- Also if the key is missing: a full Redis accepts the write that follows.
-  call('DEL', KEYS[list[i]])
-  answerStanding(1, i, i)
 end
 
 local function leaseListed(i, _, ...) lease(stateOf(list[i]), ...) end

@@ -90,10 +90,11 @@ local function blockedFor(state)
   return left > 0 and left or 0
 end
 
--- Blocks a key, unless its block lasts longer.
+-- Blocks a key, unless its block lasts longer. Without `us`, ends its block.
 local function block(state, us)
   local extras = ownExtras(state)
-  if now + us > extras.blockedUntil then extras.blockedUntil, extras.blockUs = now + us, us end
+  if not us then extras.blockedUntil, extras.blockUs = 0, 0
+  elseif now + us > extras.blockedUntil then extras.blockedUntil, extras.blockUs = now + us, us end
 end
 
 -- Stores the choice of a charge.

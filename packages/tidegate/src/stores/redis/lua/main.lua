@@ -32,9 +32,9 @@
 --         s  permit id; the cost is the true one, or false                                                 settles
 --         e  permit id, whether all limits have permits                                                    extends
 --         l  lease request, returned leases                                                                 leases
---         b  us                                                                                               blocks
+--         b  us, or false to end the block                                                                    blocks
 --         u                                                                                            reads usage
---         z                                                                                                 resets
+--         z  the number of the only limit or false, whether previous totals go too                            resets
 --       A record is four arguments: its position in KEYS, its ttl in us, the request, the hash of the limits.
 --       Positions start at 1.
 -- Returns integers: now in us, then an answer for each command in order, those of the list last.

@@ -1,0 +1,56 @@
+// Clears one limit of a key, or all of them. Lua twin: redis/lua/reset-key.lua.
+
+import {
+  clearCalendarWindow,
+  keptForPrevious,
+} from "../../algorithms/calendar-window/arithmetic.ts";
+import { type CompiledLimit, createEntries } from "../../algorithms/dispatch.ts";
+import { endOf, extrasOf, NO_EXTRAS, stateOfCount } from "../../algorithms/extras.ts";
+import { mapLimits, type State, stateOfLimit } from "../../algorithms/state.ts";
+import { MAX_RECORD_MS } from "../../policy/policy.ts";
+import type { ResetCommand } from "../../ports/store.ts";
+import { stateAt } from "./key-space.ts";
+import type { MemoryKeys } from "./memory-keys.ts";
+
+export function resetKey(
+  keys: MemoryKeys,
+  { part, only, previous }: ResetCommand,
+  now: number,
+): void {
+  const { policy, key } = part;
+  const { limits } = policy;
+  const location = keys.space.find(policy, key, now);
+  if (only !== undefined) {
+    if (location === undefined) return;
+    clearLimit(limits[only]!, stateOfLimit(limits, stateAt(location, now), only), previous);
+    location.table.weigh(location.slot);
+    return;
+  }
+  const kept = location && !previous && keepPrevious(limits, keys.space.read(policy, key, now));
+  keys.space.remove(policy, key);
+  if (kept) keys.space.insert(policy, key, kept);
+  const ledger = keys.openLedger(part, now);
+  keys.ledgers.remember({ ...ledger, resetAt: now, holds: [] }, 1_000 * MAX_RECORD_MS, now);
+}
+
+/** Returns whether the limit still has a previous total. */
+function clearLimit(limit: CompiledLimit, state: State, previous = false): boolean {
+  if (limit.keepsPrevious && !previous) {
+    clearCalendarWindow(state);
+    if (keptForPrevious(limit, state) > 0) return true;
+  }
+  state.numbers.fill(0, state.at, state.at + limit.width);
+  if (state.entries) state.entries[state.index] = createEntries(limit);
+  return false;
+}
+
+/** Reduces a state to its previous totals, and the choice under which `usage` reads them. Undefined if it has none. */
+function keepPrevious(limits: readonly CompiledLimit[], state: State): State | undefined {
+  const { choice, absent: all } = extrasOf(state);
+  const absent = all
+    .map((count) => ({ ...count, numbers: count.numbers.slice(), entries: undefined }))
+    .filter((count) => clearLimit(count.limit, stateOfCount(count, state.now)));
+  if (!mapLimits(limits, state, clearLimit).includes(true) && absent.length === 0) return undefined;
+  const absentUntil = Math.max(0, ...absent.map(endOf));
+  return { ...state, extras: { ...NO_EXTRAS, choice, absent, absentUntil } };
+}
