@@ -165,7 +165,7 @@ cases:
     - { check: { policy: api }, expect: { allowed: true, remaining: 0 } }
     - { block: { policy: api, durationMs: 3600000 }, expect: {} }
     - { reset: { policy: api, limit: typo }, expect: { error: /limit must be one of/ } }
-    - { reset: { policy: api, limit: api, previous: true }, expect: {} }
+    - { reset: { policy: api, limit: daily, previous: true }, expect: {} }
     - { usage: { policy: api }, expect: { blocked: true } }
     - { unblock: { policy: api }, expect: {} }
     - { check: { policy: api, cost: 2 }, expect: { allowed: true } }

@@ -1603,7 +1603,7 @@ if nextKey or list and list[nextCommand] then
   local NO_EXTRAS = { choice = '', blockedUntil = 0, absentUntil = 0, isShared = true }
   local policyOf = { nil }
   local states, peeked = { nil }, {}
-  local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
+  local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
   setmetatable(F, { __index = function(_, n)
     if n <= 84 then
       if n <= 56 then
@@ -1621,14 +1621,14 @@ if nextKey or list and list[nextCommand] then
                   for position = nextKey or 1, nextKey and #policyOf or 0 do
                     local own = given[position + policyOf[position].shift]
                     if type(own) == 'string' then
-                      F[111](F[4](position), own) -- lease, stateOf
-                    elseif own then F[109](position, own) end -- checkAny
+                      F[108](F[4](position), own) -- lease, stateOf
+                    elseif own then F[106](position, own) end -- checkAny
                   end
                   local at = nextCommand
                   while list and list[at] do
                     local letter, first, last = list[at], at + 3, at + 3 * list[at + 1]
                     at = last + 3 + list[at + 2]
-                    local run = (letter == 't' or letter == 'T') and F[13] or letter == 's' and F[24] or letter == 'c' and F[83] or letter == 'e' and F[134] or letter == 'g' and F[110] or letter == 'l' and F[112] or letter == 'z' and F[80] or letter == 'b' and F[113] or letter == 'u' and F[115] or F[114] -- take, settle, takeOrCharge, extend, give, leaseListed, reset, blockKey, readUsage, peekKey
+                    local run = (letter == 't' or letter == 'T') and F[13] or letter == 's' and F[24] or letter == 'c' and F[80] or letter == 'e' and F[131] or letter == 'g' and F[107] or letter == 'l' and F[109] or letter == 'z' and F[134] or letter == 'b' and F[110] or letter == 'u' and F[112] or F[111] -- take, settle, takeOrCharge, extend, give, leaseListed, reset, blockKey, readUsage, peekKey
                     local levels
                     for i = first, isWatched and last or 0, 3 do
                       levels = F[72](levels, list[i]) -- addLevels
@@ -1704,7 +1704,7 @@ if nextKey or list and list[nextCommand] then
                     if ends > state.before then state.before = ends end
                     return state
                   end
-                  if value and F[81](state) then return state end -- readUnusual
+                  if value and F[78](state) then return state end -- readUnusual
                   if value then reply.hasSkipped = true end
                   state.s, state.extras = {}, NO_EXTRAS
                   for i = 1, policy.width do
@@ -1736,10 +1736,10 @@ if nextKey or list and list[nextCommand] then
                 F[8] = function(state) -- writeState
                   local policy, s, old, ledger = state.policy, state.s, state.value, state.ledger
                   local head, ends, tail, unused = policy.header, now, not ledger and state.ended or '', F[7](policy, s) -- unusedFrom
-                  if state.extras ~= policy.extras then head, ends = F[120](state) end -- buildHead
+                  if state.extras ~= policy.extras then head, ends = F[117](state) end -- buildHead
                   if ledger and now < ledger.ends then
                     local holds, refunds = ledger.holds, ledger.refunds or ''
-                    if refunds ~= '' and type(refunds) ~= 'string' then refunds = F[131](refunds, policy) end -- refundsText
+                    if refunds ~= '' and type(refunds) ~= 'string' then refunds = F[128](refunds, policy) end -- refundsText
                     tail = pack('<ddd', ledger.ends, ledger.resetAt, #holds / 40) .. holds .. refunds
                     if ends < ledger.ends then ends = ledger.ends end
                   end
@@ -1767,7 +1767,7 @@ if nextKey or list and list[nextCommand] then
                   call('PEXPIREAT', key, lastExpiryText)
                 end
                 F[10] = function(state, cost, isWaiter) -- peek
-                  local longest, waits, policy = state.extras.isShared and 0 or F[121](state), nil, state.policy -- blockedFor
+                  local longest, waits, policy = state.extras.isShared and 0 or F[118](state), nil, state.policy -- blockedFor
                   local limits, s, kinds, ats = state.limits, state.s, policy.kinds, policy.ats
                   for i = 1, #limits do
                     local limit, kind, at = limits[i], kinds[i], ats[i]
@@ -1796,11 +1796,11 @@ if nextKey or list and list[nextCommand] then
                   filled = n2 + width
                   if not hasDetails then return end
                   local held = wait > 0 and state.ledger and F[37](state) or 0 -- heldOf
-                  reply[filled + 1], reply[filled + 2] = F[71](wait), blockedUs or F[121](state) -- waitNumber, blockedFor
+                  reply[filled + 1], reply[filled + 2] = F[71](wait), blockedUs or F[118](state) -- waitNumber, blockedFor
                   filled = filled + 2
                   for i, limit in ipairs(policy.limits) do
                     local mark = units and s[policy.marks[i]] or 0
-                    if refunds and limit.isBucket then mark = F[125](refunds[i], mark) end -- positionTaken
+                    if refunds and limit.isBucket then mark = F[122](refunds[i], mark) end -- positionTaken
                     reply[filled + 1] = F[71](waits and waits[i] or 0) -- waitNumber
                     reply[filled + 2] = units and units[i] or 0
                     reply[filled + 3] = mark
@@ -1811,9 +1811,9 @@ if nextKey or list and list[nextCommand] then
                 end
               elseif n <= 15 then
                 F[13] = function(first, last, permit, isFresh, receiptUs, number, ttlUs, asked, hash, isReserved, waiter) -- take
-                  if number and values[number] and F[89](number, first, last, permit, asked, hash) then return end -- repeatAnswer
+                  if number and values[number] and F[86](number, first, last, permit, asked, hash) then return end -- repeatAnswer
                   permit = permit ~= '' and permit
-                  if permit and not isFresh and F[90](first, last, permit) then return end -- answerHeld
+                  if permit and not isFresh and F[87](first, last, permit) then return end -- answerHeld
                   local longest, delays = F[14](first, last, waiter) -- peekAll
                   if waiter then F[77](waiter, longest == 0) end -- recordWaiter
                   local parts, denialUs = number and { nil }, 10000000
@@ -1856,7 +1856,7 @@ if nextKey or list and list[nextCommand] then
                     end
                   end
                   if not delays then return 0 end
-                  if isJoined then F[82](first, last, delays) end -- joinUnits
+                  if isJoined then F[79](first, last, delays) end -- joinUnits
                   for i = first, last, 3 do
                     if delays[i] and not list[i + 2] then longest = math.max(longest, delays[i].wait) end
                   end
@@ -1872,7 +1872,7 @@ if nextKey or list and list[nextCommand] then
                     if units > 0 then take(limit, s, ats[i], units, permit) end
                     if taken then taken[i] = units end
                   end
-                  if state.extras ~= policy.extras and cost > 0 and (permit or policy.hasCounts) then F[123](state) end -- choose
+                  if state.extras ~= policy.extras and cost > 0 and (permit or policy.hasCounts) then F[120](state) end -- choose
                 end
               else
                 F[16] = function(key, rules, cost, first) -- partText
@@ -1917,7 +1917,7 @@ if nextKey or list and list[nextCommand] then
               end
               F[21] = function(state) -- openLedger
                 local ledger = state.ledger or { ends = 0, resetAt = 0, holds = '', refunds = false }
-                if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[130](state, ledger.refunds) end -- readRefunds
+                if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[127](state, ledger.refunds) end -- readRefunds
                 state.ledger = ledger
                 return ledger
               end
@@ -1985,16 +1985,16 @@ if nextKey or list and list[nextCommand] then
                 if not actual or actual == cost then return end
                 local state = F[4](list[i]) -- stateOf
                 if actual > cost then return F[68](state, actual - cost) end -- charge
-                local layout = rules == state.policy.rules and state.policy or F[105](rules) -- parseLayout
+                local layout = rules == state.policy.rules and state.policy or F[102](rules) -- parseLayout
                 if not layout then return end
                 local marks, lacking = F[30](layout, cost, number, flags, from) -- readReceipt
-                if layout ~= state.policy then marks, lacking = F[107](layout, state.policy, cost, marks, lacking) end -- carryReceipt
+                if layout ~= state.policy then marks, lacking = F[104](layout, state.policy, cost, marks, lacking) end -- carryReceipt
                 F[69](state, cost - actual, at, marks, lacking) -- giveBack
               end
               F[27] = function(position, permit) -- release
                 local state = F[36](position) -- peekState
                 if not state.policy.hasPermits and state.extras.isShared then return false end
-                if state.policy.hasPermits and F[133](state) then -- isCurrent
+                if state.policy.hasPermits and F[130](state) then -- isCurrent
                   if not F[70](state, 'release', permit) then return false end -- onPermit
                   for i = 1, #state.limits do
                     if state.limits[i].entries then state.limits[i].skip = false end
@@ -2002,7 +2002,7 @@ if nextKey or list and list[nextCommand] then
                   states[position] = state
                   return true
                 end
-                return F[132](state, 'find', permit) and F[132](F[4](position), 'release', permit) -- onAnyPermit, onAnyPermit, stateOf
+                return F[129](state, 'find', permit) and F[129](F[4](position), 'release', permit) -- onAnyPermit, onAnyPermit, stateOf
               end
               F[28] = function(number, position) -- readPart
                 local key, rules, cost, count, flags, after = unpackNumbers('<Hc0sdHd', values[number], position)
@@ -2627,7 +2627,7 @@ if nextKey or list and list[nextCommand] then
             end
           else
             F[68] = function(state, units, storesChoice) -- charge
-              if storesChoice and state.policy.hasCounts then F[123](state) end -- choose
+              if storesChoice and state.policy.hasCounts then F[120](state) end -- choose
               local s, kinds, ats = state.s, state.policy.kinds, state.policy.ats
               for i, limit in ipairs(state.limits) do
                 kinds[i].advance(limit, s, ats[i])
@@ -2646,12 +2646,12 @@ if nextKey or list and list[nextCommand] then
               kind.advance(limit, s, at)
               if own > 0 and ledger and limit.isBucket then
                 local refunds, full = ledger.refunds and ledger.refunds[i], s[at] > now and s[at] or now
-                local last = refunds and F[124](refunds, full) or full -- positionOf
-                local size = kind.give(limit, s, at, own, mark and (refunds and F[126](refunds, mark) or mark) or takenAt) -- instantOf
+                local last = refunds and F[121](refunds, full) or full -- positionOf
+                local size = kind.give(limit, s, at, own, mark and (refunds and F[123](refunds, mark) or mark) or takenAt) -- instantOf
                 local isLast = mark == last and limit.whole > 0 and not (refunds and refunds.list[1])
                 if size > 0 and not isLast then
-                  ledger.refunds = ledger.refunds or F[130](state, '') -- readRefunds
-                  F[128](ledger.refunds[i], mark ~= 2 ^ 1024 and mark or last - size, size) -- addRefund
+                  ledger.refunds = ledger.refunds or F[127](state, '') -- readRefunds
+                  F[125](ledger.refunds[i], mark ~= 2 ^ 1024 and mark or last - size, size) -- addRefund
                 end
               elseif own > 0 then kind.give(limit, s, at, own, mark or takenAt, isUndone) end
             end
@@ -2737,64 +2737,21 @@ if nextKey or list and list[nextCommand] then
         end
       elseif n <= 80 then
         if n <= 78 then
-          F[78] = function(limit, s, at, previous) -- clearLimit
-            local kind = F[3](limit.kind) -- kindOf
-            if limit.keepsPrevious and not previous then
-              kind.clear(s, at)
-              local ends = kind.unusedFrom(limit, s, at)
-              if ends > now then return ends end
-            end
-            for n2 = at, at + kind.width - 1 do
-              s[n2] = 0
-            end
-            return nil
-          end
-        elseif n <= 79 then
-          F[79] = function(old, state) -- keepPrevious
-            local absent, hasTotal = F[119](state), false -- loadAbsent
-            for _2, count in ipairs((F[119](old))) do -- loadAbsent
-              local ends = count.limit.keepsPrevious and F[78](count.limit, count.s, 1) -- clearLimit
-              if ends then absent[#absent + 1], state.extras.absentUntil = count, math.max(state.extras.absentUntil, ends) end
-            end
-            for n2, limit in ipairs(old.limits) do
-              if F[78](limit, old.s, old.policy.ats[n2]) then hasTotal = true end -- clearLimit
-            end
-            if hasTotal or absent[1] then state.s, state.extras.choice = old.s, old.extras.choice end
-          end
-        else
-          F[80] = function(i, _2, only, previous) -- reset
-            local old = F[4](list[i]) -- stateOf
-            if only then
-              F[78](old.limits[only], old.s, old.policy.ats[only], previous) -- clearLimit
-              if old.limits[only].entries then F[66](old.limits[only].entries) end -- drop
-              return F[35](1, i, i) -- answerStanding
-            end
-            local ledger = F[21](old) -- openLedger
-            ledger.resetAt, ledger.holds, ledger.ends = now, '', math.max(ledger.ends, now + 86400000000)
-            values[list[i]], states[list[i]] = false, nil
-            F[4](list[i]).ledger = ledger -- stateOf
-            if not previous then F[79](old, F[4](list[i])) end -- keepPrevious, stateOf
-            call('DEL', KEYS[list[i]])
-            F[35](1, i, i) -- answerStanding
-          end
-        end
-      elseif n <= 82 then
-        if n <= 81 then
-          F[81] = function(state) -- readUnusual
-            local policy, value, position = state.policy, state.value, F[117](state) -- readExtras
+          F[78] = function(state) -- readUnusual
+            local policy, value, position = state.policy, state.value, F[114](state) -- readExtras
             if not position then return nil end
             local offset = position + #policy.rules + 1
             local after = offset + 8 * policy.width
             if #value < after - 1 or string.sub(value, position, offset - 1) ~= policy.rules .. '|' then
-              state.s, after = F[104](state, position) -- carryOver
+              state.s, after = F[101](state, position) -- carryOver
             else
               state.s = F[6](policy.width, value, offset) -- readNumbers
             end
             if state.s and after <= #value then F[20](state, after) end -- loadLedger
             return state.s
           end
-        else
-          F[82] = function(first, last, delays) -- joinUnits
+        elseif n <= 79 then
+          F[79] = function(first, last, delays) -- joinUnits
             local waits, blocks, isCertain = {}, {}, {}
             local nameAt = function(i)
               return string.match(F[4](list[i]).key, '({[^}]*})[^}]*$') -- stateOf
@@ -2803,52 +2760,92 @@ if nextKey or list and list[nextCommand] then
               local name = nameAt(i)
               delays[i] = delays[i] or { wait = 0 }
               waits[name] = math.max(waits[name] or 0, delays[i].wait)
-              blocks[name] = math.max(blocks[name] or 0, F[121](F[4](list[i]))) -- blockedFor, stateOf
+              blocks[name] = math.max(blocks[name] or 0, F[118](F[4](list[i]))) -- blockedFor, stateOf
             end
             for i = first, last, 3 do
               local state, name = F[4](list[i]), nameAt(i) -- stateOf
               local mayBlock = state.policy.blockUs > 0 and blocks[name] == 0 and waits[name] < 2 ^ 1024 and delays[i].waits
-              if mayBlock and F[93](state, list[i + 1], delays[i].waits) then isCertain[name] = true end -- recordDenial
+              if mayBlock and F[90](state, list[i + 1], delays[i].waits) then isCertain[name] = true end -- recordDenial
             end
             for i = first, last, 3 do
               local state, delay, isShadow = F[4](list[i]), delays[i], list[i + 2] -- stateOf
               local wait, blockedUs, blockUs = waits[nameAt(i)], blocks[nameAt(i)], state.policy.blockUs
               if wait > 0 and (isShadow or blockUs > 0) then
                 if blockUs > 0 and isCertain[nameAt(i)] then
-                  F[122](state, blockUs) -- block
+                  F[119](state, blockUs) -- block
                   blockedUs = blockUs
                 end
                 delay.wait, delay.blockedUs = math.max(isShadow and wait or delay.wait, blockedUs), blockedUs
               end
             end
           end
+        else
+          F[80] = function(first, last) -- takeOrCharge
+            local start = filled
+            local longest, delays = F[13](first, last) -- take
+            for i = first, delays and last or 0, 3 do
+              local isLeft = longest > 0 or delays[i] and delays[i].wait > 0
+              if isLeft and list[i + 1] > 0 then F[68](F[4](list[i]), list[i + 1], true) end -- charge, stateOf
+            end
+            if longest == 0 then return end
+            for n2 = start + 1, filled do
+              reply[n2] = nil
+            end
+            filled = start
+            F[35](0, first, last, true) -- answerStanding
+          end
+        end
+      elseif n <= 82 then
+        if n <= 81 then
+          F[81] = function(text) -- readLeaseRequest
+            requests = requests or {}
+            local request = requests[text]
+            if not request then
+              local node, want, minUnits, maxUnits, spare, keepUs, held, waiting, smallest = string.match(text, '^l(........)(%d+),(%d+),(-?%d+),([^,]+),(%d+),(%d+),(%d+),(%d+)$')
+              if not node then return nil end
+              request = { node = node, want = tonumber(want), minUnits = tonumber(minUnits), maxUnits = tonumber(maxUnits), spare = tonumber(spare), keepUs = tonumber(keepUs), held = tonumber(held), waiting = tonumber(waiting), smallest = tonumber(smallest) }
+              requests[text] = request
+            end
+            return request
+          end
+        else
+          F[82] = function(value, first, last, request) -- otherHolds
+            local total, others, count, kept, from = request.want, 0, 0, '', first
+            for at = first, last, 40 do
+              local instant, units, own, ends, name = unpackNumbers('<ddddc8', value, at)
+              local isKept = name ~= request.node and ends > now and units >= 0 and units < 2 ^ 53 and own >= 0 and own < 2 ^ 53
+              if isKept and count < 127 then
+                others, count = others + own, count + 1
+                if instant <= now and now - instant < 1000000 then total = total + units end
+              else
+                if from < at then kept = kept .. string.sub(value, from, at - 1) end
+                from = at + 40
+              end
+            end
+            if from < last then kept = kept .. string.sub(value, from, last) end
+            return total, others, kept
+          end
         end
       elseif n <= 83 then
-        F[83] = function(first, last) -- takeOrCharge
-          local start = filled
-          local longest, delays = F[13](first, last) -- take
-          for i = first, delays and last or 0, 3 do
-            local isLeft = longest > 0 or delays[i] and delays[i].wait > 0
-            if isLeft and list[i + 1] > 0 then F[68](F[4](list[i]), list[i + 1], true) end -- charge, stateOf
-          end
-          if longest == 0 then return end
-          for n2 = start + 1, filled do
-            reply[n2] = nil
-          end
-          filled = start
-          F[35](0, first, last, true) -- answerStanding
+        F[83] = function(room, request, demand, heldByOthers) -- computeGrant
+          local want, minUnits, maxUnits = request.want, request.minUnits, request.maxUnits
+          if want == 0 or room <= 0 or room < request.smallest then return 0 end
+          local unclaimed = room > demand + heldByOthers and room - demand - heldByOthers or 0
+          local granted = room > demand and want + math.floor(request.spare * unclaimed) or math.floor(room * want / demand)
+          if maxUnits >= 0 and granted > maxUnits and granted > want then granted = maxUnits > want and maxUnits or want end
+          local awaited = request.waiting - request.held
+          if awaited > want then awaited = want end
+          if granted < awaited then granted = awaited < room and awaited or room end
+          if granted < minUnits and room >= minUnits then granted = minUnits end
+          return granted < request.smallest and request.smallest or granted
         end
       else
-        F[84] = function(text) -- readLeaseRequest
-          requests = requests or {}
-          local request = requests[text]
-          if not request then
-            local node, want, minUnits, maxUnits, spare, keepUs, held, waiting, smallest = string.match(text, '^l(........)(%d+),(%d+),(-?%d+),([^,]+),(%d+),(%d+),(%d+),(%d+)$')
-            if not node then return nil end
-            request = { node = node, want = tonumber(want), minUnits = tonumber(minUnits), maxUnits = tonumber(maxUnits), spare = tonumber(spare), keepUs = tonumber(keepUs), held = tonumber(held), waiting = tonumber(waiting), smallest = tonumber(smallest) }
-            requests[text] = request
-          end
-          return request
+        F[84] = function(request, granted) -- packHold
+          local units = request.held + granted
+          if units == 0 and request.want == 0 then return '', 0 end
+          local last = now + (units > 0 and request.keepUs > 1000000 and request.keepUs or 1000000)
+          if units >= request.waiting then units = units - request.waiting end
+          return pack('<ddddc8', now, request.want, units, last, request.node), last
         end
       end
     elseif n <= 111 then
@@ -2856,104 +2853,64 @@ if nextKey or list and list[nextCommand] then
         if n <= 90 then
           if n <= 87 then
             if n <= 85 then
-              F[85] = function(value, first, last, request) -- otherHolds
-                local total, others, count, kept, from = request.want, 0, 0, '', first
-                for at = first, last, 40 do
-                  local instant, units, own, ends, name = unpackNumbers('<ddddc8', value, at)
-                  local isKept = name ~= request.node and ends > now and units >= 0 and units < 2 ^ 53 and own >= 0 and own < 2 ^ 53
-                  if isKept and count < 127 then
-                    others, count = others + own, count + 1
-                    if instant <= now and now - instant < 1000000 then total = total + units end
-                  else
-                    if from < at then kept = kept .. string.sub(value, from, at - 1) end
-                    from = at + 40
-                  end
-                end
-                if from < last then kept = kept .. string.sub(value, from, last) end
-                return total, others, kept
+              F[85] = function(status, instant, units, ends) -- pushLongStatus
+                F[11](status) -- push
+                F[11](instant) -- push
+                F[11](units or 0) -- push
+                F[11](units and ends - now or 0) -- push
               end
             elseif n <= 86 then
-              F[86] = function(room, request, demand, heldByOthers) -- computeGrant
-                local want, minUnits, maxUnits = request.want, request.minUnits, request.maxUnits
-                if want == 0 or room <= 0 or room < request.smallest then return 0 end
-                local unclaimed = room > demand + heldByOthers and room - demand - heldByOthers or 0
-                local granted = room > demand and want + math.floor(request.spare * unclaimed) or math.floor(room * want / demand)
-                if maxUnits >= 0 and granted > maxUnits and granted > want then granted = maxUnits > want and maxUnits or want end
-                local awaited = request.waiting - request.held
-                if awaited > want then awaited = want end
-                if granted < awaited then granted = awaited < room and awaited or room end
-                if granted < minUnits and room >= minUnits then granted = minUnits end
-                return granted < request.smallest and request.smallest or granted
+              F[86] = function(number, first, last, permit, asked, hash) -- repeatAnswer
+                local status, recordEnds, _2, at, from, to, ownAsked, ownHash = F[31](number) -- readRecord
+                if not status then return false end
+                if ownAsked ~= asked then
+                  F[11](2) -- push
+                  return true
+                end
+                local isOver, position, units, ends = status == 'U', from, nil, 2 ^ 1024
+                for i = first, last, 3 do
+                  if position >= to then break end
+                  local after, _3, _4, _5, flags = F[28](number, position) -- readPart
+                  position = after
+                  if permit ~= '' and flags % 8 >= 4 and policyOf[list[i]].hasPermits then
+                    local own, its = F[70](F[4](list[i]), 'find', permit) -- onPermit, stateOf
+                    if not own then
+                      isOver = true
+                    elseif its < ends then units, ends = own, its end
+                  end
+                end
+                local isAllowed = not isOver and status ~= 'D'
+                if isOver or ownHash ~= hash then
+                  F[85](isAllowed and 4 or 3, isAllowed and at or recordEnds, isAllowed and units, ends) -- pushLongStatus
+                  F[35](nil, first, last, string.sub(asked, 1, 1) ~= '-') -- answerStanding
+                  return true
+                end
+                F[85](isAllowed and 7 or 6, at, units, ends) -- pushLongStatus
+                while from < to do
+                  local after, _3, _4, _5, _6, numbers = F[28](number, from) -- readPart
+                  for offset = numbers, after - 8, 8 do
+                    F[11]((unpackNumbers('<d', values[number], offset))) -- push
+                  end
+                  from = after
+                end
+                return true
               end
             else
-              F[87] = function(request, granted) -- packHold
-                local units = request.held + granted
-                if units == 0 and request.want == 0 then return '', 0 end
-                local last = now + (units > 0 and request.keepUs > 1000000 and request.keepUs or 1000000)
-                if units >= request.waiting then units = units - request.waiting end
-                return pack('<ddddc8', now, request.want, units, last, request.node), last
+              F[87] = function(first, last, permit) -- answerHeld
+                local units, ends = nil, 2 ^ 1024
+                for i = first, last, 3 do
+                  local own, its = nil, nil
+                  if policyOf[list[i]].hasPermits then own, its = F[70](F[4](list[i]), 'find', permit) end -- onPermit, stateOf
+                  if own and its < ends then units, ends = own, its end
+                end
+                if not units then return false end
+                F[85](5, now, units, ends) -- pushLongStatus
+                F[35](nil, first, last) -- answerStanding
+                return true
               end
             end
           elseif n <= 88 then
-            F[88] = function(status, instant, units, ends) -- pushLongStatus
-              F[11](status) -- push
-              F[11](instant) -- push
-              F[11](units or 0) -- push
-              F[11](units and ends - now or 0) -- push
-            end
-          elseif n <= 89 then
-            F[89] = function(number, first, last, permit, asked, hash) -- repeatAnswer
-              local status, recordEnds, _2, at, from, to, ownAsked, ownHash = F[31](number) -- readRecord
-              if not status then return false end
-              if ownAsked ~= asked then
-                F[11](2) -- push
-                return true
-              end
-              local isOver, position, units, ends = status == 'U', from, nil, 2 ^ 1024
-              for i = first, last, 3 do
-                if position >= to then break end
-                local after, _3, _4, _5, flags = F[28](number, position) -- readPart
-                position = after
-                if permit ~= '' and flags % 8 >= 4 and policyOf[list[i]].hasPermits then
-                  local own, its = F[70](F[4](list[i]), 'find', permit) -- onPermit, stateOf
-                  if not own then
-                    isOver = true
-                  elseif its < ends then units, ends = own, its end
-                end
-              end
-              local isAllowed = not isOver and status ~= 'D'
-              if isOver or ownHash ~= hash then
-                F[88](isAllowed and 4 or 3, isAllowed and at or recordEnds, isAllowed and units, ends) -- pushLongStatus
-                F[35](nil, first, last, string.sub(asked, 1, 1) ~= '-') -- answerStanding
-                return true
-              end
-              F[88](isAllowed and 7 or 6, at, units, ends) -- pushLongStatus
-              while from < to do
-                local after, _3, _4, _5, _6, numbers = F[28](number, from) -- readPart
-                for offset = numbers, after - 8, 8 do
-                  F[11]((unpackNumbers('<d', values[number], offset))) -- push
-                end
-                from = after
-              end
-              return true
-            end
-          else
-            F[90] = function(first, last, permit) -- answerHeld
-              local units, ends = nil, 2 ^ 1024
-              for i = first, last, 3 do
-                local own, its = nil, nil
-                if policyOf[list[i]].hasPermits then own, its = F[70](F[4](list[i]), 'find', permit) end -- onPermit, stateOf
-                if own and its < ends then units, ends = own, its end
-              end
-              if not units then return false end
-              F[88](5, now, units, ends) -- pushLongStatus
-              F[35](nil, first, last) -- answerStanding
-              return true
-            end
-          end
-        elseif n <= 93 then
-          if n <= 91 then
-            F[91] = function(state, name, window, minTotal, amount) -- addToTally
+            F[88] = function(state, name, window, minTotal, amount) -- addToTally
               local ledger, start, id, kept, total = F[21](state), now - now % window, string.sub(name .. '        ', 1, 8), '', minTotal -- openLedger
               for position = 1, #ledger.holds, 40 do
                 local at, want, _2, ends, node = unpackNumbers('<ddddc8', ledger.holds, position)
@@ -2964,37 +2921,37 @@ if nextKey or list and list[nextCommand] then
               ledger.holds, ledger.ends = kept, math.max(ledger.ends, start + window)
               return total + amount
             end
-          elseif n <= 92 then
-            F[92] = function(state, i, cost) -- recordAtLimit
+          elseif n <= 89 then
+            F[89] = function(state, i, cost) -- recordAtLimit
               local limit, kind, s, at = state.limits[i], state.policy.kinds[i], state.s, state.policy.ats[i]
               if limit.kind == 'cc' or limit.kind == 'tb' and not limit.isBucket then return true end
               local held = 0
               F[37](state, function(instant, units) -- heldOf
                 if not kind.period or instant >= s[at] then held = held + units end
               end)
-              if held > 0 and kind.consumed(limit, s, at) - held + cost <= limit.capacity then return F[91](state, 'held' .. i - 1, 1000000, 0, 1) > limit.capacity end -- addToTally
+              if held > 0 and kind.consumed(limit, s, at) - held + cost <= limit.capacity then return F[88](state, 'held' .. i - 1, 1000000, 0, 1) > limit.capacity end -- addToTally
               if limit.kind ~= 'sw' then return true end
               local spent = math.max(s[at + 1] - held, 0)
               if spent + cost > limit.capacity then return true end
-              return F[91](state, 'sent' .. i - 1, limit.window, spent, cost) > limit.capacity -- addToTally
+              return F[88](state, 'sent' .. i - 1, limit.window, spent, cost) > limit.capacity -- addToTally
             end
           else
-            F[93] = function(state, cost, waits) -- recordDenial
+            F[90] = function(state, cost, waits) -- recordDenial
               local isCertain = false
               for i, limit in ipairs(state.limits) do
-                if waits[i] and not limit.soft and F[92](state, i, cost) then isCertain = true end -- recordAtLimit
+                if waits[i] and not limit.soft and F[89](state, i, cost) then isCertain = true end -- recordAtLimit
               end
               return isCertain
             end
           end
-        elseif n <= 95 then
-          if n <= 94 then
-            F[94] = function(count) -- endOf
+        elseif n <= 93 then
+          if n <= 91 then
+            F[91] = function(count) -- endOf
               local limit = count.limit
               return limit.kind and math.max(F[3](limit.kind).unusedFrom(limit, count.s, 1), now) or now -- kindOf
             end
-          else
-            F[95] = function(count) -- usedOf
+          elseif n <= 92 then
+            F[92] = function(count) -- usedOf
               local limit, s = count.limit, { unpack(count.s) }
               if limit.kind == 'sl' then return now - s[2] < limit.window and s[1] or 0 end
               if limit.kind == 'cc' or not limit.kind then return 0 end
@@ -3002,71 +2959,71 @@ if nextKey or list and list[nextCommand] then
               F[3](limit.kind).advance(limit, s, 1) -- kindOf
               return F[3](limit.kind).consumed(limit, s, 1) -- kindOf
             end
+          else
+            F[93] = function(merged) -- mergedUnits
+              local units, from, ends = unpack(merged)
+              if now >= ends then return 0 end
+              return now <= from and units or math.ceil(units * ((ends - now) / (ends - from)))
+            end
+          end
+        elseif n <= 95 then
+          if n <= 94 then
+            F[94] = function(limit) -- familyOf
+              if limit.kind == 'tb' then return 'bucket' end
+              if limit.kind == 'sw' or limit.kind == 'sl' then return limit.window end
+              return limit.kind == 'cw' and F[3]('cw').impliedId(limit.rule) or limit.rule -- kindOf
+            end
+          else
+            F[95] = function(a, b) -- hasSamePace
+              return F[94](a) == F[94](b) and a.period == b.period and a.units == b.units -- familyOf, familyOf
+            end
           end
         elseif n <= 96 then
-          F[96] = function(merged) -- mergedUnits
-            local units, from, ends = unpack(merged)
-            if now >= ends then return 0 end
-            return now <= from and units or math.ceil(units * ((ends - now) / (ends - from)))
+          F[96] = function(present, limits) -- keptCounts
+            local isSingle, from, stays = #present == 1 and #limits == 1, {}, {}
+            for i, limit in ipairs(limits) do
+              stays[limit.id] = true
+              for _2, count in ipairs(present) do
+                from[i] = from[i] or count.limit.id == limit.id and count or nil
+              end
+            end
+            for i, limit in ipairs(limits) do
+              for _2, count in ipairs(present) do
+                local old = count.limit
+                if not (from[i] or limit.isOwnRule or old.isOwnRule or stays[old.id]) then
+                  local _3, unnamed = string.gsub(old.id .. limit.id, '/', '')
+                  if isSingle and unnamed > 0 or unnamed == 1 and F[95](old, limit) then from[i] = count end -- hasSamePace
+                end
+              end
+              if from[i] and F[94](from[i].limit) ~= F[94](limit) then from[i] = nil end -- familyOf, familyOf
+            end
+            return from
           end
         else
-          F[97] = function(limit) -- familyOf
-            if limit.kind == 'tb' then return 'bucket' end
-            if limit.kind == 'sw' or limit.kind == 'sl' then return limit.window end
-            return limit.kind == 'cw' and F[3]('cw').impliedId(limit.rule) or limit.rule -- kindOf
+          F[97] = function(limit, from) -- copyEntries
+            if from == limit.entries then return end
+            if limit.skip then
+              limit.entries, limit.skip = from or limit.entries, from and 0 or 2 ^ 31
+              return
+            end
+            local list2 = not from and {} or limit.kind == 'sl' and call('LRANGE', from, 0, -1) or call('ZRANGE', from, 0, -1, 'WITHSCORES')
+            F[66](limit.entries) -- drop
+            limit.renewed = true
+            if limit.kind == 'sl' then
+              for n2 = 1, #list2, 1000 do
+                call('RPUSH', limit.entries, unpack(list2, n2, math.min(n2 + 999, #list2)))
+              end
+            else
+              for n2 = 1, #list2, 2 do
+                call('ZADD', limit.entries, list2[n2 + 1], list2[n2])
+              end
+            end
           end
         end
       elseif n <= 104 then
         if n <= 100 then
           if n <= 98 then
-            F[98] = function(a, b) -- hasSamePace
-              return F[97](a) == F[97](b) and a.period == b.period and a.units == b.units -- familyOf, familyOf
-            end
-          elseif n <= 99 then
-            F[99] = function(present, limits) -- keptCounts
-              local isSingle, from, stays = #present == 1 and #limits == 1, {}, {}
-              for i, limit in ipairs(limits) do
-                stays[limit.id] = true
-                for _2, count in ipairs(present) do
-                  from[i] = from[i] or count.limit.id == limit.id and count or nil
-                end
-              end
-              for i, limit in ipairs(limits) do
-                for _2, count in ipairs(present) do
-                  local old = count.limit
-                  if not (from[i] or limit.isOwnRule or old.isOwnRule or stays[old.id]) then
-                    local _3, unnamed = string.gsub(old.id .. limit.id, '/', '')
-                    if isSingle and unnamed > 0 or unnamed == 1 and F[98](old, limit) then from[i] = count end -- hasSamePace
-                  end
-                end
-                if from[i] and F[97](from[i].limit) ~= F[97](limit) then from[i] = nil end -- familyOf, familyOf
-              end
-              return from
-            end
-          else
-            F[100] = function(limit, from) -- copyEntries
-              if from == limit.entries then return end
-              if limit.skip then
-                limit.entries, limit.skip = from or limit.entries, from and 0 or 2 ^ 31
-                return
-              end
-              local list2 = not from and {} or limit.kind == 'sl' and call('LRANGE', from, 0, -1) or call('ZRANGE', from, 0, -1, 'WITHSCORES')
-              F[66](limit.entries) -- drop
-              limit.renewed = true
-              if limit.kind == 'sl' then
-                for n2 = 1, #list2, 1000 do
-                  call('RPUSH', limit.entries, unpack(list2, n2, math.min(n2 + 999, #list2)))
-                end
-              else
-                for n2 = 1, #list2, 2 do
-                  call('ZADD', limit.entries, list2[n2 + 1], list2[n2])
-                end
-              end
-            end
-          end
-        elseif n <= 102 then
-          if n <= 101 then
-            F[101] = function(count, limit, s, at) -- continueCount
+            F[98] = function(count, limit, s, at) -- continueCount
               local old = count.limit
               if old.rule == limit.rule or limit.kind == 'cw' then
                 for n2 = 1, #count.s do
@@ -3085,119 +3042,119 @@ if nextKey or list and list[nextCommand] then
                 F[3]('cw').move(limit, s, at) -- kindOf
               end
             end
-          else
-            F[102] = function(counts, previous, limit) -- claimCount
+          elseif n <= 99 then
+            F[99] = function(counts, previous, limit) -- claimCount
               if previous and previous.id == limit.countId then
                 previous.isClaimed = true
                 return previous
               end
               local fullest
               for _2, count in ipairs(counts) do
-                local isOwn = count == previous or count.limit.id == limit.id and F[97](count.limit) == F[97](limit) -- familyOf, familyOf
-                if isOwn and F[94](count) > now then -- endOf
+                local isOwn = count == previous or count.limit.id == limit.id and F[94](count.limit) == F[94](limit) -- familyOf, familyOf
+                if isOwn and F[91](count) > now then -- endOf
                   count.isClaimed = count.limit.id == limit.id
-                  if not fullest or F[95](count) > F[95](fullest) then fullest = count end -- usedOf, usedOf
+                  if not fullest or F[92](count) > F[92](fullest) then fullest = count end -- usedOf, usedOf
                 end
               end
-              if fullest and limit.kind == 'tb' and fullest.limit.rule ~= limit.rule and F[95](fullest) > limit.capacity then fullest.isClaimed = false end -- usedOf
+              if fullest and limit.kind == 'tb' and fullest.limit.rule ~= limit.rule and F[92](fullest) > limit.capacity then fullest.isClaimed = false end -- usedOf
               return fullest
+            end
+          else
+            F[100] = function(extras, absent, merged) -- setAbsent
+              local rankOf = function(count)
+                return count.limit.kind == 'cc' and 2 ^ 53 or F[91](count) -- endOf
+              end
+              while #absent > 16 do
+                local first = 1
+                for i = 2, #absent do
+                  if rankOf(absent[i]) < rankOf(absent[first]) then first = i end
+                end
+                local count = table.remove(absent, first)
+                local from = count.limit.kind == 'tb' and now or F[91](count) -- endOf
+                merged = { math.max(F[93](merged), F[92](count)), math.max(merged[2], from), math.max(merged[3], F[91](count)) } -- mergedUnits, usedOf, endOf
+              end
+              extras.absent, extras.merged, extras.absentUntil = absent, merged, merged[3]
+              for _2, count in ipairs(absent) do
+                extras.absentUntil = math.max(extras.absentUntil, F[91](count)) -- endOf
+              end
+            end
+          end
+        elseif n <= 102 then
+          if n <= 101 then
+            F[101] = function(state, position) -- carryOver
+              local counts, after = F[115](state.value, position, state.key) -- readCounts
+              if not counts or #counts == 0 then return nil end
+              F[139](state.policy) -- nameLimits
+              local s, kept = {}, F[96](counts, state.limits) -- keptCounts
+              local absent, merged = F[116](state) -- loadAbsent
+              for _2, count in ipairs(absent) do
+                counts[#counts + 1] = count
+              end
+              for i, limit in ipairs(state.limits) do
+                local kind, at, count = state.policy.kinds[i], #s + 1, F[99](counts, kept[i], limit) -- claimCount
+                for n2 = 1, kind.width do
+                  s[at + n2 - 1] = 0
+                end
+                if limit.entries then F[97](limit, count and count.limit.entries) end -- copyEntries
+                if count then
+                  F[98](count, limit, s, at) -- continueCount
+                elseif F[93](merged) > 0 and limit.kind ~= 'cc' then -- mergedUnits
+                  kind.advance(limit, s, at)
+                  kind.take(limit, s, at, math.min(F[93](merged), limit.capacity)) -- mergedUnits
+                end
+              end
+              absent = {}
+              for _2, count in ipairs(counts) do
+                if not count.isClaimed and F[91](count) > now then absent[#absent + 1] = count end -- endOf
+              end
+              F[100](state.extras, absent, merged) -- setAbsent
+              return s, after
+            end
+          else
+            F[102] = function(rules) -- parseLayout
+              local counts = F[115](rules .. '|' .. string.rep('\000', 512), 1, '') -- readCounts
+              local layout = { counts = counts, limits = {}, marks = {}, width = 0 }
+              for i, count in ipairs(counts or {}) do
+                local limit = count.limit
+                layout.limits[i] = limit
+                layout.marks[i] = layout.width + 1 + (limit.kind and F[3](limit.kind).mark or 0) -- kindOf
+                layout.width = layout.width + limit.width
+              end
+              return counts and layout
             end
           end
         elseif n <= 103 then
-          F[103] = function(extras, absent, merged) -- setAbsent
-            local rankOf = function(count)
-              return count.limit.kind == 'cc' and 2 ^ 53 or F[94](count) -- endOf
-            end
-            while #absent > 16 do
-              local first = 1
-              for i = 2, #absent do
-                if rankOf(absent[i]) < rankOf(absent[first]) then first = i end
-              end
-              local count = table.remove(absent, first)
-              local from = count.limit.kind == 'tb' and now or F[94](count) -- endOf
-              merged = { math.max(F[96](merged), F[95](count)), math.max(merged[2], from), math.max(merged[3], F[94](count)) } -- mergedUnits, usedOf, endOf
-            end
-            extras.absent, extras.merged, extras.absentUntil = absent, merged, merged[3]
-            for _2, count in ipairs(absent) do
-              extras.absentUntil = math.max(extras.absentUntil, F[94](count)) -- endOf
-            end
-          end
-        else
-          F[104] = function(state, position) -- carryOver
-            local counts, after = F[118](state.value, position, state.key) -- readCounts
-            if not counts or #counts == 0 then return nil end
-            F[139](state.policy) -- nameLimits
-            local s, kept = {}, F[99](counts, state.limits) -- keptCounts
-            local absent, merged = F[119](state) -- loadAbsent
-            for _2, count in ipairs(absent) do
-              counts[#counts + 1] = count
-            end
-            for i, limit in ipairs(state.limits) do
-              local kind, at, count = state.policy.kinds[i], #s + 1, F[102](counts, kept[i], limit) -- claimCount
-              for n2 = 1, kind.width do
-                s[at + n2 - 1] = 0
-              end
-              if limit.entries then F[100](limit, count and count.limit.entries) end -- copyEntries
-              if count then
-                F[101](count, limit, s, at) -- continueCount
-              elseif F[96](merged) > 0 and limit.kind ~= 'cc' then -- mergedUnits
-                kind.advance(limit, s, at)
-                kind.take(limit, s, at, math.min(F[96](merged), limit.capacity)) -- mergedUnits
-              end
-            end
-            absent = {}
-            for _2, count in ipairs(counts) do
-              if not count.isClaimed and F[94](count) > now then absent[#absent + 1] = count end -- endOf
-            end
-            F[103](state.extras, absent, merged) -- setAbsent
-            return s, after
-          end
-        end
-      elseif n <= 107 then
-        if n <= 105 then
-          F[105] = function(rules) -- parseLayout
-            local counts = F[118](rules .. '|' .. string.rep('\000', 512), 1, '') -- readCounts
-            local layout = { counts = counts, limits = {}, marks = {}, width = 0 }
-            for i, count in ipairs(counts or {}) do
-              local limit = count.limit
-              layout.limits[i] = limit
-              layout.marks[i] = layout.width + 1 + (limit.kind and F[3](limit.kind).mark or 0) -- kindOf
-              layout.width = layout.width + limit.width
-            end
-            return counts and layout
-          end
-        elseif n <= 106 then
-          F[106] = function(old, mark, limit) -- carryMark
-            if not F[98](old, limit) then return 2 ^ 1024 end -- hasSamePace
+          F[103] = function(old, mark, limit) -- carryMark
+            if not F[95](old, limit) then return 2 ^ 1024 end -- hasSamePace
             return limit.kind == 'cw' and old.rule ~= limit.rule and -mark or mark
           end
         else
-          F[107] = function(layout, policy, cost, marks, lacking) -- carryReceipt
+          F[104] = function(layout, policy, cost, marks, lacking) -- carryReceipt
             F[139](policy) -- nameLimits
             local limits = policy.limits
-            local kept, newMarks, newLacking = F[99](layout.counts, limits), {}, {} -- keptCounts
+            local kept, newMarks, newLacking = F[96](layout.counts, limits), {}, {} -- keptCounts
             for i, limit in ipairs(limits) do
               local from = kept[i]
-              newMarks[i] = from and F[106](from.limit, marks[from.index], limit) or 0 -- carryMark
+              newMarks[i] = from and F[103](from.limit, marks[from.index], limit) or 0 -- carryMark
               newLacking[i] = not from and cost or lacking and lacking[from.index] or 0
             end
             return newMarks, newLacking
           end
         end
-      elseif n <= 109 then
-        if n <= 108 then
-          F[108] = function(state, held, withChoice) -- pushReplyPrefix
+      elseif n <= 107 then
+        if n <= 105 then
+          F[105] = function(state, held, withChoice) -- pushReplyPrefix
             local chosen = withChoice and state.policy.choice == '' and state.extras.choice or ''
-            if chosen == '' and held == 0 and F[121](state) == 0 then return end -- blockedFor
-            F[11](string.format('!%.0f %.0f ', F[121](state), held) .. chosen) -- push, blockedFor
+            if chosen == '' and held == 0 and F[118](state) == 0 then return end -- blockedFor
+            F[11](string.format('!%.0f %.0f ', F[118](state), held) .. chosen) -- push, blockedFor
           end
-        else
-          F[109] = function(position, costs) -- checkAny
+        elseif n <= 106 then
+          F[106] = function(position, costs) -- checkAny
             for _2, cost in ipairs(type(costs) == 'table' and costs or { costs == true and 1 or costs }) do
               local state = (cost > 0 and F[4] or F[36])(position) -- stateOf, peekState
               local s, ats, levels = state.s, state.policy.ats, state.policy.isWatched and F[72](nil, position) -- addLevels
               local isTaken = F[10](state, cost) == 0 and cost >= 0 -- peek
-              F[108](state, not isTaken and state.ledger and F[37](state) or 0) -- pushReplyPrefix, heldOf
+              F[105](state, not isTaken and state.ledger and F[37](state) or 0) -- pushReplyPrefix, heldOf
               if isTaken then F[15](state, cost) end -- takeFrom
               for i, limit in ipairs(state.limits) do
                 F[11](2 * (s[ats[i]] - now) + (isTaken and i == 1 and 1 or 0)) -- push
@@ -3208,73 +3165,73 @@ if nextKey or list and list[nextCommand] then
               if levels then F[73](F[72](levels, position)) end -- pushLevels, addLevels
             end
           end
-        end
-      elseif n <= 110 then
-        F[110] = function(i, _2, takenAt, marks, lacking, undone, deniedUs, hold, number, ttlUs, asked, hash) -- give
-          local status, ends = F[31](undone) -- readRecord
-          if status then F[29](undone, 'U', math.min(ends, now + deniedUs)) end -- changeRecord
-          if number and F[89](number, i, i, '', asked, hash) then return end -- repeatAnswer
-          local state, from = F[4](list[i]), filled + 2 -- stateOf
-          local done = F[69](state, list[i + 1], takenAt < 0 and 2 ^ 1024 or takenAt, marks, lacking, undone) -- giveBack
-          if done and hold then F[22](state, hold[1], takenAt + hold[2], hold[2], -list[i + 1]) end -- changeHold
-          F[35](done and 1 or 0, i, i) -- answerStanding
-          local parts = number and F[16](state.key, state.policy.rules, 0, from) -- partText
-          if number then F[17](number, done and 'A' or 'D', ttlUs, asked, hash, parts) end -- writeRecord
-        end
-      else
-        F[111] = function(state, text, returned) -- lease
-          local request, limits = F[84](text), state.limits -- readLeaseRequest
-          for _2, back in ipairs(returned or {}) do
-            if now - back[2] <= request.keepUs or not state.policy.hasBucket then F[69](state, unpack(back)) end -- giveBack
+        else
+          F[107] = function(i, _2, takenAt, marks, lacking, undone, deniedUs, hold, number, ttlUs, asked, hash) -- give
+            local status, ends = F[31](undone) -- readRecord
+            if status then F[29](undone, 'U', math.min(ends, now + deniedUs)) end -- changeRecord
+            if number and F[86](number, i, i, '', asked, hash) then return end -- repeatAnswer
+            local state, from = F[4](list[i]), filled + 2 -- stateOf
+            local done = F[69](state, list[i + 1], takenAt < 0 and 2 ^ 1024 or takenAt, marks, lacking, undone) -- giveBack
+            if done and hold then F[22](state, hold[1], takenAt + hold[2], hold[2], -list[i + 1]) end -- changeHold
+            F[35](done and 1 or 0, i, i) -- answerStanding
+            local parts = number and F[16](state.key, state.policy.rules, 0, from) -- partText
+            if number then F[17](number, done and 'A' or 'D', ttlUs, asked, hash, parts) end -- writeRecord
           end
-          local room, kinds, ats = F[121](state) > 0 and 0 or 2 ^ 1024, state.policy.kinds, state.policy.ats -- blockedFor
-          for i = 1, #limits do
-            kinds[i].advance(limits[i], state.s, ats[i])
-            room = math.min(room, limits[i].capacity - kinds[i].consumed(limits[i], state.s, ats[i]))
-          end
-          local ledger = F[21](state) -- openLedger
-          local demand, held, holds = F[85](ledger.holds, 1, #ledger.holds, request) -- otherHolds
-          local granted = F[86](room, request, demand, held) -- computeGrant
-          local hold, ends = F[87](request, granted) -- packHold
-          ledger.holds, ledger.ends = holds .. hold, math.max(ledger.ends, ends)
-          local refunds = granted > 0 and ledger.refunds
-          if granted > 0 then F[15](state, granted) end -- takeFrom
-          F[108](state, 0) -- pushReplyPrefix
-          F[11](2 * granted + (refunds and 1 or 0)) -- push
-          F[11](held) -- push
-          for i = 1, #limits do
-            F[11](state.s[ats[i]] - now) -- push
-            for at = ats[i] + 1, ats[i] + kinds[i].width - 1 do
-              F[11](state.s[at]) -- push
+        end
+      elseif n <= 109 then
+        if n <= 108 then
+          F[108] = function(state, text, returned) -- lease
+            local request, limits = F[81](text), state.limits -- readLeaseRequest
+            for _2, back in ipairs(returned or {}) do
+              if now - back[2] <= request.keepUs or not state.policy.hasBucket then F[69](state, unpack(back)) end -- giveBack
+            end
+            local room, kinds, ats = F[118](state) > 0 and 0 or 2 ^ 1024, state.policy.kinds, state.policy.ats -- blockedFor
+            for i = 1, #limits do
+              kinds[i].advance(limits[i], state.s, ats[i])
+              room = math.min(room, limits[i].capacity - kinds[i].consumed(limits[i], state.s, ats[i]))
+            end
+            local ledger = F[21](state) -- openLedger
+            local demand, held, holds = F[82](ledger.holds, 1, #ledger.holds, request) -- otherHolds
+            local granted = F[83](room, request, demand, held) -- computeGrant
+            local hold, ends = F[84](request, granted) -- packHold
+            ledger.holds, ledger.ends = holds .. hold, math.max(ledger.ends, ends)
+            local refunds = granted > 0 and ledger.refunds
+            if granted > 0 then F[15](state, granted) end -- takeFrom
+            F[105](state, 0) -- pushReplyPrefix
+            F[11](2 * granted + (refunds and 1 or 0)) -- push
+            F[11](held) -- push
+            for i = 1, #limits do
+              F[11](state.s[ats[i]] - now) -- push
+              for at = ats[i] + 1, ats[i] + kinds[i].width - 1 do
+                F[11](state.s[at]) -- push
+              end
+            end
+            for i = 1, refunds and #limits or 0 do
+              local first = state.s[ats[i]]
+              F[11](limits[i].isBucket and F[122](refunds[i], first) - first or 0) -- push, positionTaken
             end
           end
-          for i = 1, refunds and #limits or 0 do
-            local first = state.s[ats[i]]
-            F[11](limits[i].isBucket and F[125](refunds[i], first) - first or 0) -- push, positionTaken
+        else
+          F[109] = function(i, _2, ...) -- leaseListed
+            F[108](F[4](list[i]), ...) -- lease, stateOf
           end
+        end
+      elseif n <= 110 then
+        F[110] = function(i, _2, us) -- blockKey
+          F[119](F[4](list[i]), us) -- block, stateOf
+          F[35](1, i, i) -- answerStanding
+        end
+      else
+        F[111] = function(i) -- peekKey
+          F[35](0, i, i, true) -- answerStanding
         end
       end
     elseif n <= 125 then
       if n <= 118 then
         if n <= 114 then
           if n <= 112 then
-            F[112] = function(i, _2, ...) -- leaseListed
-              F[111](F[4](list[i]), ...) -- lease, stateOf
-            end
-          elseif n <= 113 then
-            F[113] = function(i, _2, us) -- blockKey
-              F[122](F[4](list[i]), us) -- block, stateOf
-              F[35](1, i, i) -- answerStanding
-            end
-          else
-            F[114] = function(i) -- peekKey
-              F[35](0, i, i, true) -- answerStanding
-            end
-          end
-        elseif n <= 116 then
-          if n <= 115 then
-            F[115] = function(i) -- readUsage
-              F[108](F[36](list[i]), 0, true) -- pushReplyPrefix, peekState
+            F[112] = function(i) -- readUsage
+              F[105](F[36](list[i]), 0, true) -- pushReplyPrefix, peekState
               F[35](1, i, i) -- answerStanding
               F[11](0) -- push
               local count = filled
@@ -3288,55 +3245,55 @@ if nextKey or list and list[nextCommand] then
                 F[11](waits and waits[n2] ~= 2 ^ 1024 and waits[n2] or 0) -- push
               end
             end
-          else
-            F[116] = function(state) -- ownExtras
+          elseif n <= 113 then
+            F[113] = function(state) -- ownExtras
               if state.extras.isShared then state.extras = { choice = state.extras.choice, blockedUntil = 0, blockUs = 0, absentUntil = 0, text = '' } end
               return state.extras
             end
+          else
+            F[114] = function(state) -- readExtras
+              local value, position = state.value, 1
+              if string.sub(value, 1, 1) == '!' then
+                local head = #value > 33 and F[6](4, value, 2) -- readNumbers
+                if not head or head[4] % 1 ~= 0 or head[4] > #value then return nil end
+                local extras = F[113](state) -- ownExtras
+                position = 34 + head[4]
+                if head[1] > now then extras.blockedUntil, extras.blockUs = math.min(head[1], now + head[2]), head[2] end
+                if head[3] > now then extras.absentUntil, extras.text = head[3], string.sub(value, 34, position - 1) end
+              end
+              local choice, after = string.match(value, '^([^@|]+)@()', position)
+              if choice then F[113](state).choice = choice end -- ownExtras
+              return after or position
+            end
+          end
+        elseif n <= 116 then
+          if n <= 115 then
+            F[115] = function(text, position, key) -- readCounts
+              local ids, at = string.match(text, '^([%w,;/_+.=~-]*)|()', position)
+              if not ids then return nil end
+              local counts = {}
+              for id in string.gmatch(ids, '[^;]+') do
+                local limit, i = F[138](id), #counts + 1 -- parseLimit
+                local s = limit and i <= 64 and #text >= at - 1 + 8 * limit.width and F[6](limit.width, text, at) -- readNumbers
+                if not s then return nil end
+                at = at + 8 * limit.width
+                counts[i] = { id = limit.countId, index = i, limit = limit, s = s }
+                if limit.kind == 'sl' or limit.kind == 'cc' then limit.entries = key .. ':' .. counts[i].id end
+              end
+              return counts, at
+            end
+          else
+            F[116] = function(state) -- loadAbsent
+              local extras = F[113](state) -- ownExtras
+              if not extras.absent then
+                extras.merged = #extras.text > 24 and F[6](3, extras.text, 1) or { 0, 0, 0 } -- readNumbers
+                extras.absent = F[115](extras.text, 25, state.key) or {} -- readCounts
+              end
+              return extras.absent, extras.merged
+            end
           end
         elseif n <= 117 then
-          F[117] = function(state) -- readExtras
-            local value, position = state.value, 1
-            if string.sub(value, 1, 1) == '!' then
-              local head = #value > 33 and F[6](4, value, 2) -- readNumbers
-              if not head or head[4] % 1 ~= 0 or head[4] > #value then return nil end
-              local extras = F[116](state) -- ownExtras
-              position = 34 + head[4]
-              if head[1] > now then extras.blockedUntil, extras.blockUs = math.min(head[1], now + head[2]), head[2] end
-              if head[3] > now then extras.absentUntil, extras.text = head[3], string.sub(value, 34, position - 1) end
-            end
-            local choice, after = string.match(value, '^([^@|]+)@()', position)
-            if choice then F[116](state).choice = choice end -- ownExtras
-            return after or position
-          end
-        else
-          F[118] = function(text, position, key) -- readCounts
-            local ids, at = string.match(text, '^([%w,;/_+.=~-]*)|()', position)
-            if not ids then return nil end
-            local counts = {}
-            for id in string.gmatch(ids, '[^;]+') do
-              local limit, i = F[138](id), #counts + 1 -- parseLimit
-              local s = limit and i <= 64 and #text >= at - 1 + 8 * limit.width and F[6](limit.width, text, at) -- readNumbers
-              if not s then return nil end
-              at = at + 8 * limit.width
-              counts[i] = { id = limit.countId, index = i, limit = limit, s = s }
-              if limit.kind == 'sl' or limit.kind == 'cc' then limit.entries = key .. ':' .. counts[i].id end
-            end
-            return counts, at
-          end
-        end
-      elseif n <= 121 then
-        if n <= 119 then
-          F[119] = function(state) -- loadAbsent
-            local extras = F[116](state) -- ownExtras
-            if not extras.absent then
-              extras.merged = #extras.text > 24 and F[6](3, extras.text, 1) or { 0, 0, 0 } -- readNumbers
-              extras.absent = F[118](extras.text, 25, state.key) or {} -- readCounts
-            end
-            return extras.absent, extras.merged
-          end
-        elseif n <= 120 then
-          F[120] = function(state) -- buildHead
+          F[117] = function(state) -- buildHead
             local extras, policy = state.extras, state.policy
             local ends = extras.blockedUntil > extras.absentUntil and extras.blockedUntil or extras.absentUntil
             if ends == 0 and extras.choice == policy.choice then return policy.header, 0 end
@@ -3352,47 +3309,45 @@ if nextKey or list and list[nextCommand] then
             return head, ends
           end
         else
-          F[121] = function(state) -- blockedFor
+          F[118] = function(state) -- blockedFor
             local left = state.extras.blockedUntil - now
             return left > 0 and left or 0
           end
         end
-      elseif n <= 123 then
-        if n <= 122 then
-          F[122] = function(state, us) -- block
-            local extras = F[116](state) -- ownExtras
+      elseif n <= 121 then
+        if n <= 119 then
+          F[119] = function(state, us) -- block
+            local extras = F[113](state) -- ownExtras
             if not us then
               extras.blockedUntil, extras.blockUs = 0, 0
             elseif now + us > extras.blockedUntil then extras.blockedUntil, extras.blockUs = now + us, us end
           end
-        else
-          F[123] = function(state) -- choose
+        elseif n <= 120 then
+          F[120] = function(state) -- choose
             if state.extras.isShared then
               state.extras = state.policy.extras
             else
               state.extras.choice = state.policy.choice
             end
           end
-        end
-      elseif n <= 124 then
-        F[124] = function(refunds, instant) -- positionOf
-          local total = refunds.passed
-          for i = 2, #refunds.list, 2 do
-            total = total + refunds.list[i]
+        else
+          F[121] = function(refunds, instant) -- positionOf
+            local total = refunds.passed
+            for i = 2, #refunds.list, 2 do
+              total = total + refunds.list[i]
+            end
+            return instant + total
           end
-          return instant + total
         end
-      else
-        F[125] = function(refunds, instant) -- positionTaken
-          local position, last = F[124](refunds, instant), refunds.list[#refunds.list - 1] -- positionOf
-          if last and last > position then refunds.passed, refunds.list = F[124](refunds, 0), {} end -- positionOf
-          return position
-        end
-      end
-    elseif n <= 132 then
-      if n <= 128 then
-        if n <= 126 then
-          F[126] = function(refunds, position) -- instantOf
+      elseif n <= 123 then
+        if n <= 122 then
+          F[122] = function(refunds, instant) -- positionTaken
+            local position, last = F[121](refunds, instant), refunds.list[#refunds.list - 1] -- positionOf
+            if last and last > position then refunds.passed, refunds.list = F[121](refunds, 0), {} end -- positionOf
+            return position
+          end
+        else
+          F[123] = function(refunds, position) -- instantOf
             local instant, list2 = position - refunds.passed, refunds.list
             for i = 1, #list2, 2 do
               if list2[i] > position then break end
@@ -3400,93 +3355,95 @@ if nextKey or list and list[nextCommand] then
             end
             return instant
           end
-        elseif n <= 127 then
-          F[127] = function(list2, index) -- removeRefund
-            table.remove(list2, index)
-            return table.remove(list2, index)
-          end
-        else
-          F[128] = function(refunds, position, size) -- addRefund
-            local list2, index = refunds.list, 1
-            while list2[index] and list2[index] <= position do
-              index = index + 2
-            end
-            table.insert(list2, index, position)
-            table.insert(list2, index + 1, size)
-            while list2[1] and list2[1] - refunds.passed - list2[2] <= now do
-              refunds.passed = refunds.passed + F[127](list2, 1) -- removeRefund
-            end
-            if #list2 <= 128 then return end
-            local nearest = 3
-            for i = 5, #list2, 2 do
-              if list2[i] - list2[i - 2] < list2[nearest] - list2[nearest - 2] then nearest = i end
-            end
-            list2[nearest - 1] = list2[nearest - 1] + F[127](list2, nearest) -- removeRefund
-          end
         end
-      elseif n <= 130 then
-        if n <= 129 then
-          F[129] = function(policy) -- idOf
+      elseif n <= 124 then
+        F[124] = function(list2, index) -- removeRefund
+          table.remove(list2, index)
+          return table.remove(list2, index)
+        end
+      else
+        F[125] = function(refunds, position, size) -- addRefund
+          local list2, index = refunds.list, 1
+          while list2[index] and list2[index] <= position do
+            index = index + 2
+          end
+          table.insert(list2, index, position)
+          table.insert(list2, index + 1, size)
+          while list2[1] and list2[1] - refunds.passed - list2[2] <= now do
+            refunds.passed = refunds.passed + F[124](list2, 1) -- removeRefund
+          end
+          if #list2 <= 128 then return end
+          local nearest = 3
+          for i = 5, #list2, 2 do
+            if list2[i] - list2[i - 2] < list2[nearest] - list2[nearest - 2] then nearest = i end
+          end
+          list2[nearest - 1] = list2[nearest - 1] + F[124](list2, nearest) -- removeRefund
+        end
+      end
+    elseif n <= 132 then
+      if n <= 128 then
+        if n <= 126 then
+          F[126] = function(policy) -- idOf
             policy.id = policy.id or string.sub(redis.sha1hex(policy.rules), 1, 8)
             return policy.id
           end
-        else
-          F[130] = function(state, value) -- readRefunds
+        elseif n <= 127 then
+          F[127] = function(state, value) -- readRefunds
             local width = (#value - 8) / 8
             local numbers, all, n2, maxPassed = width > 0 and F[6](width, value, 9) or {}, {}, 1, 0 -- readNumbers
             while numbers[n2 + 1] and numbers[n2 + 1] % 1 == 0 and n2 + 1 + 2 * numbers[n2 + 1] <= width do
               local last = n2 + 1 + 2 * numbers[n2 + 1]
               local refunds = { passed = numbers[n2], list = { unpack(numbers, n2 + 2, last) } }
-              all[#all + 1], n2, maxPassed = refunds, last + 1, math.max(maxPassed, F[124](refunds, 0)) -- positionOf
+              all[#all + 1], n2, maxPassed = refunds, last + 1, math.max(maxPassed, F[121](refunds, 0)) -- positionOf
             end
-            if #all == #state.limits and string.sub(value, 1, 8) == F[129](state.policy) then return all end -- idOf
+            if #all == #state.limits and string.sub(value, 1, 8) == F[126](state.policy) then return all end -- idOf
             all = {}
             for i = 1, #state.limits do
               all[i] = { passed = maxPassed, list = {} }
             end
             return all
           end
+        else
+          F[128] = function(all, policy) -- refundsText
+            local text, isAny = '', false
+            for i = 1, #all do
+              local passed, list2 = all[i].passed, all[i].list
+              isAny = isAny or passed > 0 or #list2 > 0
+              text = text .. pack('<dd' .. string.rep('d', #list2), passed, #list2 / 2, unpack(list2))
+            end
+            return isAny and F[126](policy) .. text or '' -- idOf
+          end
+        end
+      elseif n <= 130 then
+        if n <= 129 then
+          F[129] = function(state, action, permit) -- onAnyPermit
+            local isHeld = state.policy.hasPermits and F[70](state, action, permit) ~= nil -- onPermit
+            for _2, count in ipairs(state.extras.absentUntil > now and F[116](state) or {}) do -- loadAbsent
+              local isDone, units = pcall(function()
+                if count.limit.kind ~= 'cc' then return nil end
+                if action ~= 'find' then F[3]('cc').advance(count.limit, count.s, 1) end -- kindOf
+                return F[3]('cc')[action](count.limit, count.s, 1, permit) -- kindOf
+              end)
+              if isDone and units then isHeld = true end
+            end
+            return isHeld
+          end
+        else
+          F[130] = function(state) -- isCurrent
+            if state.extras ~= state.policy.extras then return false end
+            local limits, s, ats = state.policy.limits, state.s, state.policy.ats
+            for i = 1, #limits do
+              local limit, at = limits[i], ats[i]
+              if limit.suffix and (limit.kind ~= 'cc' or now >= s[at + 1] or s[at + 2] > now + s[at + 3]) then return false end
+            end
+            return true
+          end
         end
       elseif n <= 131 then
-        F[131] = function(all, policy) -- refundsText
-          local text, isAny = '', false
-          for i = 1, #all do
-            local passed, list2 = all[i].passed, all[i].list
-            isAny = isAny or passed > 0 or #list2 > 0
-            text = text .. pack('<dd' .. string.rep('d', #list2), passed, #list2 / 2, unpack(list2))
-          end
-          return isAny and F[129](policy) .. text or '' -- idOf
-        end
-      else
-        F[132] = function(state, action, permit) -- onAnyPermit
-          local isHeld = state.policy.hasPermits and F[70](state, action, permit) ~= nil -- onPermit
-          for _2, count in ipairs(state.extras.absentUntil > now and F[119](state) or {}) do -- loadAbsent
-            local isDone, units = pcall(function()
-              if count.limit.kind ~= 'cc' then return nil end
-              if action ~= 'find' then F[3]('cc').advance(count.limit, count.s, 1) end -- kindOf
-              return F[3]('cc')[action](count.limit, count.s, 1, permit) -- kindOf
-            end)
-            if isDone and units then isHeld = true end
-          end
-          return isHeld
-        end
-      end
-    elseif n <= 135 then
-      if n <= 133 then
-        F[133] = function(state) -- isCurrent
-          if state.extras ~= state.policy.extras then return false end
-          local limits, s, ats = state.policy.limits, state.s, state.policy.ats
-          for i = 1, #limits do
-            local limit, at = limits[i], ats[i]
-            if limit.suffix and (limit.kind ~= 'cc' or now >= s[at + 1] or s[at + 2] > now + s[at + 3]) then return false end
-          end
-          return true
-        end
-      elseif n <= 134 then
-        F[134] = function(first, last, permit, hasOnlyPermits) -- extend
+        F[131] = function(first, last, permit, hasOnlyPermits) -- extend
           local held, isFound, isLost, isWhole = {}, false, false, hasOnlyPermits
           for i = first, last, 3 do
-            held[i] = F[132](F[36](list[i]), 'find', permit) and F[70](F[4](list[i]), 'extend', permit) or nil -- onAnyPermit, peekState, onPermit, stateOf
+            held[i] = F[129](F[36](list[i]), 'find', permit) and F[70](F[4](list[i]), 'extend', permit) or nil -- onAnyPermit, peekState, onPermit, stateOf
             if not held[i] and list[i + 1] > 0 then isWhole = false end
           end
           local extendPart = function(i, _2, _3, ttlUs, _4, _5, flags)
@@ -3502,6 +3459,49 @@ if nextKey or list and list[nextCommand] then
           end
           local done = not isLost and (isFound or isWhole and next(held))
           F[35](done and 1 or 0, first, last) -- answerStanding
+        end
+      else
+        F[132] = function(limit, s, at, previous) -- clearLimit
+          local kind = F[3](limit.kind) -- kindOf
+          if limit.keepsPrevious and not previous then
+            kind.clear(s, at)
+            local ends = kind.unusedFrom(limit, s, at)
+            if ends > now then return ends end
+          end
+          for n2 = at, at + kind.width - 1 do
+            s[n2] = 0
+          end
+          return nil
+        end
+      end
+    elseif n <= 135 then
+      if n <= 133 then
+        F[133] = function(old, state) -- keepPrevious
+          local absent, hasTotal = F[116](state), false -- loadAbsent
+          for _2, count in ipairs((F[116](old))) do -- loadAbsent
+            local ends = count.limit.keepsPrevious and F[132](count.limit, count.s, 1) -- clearLimit
+            if ends then absent[#absent + 1], state.extras.absentUntil = count, math.max(state.extras.absentUntil, ends) end
+          end
+          for n2, limit in ipairs(old.limits) do
+            if F[132](limit, old.s, old.policy.ats[n2]) then hasTotal = true end -- clearLimit
+          end
+          if hasTotal or absent[1] then state.s, state.extras.choice = old.s, old.extras.choice end
+        end
+      elseif n <= 134 then
+        F[134] = function(i, _2, only, previous) -- reset
+          local old = F[4](list[i]) -- stateOf
+          if only then
+            F[132](old.limits[only], old.s, old.policy.ats[only], previous) -- clearLimit
+            if old.limits[only].entries then F[66](old.limits[only].entries) end -- drop
+            return F[35](1, i, i) -- answerStanding
+          end
+          local ledger = F[21](old) -- openLedger
+          ledger.resetAt, ledger.holds, ledger.ends = now, '', math.max(ledger.ends, now + 86400000000)
+          values[list[i]], states[list[i]] = false, nil
+          F[4](list[i]).ledger = ledger -- stateOf
+          if not previous then F[133](old, F[4](list[i])) end -- keepPrevious, stateOf
+          call('DEL', KEYS[list[i]])
+          F[35](1, i, i) -- answerStanding
         end
       else
         F[135] = function(rule, pattern) -- numbersIn
@@ -3559,4 +3559,4 @@ elseif mayPack and filled < 7000 then return pack(string.rep('<d', filled), unpa
 return reply
 
 -- Written by `npm run lua`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script 0c819f86b98d278e1f79cff692599a0855d8f59e and "user_script:12", see line 12.
+-- If an error of Redis names the script cec5287a8a0f3acb3234dc9d69452322c6bde309 and "user_script:12", see line 12.

@@ -97,10 +97,10 @@ test("a block doubles with each offence, and is short again after a quiet day", 
     for (const minutes of [2, 4, 8, 16]) {
       const flood = await Promise.all(Array.from({ length: 30 }, () => check("eve")));
       assert.equal(flood.filter(({ allowed }) => allowed).length, 10);
-      await clock.advance(60_000 * minutes - 1_000);
+      clock.advanceMs(60_000 * minutes - 1_000);
       assert.equal((await check("eve")).retryAfterMs, 1_000);
-      await clock.advance(1_000);
+      clock.advanceMs(1_000);
     }
-    await clock.advance(86_400_000);
+    clock.advanceMs(86_400_000);
   }
 });

@@ -15,7 +15,7 @@ export async function reset(
   { key, limit, previous }: { key: string } & ResetOptions,
 ) {
   const { policy, limits: before } = await explainKey(call, key);
-  const { coordination } = call.node.control.policies.byName.get(policy)!.definition;
+  const { coordination } = call.node.control.policies.byName.get(policy)!;
   await validateReset(call.node.limiter, { policy, key }, { limit, previous }, coordination);
   const kind = limit === undefined ? "reset" : "reset-limit";
   const counts = limit === undefined ? "counts" : `count of ${show(limit)}`;

@@ -175,6 +175,7 @@ const METHODS: readonly (readonly [string, Asked, object])[] = [
   ["Refund", "refund", A],
   ["Reset", "reset", A],
   ["Block", "block", A],
+  ["Unblock", "unblock", A],
 ];
 
 test("errors have the same status for every method", async (context) => {

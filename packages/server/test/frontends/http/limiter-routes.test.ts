@@ -202,6 +202,7 @@ const METHODS: readonly (readonly [string, Asked, object])[] = [
   ["extend", "extend", HELD],
   ["refund", "refund", A],
   ["reset", "reset", A],
+  ["unblock", "unblock", A],
   ["block", "block", { ...A, duration: "1s" }],
 ];
 

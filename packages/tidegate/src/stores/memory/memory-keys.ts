@@ -133,7 +133,9 @@ export class MemoryKeys {
 
   unblock({ policy, key }: Part, now: number): void {
     const location = this.space.find(policy, key, now);
-    location?.table.unblock(location.slot);
+    if (location === undefined) return;
+    peek(policy.limits, stateAt(location, now), 0);
+    location.table.unblock(location.slot);
   }
 
   /** Blocks a key. Returns false if there is no room for it: a shared location belongs to many keys. */

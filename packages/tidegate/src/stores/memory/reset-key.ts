@@ -4,6 +4,7 @@ import {
   clearCalendarWindow,
   keptForPrevious,
 } from "../../algorithms/calendar-window/arithmetic.ts";
+import { peek } from "../../algorithms/decide.ts";
 import { type CompiledLimit, createEntries } from "../../algorithms/dispatch.ts";
 import { endOf, extrasOf, NO_EXTRAS, stateOfCount } from "../../algorithms/extras.ts";
 import { mapLimits, type State, stateOfLimit } from "../../algorithms/state.ts";
@@ -23,6 +24,7 @@ export function resetKey(
   if (only !== undefined) {
     if (location === undefined) return;
     clearLimit(limits[only]!, stateOfLimit(limits, stateAt(location, now), only), previous);
+    peek(limits, stateAt(location, now), 0);
     location.table.weigh(location.slot);
     return;
   }
@@ -51,6 +53,7 @@ function keepPrevious(limits: readonly CompiledLimit[], state: State): State | u
     .map((count) => ({ ...count, numbers: count.numbers.slice(), entries: undefined }))
     .filter((count) => clearLimit(count.limit, stateOfCount(count, state.now)));
   if (!mapLimits(limits, state, clearLimit).includes(true) && absent.length === 0) return undefined;
+  peek(limits, state, 0);
   const absentUntil = Math.max(0, ...absent.map(endOf));
   return { ...state, extras: { ...NO_EXTRAS, choice, absent, absentUntil } };
 }
