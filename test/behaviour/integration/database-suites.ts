@@ -1,7 +1,7 @@
 // The tests that every database of the store on rows passes, besides the contract of all stores.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { beforeEach, describe, test } from "node:test";
 import type { Clock } from "tidegate";
 import { askFor } from "tidegate-test-support/account";
 import { withEdges, withSomeEdges } from "tidegate-test-support/edges";
@@ -18,8 +18,12 @@ import { withLists, withPlainLists, withWaiters } from "tidegate-test-support/li
 import { race, runRounds } from "tidegate-test-support/race";
 import type { RowDatabase } from "../../../packages/tidegate/src/stores/sql/row-database.ts";
 import { InRows } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
+import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts";
+import { createServerClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
 import { LIMITS, type PolicyName } from "../races/policies.ts";
+import { worldOf } from "../traps/worlds.ts";
 import { changedLimitsContract } from "./changed-limits-contract.ts";
+import { resetContract } from "./reset-contract.ts";
 
 const HISTORIES = {
   ...Object.fromEntries(
@@ -61,6 +65,13 @@ export function onDatabase(openEmpty: () => Promise<RowDatabase>) {
 
 export function equalsMemory(numRuns: number, other: (clock: Clock) => ComparedStore): void {
   changedLimitsContract(numRuns, other);
+  describe("unblock and reset", () => {
+    const clock = createServerClock();
+    const store = other(clock);
+    const setClock = async () => void (await store.setClock?.());
+    beforeEach(() => store.clear().then(setClock));
+    resetContract(worldOf(clock, () => bareStore(store.open()), setClock));
+  });
   for (const [name, histories] of Object.entries(HISTORIES)) {
     test(`the database decides as memory does, field by field: ${name}`, async () => {
       assert.ok((await holdEqual(other, histories, { numRuns })) > numRuns);

@@ -67,7 +67,7 @@ export function inEveryWorld(name: string, tests: (world: World) => void): void 
   });
 }
 
-function worldOf(
+export function worldOf(
   clock: ManualClock,
   createStore: () => TestStore,
   moved: () => Promise<void>,

@@ -186,8 +186,8 @@ test("an unblock reaches two services, and the paid quota stays", {
 }, async (t) => {
   const redis = await startRedis();
   const api = { ...policies.api, blockFor: "1h" };
-  const yaml = `store: { url: "${redis.url}" }
-policies: ${JSON.stringify({ api: { ...api, timeout: "10s" }, own: { ...api, coordination: "local" } })}`;
+  const yaml = `store: "${redis.url}"
+policies: ${JSON.stringify({ api: { ...api, timeout: "1s" }, own: { ...api, coordination: "local" } })}`;
   const nodes = await Promise.all([startNode(t, yaml), startNode(t, yaml)]).finally(() =>
     t.after(redis.stop),
   );

@@ -24,8 +24,8 @@ const CALLS = {
   extend: ["Extend", "hold", held],
   refund: ["Refund", "hold", rate],
   reset: ["Reset", "reset", rate],
-  unblock: ["Unblock", "reset", rate],
   block: ["Block", "block", (team: string) => ({ ...rate(team), duration: "1ms" })],
+  unblock: ["Unblock", "reset", rate],
 } as const;
 type Route = keyof typeof CALLS;
 

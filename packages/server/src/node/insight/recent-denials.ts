@@ -14,7 +14,7 @@ interface PresentLimit {
 
 /** By the name that stands for a denial without a limit. */
 const REASONS: Readonly<Record<string, readonly [reason: string, remedy: string]>> = {
-  blocked: ["the key was blocked", "If it still is, unblock it."],
+  blocked: ["the key was blocked", "If the key is still blocked, unblock it."],
   "(fail-closed)": [
     "the store did not answer",
     'With onStoreFailure "local" or "allow", the policy allows requests during an outage.',

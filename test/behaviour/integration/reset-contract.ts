@@ -1,0 +1,59 @@
+// Support ends a block or clears a limit, and the paid quota stays.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { calendarWindow, tokenBucket } from "tidegate";
+import type { World } from "../traps/worlds.ts";
+
+const key = { policy: "api", key: "k" };
+const burst = tokenBucket({ name: "burst", capacity: 5_000, refill: "5000/d" });
+const month = calendarWindow({ name: "month", limit: 50_000, per: "month", keepPrevious: true });
+const DEFAULTS = {
+  "the same limits": [burst, month],
+  "no month": [burst],
+  "a month without a total": [calendarWindow({ name: "month", limit: 9, per: "month" })],
+};
+
+export function resetContract(world: World): void {
+  for (const [name, limits] of Object.entries(DEFAULTS))
+    test(`a plan keeps its previous total, if the policy has ${name}`, async () => {
+      const limiter = world.open({
+        api: { limits, plans: { pro: [burst, month] }, blockFor: "2d" },
+      });
+      const check = (cost: number) => limiter.check({ ...key, plan: "pro", cost });
+      const read = async () => {
+        const { blocked, limits } = await limiter.usage(key);
+        return [blocked, ...limits.map(({ used }) => used), limits[1]?.previous];
+      };
+      await check(4_200);
+      await world.pass(
+        Date.parse((await limiter.usage(key)).limits[1]!.periodEnd!) - world.nowMs() + 1,
+      );
+      await limiter.reset(key);
+      assert.deepEqual(await read(), [false, 0, 0, 4_200]);
+      await check(4_000);
+      await check(4_000);
+      assert.deepEqual(await read(), [true, 4_000, 4_000, 4_200]);
+      await limiter.unblock(key);
+      assert.deepEqual(await read(), [false, 4_000, 4_000, 4_200]);
+      await limiter.reset(key, { limit: "burst" });
+      await check(7);
+      assert.deepEqual(await read(), [false, 7, 4_007, 4_200]);
+      await limiter.reset(key, { limit: "month" });
+      assert.deepEqual(await read(), [false, 7, 0, 4_200]);
+      await check(1);
+      await limiter.reset(key);
+      assert.deepEqual(await read(), [false, 0, 0, 4_200]);
+      await limiter.reset(key, { previous: true });
+      await check(1);
+      assert.deepEqual(await read(), [false, 1, 1, 0]);
+    });
+
+  test("an unknown limit and a blocking override are named", async () => {
+    const limiter = world.open({
+      api: { limits: [burst, month], overrides: [{ key: "k*", blocked: true }] },
+    });
+    await assert.rejects(limiter.reset(key, { limit: "day" }), /"burst", "month".*got "day"/);
+    await assert.rejects(limiter.unblock(key), /still blocked by the override "k\*"/);
+  });
+}
