@@ -235,7 +235,7 @@ test("trap 20: each admin call needs the permission read or admin for its policy
       .replace("{policy}", "api")
       .replace("{id}", id)
       .replace("explain", "explain?policy=api&key=a");
-    const hasKey = /overrides|reset/.test(path) && method !== "PATCH";
+    const hasKey = /overrides|reset|unblock/.test(path) && method !== "PATCH";
     const value = hasKey ? { blocked: true } : { definition: { limits: bucket(1) } };
     const body =
       method === "GET"

@@ -54,7 +54,7 @@ test("the service has each route of the document, with its method", async (conte
     const { status, headers } = await http("PUT", path);
     assert.deepEqual([status, headers.allow], [405, method === "get" ? "GET, HEAD" : "POST"], path);
   }
-  assert.equal(operations.length, 15);
+  assert.equal(operations.length, 16);
 });
 
 test("the document has the limits of the service", () => {
