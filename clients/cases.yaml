@@ -139,12 +139,12 @@ cases:
     - { check: { policy: api }, expect: { limitName: blocked } }
     - { warnings: {}, expect: { count: 1 } }
 
-  a denial reports a threshold with its period, and usage has the times at which a key has room again:
+  only used units reach a threshold, and usage has the times at which a key has room again:
     - open: {}
     - { check: { policy: month, cost: 7 }, expect: { allowed: true } }
-    - check: { policy: month, cost: 7 }
-      expect: { allowed: false, crossed.0.used: 7, crossed.0.periodStart: /^2.*-01T/, crossed.0.periodEnd: /^2.*-01T/ }
-    - { check: { policy: month, cost: 3 }, expect: { remaining: 0 } }
+    - { check: { policy: month, cost: 7 }, expect: { allowed: false } }
+    - check: { policy: month, cost: 3 }
+      expect: { remaining: 0, crossed.0.used: 10, crossed.0.periodStart: /^2.*-01T/, crossed.0.periodEnd: /^2.*-01T/ }
     - block: { policy: month, durationMs: 60000 }
     - usage: { policy: month }
       expect: { blockedUntil: /^2.*T/, limits.0.availableAt: /^2.*-01T/, limits.0.resetAt: /^2.*-01T/ }

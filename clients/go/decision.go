@@ -90,7 +90,7 @@ type Decision struct {
 	Limits     []LimitStatus     // only from Peek
 }
 
-// A Crossing is a threshold that a key has reached, or that a denial keeps it from reaching.
+// A Crossing is a threshold that a key has reached.
 type Crossing struct {
 	Policy, Key, LimitName string
 	Threshold              float64 // a share of the limit, such as 0.8

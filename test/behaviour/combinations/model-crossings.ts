@@ -4,7 +4,6 @@ import assert from "node:assert/strict";
 import type { Crossing } from "tidegate";
 import type { Request } from "./draw-history.ts";
 import type { Model, Target } from "./model.ts";
-import { costOf } from "./model-limits.ts";
 
 /**
  * Whether the limiter may count more units as held than the model. It has one number for all limits of a unit, which
@@ -34,22 +33,6 @@ function reachedBy(model: Model, requests: readonly Request[], nowMs: number) {
   );
 }
 
-/** A threshold above the spent units is reported only if these leave no room for a cost that the limit could allow. */
-function judgeUnreached(targets: readonly Target[], crossing: Crossing, nowMs: number): void {
-  const { key, limits, requests } = targets.find(
-    ({ requests: [request] }) =>
-      request!.policy === crossing.policy && request!.key === crossing.key,
-  )!;
-  const limit = limits.find(({ name }) => name === crossing.limitName)!;
-  const cost = requests.reduce((sum, request) => sum + costOf(request, limit.unit), 0);
-  const spent = key.used(limit, nowMs) - key.held(limit, nowMs);
-  assert.equal(crossing.used, spent, "the spent units of a denial");
-  assert.ok(
-    !limit.isSoft && cost <= limit.size && spent + cost > limit.size,
-    "a denial by that limit",
-  );
-}
-
 /** Runs a step of the model, and compares the thresholds that it reaches with those of an answer. */
 export function judgeCrossed<Result>(
   model: Model,
@@ -63,11 +46,7 @@ export function judgeCrossed<Result>(
   // Frontends without the name of the limit have no crossings either.
   if (before === undefined || after === undefined || answer.limitName === undefined) return result;
   const { crossed = [] } = answer;
-  const unreached = crossed.filter(({ used, threshold, limit }) => used < threshold * limit);
-  for (const crossing of unreached) judgeUnreached(model.targetsOf(requests), crossing, nowMs);
-  const told = crossed
-    .filter((crossing) => !unreached.includes(crossing))
-    .map((one) => `${one.policy} ${one.key} ${one.limitName} ${one.threshold}`);
+  const told = crossed.map((one) => `${one.policy} ${one.key} ${one.limitName} ${one.threshold}`);
   assert.deepEqual(
     told.sort(),
     after.filter((one) => !before.includes(one)).sort(),

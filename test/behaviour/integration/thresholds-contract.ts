@@ -32,7 +32,7 @@ export function thresholdsContract(open: OpenLimiter, suite: number): void {
     }
   });
 
-  test("the first denial reports the thresholds that a key cannot reach, also after a peek", async () => {
+  test("a denial reaches no threshold, and the true crossings follow later", async () => {
     for (const limit of limitsOf(10).filter(({ algorithm }) => !algorithm.endsWith("bucket"))) {
       const { limiter, request } = limiterOf([{ ...limit, name: "quota" }], { thresholds });
       const asked = { ...request, cost: 7 };
@@ -44,20 +44,9 @@ export function thresholdsContract(open: OpenLimiter, suite: number): void {
         await limiter.check([asked]),
         await limiter.reserve(asked),
       ];
-      assert.deepEqual(answers.map(sharesOf), [[], [0.8, 1], [], []], limit.algorithm);
-      assert.equal(answers[1]!.crossed![0]!.used, 7);
-      assert.doesNotMatch(JSON.stringify(answers), /unreached/);
+      assert.deepEqual(answers.map(sharesOf), [[], [], [], []], limit.algorithm);
+      assert.deepEqual(sharesOf(await limiter.check({ ...request, cost: 3 })), [0.8, 1]);
     }
-  });
-
-  test("a denial by held units or by another limit reports no threshold", async () => {
-    const burst = tokenBucket({ name: "burst", capacity: 80, refill: "1/1d" });
-    const { limiter, request } = limiterOf([burst, quota], { thresholds });
-    const asked = { ...request, cost: 70 };
-    const estimate = await limiter.reserve(asked);
-    assert.deepEqual(sharesOf(await limiter.check(asked)), []);
-    await limiter.settle(estimate);
-    assert.deepEqual(sharesOf(await limiter.check({ ...request, cost: 20 })), []);
   });
 
   test("a peek and a repeated id report no crossing", async () => {

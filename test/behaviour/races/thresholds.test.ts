@@ -48,24 +48,17 @@ describe("thresholds, in 8 processes at once", { skip: withoutRedis }, () => {
       for (let round = 0; round < sized(100); round += 1) {
         const key = `customer-${round}`;
         const told: number[] = [];
-        const byDenials: number[] = [];
         let spent = 0;
         const caller = async (_: unknown, index: number) => {
           for (let call = 0; spent < 1.1 * QUOTA_UNITS; call += 1) {
             const [answers, units] = await spend(policy, key, `${key}-${index}-${call}`);
             spent += units;
-            for (const { crossed = [], allowed } of answers)
-              for (const { threshold, used, limit } of crossed)
-                (!allowed && used < threshold * limit ? byDenials : told).push(threshold);
+            for (const { crossed = [] } of answers)
+              told.push(...crossed.map(({ threshold }) => threshold));
           }
         };
         await Promise.all(Array.from({ length: 32 }, caller));
         assert.deepEqual(told.sort(), [0.25, 0.5, 0.8, 1]);
-        for (const share of told)
-          assert.ok(
-            byDenials.filter((other) => other === share).length <= FLEET_SIZE,
-            "once in each process",
-          );
         const { limits } = await fleet.call(position(), "usage", { policy, key });
         assert.deepEqual([limits[0]!.used, limits[0]!.held], [spent, 0]);
       }

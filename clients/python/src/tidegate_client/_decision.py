@@ -45,7 +45,7 @@ class UnavailableError(TidegateError):
 
 @dataclass(frozen=True)
 class Crossing:
-    """A threshold that a call has reached, or that a denial keeps the key from reaching; 0.8 is 80 %."""
+    """A threshold that a call has reached; 0.8 is 80 %."""
 
     policy: str
     key: str

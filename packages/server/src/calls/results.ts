@@ -89,9 +89,7 @@ const crossed = v.optional(
       limitName: text(),
       threshold: about(v.number(), "The share that was reached: 0.8 for 80%"),
       limit,
-      used: count(
-        "Spent units afterwards. They may exceed the limit. After a denial, they may be below the threshold",
-      ),
+      used: count("Spent units afterwards. They may exceed the limit"),
       periodStart: text(
         "In ISO 8601 and UTC. A sliding window or a log has the periods of a fixed window of its length",
       ),

@@ -11,7 +11,7 @@ import { HELD_RETRY_US, takesBack } from "../algorithms/holds.ts";
 import { delayLeakyBucket } from "../algorithms/leaky-bucket/arithmetic.ts";
 import { mapLimits, type State, stateOfLimit } from "../algorithms/state.ts";
 import { MAX_UNITS } from "../options/options.ts";
-import { type Crossing, findUnreachedThresholds } from "../policy/crossings.ts";
+import type { Crossing } from "../policy/crossings.ts";
 import { BLOCKED, type Policy } from "../policy/policy.ts";
 
 /**
@@ -89,10 +89,7 @@ export interface Decision {
   readonly shadow: boolean;
   /** Origin of the decision. "fail-open", "fail-closed" and "fallback" mean that the store did not answer. */
   readonly source: Source;
-  /**
-   * The `thresholds` that this call has reached, in any of its keys. A denial has those that its limit keeps the key
-   * from reaching. Absent if there are none, also in `parts`.
-   */
+  /** The `thresholds` that this call has reached, in any of its keys. Absent if there are none, also in `parts`. */
   readonly crossed?: readonly Crossing[];
   /** Only from `peek`: the numbers of every limit of the policy. */
   readonly limits?: readonly LimitStatus[];
@@ -105,8 +102,6 @@ export interface Decision {
 
 /** A decision on its way from a store to the call, which removes the added fields. */
 export interface StoreDecision extends Decision {
-  /** In each denial and peek: see findUnreachedThresholds(). */
-  readonly unreached?: readonly Crossing[];
   /** In a denial: the next one may start a block, so it must reach the store instead of a cache. */
   readonly mayStartBlock?: true;
   /** In the denial of a waiter: another limiter has an older one for this key. */
@@ -208,27 +203,8 @@ function toRetryAfterMs(waitUs: number): number | null {
   return waitUs === Number.POSITIVE_INFINITY ? null : Math.ceil(waitUs / 1_000);
 }
 
-/**
- * Like createDecision(), and adds the unreached thresholds to a denial. If the request would fit once `held` units have
- * come back, its wait is a short hint.
- */
+/** Like createDecision(). If the request would fit once `held` units have come back, its wait is a short hint. */
 export function createHinted(
-  policy: Policy,
-  key: string,
-  state: State,
-  verdict: KeyWaits,
-  held: number,
-): StoreDecision {
-  const decision = createWithHeld(policy, key, state, verdict, held);
-  if (verdict.wait === 0 || policy.thresholds === undefined) return decision;
-  // After a refund or a settlement, a blocked key has a wait, although no limit has denied the cost.
-  const denies = ({ limitName }: Crossing) =>
-    verdict.waits?.[policy.limitNames.indexOf(limitName)] !== 0;
-  const unreached = findUnreachedThresholds({ policy, key, cost: verdict.cost }, state, held);
-  return withUnreached(decision, unreached.filter(denies));
-}
-
-function createWithHeld(
   policy: Policy,
   key: string,
   state: State,
@@ -280,19 +256,10 @@ export function withCrossed(decision: Decision, crossed?: readonly Crossing[]): 
   return rest;
 }
 
-/** Adds unreached thresholds to a decision, if there are any. */
-export function withUnreached(
-  decision: Decision,
-  unreached: readonly Crossing[] | undefined,
-): StoreDecision {
-  return unreached?.length ? { ...decision, unreached } : decision;
-}
-
 /** Removes the fields that no caller may see. */
 export function withoutStoreFields(decision: StoreDecision): Decision {
-  if (decision.unreached === undefined && !decision.mayStartBlock && !decision.isBehind)
-    return decision;
-  const { unreached: _unreached, mayStartBlock: _block, isBehind: _isBehind, ...rest } = decision;
+  if (!decision.mayStartBlock && !decision.isBehind) return decision;
+  const { mayStartBlock: _block, isBehind: _isBehind, ...rest } = decision;
   return rest;
 }
 

@@ -1,12 +1,12 @@
 // The crossings of a policy's `thresholds`. They need no state: a store returns the levels of a key before and after
 // each atomic step. See docs/decisions/0082-thresholds.md.
 
-import { consumed, windowEnd, windowStart } from "../algorithms/dispatch.ts";
+import { windowEnd, windowStart } from "../algorithms/dispatch.ts";
 import { startOf } from "../algorithms/holds.ts";
-import { formatInstant, mapLimits, type State, stateOfLimit } from "../algorithms/state.ts";
+import { formatInstant, type State, stateOfLimit } from "../algorithms/state.ts";
 import type { Policy } from "./policy.ts";
 
-/** A key has reached one of the `thresholds` of its policy, or the limit has denied it before that. */
+/** A key has reached one of the `thresholds` of its policy. */
 export interface Crossing {
   /** Name of the policy. */
   readonly policy: string;
@@ -18,7 +18,7 @@ export interface Crossing {
   readonly threshold: number;
   /** Size of the limit, in units. */
   readonly limit: number;
-  /** Spent units afterwards. They may exceed the limit. After a denial, they may be below the threshold. */
+  /** Spent units afterwards. They may exceed the limit. */
   readonly used: number;
   /**
    * Start of the period, in ISO 8601 and UTC. Use it to drop repeated events. A sliding window or a log has the periods
@@ -60,22 +60,6 @@ export function findCrossings(
     }
   }
   return crossed;
-}
-
-/** Returns the thresholds above the spent units, of each limit whose spent units leave no room for a denied cost. */
-export function findUnreachedThresholds(
-  { policy, key, cost }: PolicyKey & { readonly cost: number },
-  keyState: State,
-  held: number,
-): Crossing[] {
-  return mapLimits(policy.limits, keyState, (limit, state) => {
-    const used = consumed(limit, state) - held;
-    if (limit.soft || cost > limit.limit || used + cost <= limit.limit) return [];
-    const shares = policy.thresholds![state.index]!;
-    return shares
-      .filter((threshold) => used < unitsAt(threshold, limit.limit))
-      .map((threshold) => createCrossing({ policy, key }, state, { threshold, used }));
-  }).flat();
 }
 
 function createCrossing(

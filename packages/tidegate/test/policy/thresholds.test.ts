@@ -4,10 +4,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
   type Crossing,
-  calendarWindow,
   createLimiter,
   fixedWindow,
-  manualClock,
   type PolicyOptions,
   tokenBucket,
 } from "tidegate";
@@ -74,57 +72,17 @@ test("the hook receives the crossing of each call once", async () => {
   assert.deepEqual(used, [80, 81, 82, 83, 84]);
 });
 
-test("a denial reports once in each period, and again under a raised limit", async () => {
-  const clock = manualClock(new Date("2026-03-10"));
-  const month = (limit: number) => [calendarWindow({ name: "quota", limit, per: "month" })];
-  const limiter = createLimiter<string>({
-    policies: { api: { ...API, limits: month(100), plans: { pro: month(110) } } },
-    clock,
-  });
-  const periods = (plan?: string) =>
-    [1, 2, 3]
-      .flatMap(() => limiter.checkNow({ ...k, cost: 60, plan })!.crossed ?? [])
-      .map(({ periodStart, periodEnd }) => `${periodStart.slice(0, 10)} ${periodEnd.slice(0, 10)}`);
-  assert.deepEqual(periods(), ["2026-03-01 2026-04-01"]);
-  assert.deepEqual(periods("pro"), ["2026-03-01 2026-04-01"]);
-  clock.advanceMs(31 * 86_400_000);
-  assert.deepEqual(periods(), ["2026-04-01 2026-05-01"]);
-});
-
-test("many denied keys push out the report of an idle key, but not that of a busy one", () => {
-  const limiter = createLimiter<string>({ policies: { api: API }, clock: createManualClock() });
-  const reports = (key: string) =>
-    [1, 2].some(() => limiter.checkNow({ ...k, key, cost: 60 })!.crossed);
-  assert.ok(reports("idle") && reports("busy"));
-  for (let index = 0; index < 10_000; index += 1) {
-    reports(`${index}`.padEnd(200, "x"));
-    if (index % 1_000 === 0) assert.equal(reports("busy"), false);
-  }
-  assert.equal(reports("idle"), true);
-});
-
 for (const pauseMs of [1, 3_000])
-  test(`under hybrid, a denial reports the spent units once, with ${pauseMs} ms between checks`, async () => {
+  test(`under hybrid, a denial reports no threshold, with ${pauseMs} ms between checks`, async () => {
     const { used, telemetry } = listen();
     const { check, timer, close } = createHybridNodes([quota], API, { telemetry });
     for (let time = 1; time <= 6; time += 1) {
-      assert.equal((await check("k", 35)).crossed?.[0]?.used, time === 3 ? 70 : undefined);
+      assert.equal((await check("k", 35)).crossed?.[0]?.used, undefined);
       await timer.advanceMs(pauseMs);
     }
     await close();
-    assert.deepEqual(used, [70]);
+    assert.deepEqual(used, []);
   });
-
-test("under gossip, each node reports its first denial", async () => {
-  const { used, telemetry } = listen();
-  const [random, startUs] = [createSeededRandom(17), Date.UTC(2026, 0, 1, 12) * 1_000];
-  const cluster = new Cluster({ policies: { api: API }, nodes: 2, random, startUs, telemetry });
-  for (let time = 0; time < 10; time += 1) {
-    await cluster.pass(1_000);
-    await cluster.nodes[time % 2]!.limiter.check({ ...k, cost: 35 });
-  }
-  assert.deepEqual(used, [70, 70]);
-});
 
 test("a list that is undone across slots reports a crossing that other calls have kept", async () => {
   const store = createSharedStore(createManualClock(), { slots: true });

@@ -3,13 +3,7 @@
 import { longestReset } from "../../algorithms/decide.ts";
 import { nextUnitAfterUs, waitFor } from "../../algorithms/dispatch.ts";
 import { createState, mapLimits, type State, stateOfLimit } from "../../algorithms/state.ts";
-import {
-  createHinted,
-  type Decision,
-  withNextUnit,
-  withUnreached,
-} from "../../decisions/decision.ts";
-import { type Crossing, findUnreachedThresholds } from "../../policy/crossings.ts";
+import { createHinted, type Decision, withNextUnit } from "../../decisions/decision.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Outcome } from "../../ports/store.ts";
 import { type KeyOutlook, maxPauseUs, shortestWindowUs } from "./lease-pace.ts";
@@ -28,7 +22,6 @@ interface CostState {
   /** Microseconds until the limits have regained the missing units. Infinity: never. */
   readonly waitUs: number;
   readonly decision: Decision;
-  readonly unreached: readonly Crossing[] | undefined;
 }
 
 /** How far a grant fell short. */
@@ -152,7 +145,7 @@ export class LastAnswer {
     if (this.#state === undefined) return undefined;
     const age = now - this.receivedAt;
     const missing = cost - held;
-    const { waitUs, decision, unreached } = this.#costStateFor(cost, missing, returned);
+    const { waitUs, decision } = this.#costStateFor(cost, missing, returned);
     // The store was not asked for fewer units, so the backoff does not apply to them.
     const leftUs =
       Math.max(missing < this.#denied ? 0 : this.#backoffUs + this.#leadUs, waitUs) - age;
@@ -174,7 +167,7 @@ export class LastAnswer {
       shadow,
       source: "lease",
     };
-    return withUnreached(decision.onlyHeld ? { ...denial, onlyHeld: true } : denial, unreached);
+    return decision.onlyHeld ? { ...denial, onlyHeld: true } : denial;
   }
 
   /** Returns the rest of a duration that came with the answer, in milliseconds. */
@@ -201,11 +194,7 @@ export class LastAnswer {
     const decision = createHinted(this.#policy, this.#decision.key, this.#state!, verdict, held);
     // Held units may come back at any time, so only the backoff delays the next request to the store.
     const waitUs = decision.onlyHeld ? 0 : Math.min(wait, 1_000 * (decision.retryAfterMs || wait));
-    const part = { policy: this.#policy, key: decision.key, cost };
-    // The units that this node holds are not spent either.
-    const unreached =
-      part.policy.thresholds && findUnreachedThresholds(part, this.#state!, held + cost - missing);
-    this.#costState = { cost, missing, returned, waitUs, decision, unreached };
+    this.#costState = { cost, missing, returned, waitUs, decision };
     return this.#costState;
   }
 }
