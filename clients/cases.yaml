@@ -238,7 +238,7 @@ cases:
     - finish: { job: first }
     - finish: { job: next }
 
-  the rate of the first job does not apply to another plan:
+  a job does not wait behind one with another plan:
     - open: { url: [counted] }
     - { check: { policy: api, cost: 2 }, expect: { allowed: true } }
     - schedule: { job: first, policy: api }
@@ -246,8 +246,18 @@ cases:
     - schedule: { job: pro, policy: api, plan: pro, maxWaitMs: 72000000 }
     - schedule: { job: late, policy: api, maxWaitMs: 72000000 }
     - { job: { job: late }, eventually: true, expect: { allowed: false } }
-    - { job: { job: pro }, expect: { allowed: null } }
-    - cancel: { job: pro }
+    - { job: { job: pro }, eventually: true, expect: { allowed: true } }
+    - finish: { job: pro }
+    - cancel: { job: first }
+
+  a job does not wait behind one that lacks another unit:
+    - open: { url: [counted] }
+    - { check: { policy: tokens, cost: { tokens: 100 } }, expect: { allowed: true } }
+    - schedule: { job: first, policy: tokens, cost: { tokens: 1 } }
+    - { sent: { method: reserve, atLeast: 2 }, eventually: true, expect: { waiter.waitsFor: tokens } }
+    - schedule: { job: free, policy: tokens, cost: { tokens: 0 } }
+    - { job: { job: free }, eventually: true, expect: { allowed: true } }
+    - finish: { job: free }
     - cancel: { job: first }
 
   a job whose turn lies beyond its maxWait is denied at once, and reported:

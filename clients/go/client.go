@@ -72,6 +72,7 @@ func New(options Options) (*Client, error) {
 	}
 	client := &Client{id: rand.Text(), remote: newRemote(options), fallback: newFallback(options)}
 	client.queues.byName = map[queueName]*queue{}
+	client.queues.byKey = map[[2]string][]*queue{}
 	client.open, client.close = context.WithCancel(context.Background())
 	return client, nil
 }

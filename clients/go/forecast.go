@@ -3,7 +3,6 @@ package tidegate
 import (
 	"fmt"
 	"math"
-	"reflect"
 	"slices"
 	"time"
 )
@@ -29,10 +28,6 @@ type forecast struct {
 // add returns the least wait of the next job of the queue, and counts the job if it can wait that long.
 func (f *forecast) add(j *job) (wait time.Duration, isLate bool) {
 	cost := j.costInQueue()
-	own, first := j.requestInQueue(), j.queue.jobs[0].requestInQueue()
-	if own.Plan != first.Plan || !reflect.DeepEqual(own.Limits, first.Limits) {
-		cost = 0 // the rate is known only for the limits of the first job
-	}
 	units := max(f.ahead[j.keys]-max(f.firstCost-cost, 0), 0)
 	ms := milliseconds(time.Until(f.firstDue)) + f.step.ms*math.Floor(units/max(f.step.units, 1))
 	if j.maxWait != Never && ms > milliseconds(j.left()) {

@@ -2,6 +2,7 @@ package tidegate
 
 import (
 	"cmp"
+	"fmt"
 	"reflect"
 	"slices"
 	"sync"
@@ -9,9 +10,20 @@ import (
 	"time"
 )
 
-type queueName struct{ policy, key string }
+// A job waits only behind jobs under the same limits, so a key has a queue for each plan and combination of units.
+type queueName struct{ policy, key, terms string }
 
-func nameOf(request Request) queueName { return queueName{request.Policy, request.Key} }
+func nameOf(request Request) queueName {
+	var units []string
+	byUnit, _ := request.Cost.(ByUnit)
+	for unit, amount := range byUnit {
+		if amount > 0 {
+			units = append(units, unit)
+		}
+	}
+	slices.Sort(units)
+	return queueName{request.Policy, request.Key, fmt.Sprint(request.Plan, request.Limits, units)}
+}
 
 type queue struct {
 	name   queueName
@@ -31,6 +43,7 @@ type queues struct {
 	arrivals atomic.Int64
 	mutex    sync.Mutex
 	byName   map[queueName]*queue
+	byKey    map[[2]string][]*queue // the same queues, by policy and key
 }
 
 // lineUp returns whether a job may call the service. If not, it is behind an earlier job, and gets a denial if it
@@ -129,7 +142,7 @@ func (q *queues) wake(requests []Request) {
 	q.mutex.Lock()
 	defer q.mutex.Unlock()
 	for _, request := range requests {
-		if waiting := q.byName[nameOf(request)]; waiting != nil {
+		for _, waiting := range q.byKey[[2]string{request.Policy, request.Key}] {
 			waiting.jobs[0].wakeUp()
 		}
 	}
@@ -141,9 +154,12 @@ func (q *queues) move(j *job, name queueName) {
 		return
 	}
 	q.remove(j)
-	j.queue = cmp.Or(q.byName[name], &queue{name: name})
+	if key := [2]string{name.policy, name.key}; q.byName[name] == nil {
+		q.byName[name] = &queue{name: name}
+		q.byKey[key] = append(q.byKey[key], q.byName[name])
+	}
+	j.queue = q.byName[name]
 	j.queue.jobs = slices.Insert(j.queue.jobs, j.queue.position(j), j)
-	q.byName[name] = j.queue
 	if j.queue.jobs[len(j.queue.jobs)-1] == j {
 		// A reset, a refund or a raised limit may have come since the forecast.
 		j.queue.wakeIfLate(j, time.Now().After(j.queue.nextForecast) && j.left() > j.queue.trip)
@@ -160,6 +176,11 @@ func (q *queues) remove(j *job) {
 	at := j.queue.position(j)
 	if j.queue.jobs = slices.Delete(j.queue.jobs, at, at+1); len(j.queue.jobs) == 0 {
 		delete(q.byName, j.queue.name)
+		key := [2]string{j.queue.name.policy, j.queue.name.key}
+		q.byKey[key] = slices.DeleteFunc(q.byKey[key], func(other *queue) bool { return other == j.queue })
+		if len(q.byKey[key]) == 0 {
+			delete(q.byKey, key)
+		}
 	} else if at == 0 {
 		j.queue.jobs[0].wakeUp()
 	}

@@ -17,6 +17,7 @@ type waiter struct {
 	ID       string    `json:"id"`
 	WaitedMs float64   `json:"waitedMs"`
 	DeniedMs float64   `json:"deniedMs,omitempty"`
+	WaitsFor string    `json:"waitsFor,omitempty"`
 	LeftMs   float64   `json:"leftMs"`
 	KeepMs   []float64 `json:"keepMs"`
 	DeniedBy *string   `json:"deniedBy,omitempty"`
@@ -68,7 +69,7 @@ func (c *Client) Schedule(ctx context.Context, maxWait time.Duration, requests .
 
 // findTurn returns a reservation, or a denial.
 func (j *job) findTurn(ctx context.Context) (*Reservation, error) {
-	onlyHeld := false
+	onlyHeld, waitsFor := false, ""
 	var firstDenial time.Time
 	lastDenials := make([]time.Time, len(j.requests))
 	for {
@@ -79,7 +80,7 @@ func (j *job) findTurn(ctx context.Context) (*Reservation, error) {
 		}
 		hint := waiter{ID: j.client.id, WaitedMs: milliseconds(time.Since(j.since)), KeepMs: make([]float64, len(j.requests))}
 		left := j.left()
-		hint.LeftMs = milliseconds(left)
+		hint.LeftMs, hint.WaitsFor = milliseconds(left), waitsFor
 		pauseMs := min(10+hint.WaitedMs/4, maxPauseMs)
 		if onlyHeld {
 			pauseMs = min(10+math.Sqrt(hint.WaitedMs)/2, maxPauseMs)
@@ -107,6 +108,7 @@ func (j *job) findTurn(ctx context.Context) (*Reservation, error) {
 			return turn, nil
 		}
 		j.waitFor(turn.Decision, turn.step, asked)
+		waitsFor = turn.LimitName
 		if firstDenial.IsZero() {
 			firstDenial = time.Now()
 		}

@@ -2,7 +2,6 @@
 
 import { type Limiter, TidegateError, type Warning } from "tidegate";
 import {
-  createQueuePositions,
   createSystemClock,
   EXACT_KEY_WARNING,
   looksLikePattern,
@@ -41,7 +40,7 @@ export function createClient<Name extends string = string>(options: ClientOption
     ...createReservations(remote, (held, result) => waiting.settling(held, result)),
     describe: remote.describe.bind(remote),
   };
-  const waiting: Turns = new Turns(calls, { timer, clock }, createQueuePositions());
+  const waiting: Turns = new Turns(calls, { timer, clock }, { isShared: true });
   const warnOnce = oncePerCode(remote);
   const warnOfPattern = (key: string) => {
     if (looksLikePattern(key)) warnOnce(EXACT_KEY_WARNING);

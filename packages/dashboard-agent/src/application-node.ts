@@ -35,8 +35,6 @@ type Parts = Joinable & { readonly link: StoreLink };
 const START_MS = 3_000;
 /** Dozens of processes may stop together, and starve each other. */
 const LAST_WRITE_MS = 8_000;
-/** A change still arrives within a second. Applications have many processes, and providers bill each command. */
-const FOLLOW_MS = 800;
 const NO_RULES = { validate() {}, keyForms: new Map() };
 
 export class ApplicationNode {
@@ -109,7 +107,7 @@ export class ApplicationNode {
       timers.every(1_000, publisher.publishIfDue),
       beforeExit(() => void this.close()),
     );
-    control.changes.follow(this.#cluster, FOLLOW_MS);
+    control.changes.follow(this.#cluster);
     this.ready = this.#catchUp(publisher).finally(keepProcessAlive());
   }
 

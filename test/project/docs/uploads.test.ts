@@ -2,11 +2,16 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { stripTypeScriptTypes } from "node:module";
 import { type AddressInfo, connect } from "node:net";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import { gzipSync } from "node:zlib";
 import express from "express";
+import { createLimiter, type LimiterOptions, manualClock, tokenBucket } from "tidegate";
+import { rateLimit } from "tidegate/express";
+import { codeBlocks } from "tidegate-test-support/code-blocks";
+import { eventually } from "tidegate-test-support/eventually";
 
 test("a body is never larger than its Content-Length", async (t) => {
   const app = express().set("env", "test");
@@ -23,4 +28,31 @@ test("a body is never larger than its Content-Length", async (t) => {
   assert.deepEqual((await text(socket)).match(/read \d+/g), ["read 4", "read 4"]);
   const packed = { method: "POST", headers: { "content-encoding": "gzip" }, body: gzipSync("a") };
   assert.equal((await fetch(`http://127.0.0.1:${port}`, packed)).status, 415);
+});
+
+test("an upload that breaks off is charged only the bytes that have arrived", async (t) => {
+  const code = stripTypeScriptTypes(
+    codeBlocks("docs/recipes/uploads.md")[0]!.code.replace(/^import .*/gm, ""),
+  );
+  const onManualClock = (options: LimiterOptions) =>
+    createLimiter({ ...options, clock: manualClock() });
+  const scope = { express, createLimiter: onManualClock, tokenBucket, rateLimit };
+  const { app, limiter } = new Function(...Object.keys(scope), `${code}; return { app, limiter };`)(
+    ...Object.values(scope),
+  );
+  const server = app.listen(0, "127.0.0.1");
+  await once(server, "listening");
+  t.after(() => server.close().closeAllConnections());
+  const hasUsed = (bytes: number) =>
+    eventually(async () =>
+      assert.equal(
+        (await limiter.usage({ policy: "bytes", key: "127.0.0.1" })).limits[0].used,
+        bytes,
+      ),
+    );
+  const socket = connect(server.address().port, "127.0.0.1");
+  socket.write("POST /upload HTTP/1.1\r\nHost: a\r\nContent-Length: 60000\r\n\r\nfour");
+  await hasUsed(60_000);
+  socket.destroy();
+  await hasUsed(4);
 });

@@ -39,7 +39,7 @@ from ._fallback import Fallback, has_permits
 from ._keeper import Keeper
 from ._remote import Remote
 from ._turns import Job, Steps
-from ._wait_queues import Waiter, WaitQueues
+from ._wait_queues import Waiter, WaitQueues, queue_name
 
 Requests = str | Sequence[CheckRequest]
 """The name of a policy, or a list of requests that is decided as one."""
@@ -347,7 +347,7 @@ class Client:
             client_id=self._own.id,
             body=body,
             max_wait=max_wait,
-            waiter=Waiter([(request["policy"], request["key"]) for request in requests_in(body)], wake),
+            waiter=Waiter([queue_name(request) for request in requests_in(body)], wake),
             queues=self._own.queues,
             decide=self._decide,
             abandon=abandon,

@@ -63,6 +63,7 @@ class Job:
                 self.queues.share_denial(self.waiter, decision, now)
                 return decision
             self._wait_for(decision, now)
+            hint["waitsFor"] = decision.limit_name
             denied_at = denied_at or time.monotonic()
             for index, part in enumerate(decision.parts):
                 if part is not None and not part.allowed:

@@ -10,13 +10,19 @@ from dataclasses import dataclass, field, replace
 
 from ._decision import Decision, Json
 
-Name = tuple[str, str]
-"""A policy and a key."""
+Name = tuple[object, ...]
 
 # In seconds. clients/README.md explains them.
 FORECAST_PAUSE = 0.0001
 PACE_VALIDITY = 1
 DISTANT_TRIP = 0.005
+
+
+def queue_name(request: Json) -> Name:
+    """A job waits only behind jobs under the same limits."""
+    cost = request.get("cost")
+    units = sorted(unit for unit in cost if cost[unit]) if isinstance(cost, dict) else []
+    return request["policy"], request["key"], request.get("plan"), repr(request.get("limits")), *units
 
 
 @dataclass
@@ -66,17 +72,11 @@ class WaitQueue:
         cost = waiter.requests[waiter.names.index(self.name)].get("cost")
         return cost if isinstance(cost, int) else 1
 
-    def limits_of(self, waiter: "Waiter") -> object:
-        request = waiter.requests[waiter.names.index(self.name)]
-        return request.get("plan"), request.get("limits")
-
     def wake_if_late(self, waiter: "Waiter", *, can_renew: bool = False) -> None:
         """With can_renew, it wakes the first job instead, whose answer gives a new forecast."""
         if self.denial is None or self.forecast is None or waiter.late is not None:
             return
-        # The rate is known only for the limits of the first job.
-        cost = self.cost_of(waiter) if self.limits_of(waiter) == self.limits_of(self.waiters[0]) else 0
-        if (turn := self.forecast.add(waiter, cost)) <= waiter.until:
+        if (turn := self.forecast.add(waiter, self.cost_of(waiter))) <= waiter.until:
             return
         if can_renew:
             self.waiters[0].wake()

@@ -46,7 +46,7 @@ export interface SharedLogOptions extends OwnCopyOptions {
 
 /** About 50,000 changes. */
 const HISTORY_BYTES = 2 ** 24;
-/** Half a minute. */
+/** At least half a minute. */
 const GRACE_POLLS = 30_000 / POLL_MS;
 const ANTI_ENTROPY_MS = 1_000;
 /** A sync failure is reported only after this time, so that a peer's restart or a Redis failover raises no alarm. */
@@ -92,12 +92,12 @@ export class SharedLog implements LogReplica {
   }
 
   /** Starts to follow the other copies. */
-  follow(cluster: Cluster, pollMs = POLL_MS): void {
+  follow(cluster: Cluster): void {
     this.#cluster = cluster;
     const { timers } = this.#options;
     this.#stops = [
       timers.every(
-        pollMs,
+        cluster.pollMs ?? POLL_MS,
         withoutOverlap(() => this.#followPrimary()),
       ),
       timers.every(

@@ -100,6 +100,8 @@ export interface OwnNode {
 export type PeerAnswers<Value> = ReadonlyMap<string, Value | undefined>;
 
 export interface Cluster {
+  /** The time between two reads of the primary. Default: POLL_MS. */
+  readonly pollMs?: number;
   /** Returns the copy that all nodes write to. Only the two sides of a partition have different ones. */
   primary(): LogReplica;
   /** Returns another copy in each call, for anti-entropy; undefined if there is only the primary. */

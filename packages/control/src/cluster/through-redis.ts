@@ -156,6 +156,10 @@ interface RedisNode extends Pick<OwnNode, "name" | "report"> {
 
 export class ThroughRedis implements Cluster, LogReplica {
   readonly name = "Redis";
+  /** A change still arrives within a second, and providers bill each command. */
+  readonly pollMs = 800;
+  /** When Redis last answered a read of the log. */
+  answeredAtMs = Number.NEGATIVE_INFINITY;
   readonly #redis: RedisCommands;
   readonly #prefix: string;
   readonly #node: RedisNode;
@@ -194,6 +198,7 @@ export class ThroughRedis implements Cluster, LogReplica {
     const [state, [seconds, us], position, entries, rest, watched] = reply;
     const [digest, secret, compactedAt, lastAt, createdMs, runId = "", uptime] = state;
     this.#secret = secret;
+    this.answeredAtMs = this.#timers.now();
     // If this fails, the other nodes show this one as silent.
     this.#announce(Number(watched) === 1).catch(() => undefined);
     return {

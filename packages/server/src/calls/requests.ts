@@ -149,6 +149,10 @@ const waiter = resource(
       v.number("a number"),
       "How much longer it may wait; by default for ever. A denial is reported if it ends the wait",
     ),
+    waitsFor: optionalOf(
+      v.string("a string"),
+      "The `limitName` of its last denial. It then keeps a position only at the limits with that unit",
+    ),
     deniedBy: optionalOf(
       v.string("a string"),
       "It has given up behind others that wait for this limit. The call takes nothing, and reports a denial",

@@ -237,7 +237,16 @@ interface ClusterLink {
 }
 
 async function openCluster(
-  { configuration, control, gossip, readiness, timers, storeName, onlyWatches }: NodeParts,
+  {
+    configuration,
+    control,
+    gossip,
+    readiness,
+    timers,
+    storeName,
+    storeWatch,
+    onlyWatches,
+  }: NodeParts,
   node: OwnNode,
   stops: (() => void)[],
 ): Promise<ClusterLink> {
@@ -251,6 +260,7 @@ async function openCluster(
     stops.push(followApplications(connection, configuration, { control, timers }));
     const member = { ...node, store: storeName.replace(/\/\/.*@/, "//"), onlyWatches };
     const cluster = new ThroughRedis(connection, redis.prefix, member, timers, readiness.hasOutage);
+    storeWatch.relyOn(cluster);
     return { cluster, claims: redisClaims(cluster) };
   }
   const claims = ownClaims(timers);

@@ -3,6 +3,7 @@
 
 import type { Decision } from "../decisions/decision.ts";
 import { MAX_WAIT_MS } from "../options/duration.ts";
+import { countedKey } from "../policy/counted-key.ts";
 import {
   type CheckRequest,
   HEAD_START_MS,
@@ -14,6 +15,7 @@ import {
 import type { Random } from "../ports/random.ts";
 import type { Group, TakeWaiter } from "../ports/store.ts";
 import { createSystemId } from "../runtime/system.ts";
+import { unitsNeededBy } from "./queue-name.ts";
 
 /** The pauses for units that may come back at any time, as permits do. */
 const MIN_POLL_MS = 3;
@@ -100,17 +102,23 @@ export function createQueuePositions(): QueuePositions {
  * so they are bounded here.
  */
 export function reserveQueuePositions(
-  requests: readonly { readonly parts: Group }[],
+  requests: readonly { readonly request: CheckRequest; readonly parts: Group }[],
   hint: WaiterHint,
 ): TakeWaiter {
-  const { id, waitedMs, keepMs, deniedMs = 0 } = hint;
+  const { id, waitedMs, keepMs, deniedMs = 0, waitsFor = "" } = hint;
   validateId(id);
   const toUs = (ms = 0, maxMs: number) => Math.round(1_000 * Math.min(Math.max(ms, 0), maxMs));
-  for (const [index, { parts }] of requests.entries())
-    for (const part of parts)
-      if (part.cost > 0 && !part.policy.shadow) part.keepUs ||= toUs(keepMs[index], MAX_KEEP_MS);
+  for (const [index, { parts }] of requests.entries()) {
+    // A job that waits for images must not hold up those that need only tokens.
+    const awaited = parts.find(({ policy }) => policy.limitNames.includes(waitsFor));
+    for (const part of parts.filter(({ cost, policy }) => cost > 0 && !policy.shadow))
+      part.keepUs ||= part === (awaited ?? part) ? toUs(keepMs[index], MAX_KEEP_MS) : 0;
+  }
+  // Jobs with other units stand in another queue of their limiter, so the store must keep their order.
+  const units = new Set(requests.flatMap(({ request }) => unitsNeededBy(request)));
+  const queueId = countedKey([id, ...units].join(" "));
   const headStartUs = deniedMs < HEAD_START_MS ? 1_000 * HEAD_START_MS : 0;
-  return { id, waitedUs: toUs(waitedMs, MAX_WAIT_MS), headStartUs };
+  return { id: queueId, waitedUs: toUs(waitedMs, MAX_WAIT_MS), headStartUs };
 }
 
 /**

@@ -9,6 +9,7 @@ import type { CheckRequest } from "../limiter.ts";
 import { withResolvers } from "../platform/es2024.ts";
 import type { Timer } from "../ports/timer.ts";
 import { Forecast, type Step } from "./forecast.ts";
+import { keyOfQueue } from "./queue-name.ts";
 
 /** A forecast visits each waiter, so a queue that moves fast gets the next one only after this time for each. */
 const FORECAST_PAUSE_US = 100;
@@ -35,7 +36,7 @@ export interface WaitQueue {
 }
 
 export class Waiter {
-  /** The names of its keys, by request. */
+  /** The names of its queues, by request. */
   readonly names: readonly string[];
   readonly arrival: number;
   requests: readonly CheckRequest[] = [];
@@ -86,6 +87,8 @@ export class Waiter {
 
 export class WaitQueues {
   readonly #queues = new Map<string, WaitQueue>();
+  /** The same queues, by "policy:key". */
+  readonly #byKey = new Map<string, WaitQueue[]>();
   /** Number of waiters in all queues. */
   size = 0;
 
@@ -102,17 +105,10 @@ export class WaitQueues {
   join(waiter: Waiter, name: string): WaitQueue {
     if (waiter.queue?.name === name) return waiter.queue;
     this.leave(waiter);
-    const queue = this.#queues.get(name) ?? {
-      name,
-      waiters: new LinkedList(),
-      nextForecastUs: 0,
-      callUs: 0,
-      tripUs: Number.POSITIVE_INFINITY,
-    };
+    const queue = this.#queues.get(name) ?? this.#open(name);
     let before = queue.waiters.last;
     while (before !== undefined && before.arrival > waiter.arrival) before = before.before;
     queue.waiters.insertAfter(before, waiter);
-    this.#queues.set(name, queue);
     this.size += 1;
     waiter.queue = queue;
     if (waiter.after === undefined) {
@@ -208,13 +204,38 @@ export class WaitQueues {
     if (!waiter.late) queue.forecast = undefined;
     waiter.queue = undefined;
     this.size -= 1;
-    if (queue.waiters.first === undefined) this.#queues.delete(queue.name);
+    if (queue.waiters.first === undefined) this.#close(queue);
     else if (before === undefined) queue.waiters.first.wake();
   }
 
-  /** Lets the head of each queue ask again; without names, of all queues. */
-  wake(names: Iterable<string> = this.#queues.keys()): void {
-    for (const name of names) this.first(name)?.wake();
+  /** Lets the head of each queue of these keys ask again; by default, of all keys. */
+  wake(keys: Iterable<string> = this.#byKey.keys()): void {
+    for (const key of keys)
+      for (const { waiters } of this.#byKey.get(key) ?? []) waiters.first!.wake();
+  }
+
+  /** Whether one of a waiter's keys has several queues. */
+  hasRivals({ names }: Waiter): boolean {
+    return names.some((name) =>
+      this.#byKey.get(keyOfQueue(name))?.some((queue) => queue.name !== name),
+    );
+  }
+
+  #open(name: string): WaitQueue {
+    const waiters = new LinkedList<Waiter>();
+    const queue = { name, waiters, nextForecastUs: 0, callUs: 0, tripUs: Number.POSITIVE_INFINITY };
+    const key = keyOfQueue(name);
+    this.#queues.set(name, queue);
+    this.#byKey.set(key, [...(this.#byKey.get(key) ?? []), queue]);
+    return queue;
+  }
+
+  #close(queue: WaitQueue): void {
+    const key = keyOfQueue(queue.name);
+    const others = this.#byKey.get(key)!.filter((other) => other !== queue);
+    this.#queues.delete(queue.name);
+    if (others.length > 0) this.#byKey.set(key, others);
+    else this.#byKey.delete(key);
   }
 }
 
@@ -222,9 +243,7 @@ export class WaitQueues {
 function wakeIfLate(waiter: Waiter, canRenew = false): void {
   const { denial, forecast, waiters } = waiter.queue!;
   if (!denial || !forecast || waiter.late) return;
-  // The rate is known only for the limits of the first waiter.
-  const cost = limitsInQueue(waiter) === limitsInQueue(waiters.first!) ? costInQueue(waiter) : 0;
-  const turnUs = forecast.add(waiter, cost);
+  const turnUs = forecast.add(waiter, costInQueue(waiter));
   if (turnUs <= waiter.untilUs) return;
   if (canRenew) waiters.first!.wake();
   else {
@@ -237,11 +256,6 @@ function wakeIfLate(waiter: Waiter, canRenew = false): void {
 function costInQueue({ requests, names, queue }: Waiter): number {
   const { cost } = requests[names.indexOf(queue!.name)] ?? { cost: 0 };
   return typeof cost === "number" ? cost : 1;
-}
-
-function limitsInQueue({ requests, names, queue }: Waiter): string | undefined {
-  const { plan, limits } = requests[names.indexOf(queue!.name)] ?? {};
-  return limits ? JSON.stringify(limits) : plan;
 }
 
 function termsOf({ requests }: Waiter): string {

@@ -8,7 +8,6 @@ export { type Joinable, joinableOf } from "../calls/joinable.ts";
 export { resetInStore } from "../calls/key-calls.ts";
 export { OpenCalls } from "../calls/open-calls.ts";
 export type { PolicyEditor, PolicyEntries } from "../calls/policy-entries.ts";
-export { createQueuePositions } from "../calls/queue-positions.ts";
 export { readingAll } from "../calls/read-all.ts";
 export { Resender } from "../calls/resender.ts";
 export type { Reservations } from "../calls/reservations.ts";

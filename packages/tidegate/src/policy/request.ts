@@ -82,6 +82,8 @@ export interface WaiterHint {
   readonly keepMs: readonly number[];
   /** The time since its first denial, if it had one. */
   readonly deniedMs?: number | undefined;
+  /** The `limitName` of its last denial. It then keeps a position only at the limits with that unit. */
+  readonly waitsFor?: string | undefined;
   /** How much longer it may wait. Default: for ever. */
   readonly leftMs?: number | undefined;
   /** The request has given up behind others that wait for this limit. The call takes nothing, and reports a denial. */

@@ -41,6 +41,7 @@ const DENIED_MS = varintTag(5);
 const LEFT_MS = varintTag(6);
 const DENIED_BY = bytesTag(7);
 const TURN_MS = varintTag(8);
+const WAITS_FOR = bytesTag(9);
 
 /** All fields of all requests. An absent field is undefined, except `key`, which is empty. */
 interface RequestFields {
@@ -82,6 +83,7 @@ function readWaiter(reader: WireReader, requests: number): WaiterHint {
   let keepMs = 0;
   let index = 0;
   let deniedBy: string | undefined;
+  let waitsFor: string | undefined;
   let turnMs: number | undefined;
   let leftMs: number | undefined;
   let deniedMs: number | undefined;
@@ -94,9 +96,10 @@ function readWaiter(reader: WireReader, requests: number): WaiterHint {
     else if (field === LEFT_MS) leftMs = reader.int64();
     else if (field === DENIED_BY) deniedBy = reader.string("waiter.denied_by");
     else if (field === TURN_MS) turnMs = reader.int64();
+    else if (field === WAITS_FOR) waitsFor = reader.string("waiter.waits_for");
   });
   const byRequest = Array.from({ length: requests }, (_, at) => (at === index ? keepMs : 0));
-  return { id, waitedMs, keepMs: byRequest, deniedMs, leftMs, deniedBy, turnMs };
+  return { id, waitedMs, keepMs: byRequest, deniedMs, leftMs, deniedBy, turnMs, waitsFor };
 }
 
 export function decodeRefundRequest(bytes: Buffer) {

@@ -5,6 +5,8 @@ import type { Timers } from "tidegate-control/base";
 
 /** Interval between pings. */
 export const PING_EVERY_MS = 1_000;
+/** The interval while Redis answers the polls of the log. Those only read, so they miss a Redis that is full. */
+const POLLED_PING_MS = 10_000;
 /** Time after which a ping without an answer marks the store as unavailable. */
 export const PING_TIMEOUT_MS = 1_000;
 /** Time after which a ping without an answer is abandoned and the next one is sent. */
@@ -34,10 +36,15 @@ export function watchStore({ ping, timers, changed }: StoreWatchOptions) {
     /** Why the last ping failed; undefined if it did not. */
     reason: undefined as string | undefined,
     check,
+    relyOn(other: typeof poller) {
+      poller = other;
+    },
     stop,
   };
   let stopped = false;
   let lastPing = 0;
+  let pingedAtMs = 0;
+  let poller: { readonly answeredAtMs: number } | undefined;
   /** The codes that were reported since the last change of state. */
   const reported = new Set<string | undefined>();
   let pending: { readonly answer: Promise<boolean>; readonly sentMs: number } | undefined;
@@ -78,6 +85,7 @@ export function watchStore({ ping, timers, changed }: StoreWatchOptions) {
     const sentMs = timers.now();
     if (pending !== undefined && sentMs - pending.sentMs < PING_ABANDONED_MS) return pending.answer;
     lastPing += 1;
+    pingedAtMs = sentMs;
     const answer = withTimeout(send(lastPing), timers, () => {
       become("unavailable", new Error(`no answer within ${PING_TIMEOUT_MS} ms`));
     });
@@ -90,7 +98,12 @@ export function watchStore({ ping, timers, changed }: StoreWatchOptions) {
     cancel();
   }
 
-  const cancel = timers.every(PING_EVERY_MS, check);
+  const cancel = timers.every(PING_EVERY_MS, () => {
+    const nowMs = timers.now();
+    const isAnswering = poller && nowMs - poller.answeredAtMs < PING_EVERY_MS;
+    if (!isAnswering || watch.state !== "reachable" || nowMs - pingedAtMs >= POLLED_PING_MS)
+      check();
+  });
   check();
   return watch;
 }

@@ -235,12 +235,16 @@ test("trap 20: each admin call needs the permission read or admin for its policy
       .replace("{policy}", "api")
       .replace("{id}", id)
       .replace("explain", "explain?policy=api&key=a");
-    const hasKey = /overrides|reset|unblock/.test(path) && method !== "PATCH";
+    const hasKey = /overrides|reset|unblock|grants/.test(path) && method !== "PATCH";
     const value = hasKey ? { blocked: true } : { definition: { limits: bucket(1) } };
     const body =
       method === "GET"
         ? undefined
-        : { ...(hasKey && { key: "a" }), ...(method === "PUT" && value) };
+        : {
+            ...(hasKey && { key: "a" }),
+            ...(path.endsWith("grants") && { units: 1 }),
+            ...(method === "PUT" && value),
+          };
     for (const token of [undefined, "unknown"])
       await assert.rejects(as(token).call(method, path, body), /401/);
     for (const token of ["check", "hold"])

@@ -116,3 +116,18 @@ test("after stop, no ping is sent and no change reported", async () => {
   assert.equal(pings.length, 1);
   assert.deepEqual(changes, []);
 });
+
+test("answered polls replace nine of ten pings, until they stop", async () => {
+  const { timers, pings, watch } = createWatch();
+  const poller = { answeredAtMs: 0 };
+  watch.relyOn(poller);
+  for (let second = 0; second < 21; second += 1) {
+    pings.at(-1)!.resolve();
+    await turn();
+    poller.answeredAtMs = timers.now() + 500;
+    timers.advance(1_000);
+  }
+  assert.equal(pings.length, 3);
+  timers.advance(1_000);
+  assert.equal(pings.length, 4);
+});

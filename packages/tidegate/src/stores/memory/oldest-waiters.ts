@@ -1,7 +1,7 @@
 // The oldest waiter of each key, so that limiters take turns in schedule(). Lua twin: redis/lua/oldest-waiters.lua.
 // See docs/decisions/0081-turns-across-processes.md.
 
-import { ownCopy } from "../../policy/counted-key.ts";
+import { countedKey, ownCopy } from "../../policy/counted-key.ts";
 import { LATE_MS, MAX_KEEP_MS } from "../../policy/request.ts";
 import type { Part, TakeWaiter } from "../../ports/store.ts";
 import { Records, type Remembered, recordName } from "./records.ts";
@@ -65,6 +65,7 @@ export class OldestWaiters {
   }
 }
 
+/** Each plan has its own waiter, because a key may have room under one plan and none under another. */
 export function nameOfWaiter({ policy, key }: Part): string {
-  return recordName(policy.name, key, "");
+  return recordName(policy.name, key, countedKey(policy.choice));
 }

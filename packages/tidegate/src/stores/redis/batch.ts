@@ -21,7 +21,7 @@ import {
   writeCommand,
 } from "./command.ts";
 import { type EncodedPolicy, HOUR_US, writePolicy } from "./encode-policy.ts";
-import { type KeyNames, recordKey } from "./key.ts";
+import { type KeyNames, recordKey, waiterKey } from "./key.ts";
 import type { Shards } from "./shards.ts";
 
 /** A key of the call. */
@@ -192,7 +192,7 @@ export class ScriptBatch {
     const recordOf = (part: Part, id?: string) => {
       const name =
         id === undefined
-          ? `${this.#nameOf(part.policy.name, part.key)}:waiter`
+          ? waiterKey(this.#nameOf(part.policy.name, part.key), part.policy.choice)
           : recordKey(this.#ownerOf(part), id);
       if (!records.has(name)) records.set(name, args.push(name) - HEAD);
       return records.get(name)!;

@@ -48,6 +48,11 @@ export function recordKey(name: string, id: string): string {
   return `${name}:id:${nameOf(id)}`;
 }
 
+/** Returns the Redis key of the oldest waiter under a plan, or under a request's own limits. */
+export function waiterKey(name: string, choice: string): string {
+  return `${name}:waiter${choice && `:${nameOf(choice)}`}`;
+}
+
 /** Returns a short string for use in a name. Different strings get different results. */
 function nameOf(text: string): string {
   return escapeText(countedKey(text));
