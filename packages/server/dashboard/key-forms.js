@@ -215,7 +215,7 @@ function unblockForm(explanation) {
     content: override?.blocked
       ? removeOverrideForm({ ...explanation, key }, override).content
       : html`${describe(explanation)}
-        <p>The counts stay. If a limit is used up, reset it too, or the key may be blocked again.</p>`,
+        <p>The counts stay. If a limit is used up, reset that limit first, or the key may be blocked again.</p>`,
     method: "POST",
     path: `policies/${policy}/unblock`,
     revision,

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { describe, type TestContext, test } from "node:test";
-import { createLimiter, type LimiterOptions, tokenBucket } from "tidegate";
+import { calendarWindow, createLimiter, type LimiterOptions, tokenBucket } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { joinDashboard } from "tidegate-dashboard-agent";
 import { eventually } from "tidegate-test-support/eventually";
@@ -262,6 +262,41 @@ describe("explain", together, () => {
       assert.match((await explain(EVE)).summary, /^Unknown: .*Redis/);
     });
   }
+});
+
+describe("support grants, resets one limit and unblocks", together, () => {
+  const limits = [
+    tokenBucket({ name: "burst", capacity: 5, refill: "1/1d" }),
+    calendarWindow({ name: "month", limit: 1_000, per: "month" }),
+  ];
+  for (const coordination of ["central", "hybrid", "local"] as const)
+    test(`in an application with a ${coordination} policy`, async (t) => {
+      const { join, call, override } = await setUp(t);
+      const paid = coordination === "local" ? { limits } : { ...api, limits };
+      const limiter = await join({
+        policies: { api: { ...paid, coordination }, other: api },
+        telemetry: { onWarning() {} },
+      });
+      const post = async (action: string, fields = {}) =>
+        (await call("POST", `/policies/api/${action}`, { key: "eve", ...fields })).summary;
+      await limiter.check({ ...EVE, cost: 5 });
+      if (coordination !== "local") assert.match(await post("unblock"), /"burst" is still used up/);
+      await limiter.block(EVE, "1h");
+      assert.equal((await limiter.check(EVE)).allowed, false);
+      await post("grants", { units: 500 });
+      const cleared = await post("reset", { limit: "burst" });
+      if (coordination !== "local") assert.match(cleared, /stays blocked/);
+      // One unblock ends both blocks.
+      await override({ key: "eve", blocked: true });
+      await post("unblock");
+      await eventually(async () => assert.ok((await limiter.check({ ...EVE, cost: 5 })).allowed));
+      await eventually(async () =>
+        assert.partialDeepStrictEqual((await limiter.usage(EVE)).limits, [
+          { used: 5 },
+          { limit: 1_500, used: 10 },
+        ]),
+      );
+    });
 });
 
 test("a process with another secret for the history reports that", {

@@ -2,11 +2,12 @@
 
 import type { ResetOptions } from "tidegate";
 import { countedKey, show } from "tidegate/internal/options";
-import { validateReset } from "tidegate/internal/service";
+import { looksLikePattern, validateReset } from "tidegate/internal/service";
 import { runAction } from "tidegate-control";
 import { ProblemError } from "../../base/problem.ts";
 import type { Edit } from "../../node/changes/edits.ts";
 import { explain } from "../../node/insight/explain.ts";
+import type { Explanation } from "../../node/resources.ts";
 import { findPolicy, requirePermission } from "./admin-call.ts";
 import { type EditCall, record, remove } from "./record-change.ts";
 
@@ -14,17 +15,19 @@ export async function reset(
   call: EditCall,
   { key, limit, previous }: { key: string } & ResetOptions,
 ) {
-  const { policy, limits: before } = await explainKey(call, key);
+  const { policy, limits: before, blocked } = await explainKey(call, key);
   const { coordination } = call.node.control.policies.byName.get(policy)!;
   await validateReset(call.node.limiter, { policy, key }, { limit, previous }, coordination);
   const kind = limit === undefined ? "reset" : "reset-limit";
   const counts = limit === undefined ? "counts" : `count of ${show(limit)}`;
-  const summary = `${counts} cleared${previous ? ", with the previous total" : ""}`;
+  const note = blocked && limit !== undefined ? "; the key stays blocked until you unblock it" : "";
+  const summary = `${counts} cleared${previous ? ", with the previous total" : ""}${note}`;
   return recordAndRun(call, key, { kind, limit, previous, before, summary });
 }
 
 export async function unblock(call: EditCall, { key }: { key: string }) {
-  const { policy, override, limitName, revision } = await explainKey(call, key);
+  let state = await explainKey(call, key);
+  const { policy, override, revision } = state;
   if (override?.blocked) {
     requirePermission(call, policy);
     if (override.key !== key)
@@ -36,12 +39,18 @@ export async function unblock(call: EditCall, { key }: { key: string }) {
     const by = { ...call.by, revision: call.by.revision ?? revision };
     const removal = await remove({ ...call, by }, { kind: "override", policy, key });
     // The override may have hidden another block.
-    const below = await explainKey(call, key);
-    if (below.limitName !== "blocked" || below.override?.blocked) return removal;
+    state = await explainKey(call, key);
+    if (!mayBeBlocked(state) || state.override?.blocked || looksLikePattern(key)) return removal;
   }
-  const isFree = limitName !== undefined && limitName !== "blocked";
-  const summary = isFree ? "any block ended; this node found none" : "block ended";
-  return recordAndRun(call, key, { kind: "unblock", summary });
+  const ended = mayBeBlocked(state) ? "block ended" : "any block ended; this node found none";
+  const empty = state.limits.find(({ remaining }) => remaining === 0);
+  const note = empty ? `; the limit ${show(empty.name)} is still used up` : "";
+  return recordAndRun(call, key, { kind: "unblock", summary: ended + note });
+}
+
+/** The decision is unknown if only an application can read the key. */
+function mayBeBlocked({ blocked, allowed }: Explanation): boolean {
+  return blocked || allowed === undefined;
 }
 
 function explainKey(call: EditCall, key: string) {

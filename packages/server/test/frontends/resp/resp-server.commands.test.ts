@@ -124,3 +124,23 @@ test("ECHO and PING return any bytes, also after an empty line as in redis-cli -
   const replies = Buffer.concat(await socket.toArray()).toString("latin1");
   assert.equal(replies, `${text}${text}-ERR usage: ECHO message\r\n+OK\r\n`);
 });
+
+test("RESET with a LIMIT keeps a block, and UNBLOCK keeps the counts", async (context) => {
+  const password = "support-0123456789abcdef0123456789abcdef";
+  const permissions = ["check", "block", "reset"] as const;
+  const access = { callers: { support: { tokenHash: [hashToken(password)], permissions } } };
+  const call = (await startResp(context, { access })).open({ password });
+  for (const [line, reply] of [
+    ["CHECK login a 2", /^1,2,0,/],
+    ["UNBLOCK login a", /^OK$/],
+    ["CHECK login a", /^0,2,0,/],
+    ["BLOCK login a 1h", /^OK$/],
+    ["RESET login a LIMIT shrot", /ERR limit must be one of/],
+    ["RESET login a LIMIT short PREVIOUS", /^OK$/],
+    ["CHECK login a", /^0,.*blocked$/],
+    ["UNBLOCK login a", /^OK$/],
+    ["CHECK login a", /^1,2,1,/],
+  ] as const) {
+    assert.match(await call(`TIDEGATE.${line}`), reply, line);
+  }
+});

@@ -127,10 +127,8 @@ export class LeasingStore implements PolicyStore {
     let isCleared = false;
     try {
       const outcome = await this.#store.run(command);
-      isCleared =
-        command.kind === "reset" &&
-        command.only === undefined &&
-        outcome.decision.source !== "fallback";
+      const isWholeReset = command.kind === "reset" && command.only === undefined;
+      isCleared = isWholeReset && outcome.decision.source !== "fallback";
       return outcome;
     } finally {
       end(isCleared);
