@@ -11,11 +11,14 @@ import (
 	"strconv"
 	"time"
 
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"tidegate"
 )
@@ -97,5 +100,13 @@ func deny(ctx context.Context, code codes.Code, detail string, wait time.Duratio
 		ms = -1
 	}
 	_ = grpc.SetTrailer(ctx, metadata.Pairs("grpc-retry-pushback-ms", strconv.FormatInt(ms, 10)))
-	return status.Error(code, detail)
+	info := &errdetails.RetryInfo{RetryDelay: durationpb.New(wait)}
+	withWait, err := status.New(code, detail).WithDetails(info)
+	if err != nil || wait > maxPushback {
+		return status.Error(code, detail)
+	}
+	// OpenTelemetry's exporter for Go reads the details of the status, and that for Python only this trailer.
+	encoded, _ := proto.Marshal(info)
+	_ = grpc.SetTrailer(ctx, metadata.Pairs("google.rpc.retryinfo-bin", string(encoded)))
+	return withWait.Err()
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
@@ -87,9 +88,13 @@ func TestAMistakeAnOutageAndACostAboveTheLimit(t *testing.T) {
 	cost := func(context.Context) tidegate.Cost { return tidegate.Units(4) }
 	costly := serve(t, service.Client, tidegategrpc.Options{Policy: "api", Cost: cost})
 	testservice.Equal(t, check(ctx, costly, pushback), "ResourceExhausted [-1]")
+	testservice.Equal(t, check(ctx, costly, "google.rpc.retryinfo-bin"), "ResourceExhausted []")
 	service.Close()
 	closed := serve(t, service.Client, tidegategrpc.Options{Policy: "jobs"})
 	testservice.Equal(t, check(ctx, closed, pushback), "Unavailable [1000]")
+	testservice.Equal(t, check(ctx, closed, "google.rpc.retryinfo-bin"), "Unavailable [\n\x02\x08\x01]")
+	_, err := closed.Check(ctx, &health.HealthCheckRequest{})
+	testservice.Equal(t, status.Convert(err).Details()[0].(*errdetails.RetryInfo).RetryDelay.AsDuration(), time.Second)
 }
 
 func TestAMethodCanBeExempt(t *testing.T) {

@@ -17,6 +17,7 @@ import { forwardedKey } from "./core/client.ts";
 import { ManualExchange, type RequestOutcome } from "./core/exchange.ts";
 import { headersOf } from "./core/guard.ts";
 import { HEADER_OPTIONS, type HeaderOptions } from "./core/options.ts";
+import { retryInfoTrailers } from "./core/retry-info.ts";
 import { createNamedRoutes, type Defaults, type RouteOverride } from "./core/routes.ts";
 import { lastDecision } from "./core/visit.ts";
 
@@ -98,6 +99,11 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
         const { denial, answer = { code: CODES[denial.status], details: denial.detail } } = verdict;
         const trailers = new Metadata();
         trailers.set("grpc-retry-pushback-ms", String(pushbackMs(denial, transport.getDeadline())));
+        if (denial.retryAfterMs !== null)
+          for (const [name, bytes] of Object.entries(
+            retryInfoTrailers(answer, denial.retryAfterMs),
+          ))
+            trailers.set(name, Buffer.from(bytes));
         intercepted.sendStatus({ ...answer, metadata: trailers });
       }
     };

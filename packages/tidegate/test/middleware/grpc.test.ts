@@ -130,6 +130,7 @@ describe("rateLimit on gRPC", () => {
         [code, metadata.get("grpc-retry-pushback-ms")],
         [status.RESOURCE_EXHAUSTED, [pushback]],
       );
+      assert.equal(metadata.get("grpc-status-details-bin").length, policy === "hourly" ? 1 : 0);
     }
   });
 

@@ -1,0 +1,55 @@
+// OpenTelemetry's exporter for Python against the gRPC interceptor.
+
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { test } from "node:test";
+import { promisify } from "node:util";
+import { type handleUnaryCall, Server, ServerCredentials } from "@grpc/grpc-js";
+import { createLimiter, type Decision, tokenBucket } from "tidegate";
+import { rateLimit } from "tidegate/grpc";
+import { onlyRelease } from "tidegate-test-support/size";
+import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+
+const run = promisify(execFile);
+const EXPORT = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
+const PROGRAM = `
+import sys, grpc
+from google.rpc import error_details_pb2, status_pb2
+from opentelemetry.exporter.otlp.proto.grpc.trace_exporter import OTLPSpanExporter
+
+exporter = OTLPSpanExporter(sys.argv[1], insecure=True, timeout=60)
+print(exporter.export([]).name, exporter.export([]).name)
+try:
+    while True:
+        grpc.insecure_channel(sys.argv[1]).unary_unary("${EXPORT}")(b"")
+except grpc.RpcError as error:
+    status = status_pb2.Status.FromString(dict(error.trailing_metadata())["grpc-status-details-bin"])
+    info = error_details_pb2.RetryInfo()
+    print(status.code, status.message == error.details(), status.details[0].Unpack(info))
+    print(info.retry_delay.ToMilliseconds())
+`;
+
+test("an exporter waits as told, and the status has the same wait", {
+  skip: onlyRelease,
+}, async (t) => {
+  const folder = temporaryFolder("otlp");
+  const exporter = "opentelemetry-exporter-otlp-proto-grpc==1.46.2";
+  await run("python3", ["-m", "pip", "install", "--quiet", "--target", folder, exporter]);
+  const denials: Decision[] = [];
+  const limiter = createLimiter({
+    policies: { api: { limits: [tokenBucket({ capacity: 1, refill: "1/5s" })] } },
+    telemetry: { onDecision: (decision) => void (decision.allowed || denials.push(decision)) },
+  });
+  const server = new Server({ interceptors: [rateLimit({ limiter, policy: "api" })] });
+  const accept: handleUnaryCall<string, string> = (_call, reply) => reply(null, "");
+  server.register(EXPORT, accept, (text) => Buffer.from(text), String, "unary");
+  const port = await promisify(server.bindAsync.bind(server))(
+    "127.0.0.1:0",
+    ServerCredentials.createInsecure(),
+  );
+  t.after(() => server.forceShutdown());
+  const env = { ...process.env, PYTHONPATH: folder };
+  const { stdout } = await run("python3", ["-c", PROGRAM, `127.0.0.1:${port}`], { env });
+  assert.equal(stdout, `SUCCESS SUCCESS\n8 True True\n${denials.pop()!.retryAfterMs}\n`);
+  assert.ok(denials.length <= 1, "with its own backoff, the exporter is denied three times");
+});
