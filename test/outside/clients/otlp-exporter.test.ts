@@ -41,8 +41,14 @@ test("an exporter waits as told, and the status has the same wait", {
     telemetry: { onDecision: (decision) => void (decision.allowed || denials.push(decision)) },
   });
   const server = new Server({ interceptors: [rateLimit({ limiter, policy: "api" })] });
-  const accept: handleUnaryCall<string, string> = (_call, reply) => reply(null, "");
-  server.register(EXPORT, accept, (text) => Buffer.from(text), String, "unary");
+  const accept: handleUnaryCall<Buffer, Buffer> = (_call, reply) => reply(null, Buffer.alloc(0));
+  server.register(
+    EXPORT,
+    accept,
+    (bytes) => bytes,
+    (bytes) => bytes,
+    "unary",
+  );
   const port = await promisify(server.bindAsync.bind(server))(
     "127.0.0.1:0",
     ServerCredentials.createInsecure(),
