@@ -12,7 +12,13 @@ import { systemTimer } from "../runtime/system.ts";
 import { dateAfter } from "../runtime/system-clock.ts";
 import { emitWarning } from "../runtime/warnings.ts";
 import type { LimitFetchOptions } from "./options.ts";
-import { type ResponseHead, readQuotas, readWaitMs, type StatedQuota } from "./quota-headers.ts";
+import {
+  isFromCache,
+  type ResponseHead,
+  readQuotas,
+  readWaitMs,
+  type StatedQuota,
+} from "./quota-headers.ts";
 import { Refill, ROUNDING_MS, SHORTEST_PAUSE_MS } from "./refill.ts";
 
 type PauseOptions = Pick<
@@ -41,6 +47,7 @@ class Traffic {
   servedAt = 0;
   /** Denials in a row. Calls that were in flight together count once. */
   denials = 0;
+  denialsExpireAt = 0;
   /** The end of a pause whose `block` failed. */
   pausedUntil = 0;
 }
@@ -50,6 +57,8 @@ export const PAUSED = "The API has asked for a pause.";
 const MAX_KEYS = 10_000;
 const MAX_QUOTAS = 16;
 const MAX_DOUBLINGS = 5;
+/** The backoff starts anew if no call follows its pause within this time. */
+const BACKOFF_TTL_MS = 60_000;
 
 /** By limiter, since an application may create a client of its SDK, with a new `fetch`, for each job. */
 const states = new WeakMap<Limiter, Map<string, Traffic>>();
@@ -73,8 +82,9 @@ export class Pauses {
 
   begin(key: KeyRequest): SentCall {
     const traffic = touch(this.#traffic, nameOf(key), Traffic, MAX_KEYS);
-    const { unanswered, refills, denials } = traffic;
+    const { unanswered, refills } = traffic;
     const sentAt = nowMs();
+    const denials = sentAt < traffic.denialsExpireAt ? traffic.denials : 0;
     // The wall clock may have been set back.
     traffic.servedAt = Math.min(traffic.servedAt, sentAt - 1);
     const call: SentCall = {
@@ -111,6 +121,7 @@ export class Pauses {
         const unstatedMs = isDenied ? backoffMs * 2 ** Math.min(denials, MAX_DOUBLINGS) : 0;
         // Retry-After takes precedence over a reset, as the IETF draft says.
         const pauseMs = waitMs || (await untilRoom()) || Math.min(unstatedMs, this.#maxPauseMs);
+        traffic.denialsExpireAt = nowMs() + Math.min(pauseMs, this.#maxPauseMs) + BACKOFF_TTL_MS;
         if (pauseMs > 0) await this.#pause(key, traffic, Math.ceil(pauseMs));
         return isDenied && pauseMs <= this.#maxPauseMs ? pauseMs : undefined;
       },
@@ -138,7 +149,7 @@ export class Pauses {
 
   #readQuotas({ status, headers }: ResponseHead): readonly StatedQuota[] {
     // A response from a cache has the numbers of an earlier call.
-    if (Number(headers.get("age")) > 0) return [];
+    if (isFromCache(headers)) return [];
     try {
       const quota = this.#options.readQuota?.(headers);
       if (Number.isFinite(quota?.remaining) && Number.isFinite(quota?.resetAfterMs))

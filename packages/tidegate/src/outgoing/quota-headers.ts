@@ -32,6 +32,17 @@ const RETRY_AFTER = /^retry-after($|-(?!ms$))/;
 /** The headers of a wait in milliseconds. They are more exact than a Retry-After in the same response. */
 const WAITS_IN_MS = ["retry-after-ms", "x-ms-retry-after-ms"];
 
+/** Matches "cache-status" (RFC 9211), "cf-cache-status", "x-cache-status", "x-cache" and "x-vercel-cache". */
+const CACHE_STATUS = /(^|-)cache(-status)?$/;
+/** Matches "HIT", "TCP_HIT" and "edge; hit", but not "edge; fwd=stale", which is a miss. */
+const CACHE_HIT = /(^|[\s,;_])(hit|stale|updating|revalidated)($|[\s,;])/i;
+
+/** `Age: 0` is no sign of a cache, because Varnish also sends it with a miss. */
+export function isFromCache(headers: Headers): boolean {
+  if (Number(headers.get("age")) > 0) return true;
+  return namesOf(headers, CACHE_STATUS).some((name) => CACHE_HIT.test(headers.get(name)!));
+}
+
 /** Returns each quota that has a valid remainder and a valid reset. `nowMs` is the wall-clock time. */
 export function readQuotas(headers: Headers, nowMs: number, status = 200): StatedQuota[] {
   const serverNowMs = serverTime(headers, nowMs);

@@ -167,3 +167,40 @@ for (const [name, status, fields, pauseMs] of [
     await limitFetch({ limiter, ...key, fetch, retries: 0 })("https://api.example.com");
     assert.equal((await limiter.peek(key)).retryAfterMs, pauseMs);
   });
+
+/** Returns a function that makes one call, and returns the pause that its response causes. */
+function measurePauses(t: TestContext) {
+  t.mock.timers.enable({ apis: ["Date"], now: Date.UTC(2026, 9, 21) });
+  const limiter = createLimiter({ policies: { api: { limits: [slidingLog(MINUTE)] } } });
+  const key = { policy: "api", key: "us" } as const;
+  return async (head: ResponseInit) => {
+    const fetch = async () => new Response(null, head);
+    await limitFetch({ limiter, ...key, fetch, retries: 0 })("https://api.example.com");
+    const pauseMs = (await limiter.peek(key)).retryAfterMs!;
+    t.mock.timers.tick(pauseMs);
+    return pauseMs;
+  };
+}
+
+test("the backoff starts anew after a quiet minute", async (t) => {
+  const pauseAfter = measurePauses(t);
+  for (const seconds of [1, 2, 4, 8, 16, 32, 32, 32])
+    assert.equal(await pauseAfter({ status: 429 }), 1_000 * seconds);
+  t.mock.timers.tick(61_000);
+  assert.equal(await pauseAfter({ status: 429 }), 1_000);
+});
+
+test("the quota of a cache hit causes no pause, and that of a miss does", async (t) => {
+  const pauseAfter = measurePauses(t);
+  for (const [name, hit, miss] of [
+    ["Age", "1", "0"],
+    ["X-Cache-Status", "STALE", "EXPIRED"],
+    ["CF-Cache-Status", "HIT", "DYNAMIC"],
+    ["X-Cache", "Hit from cloudfront", "Miss from cloudfront"],
+    ["Cache-Status", "edge; hit", "edge; fwd=stale"],
+  ] as const) {
+    const RateLimit = '"api";r=0;t=1800';
+    assert.equal(await pauseAfter({ headers: { RateLimit, [name]: hit } }), 0, name);
+    assert.equal(await pauseAfter({ headers: { RateLimit, [name]: miss } }), 1_800_000, name);
+  }
+});
