@@ -689,7 +689,7 @@ cases:
     - { check: { policy: user, key: 127.0.0.1 }, expect: { remaining: 1 } }
     - { get: {}, expect: { status: 200 } }
     - { sent: { method: settle }, eventually: true }
-    - { get: {}, expect: { status: 429 } }
+    - { get: {}, expect: { status: 429, ratelimit: "/^[^,]*;r=0/" } }
     - { check: { policy: load, key: 127.0.0.1 }, eventually: true, expect: { remaining: 10 } }
 
   a middleware gives a caller with an unknown plan the policy's own limits:
@@ -715,6 +715,20 @@ cases:
     - { get: { forwardedFor: [203.0.113.9, 192.0.2.1] }, expect: { body: 192.0.2.1 } }
     - { get: { forwardedFor: unknown }, expect: { status: 500 } }
     - { get: { forwardedFor: 192.0.2.01 }, expect: { status: 500 } }
+
+  proxies may be trusted by their IP ranges:
+    - open: {}
+    - serve: { policy: many, trustProxy: [127.0.0.1/32, 10.0.0.0/8, "2001:db8:c::/48"] }
+    - keys:
+        "203.0.113.9, 192.0.2.1": 192.0.2.1
+        "203.0.113.9, 192.0.2.1, 10.0.0.1": 192.0.2.1
+        "192.0.2.1, 2001:db8:c::7, ::ffff:10.0.0.1": 192.0.2.1
+        "192.0.2.1, 2002:a00:1::1": 10.0.0.1 # a tunnel is no proxy
+        "10.0.0.2, 10.0.0.1": 10.0.0.2
+        "": 127.0.0.1
+    - { get: { forwardedFor: "192.0.2.1, unknown" }, expect: { status: 500 } }
+    - serve: { policy: many, trustProxy: [10.0.0.0/8] }
+    - keys: { "192.0.2.1, 10.0.0.1": 127.0.0.1 }
 
   all forms of an address have one key:
     - open: {}

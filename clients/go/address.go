@@ -19,17 +19,24 @@ var (
 	localNAT64 = netip.MustParsePrefix("64:ff9b:1::/48")
 )
 
+// parseAddress drops brackets, a port and a zone. The result is invalid if the text is no IP address.
+func parseAddress(text string) netip.Addr {
+	text = strings.TrimSpace(text)
+	address, _ := netip.ParseAddr(strings.TrimSuffix(strings.TrimPrefix(text, "["), "]"))
+	if withPort, err := netip.ParseAddrPort(text); err == nil {
+		address = withPort.Addr()
+	}
+	return address.WithZone("")
+}
+
 // addressKey returns an IPv4 address, or the prefix of an IPv6 address: one subscriber usually has a whole /64.
 func addressKey(text string, ipv6Prefix int) (string, error) {
-	text = strings.TrimSpace(text)
-	address, err := netip.ParseAddr(strings.TrimSuffix(strings.TrimPrefix(text, "["), "]"))
-	if withPort, portErr := netip.ParseAddrPort(text); portErr == nil {
-		address = withPort.Addr()
-	} else if err != nil {
+	address := parseAddress(text)
+	if !address.IsValid() {
 		return "", mistake("key must come from an IPv4 or IPv6 address, got %.60q; behind a proxy, set TrustProxy; "+
 			"without an IP address, set Key", text)
 	}
-	address = ipv4Inside(address.WithZone(""))
+	address = ipv4Inside(address)
 	if address.Is4() || ipv6Prefix == 128 {
 		return address.String(), nil
 	}

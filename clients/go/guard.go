@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"net/netip"
+	"slices"
 	"strings"
 )
 
@@ -16,10 +18,12 @@ type Guard[R any] struct {
 	Plan   func(R) string // if the policy lacks the plan, its own limits apply, with a warning
 	Limits func(R) []Limit
 	Skip   func(R) bool // a skipped request is not counted
-	// TrustProxy is the number of proxies that append to X-Forwarded-For. Set it only if clients cannot reach the
-	// server directly.
+	// TrustProxy is the number of proxies that append to X-Forwarded-For. Set it only if every request passes all
+	// of them.
 	TrustProxy int
-	IPv6Prefix int // the length of the prefix that counts as one client; default 64
+	// TrustedProxies are the IP ranges of those proxies, in place of their number.
+	TrustedProxies []netip.Prefix
+	IPv6Prefix     int // the length of the prefix that counts as one client; default 64
 	// Denied answers a denial of [Client.Middleware], in place of the default answer. The headers are set, and
 	// [FromContext] has the decision.
 	Denied http.HandlerFunc
@@ -32,6 +36,10 @@ func (g Guard[R]) MustBeValid() {
 		panic(mistake(`Policy must be the name of a policy, got ""`))
 	case g.TrustProxy < 0 || g.TrustProxy > 16:
 		panic(mistake("TrustProxy must be from 0 to 16, got %d", g.TrustProxy))
+	case g.TrustProxy > 0 && len(g.TrustedProxies) > 0:
+		panic(mistake("TrustProxy must be 0 if TrustedProxies is set, got %d", g.TrustProxy))
+	case slices.Contains(g.TrustedProxies, netip.Prefix{}):
+		panic(mistake("TrustedProxies must be IP ranges such as 10.0.0.0/8, got %v", g.TrustedProxies))
 	case g.IPv6Prefix != 0 && (g.IPv6Prefix < 32 || g.IPv6Prefix > 128):
 		panic(mistake("IPv6Prefix must be from 32 to 128, got %d", g.IPv6Prefix))
 	}
@@ -77,13 +85,8 @@ func (g Guard[R]) decide(ctx context.Context, client *Client, r R, peer Peer) (*
 	request := Request{Policy: g.Policy, Key: optional(g.Key, r), Cost: optional(g.Cost, r), Plan: optional(g.Plan, r)}
 	request.Limits = optional(g.Limits, r)
 	if request.Key == "" {
-		if forwarded := strings.Join(peer.ForwardedFor, ","); g.TrustProxy > 0 && forwarded != "" {
-			// Each proxy appends its peer. The client may have written the entries before these.
-			entries := strings.Split(forwarded, ",")
-			peer.Address = entries[max(0, len(entries)-g.TrustProxy)]
-		}
 		var err error
-		if request.Key, err = addressKey(peer.Address, cmp.Or(g.IPv6Prefix, 64)); err != nil {
+		if request.Key, err = addressKey(g.clientAddress(peer), cmp.Or(g.IPv6Prefix, 64)); err != nil {
 			return nil, err
 		}
 	}
@@ -97,6 +100,24 @@ func (g Guard[R]) decide(ctx context.Context, client *Client, r R, peer Peer) (*
 	client.remote.warn("Using the default limits of policy " + g.Policy + " for an unknown plan.")
 	request.Plan = ""
 	return client.decide(ctx, "guard", nil, request)
+}
+
+// clientAddress skips the trusted proxies. Each appends its peer; the client may have written the entries before these.
+func (g Guard[R]) clientAddress(peer Peer) string {
+	forwarded := strings.Join(peer.ForwardedFor, ",")
+	if forwarded == "" {
+		return peer.Address
+	}
+	hops := append(strings.Split(forwarded, ","), peer.Address)
+	at := max(0, len(hops)-1-g.TrustProxy)
+	for ; at > 0; at-- {
+		// Not ipv4Inside: the user of a tunnel may choose that address.
+		address := parseAddress(hops[at]).Unmap()
+		if !slices.ContainsFunc(g.TrustedProxies, func(p netip.Prefix) bool { return p.Contains(address) }) {
+			break
+		}
+	}
+	return hops[at]
 }
 
 func optional[R, T any](option func(R) T, r R) (value T) {

@@ -28,11 +28,11 @@ func (c *Client) Middleware(options MiddlewareOptions) func(http.Handler) http.H
 			peer := Peer{r.RemoteAddr, r.Header.Values("X-Forwarded-For")}
 			err := options.Serve(r.Context(), c, r, peer, func(ctx context.Context, decision Decision) {
 				if decision.Allowed {
-					respond(ctx, w, r, decision.Headers, next)
+					respond(ctx, w, r, decision, next)
 					return
 				}
 				w.Header().Set("Cache-Control", "no-store")
-				respond(ctx, w, r, decision.Headers, options.Denied)
+				respond(ctx, w, r, decision, options.Denied)
 			})
 			if err != nil && r.Context().Err() != nil {
 				http.Error(w, "The request ended before it was allowed.", http.StatusServiceUnavailable)
@@ -43,20 +43,23 @@ func (c *Client) Middleware(options MiddlewareOptions) func(http.Handler) http.H
 	}
 }
 
-func respond(
-	ctx context.Context, w http.ResponseWriter, r *http.Request, headers map[string]string, next http.Handler,
-) {
+func respond(ctx context.Context, w http.ResponseWriter, r *http.Request, decision Decision, next http.Handler) {
 	inner := r.WithContext(ctx)
 	defer copyBack(r, inner)
-	for name, value := range headers {
+	for name, value := range decision.Headers {
 		w.Header().Add(name, value)
+	}
+	if !decision.Allowed {
+		// The denying limit goes first, because some clients read only the first item.
+		slices.Reverse(w.Header().Values("RateLimit"))
+		slices.Reverse(w.Header().Values("RateLimit-Policy"))
 	}
 	var once sync.Once
 	hadInterim := false
 	begin := func() {
 		once.Do(func() {
 			copyBack(r, inner)
-			for name, value := range headers {
+			for name, value := range decision.Headers {
 				// A ReverseProxy clears all headers after an interim response, such as 100 Continue.
 				if hadInterim && !slices.Contains(w.Header().Values(name), value) {
 					w.Header().Add(name, value)

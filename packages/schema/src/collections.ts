@@ -182,6 +182,13 @@ export function oneOrMany<T>(item: Schema<T>, { mayBeEmpty = false } = {}): Sche
   });
 }
 
+/** A single value, or a list whose items are of another kind. */
+export function valueOrList<A, B>(value: Schema<A>, items: Schema<B>): Schema<A | B> {
+  return withRun(v.union([value, items]), (input, report) =>
+    Array.isArray(input) ? parsePart(items, input, report) : parsePart(value, input, report),
+  );
+}
+
 /** A schema that contains itself, such as a tree of rules. */
 export function recursive<T>(get: () => Schema<T>): Schema<T> {
   return v.lazy(get);

@@ -13,6 +13,7 @@ export {
   type Section,
   type SectionOf,
   section,
+  valueOrList,
   variant,
 } from "./collections.ts";
 export {

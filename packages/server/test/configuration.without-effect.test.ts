@@ -140,6 +140,7 @@ for (const [text, environment, warning] of [
     {},
     /^forwardAuth.web.trustedHops has no effect/,
   ],
+  [POLICIES + forwardAuth("ip, trustedHops: [10.0.0.0/8]"), {}, /^$/],
   [POLICIES + forwardAuth("ip, trustedHops: 1"), {}, /^$/],
   [POLICIES, { TIDEGATE_REGION: "eu" }, /^region has no effect/],
   [REDIS + policy("regions: { eu: 1 }"), { TIDEGATE_REGION: "eu" }, /^$/],

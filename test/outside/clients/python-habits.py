@@ -215,6 +215,12 @@ class Tasks(unittest.IsolatedAsyncioTestCase):
         statuses = [(await post(app, "/report", user))[0] for user in (b"ada", b"ada", b"bob", None, None)]
         self.assertEqual(statuses, [200, 429, 200, 200, 429])
 
+    async def test_a_denial_without_our_handler_is_not_cached(self):
+        limit = rate_limit(self.client, policy="api", key=lambda _: "uncached", cost=4)
+        with self.assertRaises(DeniedError) as denied:
+            await anext(limit(Request({"type": "http", "headers": []}), None))
+        self.assertEqual(denied.exception.headers["Cache-Control"], "no-store")
+
     async def test_the_user_of_a_dependency(self):
         client, app = self.client, FastAPI()
 

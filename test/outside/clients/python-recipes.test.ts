@@ -22,6 +22,35 @@ for name in "grace", "":
     print(limit(lambda request: HttpResponse(request.rate_limit.key))(request).text)
 `;
 
+const REST_FRAMEWORK = `
+import django
+from django.conf import settings
+settings.configure(
+    SECRET_KEY="test", ALLOWED_HOSTS=["*"], ROOT_URLCONF=__name__,
+    DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}},
+    INSTALLED_APPS=["django.contrib.auth", "django.contrib.contenttypes", "rest_framework.authtoken"],
+    MIDDLEWARE=[
+        "django.contrib.sessions.middleware.SessionMiddleware",
+        "django.contrib.auth.middleware.AuthenticationMiddleware",
+        "limits.limit",
+    ],
+    REST_FRAMEWORK={"DEFAULT_AUTHENTICATION_CLASSES": ["rest_framework.authentication.TokenAuthentication"]},
+)
+django.setup()
+from django.contrib.auth.models import User
+from django.core.management import call_command
+from django.test import Client
+from django.urls import path
+from rest_framework.authtoken.models import Token
+from rest_framework.decorators import api_view
+from rest_framework.response import Response
+call_command("migrate", verbosity=0)
+urlpatterns = [path("", api_view()(lambda _: Response()))]
+token = Token.objects.create(user=User.objects.create(username="ada"))
+for value in f"Token {token}", "Token wrong", "":
+    print(Client().get("/", headers={"Authorization": value}).wsgi_request.rate_limit.key)
+`;
+
 test("the recipes print their results, and the admin commands still work", () =>
   followPage("docs/recipes/python.md", async (terminal, block) => {
     await terminal.write("tidegate.yaml", block("policies:"));
@@ -34,5 +63,9 @@ test("the recipes print their results, and the admin commands still work", () =>
       await terminal.write("limits.py", own("tidegate_client.django import"));
       await terminal.write("views.py", DJANGO);
       assert.equal(await terminal.run(`${python} views.py`), "grace\n127.0.0.1\n");
+      await terminal.write("api.py", REST_FRAMEWORK);
+      assert.equal(await terminal.run(`${python} api.py`), "127.0.0.1\n".repeat(3));
+      await terminal.write("limits.py", own("tidegate_client.django import") + own("def user_of"));
+      assert.equal(await terminal.run(`${python} api.py`), "ada\n127.0.0.1\n127.0.0.1\n");
     });
   }));

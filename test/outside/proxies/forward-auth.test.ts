@@ -247,6 +247,7 @@ for (const { name, ifDown, ifFrozen } of PROXIES) {
       headers: { "X-Forwarded-For": "192.0.2.1" },
     });
     assert.equal(denied.status, 429, "a client cannot choose its address");
+    assert.equal(denied.headers.get("cache-control"), "no-store");
     assert.match(denied.headers.get("retry-after")!, /^3\d{3}$/);
     assert.match(denied.headers.get("ratelimit")!, /^"visitors";r=0;t=\d+$/);
     assert.match(await denied.text(), name === "nginx" ? /Too Many Requests/ : /quota-exceeded/);
@@ -317,7 +318,8 @@ for (const { name, ifDown, ifFrozen } of PROXIES) {
     const yaml = `${YAML}store: redis://127.0.0.1:${await freePort()}`;
     const tidegate = await startTidegate(context, yaml);
     const url = await startProxy(context, name, tidegate.port);
-    assert.equal((await fetch(url)).status, 200);
+    const allowed = await fetch(url);
+    assert.deepEqual([allowed.status, allowed.headers.get("cache-control")], [200, null]);
     await tidegate.reload(yaml.replace("limits:", "onStoreFailure: deny\n    limits:"));
     const denied = await fetch(url);
     assert.deepEqual([denied.status, denied.headers.has("retry-after")], [503, true]);

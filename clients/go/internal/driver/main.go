@@ -28,8 +28,8 @@ type step struct {
 	URL                                                    []string
 	OnServiceFailure                                       tidegate.FailureMode
 	TimeoutMs, TTLMs, DurationMs                           time.Duration
-	ExpectedClients, Count, Others, TrustProxy, IPv6Prefix int
-	Cost, Used                                             json.RawMessage
+	ExpectedClients, Count, Others, IPv6Prefix             int
+	Cost, Used, TrustProxy                                 json.RawMessage
 	tidegate.ResetOptions
 }
 
@@ -226,13 +226,16 @@ func serve(s step) int {
 		must(0, http.NewResponseController(w).Flush())
 		<-release
 	})
-	limit := client.Middleware(tidegate.MiddlewareOptions{
+	options := tidegate.MiddlewareOptions{
 		Policy:     s.Policy,
 		Cost:       func(*http.Request) tidegate.Cost { return costOf(s.Cost) },
 		Plan:       func(*http.Request) string { return s.Plan },
-		TrustProxy: s.TrustProxy,
 		IPv6Prefix: s.IPv6Prefix,
-	})
+	}
+	if s.TrustProxy != nil && json.Unmarshal(s.TrustProxy, &options.TrustProxy) != nil {
+		must(0, json.Unmarshal(s.TrustProxy, &options.TrustedProxies))
+	}
+	limit := client.Middleware(options)
 	listener := must(net.Listen("tcp", "127.0.0.1:0"))
 	var handler http.Handler = routes
 	if s.Inner != "" {

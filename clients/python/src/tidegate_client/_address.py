@@ -1,20 +1,52 @@
 """Turns the address of a client into its key. One subscriber usually has a whole IPv6 /64."""
 
 import re
-from ipaddress import IPv4Address, IPv6Address, IPv6Network, ip_address
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
 
 from ._decision import TidegateError
 
 WITH_PORT = re.compile(r"\[([^\]]*)\](?::\d{1,5})?|(\d+\.\d+\.\d+\.\d+):\d{1,5}")
 
+Proxies = int | list[IPv4Network | IPv6Network]
 
-def address_key(text: str, ipv6_prefix: int) -> str:
+
+def parse_proxies(value: object) -> Proxies:
+    if type(value) is int and 0 <= value <= 16:
+        return value
+    expected = 'trust_proxy must be a whole number from 0 to 16, or a list of IP ranges such as ["10.0.0.0/8"]'
+    if not (isinstance(value, list | tuple) and value):
+        raise ValueError(f"{expected}, got {value!r}")
+    try:
+        return [ip_network(str(entry)) for entry in value]
+    except ValueError as error:
+        raise ValueError(f"{expected}: {error}") from None
+
+
+def client_address(peer: str, forwarded_for: str, proxies: Proxies) -> str:
+    """Each proxy appends its peer. The client may have written the entries before these."""
+    hops = [*forwarded_for.split(","), peer] if forwarded_for else [peer]
+    if isinstance(proxies, int):
+        return hops[max(0, len(hops) - 1 - proxies)]
+    for hop in reversed(hops):
+        address = parse_address(hop)
+        # Not ipv4_inside: the user of a tunnel may choose that address.
+        address = getattr(address, "ipv4_mapped", None) or address
+        if not any(address in network for network in proxies):
+            return hop
+    return hops[0]
+
+
+def parse_address(text: str) -> IPv4Address | IPv6Address:
     match = WITH_PORT.fullmatch(text.strip())
     try:
-        address = ip_address(((match[1] or match[2] or "") if match else text.strip()).partition("%")[0])
+        return ip_address(((match[1] or match[2] or "") if match else text.strip()).partition("%")[0])
     except ValueError:
         remedy = "behind a proxy, set trust_proxy; without an IP address, pass a key function"
         raise TidegateError(f"key must come from an IPv4 or IPv6 address, got {text[:60]!r}; {remedy}") from None
+
+
+def address_key(text: str, ipv6_prefix: int) -> str:
+    address = parse_address(text)
     if ipv4 := address if isinstance(address, IPv4Address) else ipv4_inside(address):
         return str(ipv4)
     return str(IPv6Network((address, ipv6_prefix), strict=False)).removesuffix("/128")

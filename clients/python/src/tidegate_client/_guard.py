@@ -2,12 +2,12 @@
 
 import json
 import weakref
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from inspect import isawaitable, iscoroutinefunction
 from typing import Any, Generic, Required, TypedDict, TypeVar
 
-from ._address import address_key
+from ._address import address_key, client_address, parse_proxies
 from ._client import Client
 from ._decision import Cost, Decision, Json, Limits, build_body
 from ._fallback import retry_advice
@@ -36,8 +36,8 @@ class Options(TypedDict, Generic[R], total=False):
     plan: Of[R, str | None]
     limits: Of[R, Limits | None]
     skip: Of[R, bool]
-    trust_proxy: int
-    """Number of proxies that append to X-Forwarded-For. Set it only if clients cannot reach the server directly."""
+    trust_proxy: int | Sequence[str]
+    """The proxies that append to X-Forwarded-For: a list of IP ranges, or their number if no request skips one."""
     ipv6_prefix: int
 
 
@@ -49,15 +49,15 @@ class Guard(Generic[R]):
     plan: Of[R, str | None] = lambda _: None
     limits: Of[R, Limits | None] = lambda _: None
     skip: Of[R, bool] = lambda _: False
-    trust_proxy: int = 0
+    trust_proxy: int | Sequence[str] = 0
     ipv6_prefix: int = 64
 
     def __post_init__(self) -> None:
         if not isinstance(self.policy, str):
             raise TypeError(f"policy must be one name, got {self.policy!r}; add a middleware for each policy")
-        for name, least, most in ("trust_proxy", 0, 16), ("ipv6_prefix", 32, 128):
-            if type(value := getattr(self, name)) is not int or not least <= value <= most:
-                raise ValueError(f"{name} must be a whole number from {least} to {most}, got {value!r}")
+        self._proxies = parse_proxies(self.trust_proxy)
+        if type(self.ipv6_prefix) is not int or not 32 <= self.ipv6_prefix <= 128:
+            raise ValueError(f"ipv6_prefix must be a whole number from 32 to 128, got {self.ipv6_prefix!r}")
         for name in *FUNCTIONS, "skip":
             if not (callable(value := getattr(self, name)) or name == "cost"):
                 raise TypeError(f"{name} must be a function of the request, got {value!r}")
@@ -91,11 +91,9 @@ class Guard(Generic[R]):
 
     def _body(self, values: Json, peer: str, forwarded_for: str) -> Json:
         if (key := values.pop("key")) is None:
-            # Each proxy appends its peer. The client may have written the entries before these.
-            trusted = forwarded_for.split(",")[-self.trust_proxy :]
             # Starlette's TestClient has this name in place of an address.
             peer = "127.0.0.1" if peer == "testclient" else peer
-            key = address_key(trusted[0] if self.trust_proxy and forwarded_for else peer, self.ipv6_prefix)
+            key = address_key(client_address(peer, forwarded_for, self._proxies), self.ipv6_prefix)
         return build_body(self.policy, str(key) if type(key) is int else key, values)
 
 

@@ -20,7 +20,8 @@ class DeniedError(HTTPException):
 
     def __init__(self, decision: Decision) -> None:
         assert decision.problem is not None
-        super().__init__(decision.problem["status"], decision.problem["detail"], decision.headers)
+        headers = decision.headers | {"Cache-Control": "no-store"}
+        super().__init__(decision.problem["status"], decision.problem["detail"], headers)
         self.decision = decision
 
 

@@ -19,7 +19,6 @@ export { canonicalKey } from "../options/address-ranges.ts";
 export {
   addressKey,
   DEFAULT_IPV6_PREFIX,
-  forwardedAddress,
   validateIpv6Prefix,
 } from "../options/client-ip.ts";
 export {
@@ -64,6 +63,11 @@ export {
   validateKeyPrefix,
 } from "../options/redis-url.ts";
 export { asTrustAnchors } from "../options/trust-anchors.ts";
+export {
+  forwardedAddress,
+  type TrustedProxies,
+  validateProxyRange,
+} from "../options/trusted-proxies.ts";
 export { groupBy } from "../platform/es2024.ts";
 export type { CompiledPolicy } from "../policy/compile-policy.ts";
 export { compilePolicy, readPolicy } from "../policy/coordination-rules.ts";

@@ -107,7 +107,7 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
       sendStatus(result, next) {
         const metadata = result.metadata?.clone() ?? new Metadata();
         for (const [name, value] of Object.entries(headersOf(call ?? {})))
-          metadata.set(name, value);
+          if (name !== "Cache-Control") metadata.set(name, value);
         exchange.end({ sent: true, code: result.code });
         next({ ...result, metadata });
       },

@@ -2,19 +2,26 @@
 
 import type { ParameterizedContext as Context, Middleware, Next } from "koa";
 import type { Decision } from "../decisions/decision.ts";
-import { clientKey } from "./core/client.ts";
+import { clientKey, forwardedKey } from "./core/client.ts";
 import { denialAnswer } from "./core/denial-page.ts";
 import { type Framework, Guard, headersOf } from "./core/guard.ts";
 import { fingerprintOf, setHeaders, watchExchange } from "./core/node-exchange.ts";
-import { type CommonOptions, HEADER_OPTIONS, type HeaderOptions } from "./core/options.ts";
+import {
+  type CommonOptions,
+  HEADER_OPTIONS,
+  type HeaderOptions,
+  type ProxyOptions,
+} from "./core/options.ts";
 import type { RefundWhen } from "./core/refund-when.ts";
+import { visitOf } from "./core/visit.ts";
 
 export type { KeyFunction } from "./core/options.ts";
 
 /** Options of `rateLimit()`. */
 export interface RateLimitOptions<Name extends string = string>
   extends CommonOptions<Context, Name>,
-    HeaderOptions {
+    HeaderOptions,
+    ProxyOptions {
   /** Sets a status and a body instead of the default 429 or 503, or lets the request proceed by returning `next()`. */
   readonly onDenied?: (ctx: Context, decision: Decision, next: Next) => unknown;
   /** Called once, when the response has been sent or its connection has closed. Return true to refund the request. */
@@ -22,7 +29,7 @@ export interface RateLimitOptions<Name extends string = string>
 }
 
 const KOA: Framework<Context, undefined> = {
-  options: HEADER_OPTIONS,
+  options: [...HEADER_OPTIONS, "trustProxy"],
   clientIp,
   exchange: (ctx) => watchExchange(ctx.req, ctx.res),
   publish(ctx, _response, decision, headers) {
@@ -69,12 +76,14 @@ function restoreHeadersAtEnd(ctx: Context): void {
 
 /**
  * Returns the default key: the client's IPv4 address, or the prefix of its IPv6 address. A key function can use it for
- * anonymous callers. It reads `ctx.ip`, and so follows Koa's options `proxy` and `maxIpsCount`.
+ * anonymous callers. It follows the option `trustProxy`, or else Koa's options `proxy` and `maxIpsCount`.
  * @throws TidegateError INVALID_REQUEST, field "key", if there is no usable address.
  * @example
  * app.use(rateLimit({ limiter, policy: "api", key: (ctx) => `${clientIp(ctx)} ${ctx.method}` }));
  */
 export function clientIp(ctx: Context): string {
+  if (visitOf(ctx)?.settings.trustProxy)
+    return forwardedKey(ctx, ctx.socket.remoteAddress, ctx.headers["x-forwarded-for"]);
   const { proxy, maxIpsCount, proxyIpHeader } = ctx.app;
   return clientKey(ctx, {
     address: ctx.ip,

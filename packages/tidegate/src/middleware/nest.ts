@@ -226,7 +226,6 @@ function createLimit(options: RateLimitOptions): (context: ExecutionContext) => 
     if (typeof verdict === "string") return verdict === "proceed";
     if ((await options.onDenied?.(request, verdict, () => PROCEED)) === PROCEED) return true;
     // No Content-Type: an exception filter may replace the body.
-    response.header("Cache-Control", "no-store");
     const problem = denialProblem(verdict);
     const Exception = wantsPage(request.headers?.accept) ? PageException : HttpException;
     throw Object.assign(new Exception(problem, problem.status), { message: problem.detail });

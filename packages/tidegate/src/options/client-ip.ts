@@ -16,15 +16,6 @@ export function validateIpv6Prefix(field: FieldName, value: unknown): number {
   return validateNumber(field, value, { min: 32, max: 128, whole: true });
 }
 
-/**
- * Returns the client's IP address from X-Forwarded-For, behind this number of proxies. Each proxy appends its peer, so
- * only the last entries can be trusted: the client may have written the others.
- */
-export function forwardedAddress(forwardedFor: string, proxies: number): string {
-  const hops = forwardedFor.split(",");
-  return hops.at(-proxies) ?? hops[0]!;
-}
-
 /** An IPv4 address that is its own key. It needs no parsing and formatting. */
 const IPV4 = /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)\.){3}(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)$/;
 
@@ -46,7 +37,7 @@ export function addressKey(address: string, ipv6Prefix: number): string | undefi
 }
 
 /** Removes ports, brackets and zone ids: "192.0.2.1:80", "[2001:db8::1]:443", "fe80::1%eth0". */
-function bareAddress(address: string): string {
+export function bareAddress(address: string): string {
   const text = address.trim();
   const bracketed = /^\[([^\]]*)\](?::\d{1,5})?$/.exec(text);
   const withPort = bracketed ?? /^(\d+\.\d+\.\d+\.\d+):\d{1,5}$/.exec(text);

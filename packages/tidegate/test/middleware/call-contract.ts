@@ -23,7 +23,7 @@ export interface Reply {
 }
 
 export interface CallOptions extends GuardOptions {
-  readonly trustProxy?: number;
+  readonly trustProxy?: number | string[];
   readonly onError?: (error: unknown) => void;
 }
 
@@ -77,6 +77,16 @@ export function testCalls(name: string, serve: ServeCalls): void {
         assert.equal(await status({ "x-forwarded-for": "192.0.2.1, 2001:db8:1:2::3" }), expected);
       }
       assert.equal(await remaining(limiter, "api", "2001:db8:1::/48"), 1);
+    });
+
+    it("trusts proxies by their IP ranges", async (t) => {
+      const { status, limiter } = await start(t, {
+        key: {},
+        trustProxy: ["127.0.0.1", "10.0.0.0/8"],
+      });
+      for (const hops of ["203.0.113.9, 192.0.2.1", "192.0.2.1, 10.0.0.1"])
+        await status({ "x-forwarded-for": hops });
+      assert.equal(await remaining(limiter, "login", "192.0.2.1"), 0);
     });
 
     it("ignores X-Forwarded-For by default, and warns", async (t) => {

@@ -56,6 +56,16 @@ export function describeAddresses(serve: Serve, adapter: MiddlewareAdapter): voi
     assert.deepEqual(warnings, []);
   });
 
+  it("trusts only the proxies in a list of IP ranges", { skip: adapter.hidesAddress }, async () => {
+    const guards = [{ limiter: createSetup().limiter, policy: "api", onWarning() {} }];
+    const server = await serve({ guards, trustProxy: ["127.0.0.1", "10.0.0.0/8", "2001:db8::7"] });
+    for (const cdn of ["", ", 10.0.0.1", ", 2001:db8::7, ::ffff:10.0.0.1"])
+      assert.equal(await keyOf(server, `198.51.100.1, 203.0.113.7${cdn}`), "203.0.113.7");
+    assert.equal(await keyOf(server, "198.51.100.1, 2002:a00:1::1"), "10.0.0.1");
+    const direct = await serve({ guards, trustProxy: ["10.0.0.0/8"] });
+    assert.equal(await keyOf(direct, "198.51.100.1, 10.0.0.1"), "127.0.0.1");
+  });
+
   it("uses the option ipv6Prefix", async () => {
     const { limiter } = createSetup();
     const server = await serve({

@@ -70,6 +70,7 @@ export function describeOptions(serve: Serve): void {
     assert.equal((await get(server)).status, 200);
     const response = await get(server);
     assert.equal(response.status, 418);
+    assert.equal(response.headers.get("cache-control"), "no-store");
     assert.equal(response.headers.get("retry-after"), "60");
     assert.equal(await response.text(), "login");
     assert.equal(server.handled(), 1);

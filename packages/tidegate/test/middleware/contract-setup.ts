@@ -65,8 +65,8 @@ export interface ServerOptions {
   readonly guards: readonly GuardOptions[];
   /** Returns the status of the response, at once or later. Errors go to the error handler. Default: 200 at once. */
   readonly answer?: (request: SeenRequest) => number | Promise<number>;
-  /** Proxies that the framework trusts: none, that many, or anyone. */
-  readonly trustProxy?: boolean | number;
+  /** Proxies that the framework trusts: none, that many, these IP ranges, or anyone. */
+  readonly trustProxy?: boolean | number | string[];
 }
 
 /** A running server. Its error handler answers 500 with {"code", "field", "message"}. */

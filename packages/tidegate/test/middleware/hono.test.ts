@@ -25,7 +25,12 @@ testMiddleware({
   serve({ guards, answer, trustProxy }) {
     const app = new Hono().onError((error, c) => c.json(errorBody(error), 500));
     for (const guard of guards)
-      app.use(rateLimit({ ...optionsOf(guard), trustProxy: Number(trustProxy) }));
+      app.use(
+        rateLimit({
+          ...optionsOf(guard),
+          trustProxy: Array.isArray(trustProxy) ? trustProxy : Number(trustProxy),
+        }),
+      );
     app.all("*", async (c) =>
       Response.json(c.var.rateLimit ?? null, { status: await answer(seenInWeb(c.req.raw)) }),
     );

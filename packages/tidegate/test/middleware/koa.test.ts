@@ -23,7 +23,8 @@ testMiddleware({
     app.use((ctx, next) =>
       next().catch((error) => Object.assign(ctx, { status: 500, body: errorBody(error) })),
     );
-    for (const guard of guards) app.use(rateLimit(optionsOf(guard)));
+    const ranges = Array.isArray(trustProxy) && { trustProxy };
+    for (const guard of guards) app.use(rateLimit({ ...optionsOf(guard), ...ranges }));
     app.use(async (ctx) => {
       ctx.status = await answer(seenInNode(ctx));
       ctx.body = JSON.stringify(ctx.state.rateLimit ?? null);

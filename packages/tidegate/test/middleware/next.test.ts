@@ -23,6 +23,25 @@ test("clientIp returns the key of a route handler from the headers alone", async
   assert.equal(clientIp(request, { trustProxy: 2 }), "192.0.2.1");
 });
 
+test("IP ranges trust a hidden peer, but not one that has disconnected", async () => {
+  const trustProxy = ["2001:db8:1:2::7"];
+  const route = withRateLimit((request, _server: object) => new Response(clientIp(request)), {
+    limiter,
+    policy: "api",
+    trustProxy,
+    onWarning() {},
+  });
+  const request = new Request("http://shop.example", { headers });
+  assert.equal(clientIp(headers, { trustProxy }), "192.0.2.1");
+  assert.equal(await (await route(request, { params: {} })).text(), "192.0.2.1");
+  await assert.rejects(route(request, { incoming: { socket: {} } }), { field: "key" });
+  for (const wrong of [[], ["loopback"], ["10.0.0.1/8"], [1], "10.0.0.0/8", 17])
+    assert.throws(
+      () => clientIp(headers, { trustProxy: wrong as never }),
+      /trustProxy.*10.0.0.0\/8/,
+    );
+});
+
 test("a wrong call names the right one", () => {
   const remedy = /write clientIp\(await headers\(\), { trustProxy: 1 }\)/;
   assert.throws(() => clientIp(headers as never), remedy);

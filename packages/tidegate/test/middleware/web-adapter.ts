@@ -18,7 +18,11 @@ export function createHandler(
   { guards, answer, trustProxy }: Required<ServerOptions>,
 ): Handler {
   const handler = guards.reduceRight<Handler>(
-    (inner, guard) => wrap(inner, { ...optionsOf(guard), trustProxy: Number(trustProxy) }),
+    (inner, guard) =>
+      wrap(inner, {
+        ...optionsOf(guard),
+        trustProxy: Array.isArray(trustProxy) ? trustProxy : Number(trustProxy),
+      }),
     async (request) =>
       Response.json(decisionOf(request) ?? null, { status: await answer(seenInWeb(request)) }),
   );

@@ -12,7 +12,7 @@ export const forwardAuthFrontend: Frontend<typeof forwardAuthSchema> = {
   check(settings, loading) {
     for (const [name, { policy, key, trustedHops }] of Object.entries(settings.forwardAuth)) {
       requirePolicy(settings, ["forwardAuth", name, "policy"], policy, loading);
-      if (trustedHops > 0 && key.every((part) => part === "path" || part === "method"))
+      if (trustedHops !== 0 && key.every((part) => part === "path" || part === "method"))
         loading.unused.push(
           `forwardAuth.${name}.trustedHops has no effect, because the key has no ip`,
         );

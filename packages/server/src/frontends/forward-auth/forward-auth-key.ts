@@ -3,7 +3,12 @@
 import type { IncomingHttpHeaders } from "node:http";
 import { posix } from "node:path";
 import { unescape as percentDecode } from "node:querystring";
-import { addressKey, DEFAULT_IPV6_PREFIX, forwardedAddress } from "tidegate/internal/options";
+import {
+  addressKey,
+  DEFAULT_IPV6_PREFIX,
+  forwardedAddress,
+  type TrustedProxies,
+} from "tidegate/internal/options";
 import { ProblemError } from "../../base/problem.ts";
 import { escapePart, joinParts, type KeyPart } from "../key-forms.ts";
 import type { ForwardAuthEndpoint } from "./forward-auth-settings.ts";
@@ -19,7 +24,11 @@ export function forwardAuthKey(
   return joinParts(key.map((part) => escapedPart(part, headers, trustedHops)));
 }
 
-function escapedPart(part: KeyPart, headers: IncomingHttpHeaders, trustedHops: number): string {
+function escapedPart(
+  part: KeyPart,
+  headers: IncomingHttpHeaders,
+  trustedHops: TrustedProxies,
+): string {
   if (part === "ip") return clientIp(headers, trustedHops);
   if (part === "path") return escapePart(normalPath(required(headers, "x-forwarded-uri")));
   if (part === "method") return escapePart(required(headers, "x-forwarded-method").toUpperCase());
@@ -28,9 +37,10 @@ function escapedPart(part: KeyPart, headers: IncomingHttpHeaders, trustedHops: n
   return value ? escapePart(value) : `|${clientIp(headers, trustedHops)}`;
 }
 
-/** The result needs no escapes. `trustedHops` counts the proxies in front of the one that asks the endpoint. */
-function clientIp(headers: IncomingHttpHeaders, trustedHops: number): string {
-  const address = forwardedAddress(required(headers, "x-forwarded-for"), trustedHops + 1);
+/** The result needs no escapes. `trustedHops` are the proxies in front of the one that asks the endpoint. */
+function clientIp(headers: IncomingHttpHeaders, trustedHops: TrustedProxies): string {
+  const proxies = typeof trustedHops === "number" ? trustedHops + 1 : trustedHops;
+  const address = forwardedAddress(required(headers, "x-forwarded-for"), proxies);
   return addressKey(address, DEFAULT_IPV6_PREFIX) ?? "unknown";
 }
 

@@ -1,15 +1,18 @@
 // The section `forwardAuth`. Each endpoint is a URL that a proxy asks before it passes a request on.
 
-import { MAX_UNITS } from "tidegate/internal/options";
+import { MAX_UNITS, validateProxyRange } from "tidegate/internal/options";
 import {
+  checkedText,
   convert,
   described,
+  list,
   named,
   type OutputOf,
   oneOrMany,
   optional,
   section,
   text,
+  valueOrList,
   whole,
 } from "tidegate-schema";
 import { policyReference } from "../../node/policy-settings.ts";
@@ -31,6 +34,8 @@ const key = convert(oneOrMany(keyPart), (parts): readonly KeyPart[] => [
   ...new Set(parts.map((part) => part.toLowerCase() as KeyPart)),
 ]);
 
+const ranges = list(checkedText(validateProxyRange), "a list of at least one IP range", { min: 1 });
+
 const endpoint = section(
   {
     policy: described(policyReference, "the policy that decides"),
@@ -47,10 +52,10 @@ const endpoint = section(
     deniedStatus: optional(whole(400, 599), {
       description: "status of a denial instead of 429, for a proxy that passes on only some",
     }),
-    trustedHops: optional(whole(0, 16), {
+    trustedHops: optional(valueOrList(whole(0, 16), ranges), {
       default: 0,
       description:
-        "number of IP addresses at the end of X-Forwarded-For that belong to load balancers",
+        "the load balancers at the end of X-Forwarded-For: their number, or a list of IP ranges",
     }),
   },
   EXAMPLE,

@@ -126,7 +126,10 @@ test("trap 40: a denial that no wait helps has no short reset, and tells the cli
   for (const denied of ["user=bot", override(0), costing("user=ann", 4)]) {
     const { statuses, responseHeadersToAdd } = await call(requestOf(denied));
     assert.deepEqual(statuses[0]!.durationUntilReset, { seconds: 20 * 86_400 });
-    assert.deepEqual(responseHeadersToAdd, [{ key: "X-Should-Retry", value: "false" }]);
+    assert.deepEqual(responseHeadersToAdd, [
+      { key: "X-Should-Retry", value: "false" },
+      { key: "Cache-Control", value: "no-store" },
+    ]);
   }
 });
 

@@ -68,6 +68,8 @@ const KEYS: readonly (readonly [Partial<ForwardAuthEndpoint>, Record<string, str
   [{}, { "x-forwarded-for": "2001:db8::1" }, "2001:db8::/64"],
   [{}, { "x-forwarded-for": "unix:" }, "unknown"],
   [{ trustedHops: 1 }, { "x-forwarded-for": "10.0.0.1, 10.0.0.2, 10.0.0.3" }, "10.0.0.2"],
+  [{ trustedHops: ["10.0.0.0/8"] }, { "x-forwarded-for": "192.0.2.7, 192.0.2.8" }, "192.0.2.8"],
+  [{ trustedHops: ["10.0.0.0/8"] }, { "x-forwarded-for": "192.0.2.7, 10.0.0.3:80" }, "192.0.2.7"],
   [{ trustedHops: 1 }, {}, "192.0.2.1"],
   [{ key: ["header:a"] }, {}, "|192.0.2.1"],
   [{ key: ["header:a"] }, { a: "|192.0.2.1" }, "%7C192.0.2.1"],

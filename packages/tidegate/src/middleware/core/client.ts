@@ -1,13 +1,14 @@
 // The client's IP address as a key. Proxy settings that make addresses useless as keys are reported.
 
-import {
-  addressKey,
-  DEFAULT_IPV6_PREFIX,
-  forwardedAddress,
-  validateIpv6Prefix,
-} from "../../options/client-ip.ts";
-import { optionError, validateNumber, validateOptions } from "../../options/options.ts";
+import { addressKey, DEFAULT_IPV6_PREFIX, validateIpv6Prefix } from "../../options/client-ip.ts";
+import { optionError, validateOptions } from "../../options/options.ts";
 import { invalid, show } from "../../options/problem.ts";
+import {
+  forwardedAddress,
+  isProxy,
+  type TrustedProxies,
+  validateTrustProxy,
+} from "../../options/trusted-proxies.ts";
 import { emitWarning } from "../../runtime/warnings.ts";
 import { reportOnce } from "./misuse.ts";
 import { visitOf } from "./visit.ts";
@@ -56,7 +57,7 @@ export function clientKey(request: object, client: Client): string {
 /** Returns the key for a client without a middleware, from the headers of its request alone. */
 export function headersKey(
   headers: Pick<Headers, "get">,
-  options: { readonly trustProxy?: number; readonly ipv6Prefix?: number } = {},
+  options: { readonly trustProxy?: TrustedProxies; readonly ipv6Prefix?: number } = {},
 ): string {
   const remedy = "behind one proxy, write clientIp(await headers(), { trustProxy: 1 })";
   if (typeof headers?.get !== "function")
@@ -66,12 +67,12 @@ export function headersKey(
   if (!trustProxy)
     throw optionError(
       "trustProxy",
-      "the number of proxies in front of your application",
+      "the number or the IP ranges of the proxies in front of your application",
       trustProxy,
       remedy,
     );
-  validateNumber("trustProxy", trustProxy, { min: 1, max: 16, whole: true });
-  const address = forwardedAddress(headers.get("x-forwarded-for") ?? "", trustProxy);
+  const proxies = validateTrustProxy(trustProxy);
+  const address = forwardedAddress(headers.get("x-forwarded-for") ?? "", proxies);
   const key = addressKey(address, validateIpv6Prefix("ipv6Prefix", ipv6Prefix));
   if (key !== undefined) return key;
   const wrong = "must come from an IP address in X-Forwarded-For";
@@ -81,13 +82,24 @@ export function headersKey(
   );
 }
 
-/** Like `clientKey`, by the option `trustProxy`. */
-export function forwardedKey(request: object, peer: unknown, forwardedFor: unknown): string {
+/**
+ * Like `clientKey`, by the option `trustProxy`.
+ * @param hidesPeer whether the runtime never reveals the peer, which is then taken for a proxy. A missing `peer` is
+ * not enough, because a client can cause that by closing its connection.
+ */
+export function forwardedKey(
+  request: object,
+  peer: unknown,
+  forwardedFor: unknown,
+  hidesPeer = false,
+): string {
   const proxies = visitOf(request)?.settings.trustProxy ?? 0;
+  const isTrusted =
+    typeof proxies === "number" ? proxies > 0 : hidesPeer || isProxy(String(peer), proxies);
   return clientKey(request, {
-    address: proxies > 0 && forwardedFor ? forwardedAddress(String(forwardedFor), proxies) : peer,
+    address: isTrusted && forwardedFor ? forwardedAddress(String(forwardedFor), proxies) : peer,
     trustsAll: false,
-    ignoresProxy: proxies === 0 && Boolean(forwardedFor),
-    example: "trustProxy: 1",
+    ignoresProxy: !isTrusted && Boolean(forwardedFor),
+    example: typeof proxies === "number" ? "trustProxy: 1" : 'trustProxy: ["10.0.0.0/8"]',
   });
 }

@@ -37,6 +37,8 @@ export function combineHeaders(answers: readonly DecisionHeaders[]): RateLimitHe
     Object.assign({}, ...some.toSorted((a, b) => room(b) - room(a)).map(({ headers }) => headers));
   const lists = answers.filter(({ headers }) => headers.RateLimit?.startsWith('"'));
   if (lists.length === 0) return tightest(answers);
+  // Some clients, such as huggingface_hub, read only the first item.
+  lists.sort((a, b) => Number(a.decision.allowed) - Number(b.decision.allowed));
   const byName = groupBy(lists, ({ decision }) => decision.limitName);
   return {
     ...tightest(answers),

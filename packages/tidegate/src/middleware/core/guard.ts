@@ -311,10 +311,12 @@ function formatHeaders(
   description: PolicyDescription,
   decision: Decision,
 ): RateLimitHeaders {
-  const headers =
+  const quota =
     version === undefined
       ? retryHeaders(decision, description)
       : rateLimitHeaders(decision, description, version);
+  // Also for the response of `onDenied`: a cache would serve one caller's denial to everybody.
+  const headers = decision.allowed ? quota : { ...quota, "Cache-Control": "no-store" };
   if (!legacyHeaders) return headers;
   const all = { ...headers, ...rateLimitHeaders(decision, description, "legacy") };
   const seconds = all["X-RateLimit-Reset"];

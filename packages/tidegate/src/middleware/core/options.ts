@@ -3,8 +3,9 @@
 import type { Limit } from "../../algorithms/algorithms.ts";
 import type { Cost, Limiter } from "../../limiter.ts";
 import { DEFAULT_IPV6_PREFIX, validateIpv6Prefix } from "../../options/client-ip.ts";
-import { MAX_UNITS, optionError, validateNumber, validateOptions } from "../../options/options.ts";
+import { MAX_UNITS, optionError, validateOptions } from "../../options/options.ts";
 import { type FieldName, show } from "../../options/problem.ts";
+import { type TrustedProxies, validateTrustProxy } from "../../options/trusted-proxies.ts";
 import { MAX_LIST_REQUESTS, validateCost } from "../../policy/request.ts";
 import { emitWarning, type Warning } from "../../runtime/warnings.ts";
 import { type ByPolicy, isTable, PER_POLICY } from "./per-policy.ts";
@@ -66,13 +67,13 @@ export interface HeaderOptions {
 
 export const HEADER_OPTIONS = ["headers", "legacyHeaders"];
 
-/** Option of the middlewares whose framework has no setting for proxies. */
+/** Option of the middlewares whose framework has no setting for the IP ranges of proxies. */
 export interface ProxyOptions {
   /**
-   * Number of proxies in front of the application that append to X-Forwarded-For, 0 to 16. Default 0: the header is
-   * ignored. Set it only if clients cannot reach the application directly.
+   * The proxies that append to X-Forwarded-For: their IP addresses and ranges, such as `["10.0.0.0/8"]`, or their
+   * number, 0 to 16. Default 0: the header is ignored. Use a number only if every request passes all of them.
    */
-  readonly trustProxy?: number;
+  readonly trustProxy?: TrustedProxies;
 }
 
 /** The options as the shared code reads them. Only the file of each framework calls its callbacks. */
@@ -85,7 +86,7 @@ export interface MiddlewareSettings {
   readonly version: HeaderVersion | undefined;
   readonly legacyHeaders: boolean | "unix-time";
   readonly ipv6Prefix: number;
-  readonly trustProxy: number;
+  readonly trustProxy: TrustedProxies;
   readonly warn: (warning: Warning) => void;
 }
 
@@ -129,7 +130,7 @@ export function validateSettings(
     version: version === true ? HEADER_VERSIONS.at(-1) : version || undefined,
     legacyHeaders: validateSwitch("legacyHeaders", options.legacyHeaders, ["unix-time"]),
     ipv6Prefix: validateIpv6Prefix("ipv6Prefix", options.ipv6Prefix ?? DEFAULT_IPV6_PREFIX),
-    trustProxy: validateNumber("trustProxy", trustProxy, { min: 0, max: 16, whole: true }),
+    trustProxy: validateTrustProxy(trustProxy),
     warn: options.onWarning ?? emitWarning,
   };
 }

@@ -206,7 +206,8 @@ export function webKey(visitor: object, { request, server, ip }: WebClient): str
     known?.incoming?.socket?.remoteAddress ??
     known?.remoteAddr?.hostname ??
     known?.requestIP?.(request)?.address;
-  return forwardedKey(visitor, peer, forwardedFor);
+  const hidesPeer = !(known?.incoming ?? known?.remoteAddr ?? known?.requestIP);
+  return forwardedKey(visitor, peer, forwardedFor, hidesPeer);
 }
 
 /** Creates the default answer to a denied request. */

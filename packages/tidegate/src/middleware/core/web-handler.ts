@@ -102,8 +102,8 @@ export function clientIp(request: Request): string;
 export function clientIp(
   source: Request | Pick<Headers, "get">,
   options: {
-    /** Number of proxies in front of the application that append to X-Forwarded-For, 1 to 16. */
-    readonly trustProxy: number;
+    /** The proxies that append to X-Forwarded-For: their number, 1 to 16, or their IP addresses and ranges. */
+    readonly trustProxy: number | readonly string[];
     /** Length of the IPv6 prefix that counts as one client. Default 64. */
     readonly ipv6Prefix?: number;
   },

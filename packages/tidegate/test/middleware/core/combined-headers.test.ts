@@ -28,10 +28,10 @@ function answer(limitName: string, remaining: number, allowed = true) {
   return { decision, headers: allowed ? headers : { ...headers, "Retry-After": "1" } };
 }
 
-it("lists each policy once, in order", () => {
+it("lists each policy once, the denying one first", () => {
   assert.deepEqual(combineHeaders([answer("a", 5), answer("b", 3, false)]), {
-    "RateLimit-Policy": '"a";q=9;w=1, "b";q=9;w=1',
-    RateLimit: '"a";r=5;t=1, "b";r=3;t=1',
+    "RateLimit-Policy": '"b";q=9;w=1, "a";q=9;w=1',
+    RateLimit: '"b";r=3;t=1, "a";r=5;t=1',
     "Retry-After": "1",
   });
 });

@@ -1,0 +1,50 @@
+// Finds the client in X-Forwarded-For. Each proxy appends its peer, so only the last entries can be trusted: the client
+// may have written the others.
+
+import { AddressRanges, isAddressRange } from "./address-ranges.ts";
+import { bareAddress } from "./client-ip.ts";
+import { optionError } from "./options.ts";
+import type { FieldName } from "./problem.ts";
+
+/** The number of proxies, or their IP addresses and ranges. */
+export type TrustedProxies = number | readonly string[];
+
+/** @throws TidegateError INVALID_OPTION, field "trustProxy". */
+export function validateTrustProxy(value: TrustedProxies): TrustedProxies {
+  if (Array.isArray(value) && value.length > 0)
+    return value.map((range, index) => validateProxyRange(["trustProxy", index], range));
+  if (typeof value === "number" && Number.isInteger(value) && value >= 0 && value <= 16)
+    return value;
+  const expected = 'a whole number from 0 to 16, or a list of IP ranges such as ["10.0.0.0/8"]';
+  throw optionError("trustProxy", expected, value);
+}
+
+/** @throws TidegateError INVALID_OPTION with `field`, unless the value is an IP address or range. */
+export function validateProxyRange(field: FieldName, value: unknown): string {
+  if (typeof value === "string" && isAddressRange(field, asRange(value))) return value;
+  throw optionError(field, 'an IP address or range such as "10.0.0.0/8"', value);
+}
+
+/** Returns the client's IP address from the X-Forwarded-For of a trusted peer. A number includes that peer. */
+export function forwardedAddress(forwardedFor: string, proxies: TrustedProxies): string {
+  const hops = forwardedFor.split(",");
+  if (typeof proxies === "number") return hops.at(-proxies) ?? hops[0]!;
+  return hops.findLast((hop) => !isProxy(hop, proxies)) ?? hops[0]!;
+}
+
+const rangesByList = new WeakMap<readonly string[], AddressRanges<true>>();
+
+export function isProxy(address: string, proxies: readonly string[]): boolean {
+  let ranges = rangesByList.get(proxies);
+  if (ranges === undefined) {
+    ranges = new AddressRanges();
+    for (const range of proxies) ranges.set(range, true);
+    rangesByList.set(proxies, ranges);
+  }
+  // Only a mapped address counts as IPv4. The user of a tunnel may choose the IPv4 address inside the other forms.
+  return ranges.find(asRange(bareAddress(address).replace(/^::ffff:(?=\d+\.)/i, ""))) ?? false;
+}
+
+function asRange(text: string): string {
+  return text.includes(":") && !text.includes("/") ? `${text}/128` : text;
+}
