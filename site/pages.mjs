@@ -1,5 +1,5 @@
 // Copies the pages for the generator: the landing page, and the pages for users that its links lead to. The pages are
-// written to be read in the repository, so they also link to decisions, measurements and source files. These are no
+// written to be read in the repository, so they also link to designs, measurements and source files. These are no
 // pages of the site: their links lead to the repository. If its address is unknown, they lead to a plain copy. A link
 // such as [`Telemetry`](…/telemetry.ts), from an export to its source file, leads to the reference.
 
@@ -24,7 +24,7 @@ const PLACES = {
   "docs/reference.md": "reference/index.md",
 };
 const PAGE =
-  /^(docs\/(?!contributing|decisions|measurements).*|site\/landing|SECURITY|CHANGELOG)\.md$/;
+  /^(docs\/(?!contributing|design|measurements).*|site\/landing|SECURITY|CHANGELOG)\.md$/;
 const TABS = /<!-- tabs -->\n(.*?)<!-- end of the tabs -->/gs;
 /** Rspress indexes a page as MDX if it can, and then skips all text inside HTML. MDX has no such comments. */
 const NO_MDX = "\n<!-- Markdown -->\n";

@@ -10,7 +10,7 @@ const LIBRARY = "packages/tidegate";
 const COPY = `${LIBRARY}/dist`;
 
 /** The pages for contributors would be a fifth of the package's files. */
-const isCopied = (path) => /^docs\/(?!contributing|decisions)/.test(path);
+const isCopied = (path) => /^docs\/(?!contributing|design)/.test(path);
 
 const read = (path) => readFileSync(join(root, path), "utf8");
 

@@ -62,7 +62,7 @@ const isLoadedLater = (id) =>
   !/^(tidegate|commander$|js-yaml$|pino$|valibot$)/.test(id) &&
   Object.keys(manifest.dependencies).some((name) => `${id}/`.startsWith(`${name}/`));
 
-/** Most of the time to start went into finding and loading modules. docs/decisions/0055-large-files-and-the-start.md */
+/** Most of the time to start went into finding and loading modules. */
 const command = {
   ...service,
   entry: [

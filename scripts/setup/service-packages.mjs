@@ -1,5 +1,5 @@
-// The part of package-lock.json that the service runs on. docs/decisions/0042-first-start.md says why npm cannot
-// select it.
+// The part of package-lock.json that the service runs on. npm cannot select it, because it follows the optional
+// peers of the library, which the benchmarks and examples depend on.
 
 import { posix } from "node:path";
 import { install, isInstalled, readLock, root } from "./packages.mjs";

@@ -33,7 +33,7 @@ export function entryPointProblems(manifest: Manifest, files: readonly string[])
       return [`${subpath} names ${source || "no source"}, which is not there`];
     if (typeof target === "string") return [];
     const built = source.replace(/^\.\/src\/(.*)\.ts$/, "$1");
-    // docs/decisions/0116-asking-less-of-the-application.md
+    // docs/design/library.md
     const webpack = manifest.peerDependencies?.ioredis && { node: `./dist/cjs/${built}.js` };
     const esm = `./dist/${built}.js`;
     // Node and bundlers take the ES module also for require(), so that an application has one copy of the package.

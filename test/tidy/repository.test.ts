@@ -90,11 +90,11 @@ holds("commands and files quoted in documents exist", documents, (_path, text) =
 );
 holds("lines of prose are short", documents, (_path, text) => columnProblems(text));
 
-test("the index of decisions lists each one by its title", () => {
+test("the index of design notes lists each one by its title", () => {
   const expected = documents
-    .filter((path) => /^docs\/decisions\/\d/.test(path))
+    .filter((path) => /^docs\/design\/[a-z]/.test(path))
     .map((path) => `- [${/^# (.*)/.exec(read(path))?.[1]}](${basename(path)})`);
-  const lines = read("docs/decisions/README.md").split("\n");
+  const lines = read("docs/design/README.md").split("\n");
   const missing = expected.filter((line) => !lines.includes(line));
   assert.deepEqual(missing, []);
 });

@@ -86,7 +86,7 @@ test("actionlint and shellcheck accept the workflows", async () => {
 
 test("one command sets the version everywhere, dates the changelog, commits and tags", async () => {
   assert.equal(await shell("git status --short; git -C ../origin tag"), `v${NEXT}\n`);
-  const past = "':!CHANGELOG.md' ':!findings' ':!docs/decisions' ':!docs/measurements'";
+  const past = "':!CHANGELOG.md' ':!findings' ':!docs/design' ':!docs/measurements'";
   // Lock files have other packages of the same version. The next test installs from ours.
   const left = `git grep -I -E '(^|[^0-9.^])${FORMER.replaceAll(".", "[.]")}([^0-9]|$)'`;
   assert.equal(await shell(`${left} -- ${past} ':!*package-lock.json' ':!*.test.ts' || true`), "");

@@ -174,7 +174,7 @@ test("the browser builds no index, and the one of the build has only pages for u
   assert.deepEqual(globSync(`${HTML}/static/search_index*`, { cwd: ROOT }), []);
   const { sections } = JSON.parse(read("site/dist/search-index.json"));
   const pages = sections.map(({ page }: { page: string }) => page).join();
-  assert.doesNotMatch(pages, /decisions|measurements|changelog/);
+  assert.doesNotMatch(pages, /design|measurements|changelog/);
   assert.deepEqual(globSync(`${HTML}/{contributing,decisions,measurements}`, { cwd: ROOT }), []);
 });
 

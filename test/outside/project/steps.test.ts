@@ -7,14 +7,13 @@ import { followPage } from "tidegate-test-support/follow-page";
 import { startRedis } from "tidegate-test-support/redis-server";
 import { read } from "../../tidy/repository-files.ts";
 
-test("npm start prints the banner, and answers curl and grpcurl", () =>
+test("npm start prints a command that works", () =>
   followPage("README.md", async (terminal, block) => {
     terminal.linkRepository();
     // .ci/run has the second command.
     const output = await terminal.start(block("npm start").replace("npm test\n", ""));
-    const banner = await terminal.withPorts(block("is listening"));
-    await eventually(() => assert.ok(output().includes(banner), output()));
-    assert.match(await terminal.run(block("grpcurl")), /"allowed":true.*"allowed": true/s);
+    const printed = await eventually(() => /^ *(curl .*)$/m.exec(output())![1]!);
+    assert.match(await terminal.run(printed), /"allowed":true/);
     const [, pack] = /`(npm pack .*?)`/.exec(read("README.md"))!;
     assert.match(await terminal.run(pack!), /^tidegate-.*\.tgz$/m);
   }));

@@ -9,7 +9,7 @@ test("docs/README.md lists every page", () => {
     ([, page]) => `docs/${page}`,
   );
   const pages = allFiles().filter((path) =>
-    /^docs\/(?!contributing|decisions|measurements|README).*\.md$/.test(path),
+    /^docs\/(?!contributing|design|measurements|README).*\.md$/.test(path),
   );
   assert.deepEqual(
     pages.filter((page) => !listed.includes(page)),

@@ -1,4 +1,4 @@
-// Keeps a log of changes from reaching the Redis of another deployment: docs/decisions/0118-one-log-one-deployment.md.
+// Keeps a log of changes from reaching the Redis of another deployment: docs/design/changes.md.
 
 import { toMs } from "../base/dates.ts";
 import type { LogPage } from "../cluster/cluster.ts";

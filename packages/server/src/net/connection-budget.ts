@@ -1,5 +1,5 @@
 // One memory budget for the connections of all ports. If it is full, a new connection is still accepted, and the least
-// deserving one is cut. See docs/decisions/0036-one-budget-for-all-connections.md.
+// deserving one is cut. See docs/design/protocols.md.
 
 import type { Server, Socket } from "node:net";
 import { Server as TlsServer } from "node:tls";

@@ -4,7 +4,7 @@
 // Example: a key has used 80 of 100 a day. Under 150 a day, it has 70 left. Under 50 an hour, it has all 50, and the 80
 // become an absent count, which applies again if a daily limit returns before midnight.
 //
-// Reasons: docs/decisions/0129-one-rule-for-changed-limits.md. Lua twin: lua/changed-limits.lua.
+// Reasons: docs/design/changed-limits.md. Lua twin: lua/changed-limits.lua.
 
 import { moveCalendarWindow, movedMark } from "./calendar-window/arithmetic.ts";
 import { type CompiledLimit, isBucket, isPermits, raise } from "./dispatch.ts";

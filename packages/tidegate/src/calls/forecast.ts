@@ -1,5 +1,5 @@
 // Finds the jobs of a wait queue whose turn lies beyond their `maxWait`. The forecast is a lower bound, provided that
-// the jobs ahead run and spend their cost. See docs/decisions/0137-a-forecast-for-waiting-jobs.md.
+// the jobs ahead run and spend their cost. See docs/design/waiting.md.
 
 import { type Decision, isCounted } from "../decisions/decision.ts";
 import type { CallPart } from "../ports/store.ts";

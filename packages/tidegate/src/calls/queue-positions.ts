@@ -1,5 +1,5 @@
 // Turns across processes: when the head of a queue asks the limiter again, and for how long the store keeps its
-// position meanwhile. See docs/decisions/0081-turns-across-processes.md.
+// position meanwhile. See docs/design/waiting.md.
 
 import type { Decision } from "../decisions/decision.ts";
 import { MAX_WAIT_MS } from "../options/duration.ts";

@@ -1,5 +1,5 @@
 // The crossings of a policy's `thresholds`. They need no state: a store returns the levels of a key before and after
-// each atomic step. See docs/decisions/0082-thresholds.md.
+// each atomic step. See docs/design/algorithms.md.
 
 import { windowEnd, windowStart } from "../algorithms/dispatch.ts";
 import { startOf } from "../algorithms/holds.ts";

@@ -1,4 +1,4 @@
-// Overrides and edits follow a limit whose id changes: see design decision 130. They are saved with the
+// Overrides and edits follow a limit whose id changes: see docs/design/changed-limits.md. They are saved with the
 // ids that their policy had, so a node that starts later finds the same limit as one that saw the change.
 
 import type { Limit } from "../algorithms/algorithms.ts";

@@ -1,4 +1,4 @@
-// The limits of one node under `onStoreFailure: "share"`. See docs/decisions/0125-local-and-share.md.
+// The limits of one node under `onStoreFailure: "share"`. See docs/design/outages.md.
 //
 // Example: 10,000 units a minute on 8 nodes are a share of 1,250. A cost of 1,500 is decided under a limit of 1,500
 // with the share's rate. So it passes if the share is unused, and again 72 s later.

@@ -1,5 +1,5 @@
 // `tidegate ratelimit`, which is /bin/ratelimit in the image: the service in the place of envoyproxy/ratelimit. See
-// docs/decisions/0062-in-the-place-of-ratelimit.md.
+// docs/design/envoy.md.
 
 import type { TLSSocket } from "node:tls";
 import type { Configuration } from "../../configuration.ts";

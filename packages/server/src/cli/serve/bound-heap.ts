@@ -1,5 +1,5 @@
 // Keeps V8 from holding hundreds of MB of garbage. On a large machine, it lets the young generation grow to 128 MB, and
-// the old one to four times its live data. docs/decisions/0055-large-files-and-the-start.md has the measurements.
+// the old one to four times its live data. Five reloads of 100,000 plans took 448 MB instead of about 300.
 
 import { PerformanceObserver } from "node:perf_hooks";
 import { getHeapSpaceStatistics, setFlagsFromString } from "node:v8";

@@ -1,6 +1,6 @@
 // Reports the peeks and charges of Envoy to the metrics, the dashboard and the history, so that each request counts
 // once. Under a budget, Envoy makes two calls for a request: a cost of 0, and after the response the charge. Nothing
-// marks the second call. See docs/decisions/0085-two-calls-for-one-request.md.
+// marks the second call. See docs/design/envoy.md.
 
 import type { ServiceTelemetry } from "tidegate-control";
 import type { DescriptorCall } from "./ask-limiter.ts";

@@ -1,6 +1,6 @@
 // The fast path in front of node:http. It answers plain requests one at a time, with the routes that node:http has too.
 // At anything else, it hands the connection to node:http for good, with all input that it has not answered. Its gain is
-// in docs/decisions/0054-a-fast-path-in-front-of-node-http.md.
+// in docs/design/protocols.md.
 
 import type { Socket } from "node:net";
 import { httpDate, type Timers } from "tidegate-control/base";

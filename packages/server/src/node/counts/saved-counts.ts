@@ -1,4 +1,4 @@
-// Keeps the counts of a service without Redis in its database: docs/decisions/0075-counts-in-files.md. A row has a page
+// Keeps the counts of a service without Redis in its database: docs/design/saved-counts.md. A row has a page
 // of keys, and overrides earlier rows. The changed keys are added twice a second. When the rows have doubled, a
 // snapshot replaces them.
 

@@ -1,5 +1,5 @@
 // The database of SQLite in which a node keeps its counts, its changes and its history. See
-// docs/decisions/0124-the-service-on-sqlite.md.
+// docs/design/saved-counts.md.
 
 import { existsSync } from "node:fs";
 import type { Worker } from "node:worker_threads";

@@ -1,5 +1,5 @@
 // Payments and leases have the longest timeout, whatever their policy's is: a late answer still serves later requests.
-// docs/decisions/0136-a-distant-store.md has the reasons.
+// docs/design/outages.md has the reasons.
 
 import { MAX_TIMEOUT_MS } from "../../policy/policy.ts";
 import { type ResultCounter, Timeout, type TimeoutOptions } from "./timeout.ts";

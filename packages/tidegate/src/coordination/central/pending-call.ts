@@ -8,7 +8,7 @@
 //                               └─► overload: the call is shed, which denies a check
 //
 // A call waits for room in the window (call-queue.ts), or for a lease. timeout.ts has it judged after its timeout,
-// after each further timeout of silence, and at its deadline. Reasons: docs/decisions/0035-overload-is-no-outage.md.
+// after each further timeout of silence, and at its deadline. Reasons: docs/design/overload.md.
 
 import {
   isUnavailable,

@@ -1,5 +1,5 @@
 // A node is a process, however many limiters it has. They announce one id, and so they must count the node's share of a
-// limit together during an outage. See docs/decisions/0122-a-node-is-a-process.md.
+// limit together during an outage. See docs/design/outages.md.
 
 import { sharedByCopies } from "../../platform/shared-by-copies.ts";
 import type { RemoteStore } from "../../ports/shared-store.ts";

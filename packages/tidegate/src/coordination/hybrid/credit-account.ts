@@ -17,7 +17,7 @@ const CONTESTED_US = 2_000_000;
 
 /**
  * Invariant: each allowed unit was paid, was forgiven, or is in use, and no more than the credit is in use. That gives
- * the bounds of docs/decisions/0017-credit.md.
+ * the bounds of docs/design/credit.md.
  */
 export class CreditAccount {
   policy: Policy;

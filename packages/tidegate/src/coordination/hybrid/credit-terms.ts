@@ -20,7 +20,7 @@ export interface CreditTerms {
   /** The units that a key may owe on each node. */
   readonly maxCredit: number;
   readonly forgivenPerUs: number;
-  /** Whether debts would last so long that the store must count them: docs/decisions/0135-long-limits.md. */
+  /** Whether debts would last so long that the store must count them: docs/design/credit.md. */
   readonly isLong: boolean;
   /** The time within which a due payment is sent. */
   readonly intervalMs: number;

@@ -1,6 +1,6 @@
 // Fits the size of a lease, and the pause after a short grant, to the limit. Both would otherwise starve a small one:
 // units that wait on one node are missing on the others, and units that wait in the store are lost when the bucket is
-// full or the window ends. docs/decisions/0126-false-denials.md has the reasons.
+// full or the window ends. docs/design/leases.md has the reasons.
 
 import type { Policy } from "../../policy/policy.ts";
 

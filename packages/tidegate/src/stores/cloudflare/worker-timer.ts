@@ -1,4 +1,4 @@
-// Timers that outlast the response of a Worker, for leases. See docs/decisions/0093-durable-objects.md.
+// Timers that outlast the response of a Worker, for leases. See docs/design/databases.md.
 
 import type { SteadyClock } from "../../ports/clock.ts";
 import type { PolicyStore } from "../../ports/store.ts";

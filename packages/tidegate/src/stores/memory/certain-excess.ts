@@ -1,4 +1,4 @@
-// Decides whether a denial may start a block: docs/decisions/0127-only-a-certain-excess-blocks.md. Lua twin:
+// Decides whether a denial may start a block: docs/design/algorithms.md. Lua twin:
 // redis/lua/certain-excess.lua.
 
 import { consumed } from "../../algorithms/dispatch.ts";

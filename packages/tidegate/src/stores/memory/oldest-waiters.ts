@@ -1,5 +1,5 @@
 // The oldest waiter of each key, so that limiters take turns in schedule(). Lua twin: redis/lua/oldest-waiters.lua.
-// See docs/decisions/0081-turns-across-processes.md.
+// See docs/design/waiting.md.
 
 import { countedKey, ownCopy } from "../../policy/counted-key.ts";
 import { LATE_MS, MAX_KEEP_MS } from "../../policy/request.ts";

@@ -1,4 +1,4 @@
-// Adds the counts of a key in memory to those in Redis, exactly once: docs/decisions/0107-from-files-to-redis.md.
+// Adds the counts of a key in memory to those in Redis, exactly once: docs/design/saved-counts.md.
 
 import { addCounts, isAddable } from "../../algorithms/add-counts.ts";
 import { countsOf } from "../../algorithms/changed-limits.ts";

@@ -1,4 +1,4 @@
-// The form in which a memory store's data is kept outside of it: docs/decisions/0075-counts-in-files.md. A page is a
+// The form in which a memory store's data is kept outside of it: docs/design/saved-counts.md. A page is a
 // string of JSON. Each of its rows replaces one key, ledger or record as a whole, so the last row wins,
 // and a row that is read twice counts nothing twice.
 

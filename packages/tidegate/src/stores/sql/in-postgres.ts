@@ -1,5 +1,5 @@
 // Transactions in PostgreSQL, on one connection and in two round trips: lock and read, then write and commit.
-// See docs/decisions/0100-a-guest-in-the-database.md.
+// See docs/design/databases.md.
 
 import type pg from "pg";
 import { isBug, isConnectTimeout, messageOf } from "../../errors.ts";

@@ -1,4 +1,4 @@
-// Credit under limits such as 1,000 a day: docs/decisions/0135-long-limits.md.
+// Credit under limits such as 1,000 a day: docs/design/credit.md.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
