@@ -69,7 +69,10 @@ export const policies: Readonly<Record<PolicyName, PolicyOptions>> = {
   contest: { limits: [fixedWindow({ limit: LIMITS.contest, window: AGE })] },
   held: { limits: [concurrency({ limit: LIMITS.held, ttl: "10m" })] },
   expiring: { limits: [concurrency({ limit: LIMITS.expiring, ttl: TTL_MS })] },
-  guarded: { limits: [concurrency({ limit: LIMITS.guarded, ttl: TTL_MS })] },
+  guarded: {
+    limits: [concurrency({ limit: LIMITS.guarded, ttl: TTL_MS })],
+    plans: { pro: [concurrency({ limit: LIMITS.guarded + 1, ttl: TTL_MS })] },
+  },
 };
 
 export const QUOTA_UNITS = 1_000;

@@ -74,6 +74,16 @@ describe("turns of four processes", { skip: withoutRedis }, () => {
     });
   }
 
+  test("a job with a larger plan passes the waiters of its own process and of another", async () => {
+    const { fill, drain } = useKey("upgraded", LIMITS.guarded);
+    await fill([1]);
+    const request = { policy: "guarded", key: "upgraded", plan: "pro" };
+    fleet.call(0, "beginWork", request, "pro").catch(() => undefined);
+    await eventually(async () => assert.ok(await fleet.call(0, "isWorking", "pro")));
+    await fleet.call(0, "endWork", "pro");
+    await drain();
+  });
+
   test("the jobs behind a waiter that was killed get their turns", async () => {
     const { open, fill, drain } = useKey("killed", LIMITS.guarded);
     await fill([1]);

@@ -1,5 +1,5 @@
 // A job waits only behind jobs under the same limits. So a key has a wait queue for each plan or list of limits, and
-// for each combination of units. Queues with a limit in common take turns through the store, as processes do.
+// for each combination of units. The queues of one plan take turns through the store, as processes do.
 
 import { stringifyLimits } from "../policy/plans.ts";
 import { type CheckRequest, validateKey } from "../policy/request.ts";

@@ -42,6 +42,18 @@ test("IP ranges trust a hidden peer, but not one that has disconnected", async (
     );
 });
 
+test("an IP range that contains everybody causes a warning", async () => {
+  const codes: string[] = [];
+  const route = withRateLimit(() => new Response(), {
+    limiter,
+    policy: "api",
+    trustProxy: ["0.0.0.0/0"],
+    onWarning: ({ code }) => codes.push(code),
+  });
+  await route(new Request("http://shop.example", { headers }));
+  assert.deepEqual(codes, ["TIDEGATE_TRUST_PROXY_TRUE"]);
+});
+
 test("a wrong call names the right one", () => {
   const remedy = /write clientIp\(await headers\(\), { trustProxy: 1 }\)/;
   assert.throws(() => clientIp(headers as never), remedy);

@@ -1,4 +1,4 @@
-// Checks once per second whether the store answers, for readiness and the log. Requests never wait for these pings.
+// Checks regularly whether the store answers, for readiness and the log. Requests never wait for these pings.
 
 import { reasonOf } from "tidegate/internal/options";
 import type { Timers } from "tidegate-control/base";

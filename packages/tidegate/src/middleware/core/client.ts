@@ -98,7 +98,7 @@ export function forwardedKey(
     typeof proxies === "number" ? proxies > 0 : hidesPeer || isProxy(String(peer), proxies);
   return clientKey(request, {
     address: isTrusted && forwardedFor ? forwardedAddress(String(forwardedFor), proxies) : peer,
-    trustsAll: false,
+    trustsAll: typeof proxies !== "number" && proxies.some((range) => range.endsWith("/0")),
     ignoresProxy: !isTrusted && Boolean(forwardedFor),
     example: typeof proxies === "number" ? "trustProxy: 1" : 'trustProxy: ["10.0.0.0/8"]',
   });
