@@ -13,30 +13,25 @@ import { outsideRequest } from "./runtime/outside-request.ts";
 import { microtaskScheduler, systemScheduler, systemTimer } from "./runtime/system.ts";
 import { createSystemClock, watchPauses } from "./runtime/system-clock.ts";
 import { adaptSend, type RedisSend } from "./stores/redis/any-client.ts";
-import {
-  adaptClient,
-  keyPrefixOf,
-  type RedisClient,
-  type RedisCommands,
-  sendOutsideRequests,
-} from "./stores/redis/client.ts";
+import { adaptClient, keyPrefixOf, type RedisClient } from "./stores/redis/client.ts";
 import { InRedis } from "./stores/redis/in-redis.ts";
 import { createKeyNames, type HashTag, withLastResult } from "./stores/redis/key.ts";
 import { OwnConnection } from "./stores/redis/own-connection.ts";
+import { type RedisCommands, sendOutsideRequests } from "./stores/redis/redis-commands.ts";
 import type { RedisTls } from "./stores/redis/redis-tls.ts";
 import { ReplicatedCommands } from "./stores/redis/replicas.ts";
 import { SCRIPT } from "./stores/redis/script.ts";
 import { adaptUpstash, isUpstash, type UpstashLike } from "./stores/redis/upstash.ts";
 
 export type { RedisSend } from "./stores/redis/any-client.ts";
+export type { RedisClient } from "./stores/redis/client.ts";
+export type { IoredisLike } from "./stores/redis/ioredis-client.ts";
+export type { HashTag } from "./stores/redis/key.ts";
 export type {
-  IoredisLike,
   NodeRedisClusterLike,
   NodeRedisLike,
   NodeRedisSentinelLike,
-  RedisClient,
-} from "./stores/redis/client.ts";
-export type { HashTag } from "./stores/redis/key.ts";
+} from "./stores/redis/node-redis-client.ts";
 export type { RedisTls } from "./stores/redis/redis-tls.ts";
 export type { UpstashLike } from "./stores/redis/upstash.ts";
 

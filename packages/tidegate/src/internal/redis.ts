@@ -1,8 +1,8 @@
 // The entry point "tidegate/internal/redis": a connection for the service's data beside the counts. No public API.
 
-import type { RedisCommands } from "../stores/redis/client.ts";
 import type { LoginOptions } from "../stores/redis/connectors.ts";
 import { OwnConnection } from "../stores/redis/own-connection.ts";
+import type { RedisCommands } from "../stores/redis/redis-commands.ts";
 
 export { addKey } from "../stores/redis/add-key.ts";
 export { createKeyNames } from "../stores/redis/key.ts";

@@ -7,7 +7,7 @@ import { addKey, createKeyNames, type RedisCommands } from "tidegate/internal/re
 import { SavedStore } from "tidegate/internal/service";
 import { namesIn } from "../../base/names-in.ts";
 import type { SaveTimes } from "../../node/counts/counts-clock.ts";
-import { GOSSIP, readCounts } from "../../node/counts/saved-counts.ts";
+import { GOSSIP, readCounts } from "../../node/counts/read-counts.ts";
 import type { Database, Owner } from "../../node/database/database.ts";
 
 interface Target {

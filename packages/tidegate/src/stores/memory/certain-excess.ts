@@ -1,57 +1,76 @@
-// Decides whether a denial may start a block: docs/design/algorithms.md. Lua twin:
-// redis/lua/certain-excess.lua.
+// Decides whether a denial may start a block. A denial that rests on a guess must not: the caller may be within its
+// limit. There are two such guesses, the estimates of open reservations and the weighted count of a sliding window.
+//
+// But a flood must still be blocked, and these guesses may deny all of it. So such denials are added to a tally, and
+// the excess is certain once the tally alone is above the limit. Lua twin: redis/lua/certain-excess.lua.
 
-import { consumed } from "../../algorithms/dispatch.ts";
+import { type CompiledLimit, consumed } from "../../algorithms/dispatch.ts";
 import { HELD_RETRY_US, heldOf, MAX_HOLDS, startOf, takesBack } from "../../algorithms/holds.ts";
-import { mapLimits } from "../../algorithms/state.ts";
+import { mapLimits, type State } from "../../algorithms/state.ts";
 import { countOf } from "../../algorithms/window-count.ts";
 import type { Part } from "../../ports/store.ts";
 import type { Located, MemoryKeys } from "./memory-keys.ts";
 
-/**
- * Returns whether a part has certainly exceeded a limit. A denial that rests on an estimate or on held units is only
- * added to a tally, so that a flood still becomes a certain excess.
- */
+/** An addition to a count of denials, which starts anew in each window of the clock. */
+interface TallyStep {
+  readonly name: string;
+  readonly windowUs: number;
+  /** The tally is raised to this before `amount` is added. */
+  readonly floor: number;
+  readonly amount: number;
+}
+
+/** Returns whether a denied part has certainly exceeded one of its limits. */
 export function recordDenial(keys: MemoryKeys, part: Part, found: Located): boolean {
-  const { policy, cost } = part;
   const { now } = found.state;
-  return mapLimits(policy.limits, found.state, (limit, state) => {
-    if (limit.soft || found.waits[state.index] === 0) return false;
+  return mapLimits(part.policy.limits, found.state, (limit, state) => {
+    const hasDenied = !limit.soft && found.waits[state.index] !== 0;
+    if (!hasDenied) return false;
+    // The slots of a queue and the permits in use are no estimates.
     if (!takesBack(limit)) return true;
     const held = heldOf(keys.holdsOf(part, now), now, startOf(limit, state));
-    if (held > 0 && consumed(limit, state) - held + cost <= limit.limit) {
-      // The cost may be an estimate too, so this counts requests.
-      const tally = { name: `held${state.index}`, windowUs: HELD_RETRY_US, min: 0, amount: 1 };
-      return addToTally(keys, part, tally, now) > limit.limit;
-    }
-    if (limit.algorithm !== "sliding-window") return true;
-    const spent = Math.max(countOf(state) - held, 0);
-    if (spent + cost > limit.limit) return true;
-    // The units that were allowed since the last denial are not added: they may have been its retry.
-    const tally = {
-      name: `sent${state.index}`,
-      windowUs: limit.windowUs,
-      min: spent,
-      amount: cost,
-    };
-    return addToTally(keys, part, tally, now) > limit.limit;
+    const doubt = findDoubt(limit, state, { cost: part.cost, held });
+    return doubt === undefined || addToTally(keys, part, doubt, now) > limit.limit;
   }).includes(true);
 }
 
-/** Raises the tally of a clock-aligned window to `min`, adds `amount`, and returns it. */
-function addToTally(
-  keys: MemoryKeys,
-  part: Part,
-  { name, windowUs, min, amount }: { name: string; windowUs: number; min: number; amount: number },
-  now: number,
-): number {
+/** Returns how to tally a denial that rests on a guess; undefined if the spent units alone leave no room. */
+function findDoubt(
+  limit: CompiledLimit,
+  state: State,
+  { cost, held }: { cost: number; held: number },
+): TallyStep | undefined {
+  const fitsWithoutHeld = held > 0 && consumed(limit, state) - held + cost <= limit.limit;
+  // The denied cost may be an estimate too, so this tally counts requests.
+  if (fitsWithoutHeld)
+    return { name: `held${state.index}`, windowUs: HELD_RETRY_US, floor: 0, amount: 1 };
+  if (limit.algorithm !== "sliding-window") return undefined;
+
+  const spentInWindow = Math.max(countOf(state) - held, 0);
+  if (spentInWindow + cost > limit.limit) return undefined;
+  // This tally counts the units that the caller has asked for. The spent ones are only its floor: an allowed request
+  // may be the retry of a denied one, and must not count twice.
+  return {
+    name: `sent${state.index}`,
+    windowUs: limit.windowUs,
+    floor: spentInWindow,
+    amount: cost,
+  };
+}
+
+/** Returns the new total. A tally is stored among the key's holds, so it expires and is reset with them. */
+function addToTally(keys: MemoryKeys, part: Part, step: TallyStep, now: number): number {
+  const { name, windowUs, floor, amount } = step;
   const ledger = keys.openLedger(part, now);
-  const at = now - (now % windowUs);
-  const until = at + windowUs;
-  const last = ledger.holds.find((hold) => hold.name === name && hold.at === at);
-  const want = Math.max(last?.until === until ? last.want : 0, min) + amount;
+  const start = now - (now % windowUs);
+  const end = start + windowUs;
+  const earlier = ledger.holds.find(
+    (hold) => hold.name === name && hold.at === start && hold.until === end,
+  );
+  const total = Math.max(earlier?.want ?? 0, floor) + amount;
   const holds = ledger.holds.filter((hold) => hold.name !== name && hold.until > now);
-  if (holds.length < MAX_HOLDS) holds.push({ kind: "tally", name, want, held: 0, at, until });
-  keys.ledgers.remember({ ...ledger, holds }, until - now, now);
-  return want;
+  if (holds.length < MAX_HOLDS)
+    holds.push({ kind: "tally", name, want: total, held: 0, at: start, until: end });
+  keys.ledgers.remember({ ...ledger, holds }, end - now, now);
+  return total;
 }

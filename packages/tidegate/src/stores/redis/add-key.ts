@@ -14,9 +14,9 @@ import {
 import { entriesOf, loggedUnitsOf } from "../../algorithms/sliding-log/arithmetic.ts";
 import type { State } from "../../algorithms/state.ts";
 import { encodeRules } from "../../algorithms/stored-rules.ts";
-import type { RedisCommands } from "./client.ts";
 import { escapeChoice } from "./encode-policy.ts";
 import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";
+import type { RedisCommands } from "./redis-commands.ts";
 import { packDoubles, readValue, unpackDoubles, writeValue } from "./stored-value.ts";
 
 /** Both scripts get the key, its marker, and its sliding logs. Bytes travel in hex. */

@@ -3,7 +3,7 @@
 import { Buffer } from "node:buffer";
 import { messageOf } from "../../errors.ts";
 import { IS_WORKER } from "../../platform/node-module.ts";
-import type { RedisCommands } from "./client.ts";
+import type { RedisCommands } from "./redis-commands.ts";
 
 /**
  * Sends one command to Redis, once: EVAL or EVALSHA, with `args[2]` as its first key. Resolves with the reply, or

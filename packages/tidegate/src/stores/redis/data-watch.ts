@@ -4,9 +4,9 @@
 import type { Policy } from "../../policy/policy.ts";
 import type { Listeners } from "../../ports/listeners.ts";
 import type { Warning } from "../../ports/telemetry.ts";
-import type { RedisCommands } from "./client.ts";
 import { KEY_VERSION } from "./key.ts";
 import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";
+import type { RedisCommands } from "./redis-commands.ts";
 import { REPEAT_US, type Shards, spreadTags } from "./shards.ts";
 
 const DAY_US = 86_400_000_000;

@@ -2,9 +2,9 @@
 
 import type { Clock } from "../../ports/clock.ts";
 import type { Warning } from "../../ports/telemetry.ts";
-import type { RedisCommands } from "./client.ts";
 import { findOtherVersion } from "./data-watch.ts";
 import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";
+import type { RedisCommands } from "./redis-commands.ts";
 
 /** A script, because twemproxy closes the connection on INFO. A section is empty if the user may not call that. */
 const INFO = `

@@ -6,14 +6,15 @@ import { isConnectTimeout, messageOf } from "../../errors.ts";
 import { BACKGROUND, waitAtMost } from "../../ports/timer.ts";
 import { systemRandom, systemTimer } from "../../runtime/system.ts";
 import { createSystemClock } from "../../runtime/system-clock.ts";
-import { type ConnectionEvents, corkAll, createCommand, type RedisCommands } from "./client.ts";
 import { CONNECTING_MS } from "./connecting.ts";
 import { type Login, type LoginOptions, readLogin } from "./connectors.ts";
 import { isOtherProtocol, isSlotMoving } from "./faults.ts";
+import { corkAll, createCommand } from "./ioredis-client.ts";
 import { slotOf } from "./key.ts";
 import { CALL_TIMEOUT_MS, openIoredis, reconnectMs, unrefLink } from "./open-ioredis.ts";
 import { createOwnCallClass, type OwnCall } from "./own-call.ts";
 import { watchSetUp } from "./own-set-up.ts";
+import type { ConnectionEvents, RedisCommands } from "./redis-commands.ts";
 import { followSentinels } from "./sentinels.ts";
 
 /** Time before the timeout at which the error of a moving slot should have arrived. */

@@ -2,8 +2,8 @@
 // forget the last counts.
 
 import type { Scheduler } from "../../ports/scheduler.ts";
-import type { RedisCommands } from "./client.ts";
 import { slotOf } from "./key.ts";
+import type { RedisCommands } from "./redis-commands.ts";
 
 /** Part of a call's time that replicas have. The rest is for the answer to arrive before the timeout. */
 const SHARE = 0.8;

@@ -3,11 +3,11 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Listeners } from "../../ports/listeners.ts";
 import type { Warning } from "../../ports/telemetry.ts";
 import type { ScriptBatch } from "./batch.ts";
-import type { RedisCommands } from "./client.ts";
 import type { DataWatch } from "./data-watch.ts";
 import { storeUnavailable } from "./faults.ts";
 import { slotOf } from "./key.ts";
 import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";
+import type { RedisCommands } from "./redis-commands.ts";
 import type { Script } from "./script.ts";
 
 /** Maximum of servers whose last load of the script is remembered. */

@@ -6,10 +6,10 @@ import { messageOf } from "../../errors.ts";
 import type { Warning } from "../../ports/telemetry.ts";
 import { type Timer, waitAtMost } from "../../ports/timer.ts";
 import { createSystemId } from "../../runtime/system.ts";
-import type { RedisCommands } from "./client.ts";
 import { storeUnavailable } from "./faults.ts";
 import { slotOf, tagOf } from "./key.ts";
 import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";
+import type { RedisCommands } from "./redis-commands.ts";
 
 /**
  * Strings for keys on all shards. A shard with a fifth of the keys has none of them in one case of a thousand. They are

@@ -3,8 +3,8 @@
 import { messageOf } from "../../errors.ts";
 import { afterSteps } from "../../ports/timer.ts";
 import { systemTimer } from "../../runtime/system.ts";
-import type { RedisCommands } from "./client.ts";
 import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";
+import type { RedisCommands } from "./redis-commands.ts";
 
 /** A client of @upstash/redis. */
 export interface UpstashLike {

@@ -1,0 +1,58 @@
+// The interface through which the store talks to Redis. Each kind of client has an adapter that implements it.
+
+import type { Warning } from "../../ports/telemetry.ts";
+import { outsideRequest } from "../../runtime/outside-request.ts";
+
+/** Sends the store's commands through any client. */
+export interface RedisCommands {
+  /** Whether keys of different slots may be on different servers. */
+  readonly cluster: boolean;
+  /** Whether all commands for a server use one connection, in order, also commands without a key. WAIT needs that. */
+  readonly ordered: boolean;
+  /** Whether there is no connection to keep, and the process may stop between two requests. */
+  readonly isServerless?: boolean;
+  /** Whether other commands are sent within a script, so that no proxy divides their keys among its servers. */
+  readonly sendsOnlyScripts?: boolean;
+  /** Returns the name of a slot's server, or "" if it is unknown. Only in a Cluster. */
+  nodeOf?(slot: number): string;
+  /**
+   * Sends a command to the server that has `key`.
+   * @param waitMs longest wait for a connection; the command is not sent later. The option `send` ignores it.
+   */
+  send(key: string, args: string[], waitMs: number): Promise<unknown>;
+  /** Like `send`, but the strings of the reply are Buffers. Without it, the script does not pack its reply. */
+  sendForBytes?: RedisCommands["send"] | undefined;
+  /**
+   * Sets the step that ends a call which a Cluster has redirected or repeated. Such a call runs after later commands,
+   * and maybe on another node. The step can send to that node.
+   */
+  afterRepeat?(
+    step: (send: (args: string[]) => Promise<unknown>, waitMs: number) => Promise<void>,
+  ): void;
+  /** Holds back commands until the returned function is called. Each connection then writes its own at once. */
+  holdWrites?(): () => void;
+  /** Closes the connection. Left out if the application owns the client. */
+  close?(): void;
+  /**
+   * Resolves when the client has a connection, and Redis the script; rejects if that fails.
+   * @param ping sends a command. Some clients connect only then, and reject it until they have connected.
+   */
+  whenReady?(ping: () => Promise<void>): Promise<void>;
+  /** Reports events of the connection, until the returned function is called. */
+  watch?(events: ConnectionEvents): () => void;
+}
+
+export interface ConnectionEvents {
+  /** An open connection was closed, as after Redis' `timeout`. The client opens a new one. */
+  lost(): void;
+  onWarning(warning: Warning): void;
+}
+
+/** Changes the commands so that they belong to no request: a call has the keys of many. */
+export function sendOutsideRequests<Commands extends RedisCommands>(commands: Commands): Commands {
+  for (const name of ["send", "sendForBytes"] as const) {
+    const send = commands[name]?.bind(commands);
+    if (send !== undefined) commands[name] = (...args) => outsideRequest(() => send(...args));
+  }
+  return commands;
+}
