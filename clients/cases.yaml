@@ -22,6 +22,11 @@ policies:
     limits:
       - { name: calls, algorithm: token-bucket, capacity: 500, refill: 1/d }
       - { name: tokens, algorithm: token-bucket, capacity: 100, refill: 1/d, unit: tokens }
+  text:
+    onStoreFailure: share
+    limits:
+      - { name: images, algorithm: calendar-window, limit: 0, per: month, unit: images }
+      - { name: calls, algorithm: token-bucket, capacity: 500, refill: 1/d }
   jobs:
     onStoreFailure: local
     limits: [{ name: running, algorithm: concurrency, limit: 1, ttl: 10m }]
@@ -634,6 +639,19 @@ cases:
     - { reset: { policy: shared }, expect: {} }
     - service: cut
     - { check: { policy: shared, cost: 2 }, expect: { allowed: true, source: fallback } }
+
+  a limit of 0 denies only the requests that need its unit, also in an outage:
+    - open: { url: [counted] }
+    - { ping: {}, expect: {} }
+    - { check: { policy: text, cost: { images: 1 } }, expect: { allowed: false, limit: 0, retryAfterMs: null } }
+    - { check: { policy: text, cost: { images: 0 } }, expect: { allowed: true, limitName: calls, source: local } }
+    - check: { policy: shared, limits: [{ algorithm: fixed-window, limit: 0, window: 1d }] }
+      expect: { allowed: false, limit: 0, retryAfterMs: null }
+    - service: cut
+    - { check: { policy: text, cost: { images: 1 } }, expect: { allowed: false, limit: 0, retryAfterMs: null } }
+    - { check: { policy: text, cost: { images: 0 } }, expect: { allowed: true, limitName: calls, source: fallback } }
+    - check: { policy: shared, limits: [{ algorithm: fixed-window, limit: 0, window: 1d }] }
+      expect: { allowed: false, limit: 0, retryAfterMs: null }
 
   local counts a limit by its id, in any plan or request:
     - open: { url: [counted] }

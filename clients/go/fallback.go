@@ -205,6 +205,16 @@ func (f *fallback) count(method string, mode FailureMode, request Request, limit
 	}
 	for _, l := range limits {
 		amount, _ := request.Cost.amount(l.Unit)
+		own := Decision{Allowed: true, Policy: request.Policy, Key: request.Key, Source: "fallback"}
+		decisions = append(decisions, &own)
+		if l.Limit == 0 {
+			if own.LimitName = l.Name; amount > 0 && method != "refund" {
+				own = own.denied(Never)
+			} else {
+				own.LimitName, own.Limit, own.Remaining = "unlimited", maxUnits, maxUnits
+			}
+			continue
+		}
 		size := max(1, l.Limit/clients)
 		b, hasRoom := f.buckets.find(request, l)
 		b.refill(l, float64(l.Limit)/float64(clients))
@@ -216,7 +226,6 @@ func (f *fallback) count(method string, mode FailureMode, request Request, limit
 		}
 		// A cost above the share passes when the share is full, and leaves a debt.
 		needed := min(amount, size)
-		own := Decision{Allowed: true, Policy: request.Policy, Key: request.Key, Source: "fallback"}
 		own.LimitName, own.Limit, own.Remaining = l.Name, size, max(0, size-int64(math.Ceil(b.used)))
 		switch {
 		case amount > l.Limit:
@@ -233,7 +242,6 @@ func (f *fallback) count(method string, mode FailureMode, request Request, limit
 			own.Remaining -= needed
 			charges = append(charges, charge{l, b, amount, size})
 		}
-		decisions = append(decisions, &own)
 	}
 	for _, c := range charges {
 		c.used += float64(c.amount)

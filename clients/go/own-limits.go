@@ -35,13 +35,15 @@ func ownLimits(request Request, ofPolicy []limit) (limits []limit) {
 	}
 	for _, w := range written {
 		w.isAdHoc = true
-		w.Limit = cmp.Or(w.Limit, w.Capacity, w.Queue+1)
+		if w.Limit = cmp.Or(w.Limit, w.Capacity); w.Algorithm == "leaky-bucket" {
+			w.Limit = w.Queue + 1
+		}
 		w.WindowMs = readDuration(w.Window) + readDuration(w.TTL) + readDuration(w.Per)
 		amount, period, _ := strings.Cut(plain.Replace(strings.ToLower(w.Refill+w.Rate)), "/")
 		if units, _ := strconv.ParseFloat(amount, 64); units > 0 {
 			w.WindowMs = readDuration(period) * float64(w.Limit) / units
 		}
-		if w.Limit <= 0 || w.WindowMs <= 0 || w.Algorithm == "burst" {
+		if w.Limit < 0 || w.WindowMs <= 0 || w.Algorithm == "burst" {
 			return ofPolicy
 		}
 		periodMs := cmp.Or(readDuration(period), w.WindowMs)

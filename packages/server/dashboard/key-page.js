@@ -160,7 +160,7 @@ function Usage({ outlook: { limits, allowed, limitName } }) {
         ${denies && html`<span class="badge bad">exceeded</span>`}
         <span class="number">${amount}</span>
       </div>
-      <${Bar} share=${1 - remaining / limit} tone=${denies ? "bad" : "accent"} />
+      <${Bar} share=${limit === 0 ? 0 : 1 - remaining / limit} tone=${denies ? "bad" : "accent"} />
       <p class="muted">${summary}${resetAfterMs > 0 && ` · full again in ${duration(resetAfterMs)}`}</p>
     </li>`;
   });

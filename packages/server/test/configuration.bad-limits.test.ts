@@ -14,7 +14,7 @@ const ALGORITHMS =
   "concurrency or burst";
 
 const OVERRIDE =
-  "(to deny or to allow all requests, write an override with blocked: true or unlimited: true)";
+  "(to deny all requests, use a window with limit: 0; to allow all, an override with unlimited: true)";
 
 /** A file with one limit, at line 1, column 28. */
 const limit = (text: string) => `policies: { api: { limits: [${text}] } }\n`;
@@ -97,7 +97,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "window without options",
     limit("{ algorithm: fixed-window }"),
-    `1:29: ${L}.limit is missing: write a positive integer`,
+    `1:29: ${L}.limit is missing: write 0 or a positive integer`,
     `1:29: ${L}.window is missing: write ${DURATION}`,
   ],
   [
@@ -181,7 +181,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "calendar window without options",
     limit("{ algorithm: calendar-window }"),
-    `1:29: ${L}.limit is missing: write a positive integer`,
+    `1:29: ${L}.limit is missing: write 0 or a positive integer`,
     `1:29: ${L}.per is missing: write day, week, month or year`,
   ],
   [
@@ -192,7 +192,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "concurrency without options",
     limit("{ algorithm: concurrency }"),
-    `1:29: ${L}.limit is missing: write a positive integer`,
+    `1:29: ${L}.limit is missing: write 0 or a positive integer`,
     `1:29: ${L}.ttl is missing: write ${DURATION}`,
   ],
   [

@@ -232,10 +232,10 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   ],
   [
     "invalid limits of an override",
-    overrides("{ key: a, limits: [{ algorithm: fixed-window, limit: 0, window: 5 }] }"),
-    `5:62: ${O}[0].limits[0].limit must be a positive integer, got 0 ` +
-      "(to deny or to allow all requests, write an override with blocked: true or unlimited: true)",
-    `5:73: ${O}[0].limits[0].window must be a duration with its unit, ` +
+    overrides("{ key: a, limits: [{ algorithm: fixed-window, limit: -1, window: 5 }] }"),
+    `5:62: ${O}[0].limits[0].limit must be 0 or a positive integer, got -1 ` +
+      "(to deny all requests, use a window with limit: 0; to allow all, an override with unlimited: true)",
+    `5:74: ${O}[0].limits[0].window must be a duration with its unit, ` +
       'such as "500ms", "10s", "1m", "2h" or "1d", got 5',
   ],
   [

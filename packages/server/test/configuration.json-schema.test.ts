@@ -72,7 +72,7 @@ test("rejects typical mistakes, as the service does", () => {
     POLICIES.replace("api", "a b"),
     limit("fixed-windw, limit: 1, window: 1s"),
     limit("fixed-window, limit: 1"),
-    limit("fixed-window, limit: 0, window: 1s"),
+    limit("fixed-window, limit: -1, window: 1s"),
     limit("fixed-window, limit: 1, window: 60"),
     limit("token-bucket, capacity: 1, refill: 10"),
     limit("token-bucket, capacity: 1, refill: 1/s, window: 1s"),

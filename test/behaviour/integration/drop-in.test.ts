@@ -350,6 +350,8 @@ describe("@nestjs/throttler", () => {
     for (const limit of [0, 1.5, 1e6, 1e12, Number.POSITIVE_INFINITY]) {
       assert.equal((await hit(String(limit), limit)).isBlocked, limit === 0);
     }
+    const closed = await storage.increment("closed", 60_000, 0, 5_000, "default");
+    assert.partialDeepStrictEqual(closed, { isBlocked: true, timeToBlockExpire: 5 });
   });
 });
 

@@ -23,6 +23,7 @@ import { leasesContract } from "./leases-contract.ts";
 import { overridesContract } from "./overrides-contract.ts";
 import { permitsContract } from "./permits-contract.ts";
 import { thresholdsContract } from "./thresholds-contract.ts";
+import { zeroLimitContract } from "./zero-limit-contract.ts";
 
 /** The resources of a suite. `createStore` opens one more store on the same counts. */
 export interface StoreUnderTest {
@@ -285,6 +286,7 @@ export function storeContract(
       permitsContract,
       thresholdsContract,
       grantsContract,
+      zeroLimitContract,
     ]) {
       contract((policies) => {
         const limiter = createLimiter({

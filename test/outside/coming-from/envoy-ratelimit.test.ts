@@ -150,7 +150,7 @@ const ALIKE: [feature: string, calls: Call[], last: string][] = [
 
 /** Calls whose last answers differ: that of the original, and ours. */
 const DIFFERENT: [feature: string, calls: Call[], last: [string, string]][] = [
-  ["requests_per_unit: 0", ["closed=a"], ["429, OVER_LIMIT 0/0 YEAR", "429, OVER_LIMIT 0/0"]],
+  ["requests_per_unit: 0", ["closed=a"], "429, OVER_LIMIT 0/0 YEAR"],
   ["unlimited", ["open=a"], ["200, OK 4294967295/0", "200, OK 0/0"]],
   [
     "a denied request",

@@ -89,6 +89,10 @@ class Fallback:
         decisions, charges = [], []
         for limit in limits:
             size, amount = max(1, limit["limit"] // clients), amount_of(request.get("cost", 1), limit)
+            if limit["limit"] == 0:
+                own = replace(base, limit_name=limit["name"], limit=0, remaining=0)
+                decisions.append(deny(own, None) if amount and method != "refund" else base)
+                continue
             bucket, has_room = self._buckets.find(base.policy, base.key, limit)
             bucket.refill(limit, limit["limit"] / clients)
             if method == "refund":

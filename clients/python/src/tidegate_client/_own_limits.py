@@ -26,7 +26,7 @@ def read_limit(limit: Json) -> Json:
         window_ms = period_ms * size / int(units)
     else:
         window_ms = period_ms = read_duration(limit.get("window") or limit.get("ttl") or limit["per"])
-    if not (size > 0 and window_ms > 0):
+    if not (size >= 0 and window_ms > 0):
         raise ValueError(limit)
     name = limit.get("name") or f"{limit.get('unit', '')}/{format_period(limit, period_ms)}"
     return limit | {"name": name, "limit": size, "windowMs": window_ms, "isAdHoc": True}

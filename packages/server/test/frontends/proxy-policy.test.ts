@@ -94,7 +94,7 @@ for (const shadow of [false, true]) {
     assert.match(await ask(override("ann", 0, { isNegativeHits: true })), /^OK/);
     const { policies } = configuration;
     const send = (await startResp(context, { policies, resp: { throttlePolicy: "api" } })).open();
-    assert.match(await send("CL.THROTTLE ann -1 1 60"), shadow ? /^0,/ : /^1,/);
+    assert.match(await send("CL.THROTTLE ann -1 1 60"), shadow ? /^0,/ : /^1,0,0,-1,0$/);
     assert.match(await send("CL.THROTTLE user|vip -1 1 60"), /^0,/);
   });
 }

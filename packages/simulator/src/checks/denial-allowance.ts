@@ -119,7 +119,9 @@ function narrowToShare(
   const limits = alone.limits.map((limit) => partOfLimit(limit, 1, nodes));
   const largest = attempts.reduce((max, { cost }) => Math.max(max, cost), 0);
   const debtsUs = limits.map((limit) =>
-    isBucket(limit) || largest <= limit.limit ? 0 : limit.windowUs * (1 + largest / limit.limit),
+    isBucket(limit) || limit.limit === 0 || largest <= limit.limit
+      ? 0
+      : limit.windowUs * (1 + largest / limit.limit),
   );
   return {
     ...alone,

@@ -38,7 +38,7 @@ export function roundedUp({ configuration }: Subject, { limit }: CompiledLimit):
   const weights = Object.values(configuration.options.regions ?? {});
   const whole = sum(weights);
   const parts = weights.map((weight) => Math.max(Math.floor((limit * weight) / whole), 1));
-  return Math.max(sum(parts) - limit, 0);
+  return limit === 0 ? 0 : Math.max(sum(parts) - limit, 0);
 }
 
 /** The allowed requests of a key under the same limits are counted together. */

@@ -72,7 +72,7 @@ const MAX_LOGGED = 20;
 /** Returns a sliding log in place of a small sliding window, and any other limit as it is. */
 export function logIfSmall(compiled: CompiledLimit): CompiledLimit {
   const { algorithm, limit, windowUs: window, name, unit, soft } = compiled;
-  if (algorithm !== "sliding-window" || limit > MAX_LOGGED) return compiled;
+  if (algorithm !== "sliding-window" || limit === 0 || limit > MAX_LOGGED) return compiled;
   return {
     ...compiled,
     ...DEFINITIONS["sliding-log"].compile({ limit, window, name, unit, soft }, {}),

@@ -1,12 +1,7 @@
 // The kinds of options that several algorithms have: units, durations and rates.
 
 import { parseDuration } from "../options/duration.ts";
-import {
-  BLOCKED_OR_UNLIMITED,
-  MAX_UNITS,
-  optionError,
-  positiveInteger,
-} from "../options/options.ts";
+import { MAX_UNITS, NONE_OR_UNLIMITED, optionError, positiveInteger } from "../options/options.ts";
 import { parseRate, type Rate } from "../options/rate.ts";
 import { NAME, NAME_OR_ID, type OptionRule, SOFT, type SoftOptions } from "./algorithm.ts";
 
@@ -17,17 +12,27 @@ export const MAX_ENTRIES = 1_000_000;
 const NO_LIMIT: readonly unknown[] = [0, -1, Number.POSITIVE_INFINITY, "unlimited"];
 
 /** A required number of units. `reason` explains the maximum in the error message. */
-export function unitsOption(
-  { max, reason } = { max: MAX_UNITS, reason: "larger counts would not be exact" },
-): OptionRule<number> {
+export function unitsOption({
+  min = 0,
+  max = MAX_UNITS,
+  reason = "larger counts would not be exact",
+} = {}): OptionRule<number> {
+  const expected = min === 0 ? "0 or a positive integer" : "a positive integer";
   return {
     kind: "integer",
     required: true,
-    min: 1,
+    min,
     max,
     read(field, value) {
-      if (!NO_LIMIT.includes(value)) return positiveInteger(field, value, max, reason);
-      throw optionError(field, "a positive integer", value, BLOCKED_OR_UNLIMITED);
+      if (value === min) return min;
+      if (Number.isInteger(value) && Number(value) > 0)
+        return positiveInteger(field, value, max, reason);
+      throw optionError(
+        field,
+        expected,
+        value,
+        NO_LIMIT.includes(value) ? NONE_OR_UNLIMITED : undefined,
+      );
     },
   };
 }
@@ -44,7 +49,7 @@ export const RATE: OptionRule<Rate> = { kind: "rate", required: true, read: pars
 
 /** At most `limit` units per `window`, e.g. "1m" or a number of milliseconds. */
 export interface WindowOptions<Unit extends string = string> extends SoftOptions<Unit> {
-  /** Units per window. */
+  /** Units per window. 0 denies every request that needs one. */
   readonly limit: number;
   /** A duration such as "60s" or "15m". A number means milliseconds. */
   readonly window: string | number;

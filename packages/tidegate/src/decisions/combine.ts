@@ -38,7 +38,9 @@ export function combineKnown(decisions: readonly (Decision | undefined)[], rank:
   for (let index = 0; index < decisions.length; index += 1) {
     const decision = decisions[index];
     if (decision === undefined) continue;
-    const ownRank = rank(decision, index);
+    // A limit of 0 does not restrict a request that needs none of its units. Clients would pause for its "0 left".
+    const isUnneeded = decision.limit === 0 && !decision.soft && !decision.shadow;
+    const ownRank = Math.max(rank(decision, index), isUnneeded ? Number.MAX_SAFE_INTEGER : 0);
     const isBound = decision.allowed
       ? bound.allowed && ownRank < min
       : bound.allowed || waitOf(decision) > waitOf(bound);
@@ -48,7 +50,7 @@ export function combineKnown(decisions: readonly (Decision | undefined)[], rank:
     }
     delayMs = Math.max(delayMs, decision.delayMs);
     soft ||= decision.soft;
-    nearLimit ||= decision.nearLimit;
+    nearLimit ||= decision.nearLimit && !isUnneeded;
     shadow ||= decision.shadow;
   }
   return bound.allowed ? { ...bound, delayMs, soft, nearLimit, shadow } : bound;

@@ -48,6 +48,11 @@ export function isCounted({ source }: Pick<Decision, "source">): boolean {
   return source !== "fail-open" && source !== "fail-closed" && source !== "overload";
 }
 
+/** Whether a decision describes a block, and not one of the key's limits. */
+export function isBlocked({ limit, limitName }: Pick<Decision, "limit" | "limitName">): boolean {
+  return limit === 0 && limitName === BLOCKED;
+}
+
 /** The result of a check. All numbers describe one limit, the most restrictive one, at the same instant. */
 export interface Decision {
   /** Whether the request may proceed. Always test it: a denial does not throw. */

@@ -33,7 +33,6 @@ export function betterAuthStorage(options: DropInOptions): BetterAuthStorage {
     async consume(key, given) {
       const window = hostNumber("window", given.window);
       const max = hostNumber("max", given.max);
-      if (max < 1) return { allowed: false, retryAfter: Math.ceil(window) };
       const rule = { windowMs: 1_000 * window, limit: max, slides: true };
       const { allowed, retryAfterMs } = await counter.call("check", [key], rule);
       const waitMs = retryAfterMs ?? rule.windowMs;

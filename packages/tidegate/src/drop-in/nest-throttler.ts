@@ -42,11 +42,9 @@ export function nestThrottlerStorage(options: DropInOptions): NestThrottlerStora
 
   async function count(key: readonly string[], rule: Required<Omit<HitRule, "cost">>) {
     const { limit, windowMs, blockMs } = rule;
-    // A limit of 0 denies everything.
-    if (limit < 1) return { allowed: false, hits: 0, waitMs: blockMs > 0 ? blockMs : windowMs };
     const decision = await counter.call("check", key, rule);
     const { allowed, hits, retryAfterMs } = decision;
-    const waitMs = retryAfterMs ?? windowMs;
+    const waitMs = retryAfterMs ?? (blockMs || windowMs);
     const startsShortBlock = !allowed && blockMs > 0 && blockMs < windowMs && waitMs >= blockMs;
     if (!startsShortBlock || !isCounted(decision)) return { allowed, hits, waitMs };
     // Above that limit, a denial may rest on an estimate, and start no block. Only a block denies a cost of 0.

@@ -13,7 +13,7 @@ export {
   describeLimit,
   formatNumber,
 } from "../algorithms/words.ts";
-export { createBlocked } from "../decisions/decision.ts";
+export { isBlocked } from "../decisions/decision.ts";
 export { type FieldPath, type FieldProblem, formatPath, messageOf, reasonOf } from "../errors.ts";
 export { canonicalKey } from "../options/address-ranges.ts";
 export {

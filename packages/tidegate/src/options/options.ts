@@ -23,9 +23,9 @@ export function optionError(
   return invalid({ path: pathOf(field), expected, got: show(value), remark });
 }
 
-/** For a limit or rate of 0, which others use for "no requests" and for "no limit". */
-export const BLOCKED_OR_UNLIMITED =
-  "to deny or to allow all requests, write an override with blocked: true or unlimited: true";
+/** For values such as a rate of 0, which others use for "no requests" and for "no limit". */
+export const NONE_OR_UNLIMITED =
+  "to deny all requests, use a window with limit: 0; to allow all, an override with unlimited: true";
 
 /**
  * Returns `value` if it is an integer from 1 to `max`; otherwise throws INVALID_OPTION naming `field`.

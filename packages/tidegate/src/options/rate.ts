@@ -8,7 +8,7 @@ import {
   readDuration,
   readNumber,
 } from "./duration.ts";
-import { BLOCKED_OR_UNLIMITED, MAX_UNITS, optionError } from "./options.ts";
+import { MAX_UNITS, NONE_OR_UNLIMITED, optionError } from "./options.ts";
 import { type FieldName, show } from "./problem.ts";
 
 /** `units` per `periodUs` microseconds. */
@@ -52,7 +52,7 @@ export function parseRate(field: FieldName, value: unknown): Rate {
     throw unread(`read ${amount} per ${show(per)}, which is not a duration${why}`);
   }
   const { milliseconds } = reading;
-  if (number.digits === 0n) throw unread(BLOCKED_OR_UNLIMITED);
+  if (number.digits === 0n) throw unread(NONE_OR_UNLIMITED);
   if (named || number.decimals > 0) {
     const problem = named
       ? "the amount must be a plain number"

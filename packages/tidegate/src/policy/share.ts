@@ -5,9 +5,10 @@ import { type BucketLimit, bucketOf, MAX_FILL_US } from "../algorithms/token-buc
 
 /**
  * Returns `weight` parts out of `whole` of a limit: the same rule with fewer units, rounded down, but at least one. All
- * parts together allow no more than the limit, or than one unit each if that is more.
+ * parts together allow no more than the limit, or than one unit each if that is more. A limit of 0 stays 0.
  */
 export function partOfLimit(limit: CompiledLimit, weight: number, whole: number): CompiledLimit {
+  if (limit.limit === 0) return limit;
   const units = Math.max(Math.floor((limit.limit * weight) / whole), 1);
   if (!isBucket(limit)) return Object.freeze({ ...limit, limit: units });
   const bucket = partOfBucket(limit, units, weight, whole);

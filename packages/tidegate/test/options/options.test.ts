@@ -8,7 +8,7 @@ import {
   memoryStore,
   tokenBucket,
 } from "tidegate";
-import { BLOCKED_OR_UNLIMITED } from "../../src/options/options.ts";
+import { NONE_OR_UNLIMITED } from "../../src/options/options.ts";
 import { type Rejected, testRejected, untyped } from "../support/rejected-options.ts";
 
 const api = { limits: [tokenBucket({ capacity: 10, refill: "1/s" })] };
@@ -20,12 +20,12 @@ const table: Rejected[] = [
   [
     "capacity negative",
     () => tokenBucket({ capacity: -1, refill: "1/s" }),
-    `capacity must be a positive integer, got -1 (${BLOCKED_OR_UNLIMITED})`,
+    `capacity must be a positive integer, got -1 (${NONE_OR_UNLIMITED})`,
   ],
   [
     "capacity 0",
     () => tokenBucket({ capacity: 0, refill: "1/s" }),
-    `capacity must be a positive integer, got 0 (${BLOCKED_OR_UNLIMITED})`,
+    `capacity must be a positive integer, got 0 (${NONE_OR_UNLIMITED})`,
   ],
   [
     "capacity fraction",
@@ -71,7 +71,7 @@ const table: Rejected[] = [
   [
     "refill 0",
     () => tokenBucket({ capacity: 1, refill: "0/s" }),
-    `refill must be ${RATE}, got "0/s" (${BLOCKED_OR_UNLIMITED})`,
+    `refill must be ${RATE}, got "0/s" (${NONE_OR_UNLIMITED})`,
   ],
   [
     "refill fraction",
@@ -94,9 +94,9 @@ const table: Rejected[] = [
     "tokenBucket must be an object with capacity, refill, name, unit, soft, got nothing",
   ],
   [
-    "limit 0",
-    () => fixedWindow({ limit: 0, window: "1m" }),
-    `limit must be a positive integer, got 0 (${BLOCKED_OR_UNLIMITED})`,
+    "limit -1",
+    () => fixedWindow({ limit: -1, window: "1m" }),
+    `limit must be 0 or a positive integer, got -1 (${NONE_OR_UNLIMITED})`,
   ],
   [
     "window 0",
@@ -287,7 +287,7 @@ const table: Rejected[] = [
       createLimiter({
         policies: { api: { limits: [{ ...fixedWindow({ limit: 1, window: "1m" }), limit: 0.5 }] } },
       }),
-    "policies.api.limits[0].limit must be a positive integer, got 0.5",
+    "policies.api.limits[0].limit must be 0 or a positive integer, got 0.5",
   ],
   [
     "a hole among limits",

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { anyCharacter, fc } from "tidegate-test-support/fast-check";
 import { sized } from "tidegate-test-support/size";
-import { BLOCKED_OR_UNLIMITED } from "../../src/options/options.ts";
+import { NONE_OR_UNLIMITED } from "../../src/options/options.ts";
 import { parseRate } from "../../src/options/rate.ts";
 import { assertRejected, nearlyRight, spelledDuration } from "./spellings.ts";
 
@@ -53,8 +53,8 @@ const wrong: [value: unknown, message: string][] = [
   ["10", `${EXPECTED}, got "10"`],
   ["/s", `${EXPECTED}, got "/s"`],
   ["-1/s", `${EXPECTED}, got "-1/s"`],
-  ["0/s", `${EXPECTED}, got "0/s" (${BLOCKED_OR_UNLIMITED})`],
-  ["0.0/s", `${EXPECTED}, got "0.0/s" (${BLOCKED_OR_UNLIMITED})`],
+  ["0/s", `${EXPECTED}, got "0/s" (${NONE_OR_UNLIMITED})`],
+  ["0.0/s", `${EXPECTED}, got "0.0/s" (${NONE_OR_UNLIMITED})`],
   [10, `${EXPECTED}, got 10`],
   [undefined, `${EXPECTED}, got nothing`],
   [["10/s"], `${EXPECTED}, got ["10/s"]`],

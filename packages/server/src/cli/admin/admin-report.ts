@@ -1,5 +1,6 @@
 // Formats the answers of the admin API for a terminal.
 
+import { isBlocked } from "tidegate/internal/options";
 import { toLocal, toMs } from "tidegate-control/base";
 import { formatDuration, formatNumber, listFirstNames, printable } from "../../base/words.ts";
 import type {
@@ -178,10 +179,9 @@ function describeDenial({
   limit,
   source,
 }: Denial): string[] {
-  const left =
-    limit === 0
-      ? "the key was blocked"
-      : `${limitName} had ${formatNumber(remaining)} of ${formatNumber(limit)} left`;
+  const left = isBlocked({ limit, limitName })
+    ? "the key was blocked"
+    : `${limitName} had ${formatNumber(remaining)} of ${formatNumber(limit)} left`;
   const reason = source === "overload" ? "the node was overloaded" : left;
   return [
     `at ${at}, by ${node} at revision ${revision}`,

@@ -1,7 +1,7 @@
 // Describes a decision, for `tidegate check`.
 
 import { type Cost, type Decision, isCounted, type Source } from "tidegate";
-import { MAX_UNITS } from "tidegate/internal/options";
+import { isBlocked, MAX_UNITS } from "tidegate/internal/options";
 import { formatCost, formatDuration, formatNumber, formatPercent } from "../../base/words.ts";
 
 /** The sources that a sentence names. */
@@ -81,11 +81,6 @@ function describeOwner(decision: Decision): string {
   const { policy, limitName } = decision;
   const own = limitName === policy || isBlocked(decision) || isUnlimited(decision);
   return own ? policy : `${policy}, ${limitName}`;
-}
-
-/** Returns whether the key is blocked. Only then is its limit 0. */
-function isBlocked({ limit, limitName }: Decision): boolean {
-  return limit === 0 && limitName === "blocked";
 }
 
 function isUnlimited({ limit, remaining, limitName }: Decision): boolean {

@@ -18,8 +18,6 @@ export interface DescriptorCall {
   /** Undefined after a failed refund, and possibly if another descriptor was denied. */
   decision: Decision | undefined;
   isDenied: boolean;
-  /** Set if Envoy has sent a limit of 0. It replaces the answer of the limiter, which has no such limit. */
-  readonly noUnits?: Decision;
   /** Set if its rule is an `alternative`; "exhausted" if it would be denied, and another alternative would not. */
   alternative: "open" | "exhausted" | undefined;
 }
@@ -44,12 +42,12 @@ export function askLimiter(
   options: AskOptions,
 ): NowOrLater<void> {
   // Nearly every request has only plain checks. The steps and their promises would make it a fifth slower.
-  for (const { kind, alternative, noUnits } of questions)
-    if (kind !== "check" || alternative || noUnits) return askInSteps(questions, options);
+  for (const { kind, alternative } of questions)
+    if (kind !== "check" || alternative) return askInSteps(questions, options);
   return check(options.limiter, questions);
 }
 
-const isCheck = ({ kind, noUnits }: DescriptorCall) => kind === "check" && !noUnits;
+const isCheck = ({ kind }: DescriptorCall) => kind === "check";
 
 /** Returns how often askLimiter() may wait for the store, one call after another. */
 export function countSteps(questions: readonly DescriptorCall[]): number {
@@ -95,7 +93,7 @@ async function askInSteps(
 type Ask = (limiter: Limiter, question: DescriptorCall) => NowOrLater<Decision>;
 
 const refund: Ask = (limiter, { request }) => limiter.refund(request);
-const peek: Ask = (limiter, { request, noUnits }) => noUnits ?? peekBeforeCharge(limiter, request);
+const peek: Ask = (limiter, { request }) => peekBeforeCharge(limiter, request);
 const peekOrCharge: Ask = (limiter, question) =>
   question.kind === "charge"
     ? chargeAfterwards(limiter, question.request)
@@ -128,9 +126,7 @@ async function findExhausted(
 }
 
 function answer(question: DescriptorCall, decision: Decision): void {
-  question.decision = question.noUnits ?? decision;
+  question.decision = decision;
   question.isDenied =
-    !question.decision.allowed &&
-    question.kind !== "refund" &&
-    question.alternative !== "exhausted";
+    !decision.allowed && question.kind !== "refund" && question.alternative !== "exhausted";
 }

@@ -1,8 +1,7 @@
 // Turns the descriptors of a request into questions for the limiter, by the rules of their domain.
 
 import type { Limit, Limiter } from "tidegate";
-import { countedKey, createBlocked, messageOf, requestError } from "tidegate/internal/options";
-import { usesOwnLimit } from "../own-limits.ts";
+import { messageOf, requestError } from "tidegate/internal/options";
 import type { DescriptorCall } from "./ask-limiter.ts";
 import { buildDescriptorKey } from "./descriptor-key.ts";
 import type { Domain } from "./envoy-settings.ts";
@@ -125,8 +124,7 @@ function countOfOverride(
 ): DescriptorCount & { name?: string } {
   const found = shareCounts || shadowOverridePolicy ? findRule(tree, entries) : undefined;
   const { policy, plan, unit } = found?.rule ?? {};
-  // A rule with a limit of 0 blocks "*". So it has no limit here, and does not deny the limits that Envoy sends.
-  const { shadow, limits = [] } = policy === undefined ? {} : limiter.describe(policy, "*");
+  const { shadow, limits = [] } = policy === undefined ? {} : limiter.describe(policy);
   const [limit, second] = limits;
   const isSame = limit?.algorithm === "fixed-window" && limit.windowMs === windowMs && !second;
   if (shareCounts && isSame && (plan ?? unit) === undefined)
@@ -159,16 +157,10 @@ function buildOverrideQuestion(
   const { name, ...count } = countOfOverride(descriptor, { window, windowMs }, domain, limiter);
   const question = buildQuestion(descriptor, kind, count);
   const limits: Limit[] = [
-    { algorithm: "fixed-window", limit: requests || 1, window, ...(name && { name }) },
+    { algorithm: "fixed-window", limit: requests, window, ...(name && { name }) },
   ];
   const request = { ...question.request, limits };
-  if (!usesOwnLimit(limiter, request) || requests > 0) return { ...question, request };
-  const { shadow } = limiter.describe(count.policy);
-  const never = Number.POSITIVE_INFINITY;
-  const noUnits = createBlocked(count.policy, countedKey(count.key), {
-    retryMs: never,
-    leftMs: never,
-    shadow,
-  });
-  return { ...question, request, noUnits };
+  // This throws for an invalid limit, while the descriptor can still fall back to its rule.
+  limiter.describe(count.policy, undefined, request);
+  return { ...question, request };
 }

@@ -181,16 +181,11 @@ export class RateLimitService implements GrpcService {
   readonly #statusOf = (question: DescriptorCall | undefined): DescriptorStatus => {
     if (question === undefined) return ALLOWED;
     const { limiter, node } = this.#context;
-    const { isDenied, decision, request, noUnits } = question;
+    const { isDenied, decision, request } = question;
     // A reload may have removed the policy during the call.
     if (decision === undefined || !node.control.policies.byName.has(request.policy))
       return { isDenied };
-    const description = describeDecision(limiter, decision, request);
-    return {
-      isDenied,
-      decision,
-      description: noUnits ? { ...description, limits: [] } : description,
-    };
+    return { isDenied, decision, description: describeDecision(limiter, decision, request) };
   };
 }
 

@@ -4,7 +4,6 @@ import type { Decision, Limit } from "tidegate";
 import { MAX_UNITS, messageOf, validateLimit } from "tidegate/internal/options";
 import { ProblemError } from "../../base/problem.ts";
 import { CALLS, type CallParts, CHECK_NOW } from "../../calls/calls.ts";
-import { usesOwnLimit } from "../own-limits.ts";
 import type { RespCommand } from "./command.ts";
 import { failure } from "./replies.ts";
 
@@ -38,16 +37,8 @@ export function createThrottleCommand(
     access.require(caller, call.permission, policy);
     const cost = Math.min(Math.abs(quantity), MAX_UNITS);
     if (capacity !== last.capacity || count !== last.count || seconds !== last.seconds)
-      last = {
-        capacity,
-        count,
-        seconds,
-        limits: buildBucket(policy, capacity || 1, count, seconds),
-      };
+      last = { capacity, count, seconds, limits: buildBucket(policy, capacity, count, seconds) };
     const request = { policy, key, cost, limits: last.limits };
-    // Callers write a limit of 0 as a max_burst of -1. No bucket is that small.
-    if (capacity === 0 && usesOwnLimit(limiter, request) && !limiter.describe(policy).shadow)
-      return `*5\r\n:${quantity > 0 ? 1 : 0}\r\n:0\r\n:0\r\n:-1\r\n:0\r\n`;
     const reply = (decision: Decision) => throttleReply(decision, count / seconds);
     const decision = call === CALLS.check && CHECK_NOW.run(limiter, request, caller);
     return decision ? reply(decision) : call.run(limiter, request, caller).then(reply);
@@ -62,6 +53,9 @@ function buildBucket(
   seconds: number,
 ): readonly Limit[] {
   try {
+    // Callers write a limit of 0 as a max_burst of -1. No bucket is that small.
+    if (capacity === 0)
+      return validateLimit({ algorithm: "fixed-window", name, limit: 0, window: `${seconds}s` });
     return validateLimit({
       algorithm: "token-bucket",
       name,

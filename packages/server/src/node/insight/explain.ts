@@ -9,7 +9,13 @@ import {
   type KeyStatus,
   type Limit,
 } from "tidegate";
-import { countedKey, describeLimit, hasTrait, writtenLimits } from "tidegate/internal/options";
+import {
+  countedKey,
+  describeLimit,
+  hasTrait,
+  isBlocked,
+  writtenLimits,
+} from "tidegate/internal/options";
 import { contextOf, findRaised, rememberedChoice } from "tidegate/internal/service";
 import { toIso } from "tidegate-control/base";
 import { formatCost, formatDuration, formatNumber } from "../../base/words.ts";
@@ -36,7 +42,11 @@ export async function explain(
 ): Promise<Explanation> {
   // If the store is down, the peek below shows that.
   const choice = await rememberedChoice(node.limiter, asked).catch(() => ({ limits: undefined }));
-  const request = { ...asked, ...choice, cost: asked.cost ?? 1 };
+  const request = {
+    ...asked,
+    ...choice,
+    cost: asked.cost ?? usualCost(node, { ...asked, ...choice }),
+  };
   if (asked.cost === undefined && history?.key?.denied)
     request.cost = deniedCost(history.key, (await node.limiter.peek(request)).limits);
   const { policies } = node.control;
@@ -98,6 +108,14 @@ export async function explain(
   });
 }
 
+/** Returns 1, except for units with a limit of 0. Otherwise, every key of a plan without images would seem denied. */
+function usualCost({ limiter }: ServiceNode, request: CheckRequest & { policy: string }): Cost {
+  const { limits } = limiter.describe(request.policy, request.key, request);
+  const cost: Record<string, number> = {};
+  for (const { unit, limit } of limits) if (unit) cost[unit] = Math.min(cost[unit] ?? 1, limit);
+  return Object.values(cost).includes(0) && limits.some(({ limit }) => limit > 0) ? cost : 1;
+}
+
 function listGrants(
   { limiter, control }: ServiceNode,
   request: CheckRequest & { policy: string },
@@ -133,12 +151,12 @@ async function describeHiddenBlock(
   request: CheckRequest,
   decision: Decision,
 ) {
-  if ((decision.allowed && !decision.shadow) || decision.limit === 0) return "";
-  const { limit, resetAfterMs } = await limiter.peek({ ...request, cost: 0 });
-  if (limit > 0) return "";
+  if ((decision.allowed && !decision.shadow) || isBlocked(decision)) return "";
+  const free = await limiter.peek({ ...request, cost: 0 });
+  if (!isBlocked(free)) return "";
   return (
-    ` The key is also blocked for ${formatDuration(resetAfterMs)}, ${BLOCKERS}. Raising the limit will not lift the ` +
-    "block."
+    ` The key is also blocked for ${formatDuration(free.resetAfterMs)}, ${BLOCKERS}. Raising the limit will not ` +
+    "lift the block."
   );
 }
 
@@ -188,7 +206,7 @@ function describeReason(
     return "the request costs more than the limit";
   if (!isCounted(decision))
     return `the policy ${decision.allowed ? "allows" : "denies"} requests while the store is unavailable`;
-  if (limit === 0) return `the key is blocked, ${BLOCKERS}`;
+  if (isBlocked(decision)) return `the key is blocked, ${BLOCKERS}`;
   const units = `${lacksUnits && remaining > 0 ? "at most " : ""}${formatNumber(remaining)}`;
   const left = `the ${soft ? "soft " : ""}limit "${limitName}" has ${units} of ${formatNumber(limit)} left`;
   return cost === 1 ? left : `${left}, and the request costs ${formatCost(cost)}`;

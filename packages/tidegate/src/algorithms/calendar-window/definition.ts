@@ -24,7 +24,7 @@ import {
 
 /** At most `limit` units per day, week, month or year. */
 export interface CalendarWindowOptions<Unit extends string = string> extends SoftOptions<Unit> {
-  /** Units per window. */
+  /** Units per window. 0 denies every request that needs one. */
   readonly limit: number;
   /** Length of a window. */
   readonly per: CalendarPeriod;

@@ -13,7 +13,7 @@ import type { ConcurrencyLimit } from "./arithmetic.ts";
 
 /** At most `limit` units held at once. A permit expires after `ttl`, e.g. "30s", unless it is extended. */
 export interface ConcurrencyOptions<Unit extends string = string> extends NamedOptions<Unit> {
-  /** Units that may be held at once, up to 1,000,000. */
+  /** Units that may be held at once, from 0 to 1,000,000. */
   readonly limit: number;
   /** Time until a permit expires unless it is extended, such as "30s". A number means milliseconds. */
   readonly ttl: string | number;

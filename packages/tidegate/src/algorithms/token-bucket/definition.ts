@@ -26,7 +26,7 @@ export interface TokenBucketOptions<Unit extends string = string> extends SoftOp
 export const TOKEN_BUCKET = defineAlgorithm({
   leasable: true,
   options: {
-    capacity: unitsOption(),
+    capacity: unitsOption({ min: 1 }),
     refill: RATE,
     name: NAME_OR_ID,
     unit: NAME,

@@ -1,7 +1,12 @@
 // Caches denials, so that a key under attack costs the store a call now and then instead of one per request. The cache
 // never allows a request. Each answer is one decision of the store, never a mix of several.
 
-import { type Decision, type StoreDecision, withCrossed } from "../../decisions/decision.ts";
+import {
+  type Decision,
+  isBlocked,
+  type StoreDecision,
+  withCrossed,
+} from "../../decisions/decision.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
 import { isNever, isSamePolicy, type Policy } from "../../policy/policy.ts";
 
@@ -92,8 +97,8 @@ export class DenialCache {
     const denial = this.#get(policy.name, key);
     if (denial === undefined || !isSamePolicy(denial.policy, policy)) return undefined;
     const { askedAt, until, decision } = denial;
-    // A smaller cost may be allowed, unless the key is blocked. The limit of a blocked key is reported as 0.
-    if (cost < denial.cost && decision.limit > 0) return undefined;
+    // A smaller cost may be allowed, unless the key is blocked.
+    if (cost < denial.cost && !isBlocked(decision)) return undefined;
     // A denial of cost 0 cannot answer a real check: the limits may need a longer wait than the block that it found.
     if (denial.cost === 0 && cost > 0 && !down) return undefined;
     // `now` is before `askedAt` if the clock was stepped back.

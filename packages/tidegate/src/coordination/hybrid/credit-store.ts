@@ -96,6 +96,8 @@ export class CreditStore implements PolicyStore {
   /** Whether a policy gives this node any credit. Warns if the credit is too small to be useful. */
   #hasCredit(policy: Policy): boolean {
     if (policy.maxOvershoot === 0 || !takesCredit(policy)) return false;
+    // A limit of 0 needs no credit, and must not send the other units of its requests to the store.
+    if (policy.maxCost === 0) return true;
     const terms = this.#accounts.termsOf(policy);
     if (terms.maxCredit < 2 && policy.minCredit === 0)
       this.#lostSavings.reportCredit(policy, terms);

@@ -1,7 +1,7 @@
 // The body of a denial: a problem document (RFC 9457). It never contains the key, which may be secret or personal, nor
 // the address of the store.
 
-import { type Decision, isCounted } from "../../decisions/decision.ts";
+import { type Decision, isBlocked, isCounted } from "../../decisions/decision.ts";
 
 export const PROBLEM_MEDIA_TYPE = "application/problem+json";
 
@@ -52,10 +52,9 @@ export function denialProblem(decision: Decision): QuotaExceededProblem | Reduce
   };
 }
 
-function describeReason({ limit, retryAfterMs }: Decision): string {
-  // Only a blocked key has a limit of 0.
-  if (limit === 0) return "Your requests are blocked.";
-  if (retryAfterMs === null) return "This request is larger than the rate limit allows.";
+function describeReason(decision: Decision): string {
+  if (isBlocked(decision)) return "Your requests are blocked.";
+  if (decision.retryAfterMs === null) return "This request is larger than the rate limit allows.";
   return "Too many requests.";
 }
 

@@ -133,7 +133,7 @@ function writeDraft11(decision: Decision, description: PolicyDescription): RateL
   const start = bound?.itemStart ?? itemStartOf(decision.limitName);
   const seconds = secondsUntilMore(decision, bound?.limit);
   const policies =
-    decision.limit > 0
+    decision.limit > 0 || bound !== undefined
       ? field
       : `${field}${field && ", "}${structuredString(decision.limitName)};q=0`;
   const quota =

@@ -218,7 +218,7 @@ function fit(estimate: CallCost, policies: PolicyDescription[]): CallCost[] {
   return policies.map(({ limits }) => {
     const cost = { ...common };
     for (const { unit = "", limit, soft } of limits) {
-      if (!soft && cost[unit]! > limit) cost[unit] = limit;
+      if (!soft && limit > 0 && cost[unit]! > limit) cost[unit] = limit;
     }
     return cost;
   });

@@ -202,3 +202,12 @@ describe("charges", () => {
     assert.equal((await inUse()).output, 42);
   });
 });
+
+test("an estimate is not lowered to a limit of 0", async (t) => {
+  const { limiter, call } = setUp(t);
+  limiter.setPolicy("user", {
+    limits: [{ algorithm: "calendar-window", unit: "output", limit: 0, per: "month" }],
+  });
+  const { status, headers } = await call(() => Response.json({}));
+  assert.deepEqual([status, headers.get("x-should-retry")], [429, "false"]);
+});

@@ -157,10 +157,8 @@ export class RatelimitImport {
     if (!unit || times * unit.seconds > CENTURY_SECONDS) return { replaces };
     const window = windowOf(unit, times);
     const policy = this.#addPolicy(text, {
-      limits: [fixedWindow({ limit: limit || 1, window, ...(name && { name: validName(name) }) })],
+      limits: [fixedWindow({ limit, window, ...(name && { name: validName(name) }) })],
       ...(rule.shadow_mode && { shadow: true }),
-      // A limit cannot be 0.
-      ...(limit === 0 && { overrides: [{ key: "*", blocked: true }] }),
     });
     if (rule.shadow_mode) draft.hasShadow = true;
     if (name !== "") draft.named.set(name, [...(draft.named.get(name) ?? []), policy]);

@@ -1,0 +1,77 @@
+// A limit of 0 under each coordination. The store contract has the algorithms.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { type CheckRequest, type Limiter, slidingWindow, tokenBucket } from "../../src/index.ts";
+import { createGuardedLimiter, POLICIES } from "./central/guarded-limiter.ts";
+import { createCluster } from "./gossip/quota-cluster.ts";
+
+const images = (limit: number) =>
+  slidingWindow({ name: "images", unit: "images", limit, window: "1m" });
+const calls = tokenBucket({ name: "calls", capacity: 10_000, refill: "1000/s" });
+const limits = [images(0), calls];
+const request = (images: number) => ({ policy: "api", key: "k", cost: { images } });
+const TEXT = { allowed: true, limitName: "calls", nearLimit: false };
+const NEVER = { allowed: false, limitName: "images", limit: 0, retryAfterMs: null };
+
+async function expectOnlyText(limiter: Limiter) {
+  assert.partialDeepStrictEqual(await limiter.check(request(1)), NEVER);
+  const text = await limiter.check(request(0));
+  assert.partialDeepStrictEqual(text, TEXT);
+}
+
+for (const onStoreFailure of ["allow", "local", "share"] as const) {
+  test(`a limit of 0 holds in an outage: ${onStoreFailure}`, async () => {
+    const { limiter, goDown } = createGuardedLimiter({
+      ...POLICIES,
+      api: { limits, onStoreFailure },
+    });
+    await expectOnlyText(limiter);
+    await goDown();
+    await expectOnlyText(limiter);
+    assert.partialDeepStrictEqual(await limiter.check({ ...request(1), key: "new" }), NEVER);
+  });
+}
+
+for (const maxOvershoot of [0, 0.5]) {
+  test(`hybrid decides other units in memory after a change to 0: maxOvershoot ${maxOvershoot}`, async () => {
+    const { limiter, timer, warnings } = createGuardedLimiter({
+      api: {
+        limits,
+        plans: { pro: [images(10_000), calls] },
+        coordination: "hybrid",
+        maxOvershoot,
+      },
+    });
+    const check = async (asked: CheckRequest) =>
+      (await Promise.all([limiter.check(asked), timer.advanceMs(10)]))[0];
+    for (let time = 0; time < 100; time += 1) await check({ ...request(1), plan: "pro" });
+    assert.partialDeepStrictEqual(await check(request(1)), NEVER);
+    // The credit of the old plan must be settled first.
+    await timer.advanceMs(2_000);
+    for (const key of ["k", "new"]) {
+      let inMemory = 0;
+      for (let time = 0; time < 200; time += 1) {
+        const text = await check({ ...request(0), key });
+        assert.partialDeepStrictEqual(text, TEXT);
+        if (text.source === "lease") inMemory += 1;
+      }
+      assert.ok(inMemory > 150, `${key}: ${inMemory}`);
+      assert.partialDeepStrictEqual(await check({ ...request(1), key }), NEVER);
+    }
+    assert.deepEqual(warnings, []);
+  });
+}
+
+test("a limit of 0 holds on each node under gossip", async () => {
+  const cluster = await createCluster({ policies: { api: { limits } } });
+  for (const { limiter } of cluster.nodes) {
+    await expectOnlyText(limiter);
+    await cluster.pass(2_000);
+  }
+});
+
+test("no region rounds a limit of 0 up", async () => {
+  const policies = { api: { limits, regions: { eu: 1, us: 2 } } };
+  await expectOnlyText(createGuardedLimiter(policies, { region: "eu" }).limiter);
+});
