@@ -97,7 +97,7 @@ export function createSaas({ customers, sendMail, store, clock }: SaasOptions) {
     policies: {
       api: { limits: FREE, thresholds: { month: ["80%", "100%"] }, onStoreFailure: "local" },
       exports: { limits: allowance(), onStoreFailure: "deny" },
-      credits: { limits: credits(1), onStoreFailure: "deny" },
+      credits: { limits: credits(0), onStoreFailure: "deny" },
     },
     telemetry: { onThreshold: mailOnce(sendMail) },
   });

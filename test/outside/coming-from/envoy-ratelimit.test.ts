@@ -146,11 +146,11 @@ const ALIKE: [feature: string, calls: Call[], last: string][] = [
     "429, OVER_LIMIT 0/1 YEAR",
   ],
   ["a denied cost above 1", [["user=d", { hitsAddend: 3 }], "user=d"], "429, OVER_LIMIT 0/2 YEAR"],
+  ["requests_per_unit: 0", ["closed=a"], "429, OVER_LIMIT 0/0 YEAR"],
 ];
 
 /** Calls whose last answers differ: that of the original, and ours. */
 const DIFFERENT: [feature: string, calls: Call[], last: [string, string]][] = [
-  ["requests_per_unit: 0", ["closed=a"], "429, OVER_LIMIT 0/0 YEAR"],
   ["unlimited", ["open=a"], ["200, OK 4294967295/0", "200, OK 0/0"]],
   [
     "a denied request",

@@ -173,3 +173,18 @@ test("a batch removes the overrides of a policy that is gone", async (context) =
   assert.partialDeepStrictEqual(await batch({ remove: ["a", "b"] }), { changed: 2 });
   await assert.rejects(batch({ set: onPlan("pro", ["a"]) }), /404/);
 });
+
+test("explain shows a limit of 0 as no block, and only denies a cost in its unit", async (context) => {
+  const images = {
+    algorithm: "calendar-window",
+    name: "images",
+    unit: "images",
+    limit: 0,
+    per: "month",
+  } as const;
+  const node = await start(context, { limits: [...bucket(3), images] });
+  const asked = { policy: "api", key: "a" };
+  assert.match((await node.explain(asked)).summary, /^Allowed/);
+  const { summary } = await node.explain({ ...asked, cost: "1" });
+  assert.equal(summary, 'Denied: the limit "images" has 0 of 0 left. Retrying will not help.');
+});

@@ -203,7 +203,7 @@ describe("charges", () => {
   });
 });
 
-test("an estimate is not lowered to a limit of 0", async (t) => {
+it("an estimate is not lowered to a limit of 0", async (t) => {
   const { limiter, call } = setUp(t);
   limiter.setPolicy("user", {
     limits: [{ algorithm: "calendar-window", unit: "output", limit: 0, per: "month" }],

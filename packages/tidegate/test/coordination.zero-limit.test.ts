@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type CheckRequest, type Limiter, slidingWindow, tokenBucket } from "../../src/index.ts";
-import { createGuardedLimiter, POLICIES } from "./central/guarded-limiter.ts";
-import { createCluster } from "./gossip/quota-cluster.ts";
+import { type CheckRequest, type Limiter, slidingWindow, tokenBucket } from "../src/index.ts";
+import { createGuardedLimiter, POLICIES } from "./coordination/central/guarded-limiter.ts";
+import { createCluster } from "./coordination/gossip/quota-cluster.ts";
 
 const images = (limit: number) =>
   slidingWindow({ name: "images", unit: "images", limit, window: "1m" });
