@@ -102,10 +102,11 @@ for (const source of ["local", "store"] as const) {
       const root = await post("check", { key: "root", cost: 1_000 });
       assert.deepEqual([root.allowed, root.limitName], [true, "unlimited"]);
       const mallory = await post("check", { key: "mallory" });
-      assert.deepEqual(
-        [mallory.allowed, mallory.limitName, mallory.retryAfterMs],
-        [false, "blocked", null],
-      );
+      assert.partialDeepStrictEqual(mallory, {
+        allowed: false,
+        limitName: "blocked",
+        retryAfterMs: null,
+      });
       assert.equal(mallory.headers["retry-after"], undefined);
       const eve = await post("check", { key: "eve" });
       assert.equal(eve.allowed, true, "her block has ended");
@@ -129,7 +130,7 @@ for (const source of ["local", "store"] as const) {
       const trial = { policy: "trial", key: "a", cost: 2 };
       assert.equal((await post("check", trial)).nearLimit, true);
       const denied = withDefaults(await grpc.call("CheckLimit", trial));
-      assert.deepEqual([denied.allowed, denied.shadow, denied.near_limit], [true, true, true]);
+      assert.partialDeepStrictEqual(denied, { allowed: true, shadow: true, near_limit: true });
       const counts = {
         'rate_limiter_soft_limited_total{policy="softly"}': 2,
         'rate_limiter_soft_limited_total{policy="api"}': undefined,

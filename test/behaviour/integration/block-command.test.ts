@@ -9,14 +9,19 @@ import { inEveryStore, partOf, policyOf } from "./every-store.ts";
 const limits = [tokenBucket({ capacity: 5, refill: "1/m" })];
 const api = policyOf(limits);
 const brief = ({ allowed, limitName, limit, retryAfterMs }: Decision) => {
-  return [allowed, limitName, limit, retryAfterMs];
+  return { allowed, limitName, limit, retryAfterMs };
 };
 
 inEveryStore("block", ({ check, peek, run, pass }) => {
   const block = (ms: number) => run({ kind: "block", part: partOf(api), forUs: 1_000 * ms });
 
   test("a block denies every cost under any limits, and takes nothing", async () => {
-    assert.deepEqual(brief((await block(4_000)).decision), [false, "blocked", 0, 4_000]);
+    assert.deepEqual(brief((await block(4_000)).decision), {
+      allowed: false,
+      limitName: "blocked",
+      limit: 0,
+      retryAfterMs: 4_000,
+    });
     await pass(1_000);
     const others = [
       ...ALGORITHMS.map(({ limitOf }) => limitOf(5)),
@@ -30,7 +35,11 @@ inEveryStore("block", ({ check, peek, run, pass }) => {
         await peek(policy),
         take.decision,
       ])
-        assert.deepEqual(brief(one), [false, "blocked", 0, 3_000], policy.rules);
+        assert.deepEqual(
+          brief(one),
+          { allowed: false, limitName: "blocked", limit: 0, retryAfterMs: 3_000 },
+          policy.rules,
+        );
     }
     await pass(3_000);
     assert.equal((await check(api)).remaining, 4);
@@ -49,13 +58,24 @@ inEveryStore("block", ({ check, peek, run, pass }) => {
   test("a limit that denies for longer decides the time to retry", async () => {
     await check(api, 5);
     await block(4_000);
-    assert.deepEqual(brief(await check(api)), [false, "api", 5, 60_000]);
+    assert.deepEqual(brief(await check(api)), {
+      allowed: false,
+      limitName: "api",
+      limit: 5,
+      retryAfterMs: 60_000,
+    });
   });
 
   test("a shadow policy only reports a block", async () => {
     await block(4_000);
     const decision = await check(policyOf(limits, { shadow: true }));
-    assert.deepEqual([...brief(decision), decision.shadow], [true, "blocked", 0, 0, true]);
+    assert.partialDeepStrictEqual(decision, {
+      allowed: true,
+      limitName: "blocked",
+      limit: 0,
+      retryAfterMs: 0,
+      shadow: true,
+    });
   });
 
   test("a blocked key takes nothing from the other keys of a list", async () => {
@@ -73,7 +93,13 @@ inEveryStore("block", ({ check, peek, run, pass }) => {
     await block(4_000);
     const ask = { node: "a", want: 2, spare: 0, keepUs: 0, backs: [] };
     const { lease, decision } = await run({ kind: "lease", part: partOf(api, 1), ask });
-    assert.deepEqual([lease!.units, ...brief(decision)], [0, false, "blocked", 0, 4_000]);
+    assert.equal(lease!.units, 0);
+    assert.deepEqual(brief(decision), {
+      allowed: false,
+      limitName: "blocked",
+      limit: 0,
+      retryAfterMs: 4_000,
+    });
   });
 
   test("a refund under an id is made once, even if its block ends in between", async () => {

@@ -51,7 +51,7 @@ inEveryWorld("blockFor", (world) => {
     }
     await world.pass(1);
     const passed = await limiter.check(login);
-    assert.deepEqual([passed.allowed, passed.limitName, passed.remaining], [true, "login", 1]);
+    assert.partialDeepStrictEqual(passed, { allowed: true, limitName: "login", remaining: 1 });
     await limiter.check(login);
     assert.equal((await limiter.check(login)).retryAfterMs, 15 * MINUTE_MS, "a new block");
   });

@@ -29,16 +29,16 @@ export function callsContract(open: OpenLimiter, suite: number): void {
       const { limiter, request } = limiterOf([paid, { ...limit, name: "burst" }]);
       const read = async () => {
         const { blocked, limits } = await limiter.usage(request);
-        return [blocked, ...limits.map(({ used }) => used)];
+        return { blocked, used: limits.map(({ used }) => used) };
       };
       await limiter.check({ ...request, cost: 20 });
       await limiter.block(request, "1h");
       assert.equal((await limiter.check(request)).allowed, false);
       await limiter.reset(request, { limit: "burst" });
-      assert.deepEqual(await read(), [true, 20, 0]);
+      assert.deepEqual(await read(), { blocked: true, used: [20, 0] });
       await limiter.unblock(request);
       assert.equal((await limiter.check({ ...request, cost: 20 })).allowed, true);
-      assert.deepEqual(await read(), [false, 40, 20]);
+      assert.deepEqual(await read(), { blocked: false, used: [40, 20] });
     }
   });
 

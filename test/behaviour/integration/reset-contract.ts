@@ -23,30 +23,41 @@ export function resetContract(world: World): void {
       const check = (cost: number) => limiter.check({ ...key, plan: "pro", cost });
       const read = async () => {
         const { blocked, limits } = await limiter.usage(key);
-        return [blocked, ...limits.map(({ used }) => used), limits[1]?.previous];
+        const [burst, month] = limits.map(({ used }) => used);
+        return { blocked, burst, month, previous: limits[1]?.previous };
       };
       await check(4_200);
       await world.pass(
         Date.parse((await limiter.usage(key)).limits[1]!.periodEnd!) - world.nowMs() + 1,
       );
       await limiter.reset(key);
-      assert.deepEqual(await read(), [false, 0, 0, 4_200]);
+      assert.deepEqual(await read(), { blocked: false, burst: 0, month: 0, previous: 4_200 });
       await check(4_000);
       await check(4_000);
-      assert.deepEqual(await read(), [true, 4_000, 4_000, 4_200]);
+      assert.deepEqual(await read(), {
+        blocked: true,
+        burst: 4_000,
+        month: 4_000,
+        previous: 4_200,
+      });
       await limiter.unblock(key);
-      assert.deepEqual(await read(), [false, 4_000, 4_000, 4_200]);
+      assert.deepEqual(await read(), {
+        blocked: false,
+        burst: 4_000,
+        month: 4_000,
+        previous: 4_200,
+      });
       await limiter.reset(key, { limit: "burst" });
       await check(7);
-      assert.deepEqual(await read(), [false, 7, 4_007, 4_200]);
+      assert.deepEqual(await read(), { blocked: false, burst: 7, month: 4_007, previous: 4_200 });
       await limiter.reset(key, { limit: "month" });
-      assert.deepEqual(await read(), [false, 7, 0, 4_200]);
+      assert.deepEqual(await read(), { blocked: false, burst: 7, month: 0, previous: 4_200 });
       await check(1);
       await limiter.reset(key);
-      assert.deepEqual(await read(), [false, 0, 0, 4_200]);
+      assert.deepEqual(await read(), { blocked: false, burst: 0, month: 0, previous: 4_200 });
       await limiter.reset(key, { previous: true });
       await check(1);
-      assert.deepEqual(await read(), [false, 1, 1, 0]);
+      assert.deepEqual(await read(), { blocked: false, burst: 1, month: 1, previous: 0 });
     });
 
   test("an unknown limit and a blocking override are named", async () => {

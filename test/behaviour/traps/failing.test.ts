@@ -166,7 +166,7 @@ describe("a Redis that is stopped", { skip: withoutRedis }, () => {
     });
     for (const policy of ANSWERS) {
       const decision = await limiter.check({ policy, key: "k" });
-      assert.deepEqual([decision.allowed, decision.source, decision.limit], [false, "cache", 100]);
+      assert.partialDeepStrictEqual(decision, { allowed: false, source: "cache", limit: 100 });
       limiter.setPolicy(policy, {
         limits: [fixedWindow({ limit: 200, window: "1h" })],
         onStoreFailure: "allow",

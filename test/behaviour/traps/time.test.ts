@@ -47,7 +47,7 @@ inEveryWorld("time", (world) => {
       }
       limiter.setPolicy("api", { limits: [limitOf(8)] });
       const allowed = await limiter.check(request);
-      assert.deepEqual([allowed.allowed, allowed.limit, allowed.remaining], [true, 8, 2]);
+      assert.partialDeepStrictEqual(allowed, { allowed: true, limit: 8, remaining: 2 });
       limiter.setPolicy("api", { limits: [limitOf(8), { ...limitOf(6), name: "new" }] });
       await limiter.check({ ...request, cost: 2 });
       const denied = await limiter.check({ ...request, cost: 5 });
@@ -62,7 +62,7 @@ inEveryWorld("time", (world) => {
       await limiter.check({ ...request, cost: 6 });
       limiter.setPolicy("api", { limits: [limitOf(8)] });
       const lowered = await limiter.check({ ...request, cost: 3 });
-      assert.deepEqual([lowered.allowed, lowered.limit, lowered.remaining], [false, 8, 2]);
+      assert.partialDeepStrictEqual(lowered, { allowed: false, limit: 8, remaining: 2 });
       limiter.setPolicy("api", { limits: [limitOf(50)] });
       assert.equal((await limiter.check({ ...request, cost: 3 })).remaining, 41);
       limiter.setPolicy("api", { limits: [limitOf(1)] });

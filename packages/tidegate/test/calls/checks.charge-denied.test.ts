@@ -29,9 +29,9 @@ test("an override and own limits apply, and a shadow policy allows", async () =>
   const { charge } = create({ overrides: [{ key: "bot", blocked: true }] });
   assert.equal((await charge(5, { key: "bot" })).limit, 0);
   const own = await charge(5, { limits: upTo(3) });
-  assert.deepEqual([own.allowed, own.limit, own.remaining], [false, 3, 0]);
+  assert.partialDeepStrictEqual(own, { allowed: false, limit: 3, remaining: 0 });
   const shadow = await create({ shadow: true }).charge(11);
-  assert.deepEqual([shadow.allowed, shadow.shadow, shadow.remaining], [true, true, 10]);
+  assert.partialDeepStrictEqual(shadow, { allowed: true, shadow: true, remaining: 10 });
 });
 
 test("an id is rejected, because a repeated denial would be charged again", async () => {

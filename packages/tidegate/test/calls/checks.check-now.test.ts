@@ -49,10 +49,7 @@ test("hybrid: checkNow spends a lease, and takes nothing without one", async () 
   assert.deepEqual([store.calls.length, await nodes.left()], [0, 1_000]);
   await nodes.check("k");
   const decision = limiter.checkNow(request);
-  assert.deepEqual(
-    [decision?.allowed, decision?.source, decision?.remaining],
-    [true, "lease", 998],
-  );
+  assert.partialDeepStrictEqual(decision, { allowed: true, source: "lease", remaining: 998 });
   assert.equal(limiter.checkNow({ ...request, cost: 1_001 }), undefined);
   await nodes.close();
 });

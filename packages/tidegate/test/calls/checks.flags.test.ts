@@ -33,8 +33,11 @@ test("a soft limit flags the excess, and never denies", async () => {
     ];
     for (const [cost, flagged, remaining] of table) {
       const decision = await limiter.check({ ...a, cost });
-      const seen = [decision.allowed, decision.soft, decision.remaining, decision.retryAfterMs];
-      assert.deepEqual(seen, [true, flagged, remaining, 0], `${limit.algorithm}, ${cost}`);
+      assert.partialDeepStrictEqual(
+        decision,
+        { allowed: true, soft: flagged, remaining, retryAfterMs: 0 },
+        `${limit.algorithm}, ${cost}`,
+      );
     }
     assert.equal((await limiter.peek(a)).soft, true, "a peek flags too");
   }
@@ -48,13 +51,23 @@ test("if a hard limit denies, the soft limits beside it take and flag nothing", 
   const { limiter } = createTestLimiter({ api: { limits } });
   const check = async (cost: number) => {
     const { allowed, soft, limitName, remaining } = await limiter.check({ ...a, cost });
-    return [allowed, soft, limitName, remaining];
+    return { allowed, soft, limitName, remaining };
   };
-  assert.deepEqual(await check(4), [true, false, "plan", 0]);
-  assert.deepEqual(await check(3), [true, true, "plan", 0]);
-  assert.deepEqual(await check(2), [false, false, "hard", 1]);
-  assert.deepEqual(await check(9), [false, false, "hard", 1]);
-  assert.deepEqual(await check(1), [true, true, "plan", 0]);
+  assert.deepEqual(await check(4), { allowed: true, soft: false, limitName: "plan", remaining: 0 });
+  assert.deepEqual(await check(3), { allowed: true, soft: true, limitName: "plan", remaining: 0 });
+  assert.deepEqual(await check(2), {
+    allowed: false,
+    soft: false,
+    limitName: "hard",
+    remaining: 1,
+  });
+  assert.deepEqual(await check(9), {
+    allowed: false,
+    soft: false,
+    limitName: "hard",
+    remaining: 1,
+  });
+  assert.deepEqual(await check(1), { allowed: true, soft: true, limitName: "plan", remaining: 0 });
 });
 
 test("a leaky bucket in shadow mode reports denials that the real one would not make", async () => {
@@ -160,24 +173,44 @@ test("invalid flags are rejected by name", () => {
   });
 });
 
-const isShadowed = ({ allowed, shadow, retryAfterMs }: Decision) => [allowed, shadow, retryAfterMs];
+const isShadowed = ({ allowed, shadow, retryAfterMs }: Decision) => ({
+  allowed,
+  shadow,
+  retryAfterMs,
+});
 
 test("a shadow policy decides, counts and reports, and always allows", async () => {
   const limits = [fixedWindow({ limit: 3, window: "1h" })];
   const { limiter, told } = createTestLimiter({ api: { limits, shadow: true } });
-  assert.deepEqual(isShadowed(await limiter.check({ ...a, cost: 2 })), [true, false, 0]);
+  assert.deepEqual(isShadowed(await limiter.check({ ...a, cost: 2 })), {
+    allowed: true,
+    shadow: false,
+    retryAfterMs: 0,
+  });
   const would = await limiter.check({ ...a, cost: 2 });
-  assert.deepEqual(isShadowed(would), [true, true, 0]);
+  assert.deepEqual(isShadowed(would), { allowed: true, shadow: true, retryAfterMs: 0 });
   assert.deepEqual([would.remaining, would.limitName], [1, "api"], "nothing was taken");
-  assert.deepEqual(isShadowed(await limiter.check({ ...a, cost: 4 })), [true, true, 0]);
-  assert.deepEqual(isShadowed(await limiter.peek({ ...a, cost: 2 })), [true, true, 0]);
-  assert.deepEqual(isShadowed(await limiter.check({ ...a, cost: 1 })), [true, false, 0]);
+  assert.deepEqual(isShadowed(await limiter.check({ ...a, cost: 4 })), {
+    allowed: true,
+    shadow: true,
+    retryAfterMs: 0,
+  });
+  assert.deepEqual(isShadowed(await limiter.peek({ ...a, cost: 2 })), {
+    allowed: true,
+    shadow: true,
+    retryAfterMs: 0,
+  });
+  assert.deepEqual(isShadowed(await limiter.check({ ...a, cost: 1 })), {
+    allowed: true,
+    shadow: false,
+    retryAfterMs: 0,
+  });
   assert.deepEqual(
     told.map(({ shadow }) => shadow),
     [false, true, true, false],
   );
   const reservation = await limiter.reserve({ ...a, cost: 5 });
-  assert.deepEqual(isShadowed(reservation), [true, true, 0]);
+  assert.deepEqual(isShadowed(reservation), { allowed: true, shadow: true, retryAfterMs: 0 });
   const settlement = await limiter.settle(reservation, 1);
   assert.equal(settlement.settled, false, "it reserved nothing");
 });

@@ -136,7 +136,7 @@ test("an unlimited key is ignored; if all keys are unlimited, the request is all
   const { limiter, left } = create();
   const free = { policy: "lists", key: "free", cost: 1_000_000 };
   const mixed = await limiter.check([free, user]);
-  assert.deepEqual([mixed.allowed, mixed.policy, mixed.remaining], [true, "user", 4]);
+  assert.partialDeepStrictEqual(mixed, { allowed: true, policy: "user", remaining: 4 });
   const alone = await limiter.check([free, free]);
   assert.deepEqual([alone.allowed, alone.limitName], [true, "unlimited"]);
   assert.equal((await limiter.check([free, { ...user, cost: 5 }])).allowed, false);
@@ -146,10 +146,12 @@ test("an unlimited key is ignored; if all keys are unlimited, the request is all
 test("a blocked key denies everything, unless its policy is a shadow, which is reported", async () => {
   const { limiter, left, told } = create();
   const denied = await limiter.check([user, { policy: "lists", key: "bad" }, organisation]);
-  assert.deepEqual(
-    [denied.allowed, denied.policy, denied.limitName, denied.retryAfterMs],
-    [false, "lists", "blocked", null],
-  );
+  assert.partialDeepStrictEqual(denied, {
+    allowed: false,
+    policy: "lists",
+    limitName: "blocked",
+    retryAfterMs: null,
+  });
   assert.deepEqual([await left("user", "u"), await left("organisation", "o")], [5, 8]);
   const marked = { policy: "marked", key: "bad" };
   const allowed = await limiter.check([user, marked]);
@@ -171,7 +173,7 @@ test("a shadow policy denies nothing, and takes nothing if it would deny", async
     { policy: "trial", key: "other" },
     { ...user, cost: 4 },
   ]);
-  assert.deepEqual([denied.allowed, denied.policy, denied.shadow], [false, "user", false]);
+  assert.partialDeepStrictEqual(denied, { allowed: false, policy: "user", shadow: false });
   assert.equal(await left("trial", "other"), 2, "nothing is taken anywhere");
 });
 

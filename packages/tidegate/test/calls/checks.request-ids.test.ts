@@ -226,12 +226,12 @@ test("after a change of limits, a repeated answer stays the same, with current n
   await limiter.check(...splitId(denied));
   limiter.setPolicy("api", { limits: [fixedWindow({ limit: 100, window: "1h" })] });
   const again = await limiter.check(...splitId(allowed));
-  assert.deepEqual([again.allowed, again.limit, again.remaining], [true, 100, 94]);
+  assert.partialDeepStrictEqual(again, { allowed: true, limit: 100, remaining: 94 });
   const still = await limiter.check(...splitId(denied));
-  assert.deepEqual([still.allowed, still.limit, still.remaining], [false, 100, 94]);
+  assert.partialDeepStrictEqual(still, { allowed: false, limit: 100, remaining: 94 });
   limiter.setPolicy("api", { limits: [fixedWindow({ limit: 3, window: "1h" })] });
   const beyond = await limiter.check(...splitId(allowed));
-  assert.deepEqual([beyond.allowed, beyond.remaining, beyond.retryAfterMs], [true, 0, 0]);
+  assert.partialDeepStrictEqual(beyond, { allowed: true, remaining: 0, retryAfterMs: 0 });
 });
 
 test("a repeated answer keeps the flags of shadow policies and soft limits", async () => {

@@ -58,7 +58,7 @@ test("a lowered limit has the remaining units, or denies until enough units retu
     assert.equal(await left(), 10, limitOf(1).algorithm);
     limiter.setPolicy("api", { limits: [limitOf(20)] });
     const denied = await limiter.check(a);
-    assert.deepEqual([denied.allowed, denied.remaining, denied.limit], [false, 0, 20]);
+    assert.partialDeepStrictEqual(denied, { allowed: false, remaining: 0, limit: 20 });
     clock.advanceMs(denied.retryAfterMs! - 1);
     assert.equal((await limiter.check(a)).allowed, false);
     clock.advanceMs(1);
@@ -170,6 +170,6 @@ test("pending requests keep the limits that applied when they started", async ()
   limiter.setPolicy("api", { limits: hour(5) });
   const late = limiter.check(a);
   const [first, second] = await Promise.all([early, late]);
-  assert.deepEqual([first.allowed, first.limit, first.remaining], [true, 10, 2]);
-  assert.deepEqual([second.allowed, second.limit, second.remaining], [false, 5, 0]);
+  assert.partialDeepStrictEqual(first, { allowed: true, limit: 10, remaining: 2 });
+  assert.partialDeepStrictEqual(second, { allowed: false, limit: 5, remaining: 0 });
 });

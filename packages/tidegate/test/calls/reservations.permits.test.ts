@@ -21,10 +21,13 @@ function create(limit = 3, more: ReturnType<typeof fixedWindow>[] = []) {
 test("permits are held until they are released, each once", async () => {
   const { limiter, held } = create(2);
   const first = await limiter.reserve(job);
-  assert.deepEqual(
-    [first.allowed, first.permitTtlMs, first.ttlMs, first.remaining, first.limitName],
-    [true, 10_000, 10_000, 1, "job"],
-  );
+  assert.partialDeepStrictEqual(first, {
+    allowed: true,
+    permitTtlMs: 10_000,
+    ttlMs: 10_000,
+    remaining: 1,
+    limitName: "job",
+  });
   const second = await limiter.reserve(job);
   assert.notEqual(first.id, second.id);
   const denied = await limiter.reserve(job);
@@ -77,7 +80,7 @@ test("acquiring again under the same id holds one permit", async () => {
   const request = { ...job, id: "worker-1" };
   for (let time = 0; time < 3; time += 1) {
     const permit = await limiter.reserve(...splitId(request));
-    assert.deepEqual([permit.allowed, permit.id, permit.remaining], [true, "worker-1", 1]);
+    assert.partialDeepStrictEqual(permit, { allowed: true, id: "worker-1", remaining: 1 });
   }
   await limiter.reserve(job);
   assert.equal(
@@ -102,26 +105,38 @@ test("acquiring again under the same id returns the units and the rest of the tt
   assert.deepEqual([first.remaining, first.ttlMs], [2, 10_000]);
   const again = async (cost: number) => {
     const permit = await limiter.reserve(...splitId({ ...request, cost }));
-    return [permit.allowed, 5 - permit.remaining, permit.ttlMs];
+    return { allowed: permit.allowed, held: 5 - permit.remaining, ttlMs: permit.ttlMs };
   };
-  assert.deepEqual(await again(3), [true, 3, 10_000]);
+  assert.deepEqual(await again(3), { allowed: true, held: 3, ttlMs: 10_000 });
   clock.advanceMs(4_000);
-  assert.deepEqual(await again(3), [true, 3, 6_000]);
-  assert.deepEqual(await again(1), [true, 3, 6_000], "whatever is asked for");
-  assert.deepEqual(await again(9), [true, 3, 6_000], "also what would never fit");
+  assert.deepEqual(await again(3), { allowed: true, held: 3, ttlMs: 6_000 });
+  assert.deepEqual(
+    await again(1),
+    { allowed: true, held: 3, ttlMs: 6_000 },
+    "whatever is asked for",
+  );
+  assert.deepEqual(
+    await again(9),
+    { allowed: true, held: 3, ttlMs: 6_000 },
+    "also what would never fit",
+  );
   clock.setUs(clock.now() + 1);
-  assert.deepEqual(await again(3), [true, 3, 5_999], "rounded down");
+  assert.deepEqual(await again(3), { allowed: true, held: 3, ttlMs: 5_999 }, "rounded down");
   assert.equal(await held(), 3);
   assert.equal(await limiter.extend(request), true);
   assert.deepEqual(
     await again(3),
-    [true, 3, 10_000],
+    { allowed: true, held: 3, ttlMs: 10_000 },
     "extending begins it anew, and asking does not",
   );
   clock.setUs(clock.now() + 9_999_999);
-  assert.deepEqual(await again(3), [true, 3, 1], "0 would be none");
+  assert.deepEqual(await again(3), { allowed: true, held: 3, ttlMs: 1 }, "0 would be none");
   clock.setUs(clock.now() + 1);
-  assert.deepEqual(await again(2), [true, 2, 10_000], "another one, since that one has ended");
+  assert.deepEqual(
+    await again(2),
+    { allowed: true, held: 2, ttlMs: 10_000 },
+    "another one, since that one has ended",
+  );
   assert.equal(await held(), 2);
 });
 
@@ -224,7 +239,7 @@ test("changed limits and ttls apply to new permits", async () => {
   const old = await limiter.reserve({ ...job, cost: 3 });
   limiter.setPolicy("job", { limits: [concurrency({ limit: 1, ttl: "2s" })] });
   const denied = await limiter.reserve(job);
-  assert.deepEqual([denied.allowed, denied.remaining, denied.ttlMs], [false, 0, 0]);
+  assert.partialDeepStrictEqual(denied, { allowed: false, remaining: 0, ttlMs: 0 });
   assert.deepEqual([denied.retryAfterMs, denied.resetAfterMs], [1_000, 10_000]);
   assert.equal((await limiter.settle(old)).settled, true);
   const permit = await limiter.reserve(job);
@@ -308,7 +323,7 @@ test("a permit of a key that shared a count is found by its id, even after the k
   const room = await limiter.reserve({ policy: "job", key: "first" });
   const acquire = (key: string) => limiter.reserve({ policy: "job", key }, { id: "run-1" });
   const second = await acquire("second");
-  assert.deepEqual([second.allowed, second.remaining, second.ttlMs], [true, 1, 10_000]);
+  assert.partialDeepStrictEqual(second, { allowed: true, remaining: 1, ttlMs: 10_000 });
   const third = await acquire("k143076");
   assert.deepEqual([third.allowed, third.remaining], [true, 0], "not that of another key");
   assert.equal((await limiter.settle(third)).settled, true);

@@ -52,11 +52,11 @@ test("limits of this node and of the store are decided together", async () => {
   assert.equal(store.works.length, 3, "a piece of work for each slot");
   await drain("api", "b2");
   const denied = await limiter.check([node, a, { ...b, key: "b2" }, c]);
-  assert.deepEqual([denied.allowed, denied.key, denied.source], [false, "b2", "store"]);
+  assert.partialDeepStrictEqual(denied, { allowed: false, key: "b2", source: "store" });
   assert.deepEqual(await lefts(...requests), [3, 3, 3, 3], "all is given back");
   await drain("node", "n2");
   const local = await limiter.check([a, { ...node, key: "n2" }]);
-  assert.deepEqual([local.allowed, local.policy, local.source], [false, "node", "local"]);
+  assert.partialDeepStrictEqual(local, { allowed: false, policy: "node", source: "local" });
   assert.deepEqual(await lefts(a), [3]);
 });
 
@@ -172,7 +172,7 @@ test("a repeated denial is the same, however short its wait", async () => {
   await drain("fine", "b");
   const options = { id: "order-17" };
   const first = await limiter.check([a, fine, c], options);
-  assert.deepEqual([first.allowed, first.key, first.retryAfterMs], [false, "b", 1]);
+  assert.partialDeepStrictEqual(first, { allowed: false, key: "b", retryAfterMs: 1 });
   assert.deepEqual(await limiter.check([c, fine, a], options), first);
   assert.deepEqual(await lefts(a, c), [5, 5]);
 });
@@ -207,7 +207,7 @@ test("trap 28: a refunded id stays denied until the time to retry, and is then d
   await limiter.reset({ policy: "shut", key: "b" });
   clock.advanceMs(1_000);
   const again = await limiter.check(requests, options);
-  assert.deepEqual([again.allowed, again.key, again.retryAfterMs], [false, "a", 9_000]);
+  assert.partialDeepStrictEqual(again, { allowed: false, key: "a", retryAfterMs: 9_000 });
   assert.deepEqual(await lefts(...requests), [5, 5, 5], "nothing is had without being charged");
   clock.advanceMs(9_000);
   for (let time = 0; time < 2; time += 1) {

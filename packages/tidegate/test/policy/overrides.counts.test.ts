@@ -20,7 +20,7 @@ test("units count across the start and the end of an override", async () => {
   assert.equal((await check(60)).remaining, 40);
   clock.advanceMs(600_000);
   const ended = await check(1);
-  assert.deepEqual([ended.allowed, ended.remaining, ended.limit], [false, 0, 10]);
+  assert.partialDeepStrictEqual(ended, { allowed: false, remaining: 0, limit: 10 });
   assert.equal(ended.retryAfterMs, 3_000_000, "no more than the window");
   limiter.setPolicy("api", { ...api, overrides: [{ key: "vip", limits: window(70) }] });
   assert.equal((await check(0)).remaining, 10, "60 of 70 are in use still");

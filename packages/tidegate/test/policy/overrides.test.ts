@@ -103,14 +103,16 @@ test("a blocked key is denied until its block ends", async () => {
     { key: "late", blocked: true, until: "2026-01-01T00:00:01.5Z" },
   ]);
   const forGood = await check("abuser", 0);
-  assert.deepEqual(
-    [forGood.allowed, forGood.limitName, forGood.limit, forGood.remaining],
-    [false, "blocked", 0, 0],
-  );
+  assert.partialDeepStrictEqual(forGood, {
+    allowed: false,
+    limitName: "blocked",
+    limit: 0,
+    remaining: 0,
+  });
   assert.equal(forGood.retryAfterMs, null, "no wait helps");
   clock.setUs(clock.now() + 1);
   const late = await check("late");
-  assert.deepEqual([late.allowed, late.retryAfterMs, late.resetAfterMs], [false, 1_500, 1_500]);
+  assert.partialDeepStrictEqual(late, { allowed: false, retryAfterMs: 1_500, resetAfterMs: 1_500 });
   const reservation = await limiter.reserve({ policy: "api", key: "late", cost: 3 });
   assert.equal(reservation.allowed, false);
   assert.equal((await limiter.settle(reservation, 3)).settled, false);
@@ -247,10 +249,7 @@ test("a permit of a blocked key has no time to retry if there are never enough p
 test("a blocked key of a shadow policy is allowed and reported as blocked", async () => {
   const { check } = createApi([{ key: "abuser", blocked: true }], { shadow: true });
   const decision = await check("abuser");
-  assert.deepEqual(
-    [decision.allowed, decision.shadow, decision.limitName],
-    [true, true, "blocked"],
-  );
+  assert.partialDeepStrictEqual(decision, { allowed: true, shadow: true, limitName: "blocked" });
 });
 
 test("requests for an unknown policy go to the default policy, with its overrides", async () => {

@@ -80,7 +80,7 @@ test("denials of a blocked key come with the way to lift the block", async (cont
   await send("bad", 2);
   assert.match(
     await run(`explain api bad ${NIGHT}`),
-    /2 requests were denied because the key was blocked.\n.*reset the key.\n\n/,
+    /2 requests were denied because the key was blocked.\n.*unblock it.\n\n/,
   );
 });
 

@@ -46,12 +46,12 @@ for (const coordination of ["central", "hybrid"] as const) {
     await limiter.reset(ada);
     assert.equal(await countAllowed(), 10);
     for (const _ of ["first", "retry"])
-      assert.deepEqual(brief(await limiter.refund({ ...ada, cost: 3 }, { id: "r" })), [
-        true,
-        3,
-        0,
-        "fallback",
-      ]);
+      assert.deepEqual(brief(await limiter.refund({ ...ada, cost: 3 }, { id: "r" })), {
+        allowed: true,
+        remaining: 3,
+        retryAfterMs: 0,
+        source: "fallback",
+      });
     assert.equal(await countAllowed(), 3);
     await assert.rejects(resetInStore(limiter, ada), { code: "STORE_UNAVAILABLE" });
     await comeBack();

@@ -39,7 +39,7 @@ function createAnswers(nodes = 2) {
 
 /** Returns the important fields of a decision. */
 const brief = ({ allowed, remaining, retryAfterMs, source, shadow }: Decision) => {
-  return [allowed, remaining, retryAfterMs, source, shadow];
+  return { allowed, remaining, retryAfterMs, source, shadow };
 };
 
 test("fail-open allows with the numbers of an unused key, but never a cost above the limit", () => {
@@ -65,7 +65,13 @@ test("fail-open allows with the numbers of an unused key, but never a cost above
       });
     }
     const never = answers.decide({ policy: allow, key: "k", cost: 11 }, consume, 300);
-    assert.deepEqual(brief(never), [false, 10, null, "fail-open", false]);
+    assert.deepEqual(brief(never), {
+      allowed: false,
+      remaining: 10,
+      retryAfterMs: null,
+      source: "fail-open",
+      shadow: false,
+    });
   }
 });
 
@@ -74,10 +80,34 @@ test("deny denies until the next probe, or 1,000 ms if that is unknown; a cost o
   const deny = policyOf("deny");
   const ask = (cost: number, retryMs: number) =>
     brief(answers.decide({ policy: deny, key: "k", cost }, true, retryMs));
-  assert.deepEqual(ask(1, 300), [false, 0, 300, "fail-closed", false]);
-  assert.deepEqual(ask(1, 0), [false, 0, 1_000, "fail-closed", false]);
-  assert.deepEqual(ask(11, 300), [false, 0, null, "fail-closed", false]);
-  assert.deepEqual(ask(0, 300), [true, 0, 0, "fail-closed", false]);
+  assert.deepEqual(ask(1, 300), {
+    allowed: false,
+    remaining: 0,
+    retryAfterMs: 300,
+    source: "fail-closed",
+    shadow: false,
+  });
+  assert.deepEqual(ask(1, 0), {
+    allowed: false,
+    remaining: 0,
+    retryAfterMs: 1_000,
+    source: "fail-closed",
+    shadow: false,
+  });
+  assert.deepEqual(ask(11, 300), {
+    allowed: false,
+    remaining: 0,
+    retryAfterMs: null,
+    source: "fail-closed",
+    shadow: false,
+  });
+  assert.deepEqual(ask(0, 300), {
+    allowed: true,
+    remaining: 0,
+    retryAfterMs: 0,
+    source: "fail-closed",
+    shadow: false,
+  });
 });
 
 test("share decides by this node's share: a check takes units, a peek does not", () => {
@@ -86,10 +116,34 @@ test("share decides by this node's share: a check takes units, a peek does not",
   const ask = (cost: number, consume = true) => {
     return brief(answers.decide({ policy: share, key: "k", cost }, consume, 300));
   };
-  assert.deepEqual(ask(4, false), [true, 5, 0, "fallback", false]);
-  assert.deepEqual(ask(4), [true, 1, 0, "fallback", false]);
-  assert.deepEqual(ask(2), [false, 1, 3_600_000, "fallback", false]);
-  assert.deepEqual(ask(0), [true, 1, 0, "fallback", false]);
+  assert.deepEqual(ask(4, false), {
+    allowed: true,
+    remaining: 5,
+    retryAfterMs: 0,
+    source: "fallback",
+    shadow: false,
+  });
+  assert.deepEqual(ask(4), {
+    allowed: true,
+    remaining: 1,
+    retryAfterMs: 0,
+    source: "fallback",
+    shadow: false,
+  });
+  assert.deepEqual(ask(2), {
+    allowed: false,
+    remaining: 1,
+    retryAfterMs: 3_600_000,
+    source: "fallback",
+    shadow: false,
+  });
+  assert.deepEqual(ask(0), {
+    allowed: true,
+    remaining: 1,
+    retryAfterMs: 0,
+    source: "fallback",
+    shadow: false,
+  });
 });
 
 test("a cost above the whole limit is never allowed, whatever onStoreFailure says", () => {
@@ -115,14 +169,38 @@ test("a shadow policy allows and reports its decision; a soft limit denies nothi
       ),
     );
   };
-  assert.deepEqual(shadow("allow", 1), [true, 10, 0, "fail-open", false]);
-  assert.deepEqual(shadow("allow", 11), [true, 10, 0, "fail-open", true]);
-  assert.deepEqual(shadow("deny", 1), [true, 0, 0, "fail-closed", true]);
-  assert.deepEqual(shadow("share", 11), [true, 5, 0, "fallback", true]);
+  assert.deepEqual(shadow("allow", 1), {
+    allowed: true,
+    remaining: 10,
+    retryAfterMs: 0,
+    source: "fail-open",
+    shadow: false,
+  });
+  assert.deepEqual(shadow("allow", 11), {
+    allowed: true,
+    remaining: 10,
+    retryAfterMs: 0,
+    source: "fail-open",
+    shadow: true,
+  });
+  assert.deepEqual(shadow("deny", 1), {
+    allowed: true,
+    remaining: 0,
+    retryAfterMs: 0,
+    source: "fail-closed",
+    shadow: true,
+  });
+  assert.deepEqual(shadow("share", 11), {
+    allowed: true,
+    remaining: 5,
+    retryAfterMs: 0,
+    source: "fallback",
+    shadow: true,
+  });
   const soft = [fixedWindow({ limit: 10, window: "1h", soft: true })];
   const softly = (onStoreFailure: OnStoreFailure) => {
     const policy = policyOf(onStoreFailure, { limits: soft });
-    return brief(answers.decide({ policy, key: "soft", cost: 11 }, true, 300)).slice(0, 1)[0];
+    return brief(answers.decide({ policy, key: "soft", cost: 11 }, true, 300)).allowed;
   };
   assert.deepEqual([softly("allow"), softly("share"), softly("deny")], [true, true, false]);
 });
@@ -172,7 +250,13 @@ test("in a combined request, uncounted policies take no units, and the others ta
   const { answers } = createAnswers(2);
   const parts = [part("allow", 1), part("share", 4), part("allow", 1, "l")];
   const outcome = answers.take({ kind: "take", parts }, 300);
-  assert.deepEqual(brief(outcome.decision), [true, 1, 0, "fallback", false]);
+  assert.deepEqual(brief(outcome.decision), {
+    allowed: true,
+    remaining: 1,
+    retryAfterMs: 0,
+    source: "fallback",
+    shadow: false,
+  });
   assert.deepEqual(
     [outcome.done, outcome.receipts.map((receipt) => receipt !== undefined)],
     [true, [false, true, false]],
@@ -185,7 +269,13 @@ test("in a combined request, one denial takes nothing", () => {
   const { answers } = createAnswers(2);
   const share = part("share", 4);
   const denied = answers.take({ kind: "take", parts: [share, part("deny", 1)] }, 300);
-  assert.deepEqual(brief(denied.decision), [false, 0, 300, "fail-closed", false]);
+  assert.deepEqual(brief(denied.decision), {
+    allowed: false,
+    remaining: 0,
+    retryAfterMs: 300,
+    source: "fail-closed",
+    shadow: false,
+  });
   assert.deepEqual([denied.done, denied.receipts], [false, [undefined, undefined]]);
   const beyond = answers.take({ kind: "take", parts: [share, part("share", 11, "l")] }, 300);
   assert.deepEqual([beyond.decision.allowed, beyond.done], [false, false]);
@@ -198,7 +288,13 @@ test("if several policies deny, the longest wait is returned, and never before a
   const parts = [part("deny", 1), part("allow", 11), part("deny", 1, "l")];
   for (const order of [parts, parts.toReversed()]) {
     const { decision } = answers.take({ kind: "take", parts: order }, 300);
-    assert.deepEqual(brief(decision), [false, 10, null, "fail-open", false]);
+    assert.deepEqual(brief(decision), {
+      allowed: false,
+      remaining: 10,
+      retryAfterMs: null,
+      source: "fail-open",
+      shadow: false,
+    });
   }
 });
 

@@ -103,7 +103,12 @@ test("share: a failed reset keeps the counts in memory, and a successful one dro
   const request = { policy: "share", key: "k" };
   const left = async () => (await limiter.peek({ ...request, cost: 0 })).remaining;
   await goDown();
-  assert.deepEqual(brief(await limiter.check({ ...request, cost: 5 })), [true, 0, 0, "fallback"]);
+  assert.deepEqual(brief(await limiter.check({ ...request, cost: 5 })), {
+    allowed: true,
+    remaining: 0,
+    retryAfterMs: 0,
+    source: "fallback",
+  });
   await assert.rejects(limiter.reset(request), DOWN);
   assert.equal(await left(), 0, "the store was known to be down");
   await comeBack();
@@ -144,7 +149,7 @@ test("allow and deny: an uncounted permit has no ttl, and a denial grants none",
   const { limiter, goDown } = createGuardedLimiter(WITH_JOBS);
   await goDown();
   const open = await limiter.reserve({ policy: "job-allow", key: "k" });
-  assert.deepEqual([open.allowed, open.ttlMs, open.source], [true, 0, "fail-open"]);
+  assert.partialDeepStrictEqual(open, { allowed: true, ttlMs: 0, source: "fail-open" });
   const closed = await limiter.reserve({ policy: "job-deny", key: "k" });
   assert.deepEqual([closed.allowed, closed.source], [false, "fail-closed"]);
   const result = await limiter.schedule({ policy: "job-allow", key: "k" }, async () => "done");
@@ -172,11 +177,36 @@ test("several policies together: each uses its own failure policy, and one denia
   await goDown();
   const part = (policy: string, cost = 1) => ({ policy, key: "k", cost });
   const every = async (...parts: ReturnType<typeof part>[]) => brief(await limiter.check(parts));
-  assert.deepEqual(await every(part("allow"), part("share", 2)), [true, 3, 0, "fallback"]);
-  assert.deepEqual(await every(part("share"), part("deny")), [false, 0, 50, "fail-closed"]);
-  assert.deepEqual(await every(part("share"), part("allow", 11)), [false, 10, null, "fail-open"]);
-  assert.deepEqual(await every(part("share", 11), part("deny")), [false, 3, null, "fallback"]);
-  assert.deepEqual(await every(part("share", 4)), [false, 3, 3_600_000, "fallback"]);
+  assert.deepEqual(await every(part("allow"), part("share", 2)), {
+    allowed: true,
+    remaining: 3,
+    retryAfterMs: 0,
+    source: "fallback",
+  });
+  assert.deepEqual(await every(part("share"), part("deny")), {
+    allowed: false,
+    remaining: 0,
+    retryAfterMs: 50,
+    source: "fail-closed",
+  });
+  assert.deepEqual(await every(part("share"), part("allow", 11)), {
+    allowed: false,
+    remaining: 10,
+    retryAfterMs: null,
+    source: "fail-open",
+  });
+  assert.deepEqual(await every(part("share", 11), part("deny")), {
+    allowed: false,
+    remaining: 3,
+    retryAfterMs: null,
+    source: "fallback",
+  });
+  assert.deepEqual(await every(part("share", 4)), {
+    allowed: false,
+    remaining: 3,
+    retryAfterMs: 3_600_000,
+    source: "fallback",
+  });
   assert.equal((await limiter.peek({ policy: "share", key: "k" })).remaining, 3);
 });
 

@@ -115,6 +115,6 @@ export function createGuardedLimiter(
 }
 
 /** Returns the important fields of a decision. */
-export function brief({ allowed, remaining, retryAfterMs, source }: Decision): unknown[] {
-  return [allowed, remaining, retryAfterMs, source];
+export function brief({ allowed, remaining, retryAfterMs, source }: Decision) {
+  return { allowed, remaining, retryAfterMs, source };
 }

@@ -9,9 +9,9 @@ import { ANSWERS, brief, createGuardedLimiter, limits, POLICIES } from "./guarde
 
 /** Decision of each policy about one unit of an unused key, if two nodes share the store. */
 const EXPECTED = {
-  allow: [true, 10, 0, "fail-open"],
-  deny: [false, 0, 1_000, "fail-closed"],
-  share: [true, 4, 0, "fallback"],
+  allow: { allowed: true, remaining: 10, retryAfterMs: 0, source: "fail-open" },
+  deny: { allowed: false, remaining: 0, retryAfterMs: 1_000, source: "fail-closed" },
+  share: { allowed: true, remaining: 4, retryAfterMs: 0, source: "fallback" },
 } as const;
 
 test("the store decides while it answers", async () => {
@@ -19,8 +19,18 @@ test("the store decides while it answers", async () => {
   await settled();
   for (const policy of ANSWERS) {
     const request = { policy, key: "k" };
-    assert.deepEqual(brief(await limiter.check(request)), [true, 9, 0, "store"]);
-    assert.deepEqual(brief(await limiter.peek(request)), [true, 9, 0, "store"]);
+    assert.deepEqual(brief(await limiter.check(request)), {
+      allowed: true,
+      remaining: 9,
+      retryAfterMs: 0,
+      source: "store",
+    });
+    assert.deepEqual(brief(await limiter.peek(request)), {
+      allowed: true,
+      remaining: 9,
+      retryAfterMs: 0,
+      source: "store",
+    });
   }
   assert.deepEqual(store.calls.slice(1, 3), ["decide", "peek"]);
   assert.equal(timer.size, 1, "the next announcement");
@@ -46,7 +56,10 @@ for (const policy of ANSWERS) {
     const { limiter, store } = createGuardedLimiter();
     await settled();
     store.set("down");
-    const peeked = policy === "share" ? [true, 5, 0, "fallback"] : EXPECTED[policy];
+    const peeked =
+      policy === "share"
+        ? { allowed: true, remaining: 5, retryAfterMs: 0, source: "fallback" }
+        : EXPECTED[policy];
     const status = await limiter.peek(request);
     assert.deepEqual(brief(status), peeked);
     assert.deepEqual(status.limits, []);
@@ -69,7 +82,10 @@ for (const policy of ANSWERS) {
     await settled();
     await one.goDown();
     const asked = one.store.calls.length;
-    const expected = policy === "deny" ? [false, 0, 50, "fail-closed"] : [...EXPECTED[policy]];
+    const expected =
+      policy === "deny"
+        ? { allowed: false, remaining: 0, retryAfterMs: 50, source: "fail-closed" }
+        : EXPECTED[policy];
     assert.deepEqual(brief(await one.limiter.check(request)), expected);
     assert.equal(one.store.calls.length, asked);
     one.store.set("up");
@@ -77,7 +93,12 @@ for (const policy of ANSWERS) {
     assert.equal(one.store.calls.length, asked);
     await one.timer.advanceMs(1);
     assert.equal(one.store.calls.at(-1), "ping");
-    assert.deepEqual(brief(await one.limiter.check(request)), [true, 9, 0, "store"]);
+    assert.deepEqual(brief(await one.limiter.check(request)), {
+      allowed: true,
+      remaining: 9,
+      retryAfterMs: 0,
+      source: "store",
+    });
   });
 
   test(`${policy}: a cost above the limit is never allowed, and a cost of 0 always`, async () => {
@@ -219,7 +240,12 @@ test("an id that the failure policy answered is charged once when the request is
   store.set("up");
   store.thaw();
   for (let time = 0; time < 3; time += 1) {
-    assert.deepEqual(brief(await limiter.check(...splitId(request))), [true, 6, 0, "store"]);
+    assert.deepEqual(brief(await limiter.check(...splitId(request))), {
+      allowed: true,
+      remaining: 6,
+      retryAfterMs: 0,
+      source: "store",
+    });
   }
 });
 
@@ -228,14 +254,33 @@ test("a policy that changes during an outage uses its new settings", async () =>
   await settled();
   await goDown();
   const check = async () => brief(await limiter.check({ policy: "allow", key: "k" }));
-  assert.deepEqual(await check(), [true, 10, 0, "fail-open"]);
+  assert.deepEqual(await check(), {
+    allowed: true,
+    remaining: 10,
+    retryAfterMs: 0,
+    source: "fail-open",
+  });
   limiter.setPolicy("allow", { limits, onStoreFailure: "deny" });
-  assert.deepEqual(await check(), [false, 0, 50, "fail-closed"]);
+  assert.deepEqual(await check(), {
+    allowed: false,
+    remaining: 0,
+    retryAfterMs: 50,
+    source: "fail-closed",
+  });
   limiter.setPolicy("allow", { limits, onStoreFailure: "share" });
-  assert.deepEqual(await check(), [true, 4, 0, "fallback"]);
+  assert.deepEqual(await check(), {
+    allowed: true,
+    remaining: 4,
+    retryAfterMs: 0,
+    source: "fallback",
+  });
   const raised = [fixedWindow({ limit: 20, window: "1h" })];
   limiter.setPolicy("allow", { limits: raised, onStoreFailure: "share" });
-  assert.deepEqual(await check(), [true, 8, 0, "fallback"], "what was taken stays taken");
+  assert.deepEqual(
+    await check(),
+    { allowed: true, remaining: 8, retryAfterMs: 0, source: "fallback" },
+    "what was taken stays taken",
+  );
 });
 
 test("a policy with another timeout has its own circuit", async () => {

@@ -12,8 +12,18 @@ test("keys of available nodes are decided there, and only the unavailable node i
     cluster: true,
   });
   await goDown("opener", "a");
-  assert.deepEqual(brief(await limiter.check(part("allow", "a1"))), [true, 10, 0, "fail-open"]);
-  assert.deepEqual(brief(await limiter.check(part("allow", "b1"))), [true, 9, 0, "store"]);
+  assert.deepEqual(brief(await limiter.check(part("allow", "a1"))), {
+    allowed: true,
+    remaining: 10,
+    retryAfterMs: 0,
+    source: "fail-open",
+  });
+  assert.deepEqual(brief(await limiter.check(part("allow", "b1"))), {
+    allowed: true,
+    remaining: 9,
+    retryAfterMs: 0,
+    source: "store",
+  });
   store.calls.length = 0;
   await timer.advanceMs(2_000);
   const pings = store.calls.filter((call) => call.startsWith("ping"));
@@ -22,7 +32,12 @@ test("keys of available nodes are decided there, and only the unavailable node i
   assert.deepEqual(new Set(changes.map(({ node }) => node)), new Set(["a"]));
   store.set("up", "a");
   await timer.advanceMs(500);
-  assert.deepEqual(brief(await limiter.check(part("allow", "a1"))), [true, 9, 0, "store"]);
+  assert.deepEqual(brief(await limiter.check(part("allow", "a1"))), {
+    allowed: true,
+    remaining: 9,
+    retryAfterMs: 0,
+    source: "store",
+  });
 });
 
 test("each request of a batch is answered by its node or the failure policy, in order", async () => {

@@ -17,7 +17,12 @@ async function createDenied() {
   await settled();
   await one.limiter.check({ ...request, cost: 10 });
   const denied = await one.limiter.check(request);
-  assert.deepEqual(brief(denied), [false, 0, HOUR_MS, "store"]);
+  assert.deepEqual(brief(denied), {
+    allowed: false,
+    remaining: 0,
+    retryAfterMs: HOUR_MS,
+    source: "store",
+  });
   const asked = one.store.calls.length;
   return { ...one, asked: () => one.store.calls.length - asked };
 }
@@ -25,7 +30,12 @@ async function createDenied() {
 test("a denial is requested once, and then answered from memory for 0.9 s", async () => {
   const { limiter, timer, asked } = await createDenied();
   for (let time = 0; time < 1_000; time += 1) {
-    assert.deepEqual(brief(await limiter.check(request)), [false, 0, HOUR_MS, "cache"]);
+    assert.deepEqual(brief(await limiter.check(request)), {
+      allowed: false,
+      remaining: 0,
+      retryAfterMs: HOUR_MS,
+      source: "cache",
+    });
   }
   assert.equal(asked(), 0);
   await timer.advanceMs(899);
@@ -40,7 +50,12 @@ test("a denial that has started no block is not cached, so a flood is still bloc
   const { limiter } = createGuardedLimiter({ allow: { limits, blockFor: "2h" } });
   await limiter.reserve({ ...request, cost: 10 });
   for (let time = 0; time < 10; time += 1)
-    assert.deepEqual(brief(await limiter.check(request)), [false, 0, 1_000, "store"]);
+    assert.deepEqual(brief(await limiter.check(request)), {
+      allowed: false,
+      remaining: 0,
+      retryAfterMs: 1_000,
+      source: "store",
+    });
   assert.equal((await limiter.check(request)).limitName, "blocked");
 });
 
@@ -63,11 +78,21 @@ test("a block is answered from memory, and all the time while the store is down"
   await timer.advanceMs(600_000);
   for (const cost of [0, 1]) {
     const decision = await limiter.check({ ...login, cost });
-    assert.deepEqual(brief(decision), [false, 0, 2 * HOUR_MS - 600_000, "cache"]);
+    assert.deepEqual(brief(decision), {
+      allowed: false,
+      remaining: 0,
+      retryAfterMs: 2 * HOUR_MS - 600_000,
+      source: "cache",
+    });
   }
   const other = { policy: "login", key: "other" };
   assert.equal((await limiter.check({ ...other, cost: 10 })).allowed, true, "the whole limit");
-  assert.deepEqual(brief(await limiter.check(other)), [false, 0, 2 * HOUR_MS, "fallback"]);
+  assert.deepEqual(brief(await limiter.check(other)), {
+    allowed: false,
+    remaining: 0,
+    retryAfterMs: 2 * HOUR_MS,
+    source: "fallback",
+  });
 });
 
 test("calls with several parts and reservations are answered from memory too", async () => {
@@ -84,7 +109,12 @@ test("calls with several parts and reservations are answered from memory too", a
 test("peeks, costs of 0 and requests with an id always go to the store while it answers", async () => {
   const { limiter, asked } = await createDenied();
   assert.equal((await limiter.peek(request)).source, "store");
-  assert.deepEqual(brief(await limiter.check({ ...request, cost: 0 })), [true, 0, 0, "store"]);
+  assert.deepEqual(brief(await limiter.check({ ...request, cost: 0 })), {
+    allowed: true,
+    remaining: 0,
+    retryAfterMs: 0,
+    source: "store",
+  });
   assert.equal((await limiter.check(request, { id: "i" })).source, "store");
   assert.equal((await limiter.reserve(request, { id: "r" })).source, "store");
   assert.equal((await limiter.check([request], { id: "e" })).source, "store");
@@ -97,8 +127,18 @@ test("a repeated answer for an id is old, and is not cached as a denial", async 
   await limiter.check(...splitId(named));
   await limiter.reset(request);
   await timer.advanceMs(1_000);
-  assert.deepEqual(brief(await limiter.check(...splitId(named))), [false, 0, HOUR_MS, "store"]);
-  assert.deepEqual(brief(await limiter.check(request)), [true, 9, 0, "store"]);
+  assert.deepEqual(brief(await limiter.check(...splitId(named))), {
+    allowed: false,
+    remaining: 0,
+    retryAfterMs: HOUR_MS,
+    source: "store",
+  });
+  assert.deepEqual(brief(await limiter.check(request)), {
+    allowed: true,
+    remaining: 9,
+    retryAfterMs: 0,
+    source: "store",
+  });
 });
 
 const CHANGES: Record<string, (limiter: Limiter) => Promise<unknown>> = {
@@ -139,7 +179,12 @@ for (const [name, change] of Object.entries(CHANGES)) {
 test("trap 6: a raised limit applies at once", async () => {
   const { limiter, asked } = await createDenied();
   limiter.setPolicy("allow", { limits: [fixedWindow({ limit: 20, window: "1h" })] });
-  assert.deepEqual(brief(await limiter.check(request)), [true, 9, 0, "store"]);
+  assert.deepEqual(brief(await limiter.check(request)), {
+    allowed: true,
+    remaining: 9,
+    retryAfterMs: 0,
+    source: "store",
+  });
   assert.equal(asked(), 1);
 });
 
@@ -154,7 +199,11 @@ test("while the store is unavailable, a denial applies for its whole time to ret
     await one.goDown();
     await one.timer.advanceMs(HOUR_MS - 1);
     const denied = await one.limiter.check({ policy, key: "k", cost: 2 });
-    assert.deepEqual(brief(denied), [false, 0, 1, "cache"], policy);
+    assert.deepEqual(
+      brief(denied),
+      { allowed: false, remaining: 0, retryAfterMs: 1, source: "cache" },
+      policy,
+    );
     assert.deepEqual(brief(await one.limiter.peek({ policy, key: "k", cost: 2 })), brief(denied));
     assert.equal((await one.limiter.check({ policy, key: "k" })).source !== "cache", true);
     await one.timer.advanceMs(1);
@@ -197,7 +246,12 @@ test("a refund without an answer may still be processed, so the cached denial is
   await refund;
   store.thaw();
   store.set("up");
-  assert.deepEqual(brief(await limiter.check(request)), [true, 0, 0, "store"]);
+  assert.deepEqual(brief(await limiter.check(request)), {
+    allowed: true,
+    remaining: 0,
+    retryAfterMs: 0,
+    source: "store",
+  });
 });
 
 test("of several cached denials, the longest wait is returned, and a permanent one always", async () => {
@@ -234,7 +288,12 @@ test("only the part of a list that denied is cached", async () => {
   assert.equal((await limiter.check([other, request])).policy, "allow");
   const asked = store.calls.length;
   assert.equal((await limiter.check(request)).source, "cache");
-  assert.deepEqual(brief(await limiter.check(other)), [true, 9, 0, "store"]);
+  assert.deepEqual(brief(await limiter.check(other)), {
+    allowed: true,
+    remaining: 9,
+    retryAfterMs: 0,
+    source: "store",
+  });
   assert.equal(store.calls.length, asked + 1);
 });
 
@@ -247,7 +306,7 @@ test("requests of shadow policies and for permits always go to the store", async
   const permit = await limiter.reserve({ policy: "job", key: "k" });
   for (let time = 0; time < 3; time += 1) {
     const shadow = await limiter.check({ policy: "shadow", key: "k" });
-    assert.deepEqual([shadow.allowed, shadow.shadow, shadow.source], [true, true, "store"]);
+    assert.partialDeepStrictEqual(shadow, { allowed: true, shadow: true, source: "store" });
     const denied = await limiter.reserve({ policy: "job", key: "k" });
     assert.deepEqual([denied.allowed, denied.source], [false, "store"]);
   }
@@ -266,7 +325,12 @@ test("an override that ends leaves no cached denial", async () => {
   assert.equal((await ask()).allowed, true);
   assert.deepEqual([(await ask()).source, (await ask()).source], ["store", "cache"]);
   await timer.advanceMs(500);
-  assert.deepEqual(brief(await ask()), [true, 8, 0, "store"]);
+  assert.deepEqual(brief(await ask()), {
+    allowed: true,
+    remaining: 8,
+    retryAfterMs: 0,
+    source: "store",
+  });
 });
 
 test("after a clock step of an hour, the store is called again", async () => {

@@ -27,9 +27,22 @@ test("if a shared store does not answer, the failure policy of the limiter's pol
     store.endings.push("lost");
     return brief(await limiter.check({ policy, key: "k" }, { id: `${policy}` }));
   };
-  assert.deepEqual(await ask("standard"), [true, 10, 0, "fail-open"], "allow, left out");
-  assert.deepEqual(await ask("deny"), [false, 0, 1_000, "fail-closed"]);
-  assert.deepEqual(await ask("local"), [true, 9, 0, "fallback"], "one node, left out");
+  assert.deepEqual(
+    await ask("standard"),
+    { allowed: true, remaining: 10, retryAfterMs: 0, source: "fail-open" },
+    "allow, left out",
+  );
+  assert.deepEqual(await ask("deny"), {
+    allowed: false,
+    remaining: 0,
+    retryAfterMs: 1_000,
+    source: "fail-closed",
+  });
+  assert.deepEqual(
+    await ask("local"),
+    { allowed: true, remaining: 9, retryAfterMs: 0, source: "fallback" },
+    "one node, left out",
+  );
   store.endings.push("late");
   const reserved = await limiter.reserve({ policy: "deny", key: "l" });
   assert.deepEqual([reserved.allowed, reserved.source], [false, "fail-closed"]);

@@ -231,7 +231,7 @@ test("a peek takes nothing, and returns the same decision as a check", async () 
   await take(cluster, 0, 10);
   await cluster.pass(600);
   const denied = await cluster.nodes[1]!.limiter.peek({ policy: "api", key: "k" });
-  assert.deepEqual([denied.allowed, denied.remaining, denied.source], [false, 0, "local"]);
+  assert.partialDeepStrictEqual(denied, { allowed: false, remaining: 0, source: "local" });
   const { name, ...numbers } = denied.limits[0]!;
   assert.deepEqual([name, numbers.limit, numbers.remaining], [denied.limitName, 10, 0]);
   const nothing = await cluster.nodes[1]!.limiter.check({ policy: "api", key: "k", cost: 0 });

@@ -187,7 +187,7 @@ test("an override that only the store can decide first returns the leased units"
   const overrides = [{ key: "vip", limits: [{ ...HOUR, soft: true }] }];
   nodes.limiter.setPolicy("api", { limits: [HOUR], overrides });
   const decision = await nodes.check("vip", 70);
-  assert.deepEqual([decision.allowed, decision.source, decision.remaining], [true, "store", 10]);
+  assert.partialDeepStrictEqual(decision, { allowed: true, source: "store", remaining: 10 });
   await nodes.close();
 });
 

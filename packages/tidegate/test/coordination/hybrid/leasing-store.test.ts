@@ -13,10 +13,12 @@ test("a cold key waits for the store, and a warm one is decided in memory", asyn
   const limit = fixedWindow({ limit: 1_000, window: "1h" });
   const { check, store, close } = createHybridNodes([limit]);
   const first = await check("k");
-  assert.deepEqual(
-    [first.allowed, first.source, first.limit, first.remaining],
-    [true, "lease", 1_000, 999],
-  );
+  assert.partialDeepStrictEqual(first, {
+    allowed: true,
+    source: "lease",
+    limit: 1_000,
+    remaining: 999,
+  });
   assert.deepEqual(store.calls, ["lease"]);
   // A single node also gets the units that it may need during the lease.
   for (let time = 2; time <= 250; time += 1) {
@@ -232,7 +234,7 @@ test("a cost of 0 peeks at the leased units", async () => {
   const peeked = await check("k", 0);
   assert.deepEqual([peeked.allowed, peeked.remaining, peeked.limits], [true, 90, undefined]);
   const peek = await limiter.peek({ policy: "api", key: "k", cost: 90 });
-  assert.deepEqual([peek.allowed, peek.remaining, peek.source], [true, 90, "store"]);
+  assert.partialDeepStrictEqual(peek, { allowed: true, remaining: 90, source: "store" });
   assert.deepEqual(
     peek.limits.map(({ remaining }) => remaining),
     [90],
