@@ -73,21 +73,28 @@ func copyOf(cost Cost) Cost {
 
 // A Decision allows or denies a request. Its numbers belong to the most restrictive limit.
 type Decision struct {
-	Allowed    bool
-	Policy     string
-	Key        string
-	Source     string // during an outage "fail-open", "fail-closed" or "fallback"
-	LimitName  string
-	Limit      int64
-	Remaining  int64
-	RetryAfter time.Duration     // the wait after a denial, or Never
-	Delay      time.Duration     // the wait of an allowed request in the queue of a leaky bucket
-	OnlyHeld   bool              // the denial ends when a reservation is settled, so RetryAfter is only a hint
-	Headers    map[string]string // for the response
-	Denial     *Problem          // the body of the response; nil if the request is allowed
-	Crossed    []Crossing        // the thresholds that this request has reached
-	Parts      []*Decision       // for several requests: one for each; nil if another was denied before it was decided
-	Limits     []LimitStatus     // only from Peek
+	Allowed       bool
+	Policy        string
+	Key           string
+	Source        string // during an outage "fail-open", "fail-closed" or "fallback"
+	LimitName     string
+	Limit         int64
+	Remaining     int64
+	RetryAfter    time.Duration     // the wait after a denial, or Never
+	ResetAfter    time.Duration     // until the limit is unused again; 0 if the service has not answered
+	NextUnitAfter time.Duration     // only if an allowed request leaves nothing of a sliding window or log
+	Delay         time.Duration     // the wait of an allowed request in the queue of a leaky bucket
+	OnlyHeld      bool              // the denial ends when a reservation is settled, so RetryAfter is only a hint
+	Soft          bool              // allowed above a soft limit
+	NearLimit     bool              // a limit is used up to the policy's nearLimit
+	Shadow        bool              // allowed only by shadow mode
+	Headers       map[string]string // for the response
+	Denial        *Problem          // the body of the response; nil if the request is allowed
+	Crossed       []Crossing        // the thresholds that this request has reached
+	Parts         []*Decision       // for a list: one for each request. After a denial, the others may be nil
+	Limits        []LimitStatus     // only from Peek
+	Plan          string            // only from Peek
+	Override      string            // only from Peek, with the permission read: its key or pattern
 }
 
 // A Crossing is a threshold that a key has reached.
@@ -102,6 +109,7 @@ type Crossing struct {
 type LimitStatus struct {
 	Name, Unit       string
 	Limit, Remaining int64
+	ResetAfter       time.Duration
 }
 
 // A Problem has the problem details of RFC 9457. As an error it is a mistake, such as an unknown policy, a wrong

@@ -11,6 +11,7 @@ import (
 // Usage has the true counts of a key.
 type Usage struct {
 	Policy, Key, Plan string
+	Source            string // "store", "local" or "gossip"
 	Blocked           bool
 	BlockedUntil      time.Time // zero if the key is not blocked, or blocked for good
 	Limits            []LimitUsage

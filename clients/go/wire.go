@@ -104,16 +104,27 @@ type result struct {
 	Decision
 	hold
 	RetryAfterMs         *float64
+	ResetAfterMs         float64
+	NextUnitAfterMs      float64
 	RestMs               float64
 	StepUnits, StepUs    float64
 	DelayMs, PermitTTLMs float64
 	Parts                []*result
+	Limits               []struct {
+		LimitStatus
+		ResetAfterMs float64
+	}
 }
 
 func (r result) decision() Decision {
 	r.Delay, r.RetryAfter = duration(r.DelayMs), Never
 	if r.RetryAfterMs != nil {
 		r.RetryAfter = duration(*r.RetryAfterMs)
+	}
+	r.ResetAfter, r.NextUnitAfter = duration(r.ResetAfterMs), duration(r.NextUnitAfterMs)
+	for _, status := range r.Limits {
+		status.ResetAfter = duration(status.ResetAfterMs)
+		r.Decision.Limits = append(r.Decision.Limits, status.LimitStatus)
 	}
 	for _, part := range r.Parts {
 		var own *Decision

@@ -27,6 +27,7 @@ export type Asked =
   | "check"
   | "checkEach"
   | "peek"
+  | "usage"
   | "reserve"
   | "settle"
   | "refund"
@@ -70,6 +71,7 @@ export function createFakeLimiter(): FakeLimiter {
       return answer as never;
     };
   };
+  const usage = method("usage");
   const peek = method("peek");
   const { limitName: name, limit, remaining, resetAfterMs } = decision;
   const limits = [{ name, limit, remaining, resetAfterMs }];
@@ -86,7 +88,8 @@ export function createFakeLimiter(): FakeLimiter {
       const status = (await peek(...given)) as Decision;
       return { ...status, limits: status.limits ?? limits };
     },
-    usage: unused,
+    usage: (given: unknown) =>
+      (Array.isArray(given) ? Promise.all(given.map((one) => usage(one))) : usage(given)) as never,
     schedule: unused,
     reserve: method("reserve"),
     settle: method("settle"),

@@ -41,8 +41,8 @@ def describe(value):
         return value.isoformat() if isinstance(value, datetime) else value
     own = {name: one for name, one in vars(value).items() if not name.startswith("_")}
     fields = {re.sub("_(.)", lambda match: match[1].upper(), name): describe(one) for name, one in own.items()}
-    wait = own.get("retry_after")
-    return fields | {"retryAfterMs": None if wait is None else round(wait * 1000)}
+    times = {name: one for name, one in fields.items() if name == "delay" or name.endswith("After")}
+    return fields | {f"{name}Ms": one and round(one * 1000) for name, one in times.items()}
 
 
 class Driver(logging.Handler):

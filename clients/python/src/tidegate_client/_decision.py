@@ -1,20 +1,24 @@
 """The requests, results and errors of calls."""
 
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import Any, Literal, Required, TypedDict
+from functools import lru_cache
+from typing import Any, Literal, Required, TypedDict, TypeVar
 
 Cost = int | dict[str, int]
 """Units for every limit, or an amount for each unit, such as {"tokens": 1200}."""
 OnFailure = Literal["allow", "deny", "local", "share"]
 Json = dict[str, Any]
+Result = TypeVar("Result", "Decision", "Crossing", "LimitStatus", "LimitUsage", "Usage")
 
 Limits = Sequence[Mapping[str, Any]]
 """Limits as in the service's file, such as [{"algorithm": "token-bucket", "capacity": 100, "refill": "10/s"}]."""
 
 MAX_UNITS = 999_999_999_999_999
 MAX_LIST = 256
+DATE_TYPES = datetime, datetime | None
 
 
 class Choice(TypedDict, total=False):
@@ -60,25 +64,30 @@ class Crossing:
 @dataclass(frozen=True, kw_only=True)
 class LimitStatus:
     name: str
-    unit: str | None
+    unit: str | None = None
     limit: int
     remaining: int
+    reset_after: float
 
 
 @dataclass(frozen=True, kw_only=True)
-class LimitUsage(LimitStatus):
-    granted: int | None
+class LimitUsage:
+    name: str
+    unit: str | None = None
+    limit: int
+    remaining: int
+    granted: int | None = None
     """The part of `limit` that comes from grants."""
     used: int
     held: int
     """Units of open reservations, and permits. They may come back."""
-    available_at: datetime | None
+    available_at: datetime | None = None
     """If `used` has reached the limit: when it has room for one unit again."""
-    reset_at: datetime | None
+    reset_at: datetime | None = None
     """If `used` is above 0: when the whole limit is available again."""
-    period_start: datetime | None
-    period_end: datetime | None
-    previous: int | None
+    period_start: datetime | None = None
+    period_end: datetime | None = None
+    previous: int | None = None
     """The total of the period before, if the window has `keepPrevious`."""
 
 
@@ -86,9 +95,9 @@ class LimitUsage(LimitStatus):
 class Usage:
     policy: str
     key: str
-    plan: str | None
+    plan: str | None = None
     blocked: bool
-    blocked_until: datetime | None
+    blocked_until: datetime | None = None
     """None if the key is not blocked, or blocked for good."""
     source: str
     limits: list[LimitUsage]
@@ -120,6 +129,15 @@ class Decision:
     remaining: int
     retry_after: float | None
     """None if no wait helps."""
+    reset_after: float | None = None
+    """Time until the limit is unused again. None if the service has not answered."""
+    next_unit_after: float | None = None
+    """If an allowed request leaves nothing of a sliding window or log: the time until its next unit."""
+    soft: bool = False
+    """Whether the request was allowed above a soft limit."""
+    near_limit: bool = False
+    shadow: bool = False
+    """Whether only shadow mode allowed the request."""
     delay: float = 0
     """Time that an allowed request must wait, in the queue of a leaky bucket."""
     headers: dict[str, str] = field(default_factory=dict)
@@ -132,6 +150,9 @@ class Decision:
     """For a list: the decision of each request. After a denial, the others may be None."""
     limits: list[LimitStatus] = field(default_factory=list)
     """For a peek: every limit."""
+    plan: str | None = None
+    override: str | None = None
+    """For a peek: the plan that applies, and with the permission `read`, the key or pattern of the override."""
     _held: list[Any] = field(default_factory=list, repr=False)
     """Until it is settled: the Held of the service, or the function that settles it in memory."""
     _rest: float = field(default=0, repr=False)
@@ -147,57 +168,42 @@ class Decision:
 
 def read_decision(answer: Json) -> Decision:
     result = answer["result"]
-    return Decision(
-        allowed=result["allowed"],
-        policy=result["policy"],
-        key=result["key"],
-        source=result["source"],
-        limit_name=result["limitName"],
-        limit=result["limit"],
-        remaining=result["remaining"],
-        retry_after=None if result["retryAfterMs"] is None else result["retryAfterMs"] / 1000,
-        delay=result["delayMs"] / 1000,
+    return read(
+        Decision,
+        result,
         headers=answer.get("headers", {}),
         problem=answer.get("denial"),
         _rest=result.get("restMs", 0) / 1000,
         _step=(result.get("stepUnits", 0), result.get("stepUs", 0) / 1e6),
-        only_held=result.get("onlyHeld", False),
         crossed=read_crossed(result),
         parts=[part and read_decision({"result": part}) for part in result.get("parts", ())],
-        limits=[LimitStatus(**pick(one, "name", "unit", "limit", "remaining")) for one in result.get("limits", ())],
+        limits=[read(LimitStatus, one) for one in result.get("limits", ())],
     )
 
 
 def read_crossed(result: Json) -> list[Crossing]:
-    return [
-        Crossing(
-            **pick(one, "policy", "key", "threshold", "limit", "used"),
-            **pick_dates(one, period_start="periodStart", period_end="periodEnd"),
-            limit_name=one["limitName"],
-        )
-        for one in result.get("crossed", ())
-    ]
+    return [read(Crossing, one) for one in result.get("crossed", ())]
 
 
 def read_usage(result: Json) -> Usage:
-    limits = [
-        LimitUsage(
-            **pick(one, "name", "unit", "limit", "granted", "remaining", "used", "held", "previous"),
-            **pick_dates(one, period_start="periodStart", period_end="periodEnd"),
-            **pick_dates(one, available_at="availableAt", reset_at="resetAt"),
-        )
-        for one in result["limits"]
-    ]
-    until = pick_dates(result, blocked_until="blockedUntil")
-    return Usage(**pick(result, "policy", "key", "plan", "blocked", "source"), **until, limits=limits)
+    return read(Usage, result, limits=[read(LimitUsage, one) for one in result["limits"]])
 
 
-def pick_dates(source: Json, **names: str) -> Json:
-    return {ours: source.get(name) and datetime.fromisoformat(source[name]) for ours, name in names.items()}
+def read(kind: type[Result], source: Json, **values: Any) -> Result:
+    """Adds the fields that `kind` declares to `values`. For example, `delayMs` becomes `delay`, in seconds."""
+    for name, value in source.items():
+        if declared := kind.__dataclass_fields__.get(python_name(name)):
+            if value and name.endswith("Ms"):
+                value /= 1000
+            elif value and declared.type in DATE_TYPES:
+                value = datetime.fromisoformat(value)
+            values.setdefault(declared.name, value)
+    return kind(**values)
 
 
-def pick(source: Json, *names: str) -> Json:
-    return {name: source.get(name) for name in names}
+@lru_cache
+def python_name(name: str) -> str:
+    return re.sub("([A-Z])", r"_\1", name.removesuffix("Ms")).lower()
 
 
 def present(**fields: object) -> Json:

@@ -16,19 +16,18 @@ import { awaitPermit } from "tidegate/internal/service";
 import type { GenericSchema } from "valibot";
 import type { Access } from "../access/access.ts";
 import type { Caller, Permission } from "../access/caller.ts";
+import { heldRequest, settleRequest } from "./held-requests.ts";
 import { withinOpenReads } from "./open-reads.ts";
 import {
   blockRequest,
   type CallInput,
   checkEachRequest,
   checkRequest,
-  heldRequest,
   keyRequest,
   plainRequest,
   requestWithId,
   reserveRequest,
   resetRequest,
-  settleRequest,
   singleOf,
   usageRequest,
 } from "./requests.ts";

@@ -75,7 +75,7 @@ const key = about(v.string("a string"), {
   maxLength: MAX_KEY_LENGTH,
   description: "Key to count for, such as user:42",
 });
-const id = about(v.string("a string"), {
+export const id = about(v.string("a string"), {
   minLength: 1,
   maxLength: MAX_ID_LENGTH,
   description: "Id of the call or reservation. A retry with the same id is charged once",
@@ -203,27 +203,6 @@ export const ttlMs = about(v.custom<number>(isTtl, `a number from 0 to ${MAX_REC
   description: "Milliseconds for which the reservation can be settled; 0 if it holds nothing",
 });
 
-/** The other fields of a reservation, so that a caller can send it back as it is. */
-const ECHOED = (
-  "allowed limitName limit remaining retryAfterMs resetAfterMs delayMs soft nearLimit shadow source parts problem " +
-  "permitTtlMs onlyHeld crossed nextUnitAfterMs"
-).split(" ");
-const ignored = optionalOf(v.unknown(), "Ignored");
-
-const HELD =
-  "The response of /v1/reserve; or its `id` with its `requests`, or with the fields of its only request";
-
-export const heldRequest = resource(
-  "HeldRequest",
-  {
-    ...checkRequest.entries,
-    id,
-    ttlMs: v.optional(ttlMs),
-    ...(Object.fromEntries(ECHOED.map((name) => [name, ignored])) as Record<never, never>),
-  },
-  HELD,
-);
-
 const isUsed = (value: unknown) =>
   Array.isArray(value)
     ? value.length <= MAX_LIST_REQUESTS && value.every((cost) => cost === null || isCost(cost))
@@ -231,17 +210,11 @@ const isUsed = (value: unknown) =>
 
 const costReference = { $ref: "#/components/schemas/Cost" };
 
-const used = about(
+export const used = about(
   v.custom<Cost | (Cost | null)[]>(isUsed, `${COST}, or a list with one of these for each request`),
   {
     anyOf: [costReference, { type: "array", items: { anyOf: [costReference, { type: "null" }] } }],
     description:
       "The true cost of all requests, or a list with one for each. Null or a missing unit keeps the estimate",
   },
-);
-
-export const settleRequest = resource(
-  "SettleRequest",
-  { ...heldRequest.entries, used: v.optional(used) },
-  HELD,
 );

@@ -1,6 +1,12 @@
 // The routes under /v1: for each call its codec, and its entry in the OpenAPI document.
 
-import { type CheckRequest, type Decision, type Limiter, rateLimitHeaders } from "tidegate";
+import {
+  type CheckRequest,
+  type Decision,
+  denialProblem,
+  type Limiter,
+  rateLimitHeaders,
+} from "tidegate";
 import { countedKey } from "tidegate/internal/options";
 import type { GenericSchema } from "valibot";
 import type { Caller, Permission } from "../../access/caller.ts";
@@ -17,7 +23,6 @@ import * as results from "../../calls/results.ts";
 import type { HttpAnswer } from "../../net/http/answer.ts";
 import { readJson, readQuery } from "../../net/http/read-json.ts";
 import type { FrontendContext } from "../frontend.ts";
-import { decisionJson, decisionsJson, withProblem } from "./decision-json.ts";
 
 export interface LimiterRoute {
   readonly summary: string;
@@ -42,14 +47,14 @@ const toJson = (result: object) => JSON.stringify(result);
 
 /** By the last part of the path, which is also the `method` label of the metric. */
 export const LIMITER_ROUTES: Readonly<Record<string, LimiterRoute>> = {
-  check: route(CHECK_SOON, decisionJson, results.decision, {
+  check: route(CHECK_SOON, toJson, results.decision, {
     summary: "Decide one request, or a list as one, and take the cost if it is allowed",
     description:
       "Returns 200 for allowed and for denied requests; see `allowed`. If one request of a list is denied, nothing " +
       "is taken. The decision is that of the most restrictive request, and `parts` has each one.",
     takes: true,
   }),
-  "check-each": route(CALLS.checkEach, decisionsJson, results.decisions, {
+  "check-each": route(CALLS.checkEach, (decisions) => toJson({ decisions }), results.decisions, {
     summary: "Decide several requests separately, in order",
     description:
       "If one request is invalid, the whole call is rejected and nothing is taken. If an id belongs to an earlier, " +
@@ -85,7 +90,7 @@ export const LIMITER_ROUTES: Readonly<Record<string, LimiterRoute>> = {
     summary: "Restart the ttl of a reservation and of its permits",
     maxBytes: MAX_CALL_BYTES,
   }),
-  refund: route(CALLS.refund, decisionJson, results.decision, {
+  refund: route(CALLS.refund, toJson, results.decision, {
     summary: "Return units to a key: the latest first, and never more than were taken",
   }),
   reset: route(CALLS.reset, () => "{}", results.done, {
@@ -120,16 +125,12 @@ function route<Input extends CallInput, Result>(
     answer(given, caller, context) {
       const input = query ? readQuery(query, given as string) : readJson(call.input, given);
       return andThen(runCall(context, caller, call, input), (result): HttpAnswer => {
-        let body = write(result);
-        if (!isDecision(result)) return { status: 200, body, headers: undefined, result };
+        if (!isDecision(result)) return { status: 200, body: write(result), result };
         const headers = headersOf(context.limiter, result, input);
-        if (takes && !result.allowed)
-          body = withProblem(
-            body,
-            result,
-            context.node.denialId(result, findRequest(result, input)),
-          );
-        return { status: 200, body, headers, result };
+        if (result.allowed || !takes) return { status: 200, body: write(result), headers, result };
+        const instance = context.node.denialId(result, findRequest(result, input));
+        const problem = { ...denialProblem(result), instance };
+        return { status: 200, body: write({ ...result, problem }), headers, result };
       });
     },
   };

@@ -128,18 +128,12 @@ function wholeNumber(field: string, text: string): number {
 }
 
 /** The names of sources and limits are printable ASCII, so they can be simple strings. */
-function encodeDecision({
-  allowed,
-  limit,
-  remaining,
-  retryAfterMs,
-  resetAfterMs,
-  delayMs,
-  source,
-  limitName,
-}: Decision): string {
+function encodeDecision(decision: Decision): string {
+  const { allowed, soft, nearLimit, shadow, onlyHeld = false, source, limitName } = decision;
+  const { limit, remaining, retryAfterMs, resetAfterMs, delayMs, nextUnitAfterMs } = decision;
   return (
-    `*8\r\n:${allowed ? 1 : 0}\r\n:${limit}\r\n:${remaining}\r\n:${retryAfterMs ?? -1}\r\n` +
-    `:${resetAfterMs}\r\n:${delayMs}\r\n+${source}\r\n+${limitName}\r\n`
+    `*13\r\n:${+allowed}\r\n:${limit}\r\n:${remaining}\r\n:${retryAfterMs ?? -1}\r\n` +
+    `:${resetAfterMs}\r\n:${delayMs}\r\n+${source}\r\n+${limitName}\r\n` +
+    `:${+soft}\r\n:${+nearLimit}\r\n:${+shadow}\r\n:${+onlyHeld}\r\n:${nextUnitAfterMs ?? -1}\r\n`
   );
 }

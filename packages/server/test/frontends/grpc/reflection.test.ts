@@ -84,6 +84,7 @@ for (const version of ["v1", "v1alpha"] as const) {
         [15, "parts", false],
         [20, "only_held", false],
         [21, "crossed", false],
+        [22, "next_unit_after_ms", true],
       ],
     );
     const status = messageOf(limiter!, "GetStatusResponse").field;

@@ -53,7 +53,7 @@ test("only EXEC runs the commands after MULTI", async (context) => {
   assert.match(await run(...Array(3_000).fill(check), "EXEC"), /too large.*EXECABORT/s);
   assert.match(
     await run(check, "PING", "EXEC"),
-    /QUEUED\r\n\*2\r\n\*8\r\n:1\r\n:100\r\n:99\r.*PONG/s,
+    /QUEUED\r\n\*2\r\n\*13\r\n:1\r\n:100\r\n:99\r.*PONG/s,
   );
 });
 

@@ -30,12 +30,12 @@ test("each command calls the limiter, or explains its mistake", async (context) 
   const { open, service } = await startResp(context);
   const call = open();
   for (const [line, reply] of [
-    ["CHECK api a", /^1,100,99,0,\d+,0,local,api$/],
+    ["CHECK api a", /^1,100,99,0,\d+,0,local,api,0,0,0,0,-1$/],
     ["CHECK api a 9 ID once", /^1,100,90,/],
     ["check api a 9 id once", /^1,100,90,/],
     ["CHECK api a 91", /^0,100,90,[1-9]/],
     ["CHECK api a 101", /^0,100,90,-1,/],
-    ["CHECK api a 5 AND login a 3", /^0,2,2,-1,.*short$/],
+    ["CHECK api a 5 AND login a 3", /^0,2,2,-1,.*short,/],
     ["CHECK api a 5 and login a ID both", /^1,2,1,/],
     ["CHECK api a 5 AND login a ID both", /^1,2,1,/],
     ["PEEK api a", /^1,100,85,/],
@@ -137,7 +137,7 @@ test("RESET with a LIMIT keeps a block, and UNBLOCK keeps the counts", async (co
     ["BLOCK login a 1h", /^OK$/],
     ["RESET login a LIMIT shrot", /ERR limit must be one of/],
     ["RESET login a LIMIT short PREVIOUS", /^OK$/],
-    ["CHECK login a", /^0,.*blocked$/],
+    ["CHECK login a", /^0,.*blocked,/],
     ["UNBLOCK login a", /^OK$/],
     ["CHECK login a", /^1,2,1,/],
   ] as const) {
