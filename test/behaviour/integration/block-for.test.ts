@@ -115,6 +115,13 @@ inEveryWorld("blockFor", (world) => {
       }
     });
 
+  test("a denial before a block does not show the store's own fields", async () => {
+    const limiter = open();
+    await limiter.reserve({ ...login, cost: 2 });
+    const denial = await limiter.check(login);
+    assert.deepEqual([denial.allowed, "mayStartBlock" in denial], [false, false]);
+  });
+
   test("a limit that denies for longer than the block decides the time to retry", async () => {
     const limiter = open({ limits: [fixedWindow({ limit: 1, window: "1d" })] });
     await limiter.check(login);

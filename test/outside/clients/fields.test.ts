@@ -2,7 +2,7 @@
 // are built from the schemas, so a new field is tested as soon as it is declared.
 
 import assert from "node:assert/strict";
-import { after, test } from "node:test";
+import { after, type TestContext, test } from "node:test";
 import { Redis } from "ioredis";
 import * as results from "../../../packages/server/src/calls/results.ts";
 import { startRespServer } from "../../../packages/server/src/frontends/resp/resp-server.ts";
@@ -28,7 +28,7 @@ const REQUEST = { policy: "api", key: "ada" };
 const HELD = { id: "r", requests: [REQUEST] };
 const DATE = /^2027-/;
 
-const { limiter, access, http, grpc, url } = await startFrontends({ after });
+const { limiter, access, http, grpc, url } = await startFrontends({ after } as TestContext);
 access.update(ALL_PERMISSIONS);
 
 /** Each number and string is unique. Only one flag is true, so that no two fields can be swapped. */
