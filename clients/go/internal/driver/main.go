@@ -282,13 +282,13 @@ func plain(value any) json.RawMessage {
 
 func decided(d tidegate.Decision, err error) (fields, error) { return fieldsOf(d), err }
 
-var nanoseconds = regexp.MustCompile(`"(delay|\w+After)":(\d+)`)
+var nanoseconds = regexp.MustCompile(`"(delay|\w+After)":(?:(\d+)\d{6}|(0))`)
 
-// fieldsOf gives all durations in milliseconds, as the service does.
+// fieldsOf gives all durations in whole milliseconds, as the service does.
 func fieldsOf(d tidegate.Decision) (result fields) {
 	never := fmt.Appendf(nil, ":%d", tidegate.Never)
 	text := bytes.ReplaceAll(plain(d), never, []byte(":null"))
-	must(0, json.Unmarshal(nanoseconds.ReplaceAll(text, []byte(`"${1}Ms":${2}e-6`)), &result))
+	must(0, json.Unmarshal(nanoseconds.ReplaceAll(text, []byte(`"${1}Ms":$2$3`)), &result))
 	return result
 }
 
