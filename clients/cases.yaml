@@ -248,9 +248,9 @@ cases:
     - { check: { policy: api, cost: 2 }, expect: { allowed: true } }
     - schedule: { job: first, policy: api }
     - { sent: { method: reserve, atLeast: 1 }, eventually: true }
-    - schedule: { job: pro, policy: api, plan: pro, maxWaitMs: 72000000 }
     - schedule: { job: late, policy: api, maxWaitMs: 72000000 }
     - { job: { job: late }, eventually: true, expect: { allowed: false } }
+    - schedule: { job: pro, policy: api, plan: pro, maxWaitMs: 72000000 }
     - { job: { job: pro }, eventually: true, expect: { allowed: true } }
     - finish: { job: pro }
     - cancel: { job: first }
