@@ -236,6 +236,8 @@ function plotOptions(lines, { isSmall, isUnfinished }, counted) {
   const summary = ({ data }, series) => {
     const values = Array.from(counted.current[series] ?? [], Number);
     if (hasLimit) return series === 0 ? "Peak" : short(Math.max(...values));
+    // Under "Now", the page has live figures. The history lags, so its total would contradict them.
+    if (!currentRange()) return series === 0 ? `About ${LAG_SECONDS} s behind` : "";
     if (series > 0) return short(values.reduce((sum, value) => sum + value, 0));
     const length = duration(1_000 * (Number(data[0].at(-1)) - Number(data[0][0])));
     return isUnfinished ? `Total, last ${length}` : `Total over ${length}`;

@@ -46,19 +46,19 @@ export function OverviewPage() {
     <${ProblemNotice} problem=${problem} />
     <${Range} past=${past} />
     <${Facts} kind="figures tiles" of=${trafficFacts(past.traffic, past.isPartial)} />
-    <div class="split level">
+    <div class="split level mirrored">
+      <${TopKeys} title=${past.isLive ? "Limited now" : "Most denied"} unit="denials" tone="bad" keys=${mostDenied}
+        total=${past.traffic.reduce((sum, { denied }) => sum + denied, 0)} isHashed=${past.isHashed} />
       <${Card} title="Requests" aside="${past.perStep} · drag to zoom">
         <${Chart} title="Requests" history=${past.history} lines=${outcomeLines(past.history?.policies ?? [])} />
       <//>
-      <${Events} past=${past} />
     </div>
-    <div class="split mirrored">
-      <${TopKeys} title=${past.isLive ? "Limited now" : "Most denied"} unit="denials" tone="bad" keys=${mostDenied}
-        total=${past.traffic.reduce((sum, { denied }) => sum + denied, 0)} isHashed=${past.isHashed} />
+    <div class="split">
       <div class="cards">
         <${Rows} items=${policies.filter(({ name }) => filter.matches(name))} row=${row} size=${24}
           empty="No policies found." />
       </div>
+      <${Events} past=${past} />
     </div>`;
 }
 

@@ -130,13 +130,14 @@ test("a first visit fills the chart with the traffic so far, and leads with numb
       assert.deepEqual(await page.locator(".u-value").allInnerTexts(), values),
     );
   await see(page, "Local access only");
-  await legendIs("Total, last 2 min", "4", "2");
+  await legendIs("About 20 s behind", "", "");
+  assert.equal(await page.locator("h2").first().innerText(), "Limited now");
   await pointAtLastStep(page);
   await legendIs("2 Feb, 09:01:00 UTC, so far", "1", "0");
   await page.getByRole("link", { name: "1h" }).click();
   await legendIs("Total, last 60 min", "4", "2");
   await visit(page, "key?policy=api&key=ann");
-  await legendIs("Total, last 2 min", "3", "2", "Peak", "3", "3");
+  await legendIs("About 20 s behind", "", "", "Peak", "3", "3");
 
   await page.setViewportSize({ width: 400, height: 700 });
   const from = page.getByLabel("From", { exact: true });
@@ -172,6 +173,7 @@ test("steady traffic is a level line up to now, and a bucket shows its sustained
     assert.deepEqual(allowed, [0, 6, 6, 6, 6]);
     assert.equal(times!.at(-1)! * 1_000, Date.parse(timers.timestamp()));
   });
+  await visit(page, "?last=1h");
   await see(page.locator(".u-legend"), /^15$/);
   await visit(page, "key?policy=api&key=ann");
   await page.getByRole("img", { name: "burst + refill 55, Sustained rate 5" }).waitFor();
