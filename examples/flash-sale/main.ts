@@ -4,7 +4,13 @@ import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { tokenBucket } from "tidegate";
 import { freePort } from "../demo/failing-redis.ts";
-import { describeAllowed, sendToEach, startNode } from "../nodes/start-node.ts";
+import {
+  countAllowed,
+  describeAllowed,
+  describeTrouble,
+  sendToEach,
+  startNode,
+} from "../nodes/start-node.ts";
 
 const policy = {
   coordination: "gossip",
@@ -22,7 +28,7 @@ const nodes = await Promise.all(
   ports.map((port) => startNode({ policy, peers: { port, members, secret } })),
 );
 
-async function sell(phase: string): Promise<void> {
+async function sell(phase: string, { sides } = { sides: 1 }): Promise<void> {
   // The nodes notice a change of the network within this time.
   await sleep(3_000);
   const [bot, ...pages] = await Promise.all([
@@ -32,17 +38,23 @@ async function sell(phase: string): Promise<void> {
     ),
     sendToEach(nodes, { keys: ["ann"], perSecond: 5, seconds: 1 }),
   ]);
+  const shoppers = pages.flat();
+  const maxBot = 150 * sides;
   console.log(`\n${phase}
-  Shoppers:    ${describeAllowed(pages.flat())}
-  A new bot:   ${describeAllowed(bot)}
+  Shoppers:    ${describeAllowed(shoppers)} (expected: all)
+  A new bot:   ${describeAllowed(bot)} (expected: ${100 * sides} to ${maxBot})
   Ann's count: ${(await Promise.all(nodes.map((node) => node.used("ann")))).join(", ")} (she visits all nodes)`);
+  const trouble = await describeTrouble(nodes, [...shoppers, ...bot]);
+  if (countAllowed(shoppers) < shoppers.length || countAllowed(bot) > maxBot) console.log(trouble);
 }
 
 await sell("All nodes are connected");
 await Promise.all(
   nodes.map((node, index) => node.cutOff(index < 2 ? members.slice(2) : members.slice(0, 2))),
 );
-await sell("Two nodes are cut off from the other three, so each side allows the limit");
+await sell("Two nodes are cut off from the other three, so each side allows the limit", {
+  sides: 2,
+});
 await Promise.all(nodes.map((node) => node.cutOff([])));
 await sell("The partition has healed");
 process.exit();

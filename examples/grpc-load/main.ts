@@ -3,19 +3,23 @@
 import cluster from "node:cluster";
 import { once } from "node:events";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { credentials, makeClientConstructor, type ServiceDefinition } from "@grpc/grpc-js";
 import { loadSync } from "@grpc/proto-loader";
 import { tokenBucket } from "tidegate";
 import { createConfiguration, startService } from "tidegate-server";
-import { describeAllowed, describeTimes } from "../nodes/start-node.ts";
+import { createKeys, describeAllowed, describeTimes } from "../nodes/start-node.ts";
 
 const PROTO = join(
   import.meta.dirname,
   "../../packages/server/proto/tidegate/v1/rate_limiter.proto",
 );
 const SECONDS = 10;
-const CALLERS = 32;
+const PER_SECOND = 3_000;
+const USERS = 32;
+/** A client that has fallen behind must still stop to read its answers. */
+const MAX_IN_FLIGHT = 100;
 
 if (cluster.isPrimary) {
   const service = await startService(
@@ -26,7 +30,7 @@ if (cluster.isPrimary) {
     }),
   );
   console.log(
-    `${CALLERS} users call CheckLimit without a pause for ${SECONDS} seconds. Each may send 100 requests.`,
+    `${USERS} users send ${PER_SECOND} calls a second in all, for ${SECONDS} seconds. Each user has a limit of 100.`,
   );
   [process.exitCode] = await once(
     cluster.fork({ TARGET: `127.0.0.1:${service.addresses.grpc.port}` }),
@@ -42,20 +46,36 @@ if (cluster.isPrimary) {
     credentials.createInsecure(),
   );
   const checkLimit = promisify(client.CheckLimit!.bind(client));
+  // Opens the connection, and lets Node compile both sides before the measurement.
+  for (let round = 0; round < 200; round += 1)
+    await Promise.all(
+      createKeys("warm-up", USERS).map((key) => checkLimit({ policy: "api", key })),
+    );
+
   const answers: { allowed: boolean; ms: number }[] = [];
-  let errors = 0;
-  const endMs = performance.now() + 1_000 * SECONDS;
   const call = async (key: string) => {
-    for (let startMs = performance.now(); startMs < endMs; startMs = performance.now()) {
-      const decision = await checkLimit({ policy: "api", key }).catch(() => void errors++);
-      if (decision) answers.push({ allowed: decision.allowed, ms: performance.now() - startMs });
-    }
+    const sentMs = performance.now();
+    const decision = await checkLimit({ policy: "api", key }).catch(() => undefined);
+    if (decision) answers.push({ allowed: decision.allowed, ms: performance.now() - sentMs });
   };
-  await Promise.all(Array.from({ length: CALLERS }, (_, user) => call(`user:${user}`)));
+  const calls: Promise<void>[] = [];
+  const startMs = performance.now();
+  for (let sent = 0; sent < PER_SECOND * SECONDS; sent += 1) {
+    const aheadMs = startMs + (1_000 * sent) / PER_SECOND - performance.now();
+    if (aheadMs > 0) await sleep(aheadMs);
+    if (sent >= MAX_IN_FLIGHT) await calls[sent - MAX_IN_FLIGHT];
+    calls.push(call(`user:${sent % USERS}`));
+  }
+  await Promise.all(calls);
+  const rate = Math.round((1_000 * calls.length) / (performance.now() - startMs));
   console.log(`
-Rate:    ${Math.round(answers.length / SECONDS)} calls a second
+Rate:    ${rate} calls a second
 Latency: ${describeTimes(answers)}
-Errors:  ${errors}
-Result:  ${describeAllowed(answers)}`);
+Errors:  ${calls.length - answers.length}
+Result:  ${describeAllowed(answers)} (expected: ${100 * USERS})`);
+  if (rate < 0.98 * PER_SECOND)
+    console.log(
+      `\nThis machine is too busy for ${PER_SECOND} calls a second, so the calls waited for each other.`,
+    );
   process.exit();
 }

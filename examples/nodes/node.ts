@@ -1,5 +1,6 @@
 // One server of a story: a process with a limiter, which makes up the requests that its parent orders.
 
+import { monitorEventLoopDelay } from "node:perf_hooks";
 import { setTimeout as sleep } from "node:timers/promises";
 import { createLimiter, type PolicyOptions } from "tidegate";
 import { gossip, httpTransport } from "tidegate/gossip";
@@ -20,6 +21,8 @@ export interface Traffic {
 
 const { policy, redis, peers }: NodeSettings = JSON.parse(process.argv[2]!);
 let unreachable: readonly string[] = [];
+const warnings = new Map<string, string>();
+const pauses = monitorEventLoopDelay();
 
 async function openGossip({ secret, port, members }: NonNullable<typeof peers>) {
   const transport = await httpTransport({ listen: `127.0.0.1:${port}`, members });
@@ -32,8 +35,8 @@ const limiter = createLimiter({
   policies: { api: policy },
   store: redis ? redisStore({ url: redis }) : undefined,
   gossip: peers && (await openGossip(peers)),
-  // The stories print the source of each decision instead.
-  telemetry: { onWarning() {} },
+  // Some stories cause faults on purpose, so each story decides whether to print the warnings.
+  telemetry: { onWarning: ({ code, message }) => void warnings.set(code, message) },
 });
 
 async function check(key: string) {
@@ -54,6 +57,13 @@ const commands = {
     return Promise.all(answers);
   },
   used: async (key: string) => (await limiter.usage({ policy: "api", key })).limits[0]!.used,
+  /** Returns the warnings and the longest pause of this process since the last call. */
+  async takeTrouble() {
+    const trouble = { warnings: [...warnings], pauseMs: Math.round(pauses.max / 1e6) };
+    warnings.clear();
+    pauses.reset();
+    return trouble;
+  },
   /** From now on, messages to these peers are lost. */
   async cutOff(addresses: readonly string[]) {
     unreachable = addresses;
@@ -69,4 +79,5 @@ process.on("message", async ([id, name, argument]: [number, keyof Commands, neve
 process.on("disconnect", () => process.exit());
 // Waits for the connection to Redis, or for the counts of the peers.
 await (peers ? limiter.ping() : limiter.peek({ policy: "api", key: "start" }));
+pauses.enable();
 process.send!([]);

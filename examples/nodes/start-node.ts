@@ -10,9 +10,14 @@ export async function startNode(settings: NodeSettings): Promise<Commands> {
   await once(child, "message");
   const waiting: ((result: never) => void)[] = [];
   child.on("message", ([id, result]: [number, never]) => waiting[id]!(result));
-  const command = (name: keyof Commands) => (argument: unknown) =>
+  const command = (name: keyof Commands) => (argument?: unknown) =>
     new Promise<never>((resolve) => child.send([waiting.push(resolve) - 1, name, argument]));
-  return { send: command("send"), used: command("used"), cutOff: command("cutOff") };
+  return {
+    send: command("send"),
+    used: command("used"),
+    cutOff: command("cutOff"),
+    takeTrouble: command("takeTrouble"),
+  };
 }
 
 export async function sendToEach(nodes: readonly Commands[], traffic: Traffic): Promise<Answer[]> {
@@ -23,8 +28,12 @@ export function createKeys(prefix: string, length: number): string[] {
   return Array.from({ length }, (_, index) => `${prefix}:${index}`);
 }
 
+export function countAllowed(answers: readonly Pick<Answer, "allowed">[]): number {
+  return answers.filter(({ allowed }) => allowed).length;
+}
+
 export function describeAllowed(answers: readonly Pick<Answer, "allowed">[]): string {
-  return `${answers.filter(({ allowed }) => allowed).length} of ${answers.length} allowed`;
+  return `${countAllowed(answers)} of ${answers.length} allowed`;
 }
 
 export function describeSources(answers: readonly Answer[]): string {
@@ -39,4 +48,20 @@ export function describeTimes(answers: readonly Pick<Answer, "ms">[]): string {
   const at = (share: number) =>
     `${Number(times[Math.floor(share * times.length)]!.toPrecision(2))} ms`;
   return `median ${at(0.5)}, p99 ${at(0.99)}`;
+}
+
+/** Explains an unexpected result by the pauses and warnings of the nodes since the last call. */
+export async function describeTrouble(
+  nodes: readonly Commands[],
+  answers: readonly Answer[],
+): Promise<string> {
+  const troubles = await Promise.all(nodes.map((node) => node.takeTrouble()));
+  const pauseMs = Math.max(...troubles.map(({ pauseMs }) => pauseMs));
+  const warnings = new Map(troubles.flatMap(({ warnings }) => warnings));
+  return [
+    "\nThat is not the expected result. This machine is probably too busy, so the nodes got their counts late.",
+    `Longest pause of a node: ${pauseMs} ms`,
+    `Decided by: ${describeSources(answers)}`,
+    ...Array.from(warnings, ([code, message]) => `${code}: ${message}`),
+  ].join("\n  ");
 }

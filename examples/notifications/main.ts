@@ -4,9 +4,11 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
 import { tokenBucket } from "tidegate";
 import {
+  countAllowed,
   createKeys,
   describeAllowed,
   describeTimes,
+  describeTrouble,
   sendToEach,
   startNode,
 } from "../nodes/start-node.ts";
@@ -17,6 +19,8 @@ const policy = {
   maxOvershoot: 0.25,
   limits: [tokenBucket({ capacity: 100, refill: "10/s" })],
 } as const;
+/** The burst and ten seconds of refill, with the overshoot. */
+const MAX_RUNAWAY = (100 + 10 * 10) * (1 + policy.maxOvershoot);
 
 console.log(
   "Five nodes send notifications for ten seconds. Each user may get a burst of 100, and then 10 a second.",
@@ -36,8 +40,10 @@ const scripts = (await redis.info("commandstats")).matchAll(/cmdstat_eval\w*:cal
 const calls = [...scripts].reduce((sum, [, count]) => sum + Number(count), 0);
 
 console.log(`
-5,000 users:     ${describeAllowed(users)}
-A runaway job:   ${describeAllowed(runaway)}
+5,000 users:     ${describeAllowed(users)} (expected: all)
+A runaway job:   ${describeAllowed(runaway)} (expected: about 200, and at most ${MAX_RUNAWAY})
 Time of a check: ${describeTimes(users)}
 Calls to Redis:  ${calls}, instead of ${users.length + runaway.length} with one INCR for each request`);
+if (countAllowed(users) < users.length || countAllowed(runaway) > MAX_RUNAWAY)
+  console.log(await describeTrouble(nodes, [...users, ...runaway]));
 process.exit();

@@ -74,7 +74,7 @@ test("flash-sale: shoppers are served, bots are curbed, and the counts converge"
 test("grpc-load: no error, and no more than the limit", { skip: onlyRelease }, async () => {
   const text = await run("grpc-load");
   assert.match(text, /Errors: +0\n/);
-  assert.deepEqual(numbersAfter("Result:", text), [Math.min(numbersAfter(" of", text)[0]!, 3_200)]);
+  assert.match(text, /Result: +3200 of 30000 /);
 });
 
 test("distant-regions: memory serves the users and curbs a flood, with and without Redis", {
