@@ -144,6 +144,11 @@ test("the search answers questions", async (t) => {
       );
     });
   }
+  for (const question of ["per user", "429 retry-after"]) {
+    await t.test(`"${question}" finds a start page first`, async () => {
+      assert.match((await search(page, question))[0]!, /^\/start\/http/);
+    });
+  }
   await t.test("the name of a hook finds the reference", async () => {
     await search(page, "onCircuitChange");
     await page.keyboard.press("Enter");

@@ -6,7 +6,7 @@ import { bareAddress } from "./client-ip.ts";
 import { optionError } from "./options.ts";
 import type { FieldName } from "./problem.ts";
 
-/** The number of proxies, or their IP addresses and ranges. */
+/** The number of proxies, or their IP addresses and ranges. @inline */
 export type TrustedProxies = number | readonly string[];
 
 /** @throws TidegateError INVALID_OPTION, field "trustProxy". */
