@@ -55,35 +55,63 @@ export type CostIn<Unit extends string> = string extends Unit
   ? Cost
   : number | { readonly [Name in [Unit] extends [never] ? "(no unit)" : Unit]?: number };
 
-/**
- * A {@link KeyRequest} with known names. `Policy` and `Plan` are inferred from the request. It needs a `policy` if the
- * limiter has no `Default`.
- */
+/** The policies that a request may name. They include `undefined` if it may leave out its `policy`. */
+export type PolicyIn<Names extends KnownNames, Default, Policy extends string> = [
+  // Through the tuple, hovers show the names instead of this alias.
+  | Names["policy"]
+  | OneOf<never, Policy>
+  | ([Default | OneOf<never, Policy>] extends [never] ? never : undefined),
+][0];
+
+/** A {@link KeyRequest} with one of these policies and plans. */
+export type KeyWith<Policy, Plan> = KeyRequest & {
+  readonly policy?: Policy | undefined;
+  readonly plan?: Plan | undefined;
+} & ({ readonly policy: string } | (undefined extends Policy ? unknown : never));
+
+/** A {@link CheckRequest} with one of these policies, plans and costs. */
+export type RequestWith<Policy, Plan, Amount> = KeyWith<Policy, Plan> & {
+  /** Units to take: a number, or one for each unit. Default 1. */
+  readonly cost?: Amount | undefined;
+};
+
+/** A {@link CheckRequest} without plans and units, such as `{ policy: "api", key: "user:42" }`. */
+export type RequestFor<Policy> = RequestWith<Policy, never, CostIn<never>>;
+
+/** A {@link KeyRequest} with known names. `Policy` and `Plan` are inferred from the request. */
 export type KnownKey<
   Names extends KnownNames,
   Default,
   Policy extends string,
   Plan extends string,
-> = KeyRequest & {
-  readonly policy?: Names["policy"] | OneOf<never, Policy> | undefined;
-  readonly plan?: OneOf<NamesIn<Names, Policy>["plan"], Plan> | undefined;
-} & (
-    | { readonly policy: string }
-    | ([Default | OneOf<never, Policy>] extends [never] ? never : unknown)
-  );
+> = KeyWith<PolicyIn<Names, Default, Policy>, OneOf<NamesIn<Names, Policy>["plan"], Plan>>;
 
-/** A {@link CheckRequest} with known names. If it has `Limits` of its own, its cost may have any unit. */
+/**
+ * A {@link CheckRequest} with known names. Hovers and errors show only the branches that apply, so the usual requests
+ * have short names. The last branch is for a plan of the type `string`, and for `Limits`, which may have any unit.
+ */
 export type KnownRequest<
   Names extends KnownNames,
   Default,
   Policy extends string,
   Plan extends string,
   Limits,
-> = KnownKey<Names, Default, Policy, Plan> & {
-  readonly limits?: Inferred<Limits> | undefined;
-  /** Units to take: a number, or one for each unit. Default 1. */
-  readonly cost?: ([Limits] extends [never] ? NamesIn<Names, Policy>["cost"] : Cost) | undefined;
-};
+> =
+  | ([Names["plan"], Required<Names["cost"]>] extends [never, Required<CostIn<never>>]
+      ? RequestFor<PolicyIn<Names, Default, Policy>>
+      : RequestWith<
+          PolicyIn<Names, Default, Policy>,
+          NamesIn<Names, Policy>["plan"],
+          NamesIn<Names, Policy>["cost"]
+        >)
+  | ([Limits | OneOf<never, Plan>] extends [never]
+      ? never
+      : KnownKey<Names, Default, Policy, Plan> & {
+          readonly limits?: Inferred<Limits> | undefined;
+          readonly cost?:
+            | ([Limits] extends [never] ? NamesIn<Names, Policy>["cost"] : Cost)
+            | undefined;
+        });
 
 /** A value, or a list of such values. */
 export type OneOrMany<T> = T | readonly T[];

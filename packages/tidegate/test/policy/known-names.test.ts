@@ -135,4 +135,7 @@ test("generic functions can create and call a limiter", async () => {
   const check = <Name extends string>(limiter: Limiter<Name>, policy: Name) =>
     limiter.check({ policy, key });
   assert.ok((await check(create({ policies: { api } }), "api")).allowed);
+  const choose = <Plan extends "pro">(plan: Plan) =>
+    createWithPlans().check({ policy: "api", key, plan });
+  assert.ok((await choose("pro")).allowed);
 });
