@@ -22,7 +22,6 @@ const USE_THE_SERVICE =
  * @throws TidegateError INVALID_OPTION if the limiter has no redisStore(), or the runtime is serverless.
  * @example
  * await joinDashboard(limiter, { name: "shop" });
- * @experimental
  */
 export async function joinDashboard(limiter: Limiter, options: JoinOptions = {}): Promise<void> {
   validateOptions("joinDashboard", options, ["name"]);

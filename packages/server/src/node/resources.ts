@@ -88,7 +88,7 @@ const code = v.optional(
       applications: listOf(text(), "Their names. Only processes that have joined follow changes"),
       isRunning: flag("Whether such a process has run in the last 25 seconds"),
     },
-    "Present if the policy is from the code of applications. Experimental",
+    "Present if the policy is from the code of applications",
   ),
 );
 

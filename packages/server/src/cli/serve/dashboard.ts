@@ -7,7 +7,7 @@ import { serve } from "./serve.ts";
 interface DashboardOptions {
   readonly url: string | undefined;
   readonly prefix?: string;
-  readonly port?: string;
+  readonly port?: number;
   readonly config?: string;
   readonly banner?: true;
 }
@@ -23,7 +23,7 @@ export function dashboard(options: DashboardOptions, context: Context): Promise<
     TIDEGATE_GRPC_PORT: "0",
     ...(url && { TIDEGATE_STORE: url }),
     ...(prefix && { TIDEGATE_REDIS_PREFIX: prefix }),
-    ...(port && { TIDEGATE_ADMIN_PORT: port }),
+    ...(port !== undefined && { TIDEGATE_ADMIN_PORT: `${port}` }),
   };
   return serve(options, { ...context, environment }, { frontends: [["admin", adminFrontend]] });
 }

@@ -18,6 +18,7 @@ export interface LogFlags extends LogFields {
   readonly coordination?: readonly CoordinationName[];
   readonly sticky?: boolean;
   readonly seed?: number;
+  readonly json?: boolean;
 }
 
 /**
@@ -29,13 +30,14 @@ export async function replayLog(files: readonly string[], flags: LogFlags, conte
     throw new CommandError(`${flags.sticky ? "--sticky" : "--coordination"} needs --nodes`);
   const policy = flags.limit ? parseLimits(flags.limit) : await findPolicy(flags, context);
   const { log, warnings } = await openLog(files, flags, context);
+  const output = flags.json ? context.stderr : context.stdout;
   const report = await withProgress(context.stderr, (onProgress) =>
     simulateLog(log, {
       ...flags,
       name: basename(nameLog(files)),
       policy,
       coordinations: flags.coordination,
-      onStart: (lines) => context.stdout.write(`\n${lines.map((line) => `  ${line}\n`).join("")}`),
+      onStart: (lines) => output.write(`\n${lines.map((line) => `  ${line}\n`).join("")}`),
       onProgress,
     }),
   ).catch((error) => {

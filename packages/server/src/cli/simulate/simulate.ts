@@ -27,8 +27,7 @@ export interface SimulateFlags extends LogFlags {
   /** The files of a log, or one scenario: a file, or a name from the package. */
   readonly files: readonly string[];
   readonly list?: boolean;
-  /** The paths of the report in these formats. */
-  readonly json?: string;
+  /** The path of the page to write. */
   readonly html?: string;
 }
 
@@ -37,17 +36,13 @@ const LOG_REMEDY =
   'To replay a log, add a limit such as --limit "token-bucket capacity=100 refill=100/m", or --policy with a name ' +
   "from tidegate.yaml.";
 
-const WRITERS = {
-  json: (report: Report) => `${JSON.stringify(report, undefined, 2)}\n`,
-  html: writePage,
-};
-
 /**
  * Runs the simulation. Returns 0, 1 if a check of the report failed, or 2 if the scenario is invalid or a file cannot
  * be written.
  */
 export async function simulate(options: SimulateFlags, context: Context): Promise<number> {
   const { stdout, stderr, directory } = context;
+  const { json, html } = options;
   if (options.list === true) {
     stdout.write(formatList());
     return EXIT.ok;
@@ -55,21 +50,18 @@ export async function simulate(options: SimulateFlags, context: Context): Promis
   const run = options.limit || options.policy ? replayLog : runFile;
   const result = await run(options.files, options, context);
   if (result === undefined) return EXIT.unusable;
-  stdout.write(formatReport(result.report, stdout.columns).replace(/[^\n]+/g, printable));
   const report = { ...result.report, notes: [...result.warnings, ...result.report.notes] };
-  let code = exitCode(report);
-  for (const format of ["json", "html"] as const) {
-    const path = options[format];
-    if (path === undefined) continue;
-    try {
-      writeFileSync(resolve(directory, path), WRITERS[format](report));
-      stdout.write(`  Written: ${path}\n`);
-    } catch (error) {
-      stderr.write(`--${format} ${JSON.stringify(path)} cannot be written: ${messageOf(error)}\n`);
-      code = EXIT.unusable;
-    }
+  const text = json ? `${JSON.stringify(report)}\n` : formatReport(result.report, stdout.columns);
+  stdout.write(text.replace(/[^\n]+/g, printable));
+  if (html === undefined) return exitCode(report);
+  try {
+    writeFileSync(resolve(directory, html), writePage(report));
+  } catch (error) {
+    stderr.write(`--html ${JSON.stringify(html)} cannot be written: ${messageOf(error)}\n`);
+    return EXIT.unusable;
   }
-  return code;
+  if (!json) stdout.write(`  Written: ${html}\n`);
+  return exitCode(report);
 }
 
 async function runFile(files: readonly string[], options: SimulateFlags, context: Context) {

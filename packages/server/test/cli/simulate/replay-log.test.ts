@@ -91,6 +91,19 @@ test("with nodes, the coordinations are compared, and the page has the log's tim
   );
 });
 
+test("no option takes the name of a log for its value", async () => {
+  const line = 'simulate --limit "fixed-window limit=100 window=1m" --nodes 2';
+  const { stdout } = await run(
+    `${line} --html b.html --json --coordination local,central access.log`,
+  );
+  assert.deepEqual(
+    JSON.parse(stdout).configurations.map(({ name }: { name: string }) => name),
+    ["exact", "local", "central"],
+  );
+  assert.match((await run(`${line} --html access.log access.log`)).stderr, /must end in \.html/);
+  assert.match((await run(`${line} --coordination access.log`)).stderr, /one or more of local,/);
+});
+
 test("recommend leaves room for a page in one logged second, and ends with this command", async () => {
   const { stdout } = await run("recommend access.log --window 1s --ladder 20,30 --key address");
   const [, line] = /tidegate (simulate .*capacity=30 .* --key address)\n$/.exec(stdout)!;

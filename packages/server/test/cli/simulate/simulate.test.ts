@@ -27,28 +27,32 @@ faults:
 `;
 writeFileSync(join(directory, "two.yaml"), SCENARIO);
 
-const filesOf = () => {
-  return ["a.json", "a.html"].map((file) => readFileSync(join(directory, file), "utf8"));
-};
+const readPage = () => readFileSync(join(directory, "a.html"), "utf8");
 
-test("prints a table and writes the files, equal in each run", { skip: onlyLong }, async () => {
-  const args = ["simulate", "two.yaml", "--json", "a.json", "--html", "a.html"];
+async function readReport(...args: string[]): Promise<Report> {
+  return JSON.parse(
+    (await runHere(["simulate", "--json", "two.yaml", ...args], {}, directory)).stdout,
+  );
+}
+
+test("prints a table and writes the page, equal in each run", { skip: onlyLong }, async () => {
+  const args = ["simulate", "two.yaml", "--html", "a.html"];
   const outcome = await execute(args, { directory });
   assert.deepEqual([outcome.code, outcome.stderr], [0, ""]);
   assert.match(outcome.stdout, /two nodes\n {2}2 nodes, 2 s of traffic, seed 1\n/);
   assert.match(outcome.stdout, /1 s to 1\.3 s: store refuses/);
   assert.match(outcome.stdout, /Allowed ÷ ideal +\d\.\d{3} +\d\.\d{3}\n/);
   assert.match(outcome.stdout, /Written: a\.html\n/);
-  const files = filesOf();
-  const report = JSON.parse(files[0]!) as Report;
+  const page = readPage();
+  const report = await readReport();
+  assert.deepEqual(await readReport(), report);
   assert.deepEqual(
     report.configurations.map(({ name }) => name),
     ["central", "local"],
   );
   assert.deepEqual(await execute(args, { directory }), outcome);
-  assert.deepEqual(filesOf(), files);
-  await runHere(["simulate", "two.yaml", "--seed", "2", "--json", "a.json"], {}, directory);
-  const other = JSON.parse(filesOf()[0]!) as Report;
+  assert.equal(readPage(), page);
+  const other = await readReport("--seed", "2");
   assert.equal(other.seed, 2);
   assert.notDeepEqual(other.configurations, report.configurations);
 });
@@ -106,16 +110,12 @@ test("without a scenario, the error names the argument", async () => {
   assert.match(stderr, /error: pass a log, a scenario, or --list/);
 });
 
-test("if one file cannot be written, the others are", async () => {
-  const args = ["simulate", "two.yaml", "--json", "not/there.json", "--html", "there.html"];
+test("if the page cannot be written, the report is still printed", async () => {
+  const args = ["simulate", "two.yaml", "--html", "not/there.html"];
   const { code, stdout, stderr } = await runHere(args, {}, directory);
   assert.equal(code, 2);
-  assert.match(stderr, /^--json "not\/there\.json" cannot be written: ENOENT/);
-  assert.deepEqual(stdout.match(/ {2}Written: .*\n/g), ["  Written: there.html\n"]);
-  assert.match(
-    readFileSync(join(directory, "there.html"), "utf8"),
-    /^<!doctype html>.*<\/html>\n$/s,
-  );
+  assert.match(stderr, /^--html "not\/there\.html" cannot be written: ENOENT/);
+  assert.match(stdout, /Allowed ÷ ideal/);
 });
 
 test("a failed check sets the exit code", () => {
