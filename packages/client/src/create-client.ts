@@ -15,7 +15,7 @@ import {
 import { createChecks } from "./checks.ts";
 import { type ClientOptions, readSettings } from "./client-options.ts";
 import { Remote } from "./remote.ts";
-import { checkBody, durationBody, keyBody, withId } from "./request-bodies.ts";
+import { checkBody, keyBody, withId } from "./request-bodies.ts";
 import { createReservations } from "./reservations.ts";
 import { createTiming, IS_PROCESS } from "./runtime/platform.ts";
 
@@ -79,10 +79,10 @@ export function createClient<Name extends string = string>(options: ClientOption
     block: (request, duration, options) =>
       runCall("block", options, async () => {
         const ms = readBlockMs(duration, clock, warnOnce);
-        const body = { ...keyBody(request), duration: ms === 0 ? "0" : durationBody(ms) };
+        const body = { ...keyBody(request), duration: `${ms}ms` };
         await remote
           .call({ method: "block", body })
-          .finally(() => inMirror(() => mirror.limiter.block(request, ms)));
+          .finally(() => inMirror(() => mirror.limiter.block(request, body.duration)));
         warnOfPattern(request.key);
       }),
     connecting: () =>

@@ -66,6 +66,7 @@ const STEPS: readonly ((limiter: Limiter) => unknown)[] = [
   (limiter) => ["vip", "ada"].map((key) => limiter.describe("ai", key, { plan: "pro" })),
   (limiter) => limiter.check({ ...API, key: "own", limits: upTo(2) }),
   (limiter) => limiter.block(API, 0),
+  (limiter) => limiter.block(API, 60).catch(String),
   (limiter) => limiter.block(API, new Date(0).toUTCString()),
   (limiter) => limiter.peek(API),
   (limiter) => limiter.block(API, 1_000 * 2.007),

@@ -102,8 +102,8 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   ],
   [
     "window without unit",
-    limit("{ algorithm: fixed-window, limit: 1, window: 60 }"),
-    `1:74: ${L}.window must be ${WITH_UNIT}, got 60`,
+    limit("{ algorithm: fixed-window, limit: 1, window: 3600 }"),
+    `1:74: ${L}.window must be ${WITH_UNIT}, got 3600`,
   ],
   [
     "window of 0",
@@ -187,7 +187,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "a ttl without unit",
     limit("{ algorithm: concurrency, limit: 3, ttl: 30 }"),
-    `1:70: ${L}.ttl must be ${WITH_UNIT}, got 30`,
+    `1:70: ${L}.ttl must be a duration with its unit, such as "30s" or "30ms", got 30`,
   ],
   [
     "concurrency without options",
@@ -212,7 +212,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
     limit("{ algorithm: burst, rate: 100, upTo: x, for: 5 }"),
     `1:55: ${L}.rate must be ${RATE}, got 100`,
     `1:66: ${L}.upTo must be ${RATE}, got "x"`,
-    `1:74: ${L}.for must be ${WITH_UNIT}, got 5`,
+    `1:74: ${L}.for must be a duration with its unit, such as "5s" or "5ms", got 5`,
   ],
   [
     "bursts that count as nine limits",

@@ -236,7 +236,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
     `5:62: ${O}[0].limits[0].limit must be 0 or a positive integer, got -1 ` +
       "(to deny all requests, use a window with limit: 0; to allow all, an override with unlimited: true)",
     `5:74: ${O}[0].limits[0].window must be a duration with its unit, ` +
-      'such as "500ms", "10s", "1m", "2h" or "1d", got 5',
+      'such as "5s" or "5ms", got 5',
   ],
   [
     "empty limits of an override",

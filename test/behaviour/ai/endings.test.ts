@@ -139,7 +139,7 @@ for (const [name, connect] of Object.entries(CLIENTS))
 
       it("retries a denial after its wait", async (t) => {
         const { client, limiter, clock, seen } = await setUp(t, connect, isGateway);
-        await limiter.block(USER, 5);
+        await limiter.block(USER, "5ms");
         seen.onDenied = () => clock.advanceMs(5);
         assert.equal(await client(2).ask("Hello"), TEXT);
         assert.deepEqual([seen.tries, seen.requests], [2, 1]);

@@ -133,7 +133,7 @@ async function tryCalls(
     settle: () => frontend.settle!(held!, 1),
     schedule: () => frontend.schedule!(requests, undefined, { retry: false }),
     refund: () => frontend.refund!(request),
-    block: () => frontend.block!(key, 1),
+    block: () => frontend.block!(key, 1_000),
     reset: () => frontend.reset!(frontend.can === undefined ? key : { policy: "web", key: "ann" }),
   };
   const tries = [];

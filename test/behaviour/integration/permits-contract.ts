@@ -108,7 +108,7 @@ export function permitsContract(open: OpenLimiter, suite: number): void {
   });
 
   test("trap 10: a permit whose holder crashed returns when its ttl ends, also after an extension", async () => {
-    const { limiter, request, left } = limiterOf([concurrency({ limit: 2, ttl: 900 })]);
+    const { limiter, request, left } = limiterOf([concurrency({ limit: 2, ttl: "900ms" })]);
     const both = () => Promise.all([limiter.reserve(request), limiter.reserve(request)]);
     let [gone, kept] = await both();
     assert.equal((await limiter.reserve(request)).allowed, false);

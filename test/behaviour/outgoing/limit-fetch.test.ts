@@ -50,9 +50,9 @@ async function setUp(t: TestContext, kind: string, options: Partial<LimitFetchOp
   const [limiter, other] = [await join(), await join()];
   const pauses: unknown[] = [];
   const { block } = limiter;
-  const blocks = t.mock.method(limiter, "block", (key: typeof KEY, ms: number) => {
-    pauses.push(ms);
-    return block(key, ms);
+  const blocks = t.mock.method(limiter, "block", (key: typeof KEY, duration: string) => {
+    pauses.push(Number.parseInt(duration, 10));
+    return block(key, duration);
   });
   const reports: string[] = [];
   const fetch = limitFetch({

@@ -14,7 +14,12 @@ export function drawSmallLimits(random: SeededRandom): Limit[] {
   const window = random.pick([50, 100, 300, 1_000, 5_000]);
   const bucket = tokenBucket({ capacity: limit, refill: `${(limit * 60_000) / window}/m` });
   return [
-    random.pick([bucket, bucket, fixedWindow({ limit, window }), slidingWindow({ limit, window })]),
+    random.pick([
+      bucket,
+      bucket,
+      fixedWindow({ limit, window: `${window}ms` }),
+      slidingWindow({ limit, window: `${window}ms` }),
+    ]),
   ];
 }
 

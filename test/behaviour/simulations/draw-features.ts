@@ -17,7 +17,7 @@ export function withFeatures(scenario: Scenario, random: SeededRandom): Scenario
     ...some(0.5, tokenBucket({ ...bucket(), unit: "tokens" })),
     ...some(
       hasBackend ? 0.4 : 0,
-      concurrency({ limit: random.between(1, 20), ttl: random.pick([50, 2_000]) }),
+      concurrency({ limit: random.between(1, 20), ttl: random.pick(["50ms", "2s"]) }),
     ),
   ];
   const pro = [tokenBucket(bucket())];

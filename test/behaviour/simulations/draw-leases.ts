@@ -104,7 +104,7 @@ function drawSlow(random: SeededRandom): Limit {
 
 function drawLimits(random: SeededRandom, overshoots: boolean): Limit[] {
   const units = () => Math.ceil(ratioBetween(random, 1, 3_000));
-  const window = () => random.pick([100, 300, 1_000, 3_000, 60_000]);
+  const window = () => random.pick(["100ms", "300ms", "1s", "3s", "1m"]);
   const bucket = () => {
     return tokenBucket({ capacity: units(), refill: `${units()}/${random.pick(["s", "s", "m"])}` });
   };

@@ -91,7 +91,7 @@ export const CALLS = {
   ),
   unblock: call("reset", keyRequest, (limiter, request) => limiter.unblock(request)),
   block: call("block", blockRequest, (limiter, { duration, ...request }) =>
-    limiter.block(request, duration),
+    limiter.block(request, typeof duration === "number" ? `${Math.max(duration, 0)}ms` : duration),
   ),
 };
 

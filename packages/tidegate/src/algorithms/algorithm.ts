@@ -6,7 +6,7 @@ import type { LimitBase } from "./limit-base.ts";
 
 /** The valid values of an option. */
 export interface OptionRule<Value = unknown> {
-  /** Its type. A duration is a string such as "1m"; in code it may also be a number of milliseconds. */
+  /** Its type. A duration is a string such as "1m"; in code it may also be 1,000 or more milliseconds. */
   readonly kind: "integer" | "duration" | "rate" | "text" | "flag" | "integer-or-text";
   readonly required: boolean;
   /** The valid strings, if there are only a few. */

@@ -1,6 +1,6 @@
 // The kinds of options that several algorithms have: units, durations and rates.
 
-import { parseDuration } from "../options/duration.ts";
+import { parseLimitDuration } from "../options/duration.ts";
 import { MAX_UNITS, NONE_OR_UNLIMITED, optionError, positiveInteger } from "../options/options.ts";
 import { parseRate, type Rate } from "../options/rate.ts";
 import { NAME, NAME_OR_ID, type OptionRule, SOFT, type SoftOptions } from "./algorithm.ts";
@@ -41,17 +41,17 @@ export function unitsOption({
 export const DURATION: OptionRule<number> = {
   kind: "duration",
   required: true,
-  read: (field, value) => 1_000 * parseDuration(field, value),
+  read: (field, value) => 1_000 * parseLimitDuration(field, value),
 };
 
 /** A required rate. */
 export const RATE: OptionRule<Rate> = { kind: "rate", required: true, read: parseRate };
 
-/** At most `limit` units per `window`, e.g. "1m" or a number of milliseconds. */
+/** At most `limit` units per `window`. */
 export interface WindowOptions<Unit extends string = string> extends SoftOptions<Unit> {
   /** Units per window. 0 denies every request that needs one. */
   readonly limit: number;
-  /** A duration such as "60s" or "15m". A number means milliseconds. */
+  /** A duration such as "60s" or "15m". A number means milliseconds, and is rejected below 1,000. */
   readonly window: string | number;
 }
 

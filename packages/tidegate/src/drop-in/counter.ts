@@ -192,7 +192,7 @@ export class Counter {
     if (!this.#limits.has(numbers)) this.#limits.set(numbers, [buildLimit(rule)]);
     const policy = blockMs > 0 ? `${this.#name}-${durationOf(blockMs)}` : this.#name;
     if (blockMs > 0 && !this.#blockingPolicies.has(policy)) {
-      this.#limiter.setPolicy(policy, { ...this.#policy, blockFor: durationOf(blockMs) });
+      this.#limiter.setPolicy(policy, { ...this.#policy, blockFor: `${durationOf(blockMs)}ms` });
       this.#blockingPolicies.add(policy);
     }
     return { policy, key: this.#buildKey(key), cost, limits: this.#limits.get(numbers)! };
@@ -219,7 +219,7 @@ function buildLimit({ limit = MAX_UNITS, windowMs, slides }: HitRule): Limit {
   const options = {
     name: "hits",
     limit: Math.min(Math.floor(limit), MAX_UNITS),
-    window: durationOf(windowMs),
+    window: `${durationOf(windowMs)}ms`,
   };
   if (!slides || limit >= MAX_UNITS) return fixedWindow({ ...options, start: "first-request" });
   return limit <= MAX_LOGGED ? slidingLog(options) : slidingWindow(options);

@@ -214,7 +214,7 @@ export class Pauses {
       reportOnce(onWarning, "TIDEGATE_MAX_PAUSE", message, key.policy);
     }
     try {
-      await limiter.block(key, pauseMs);
+      await limiter.block(key, `${pauseMs}ms`);
     } catch (cause) {
       traffic.pausedUntil = Math.max(traffic.pausedUntil, nowMs() + pauseMs);
       this.#report(

@@ -54,7 +54,7 @@ test("sliding window: weights are exact up to units × microseconds = 2^52, and 
   const seen = { exact: 0, large: 0, off: 0 };
   fc.assert(
     fc.property(weighedArbitrary, ({ windowMs, units, leftUs }) => {
-      const limit = slidingWindow({ limit: MAX_UNITS, window: windowMs });
+      const limit = slidingWindow({ limit: MAX_UNITS, window: `${windowMs}ms` });
       const { windowUs } = numbersOf(limit);
       const key = createOpenKey(limit);
       const start = windowUs;
@@ -94,7 +94,10 @@ test("sliding window: waits are exact to the microsecond, for all numbers", () =
   fc.assert(
     fc.property(weighedArbitrary, askedArbitrary, (weighed, { cost, taken, more }) => {
       const { windowMs, units, leftUs } = weighed;
-      const limit = slidingWindow({ limit: Math.min(units + more, MAX_UNITS), window: windowMs });
+      const limit = slidingWindow({
+        limit: Math.min(units + more, MAX_UNITS),
+        window: `${windowMs}ms`,
+      });
       const key = createOpenKey(limit);
       const start = numbersOf(limit).windowUs;
       key.numbers.set([start, Math.floor((units * taken) / 4), units]);
@@ -168,7 +171,10 @@ const LONG: [string, Limit, number, number][] = [
 for (const [name, limit, windowUs, total] of LONG) {
   test(`${name}: no drift over ten thousand windows of seven milliseconds`, () => {
     const key = createOpenKey(limit);
-    const start = boundaryFrom(fixedWindow({ limit: 1, window: windowUs / 1_000 }), START_US);
+    const start = boundaryFrom(
+      fixedWindow({ limit: 1, window: `${windowUs / 1_000}ms` }),
+      START_US,
+    );
     const end = start + 10_000 * windowUs;
     let allowed = 0;
     for (let now = start; now < end; now += Math.max(key.waitUs(now, 1), 1)) {

@@ -54,7 +54,9 @@ for (const algorithm of ALGORITHMS) {
 
 const windowRule = fc.record({
   limit: fc.integer({ min: 1, max: 12 }),
-  window: fc.oneof(fc.integer({ min: 1, max: 10_000 }), fc.constantFrom(60_000, 86_400_000)),
+  window: fc
+    .oneof(fc.integer({ min: 1, max: 10_000 }), fc.constantFrom(60_000, 86_400_000))
+    .map((ms) => `${ms}ms`),
 });
 
 /** A limit, and its ledger. */

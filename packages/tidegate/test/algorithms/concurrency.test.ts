@@ -165,7 +165,7 @@ test("concurrency: a permit is held until its release or the end of its ttl; nev
   const seen = { denied: 0, crashed: 0, extended: 0, full: 0 };
   fc.assert(
     fc.property(ruleArbitrary, stepsArbitrary, (rule, steps) => {
-      const limit = concurrency(rule);
+      const limit = concurrency({ ...rule, ttl: `${rule.ttl}ms` });
       const { clock, acquire, change, peek } = createHolders(limit);
       const held = new Map<number, Held>();
       for (const { thousandths, us, act, id, cost } of steps) {
@@ -217,7 +217,7 @@ test("concurrency: after clock steps no wait exceeds a ttl, and a step back ends
   const seen = { steppedBack: 0, kept: 0, waited: 0 };
   fc.assert(
     fc.property(ruleArbitrary, stepsArbitrary, fc.boolean(), (rule, steps, forward) => {
-      const limit = concurrency(rule);
+      const limit = concurrency({ ...rule, ttl: `${rule.ttl}ms` });
       const { clock, acquire, change, peek } = createHolders(limit);
       const held = new Map<number, Held>();
       let trueUs = 0;

@@ -62,7 +62,9 @@ const ruleArbitrary = fc.record({
     fc.integer({ min: 1, max: 10 }),
     fc.integer({ min: 1, max: 999_999_999_999_999 }),
   ),
-  window: fc.oneof(fc.integer({ min: 1, max: 10_000 }), fc.constantFrom(60_000, 86_400_000)),
+  window: fc
+    .oneof(fc.integer({ min: 1, max: 10_000 }), fc.constantFrom(60_000, 86_400_000))
+    .map((ms) => `${ms}ms`),
 });
 
 test("fixed window: each window allows at most the limit, any span of n windows n + 1 times that", () => {

@@ -91,7 +91,9 @@ const ruleArbitrary = fc.record({
     { arbitrary: fc.integer({ min: 1, max: 12 }), weight: 4 },
     { arbitrary: fc.integer({ min: 1, max: 1_000_000 }), weight: 1 },
   ),
-  window: fc.oneof(fc.integer({ min: 1, max: 10_000 }), fc.constantFrom(60_000, 86_400_000)),
+  window: fc
+    .oneof(fc.integer({ min: 1, max: 10_000 }), fc.constantFrom(60_000, 86_400_000))
+    .map((ms) => `${ms}ms`),
 });
 
 test("sliding log: any span allows at most the limit, and a request within it is never denied", () => {
@@ -214,7 +216,7 @@ function act(
 
 function ruleOf(given: Limit) {
   const { limit, windowUs } = numbersOf(given);
-  return { limit, window: windowUs / 1_000 };
+  return { limit, window: `${windowUs / 1_000}ms` };
 }
 
 test("sliding log: never more entries than units, plus one for debt, for random histories", () => {
@@ -224,7 +226,7 @@ test("sliding log: never more entries than units, plus one for debt, for random 
     fc.property(
       fc.record({
         limit: fc.integer({ min: 1, max: 8 }),
-        window: fc.integer({ min: 1, max: 500 }),
+        window: fc.integer({ min: 1, max: 500 }).map((ms) => `${ms}ms`),
       }),
       trafficArbitrary,
       actsArbitrary,

@@ -105,7 +105,9 @@ const ruleArbitrary = fc.record({
     { arbitrary: fc.integer({ min: 1, max: 12 }), weight: 4 },
     { arbitrary: fc.integer({ min: 1, max: 100_000 }), weight: 1 },
   ),
-  window: fc.oneof(fc.integer({ min: 1, max: 10_000 }), fc.constantFrom(60_000, 3_600_000)),
+  window: fc
+    .oneof(fc.integer({ min: 1, max: 10_000 }), fc.constantFrom(60_000, 3_600_000))
+    .map((ms) => `${ms}ms`),
 });
 
 test("sliding window: a span exceeds the limit only if the end of the earlier window was busier", () => {

@@ -4,7 +4,15 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { inspect } from "node:util";
-import { tokenBucket, type Warning } from "tidegate";
+import {
+  burst,
+  concurrency,
+  fixedWindow,
+  slidingLog,
+  slidingWindow,
+  tokenBucket,
+  type Warning,
+} from "tidegate";
 import { createTestLimiter } from "../support/test-limiter.ts";
 
 const request = { policy: "api", key: "k" };
@@ -26,7 +34,8 @@ function create(warnings: Warning[] = []) {
 
 for (const [duration, ms] of [
   [1_000 * 2.007, 2_007],
-  [0.2, 1],
+  ["0.2ms", 1],
+  [1_000, 1_000],
   ["2.007", 2_007],
   ["2.0071", 2_008],
   ["2d", 172_800_000],
@@ -98,4 +107,23 @@ test("a block without a valid time is rejected", async () => {
     null,
   ])
     await assert.rejects(create().block(request, duration as never), { field: "duration" });
+});
+
+test("a bare number below 1,000 is rejected as the duration of a block or a limit", async () => {
+  const limits = [fixedWindow({ limit: 1, window: "1s" })];
+  const uses: [string, (duration: string | number) => unknown][] = [
+    ["duration", (duration) => create().block(request, duration)],
+    ["blockFor", (blockFor) => create().setPolicy("api", { limits, blockFor })],
+    ["window", (window) => fixedWindow({ limit: 1, window })],
+    ["window", (window) => slidingWindow({ limit: 1, window })],
+    ["window", (window) => slidingLog({ limit: 1, window })],
+    ["ttl", (ttl) => concurrency({ limit: 1, ttl })],
+    ["for", (duration) => burst({ rate: "1000/s", upTo: "2000/s", for: duration })],
+  ];
+  for (const [field, use] of uses) {
+    const message = new RegExp(`${field} must be .* "999s" or "999ms", got 999`);
+    await assert.rejects(async () => use(999), { message });
+    await use("999ms");
+    await use(1_000);
+  }
 });

@@ -42,7 +42,11 @@ const rateArbitrary = fc
   .filter(({ capacity, units, periodMs }) => (capacity / units) * periodMs <= 30 * 86_400_000);
 
 function windowsArbitrary(soft: boolean | undefined) {
-  return fc.record({ limit: unitsArbitrary, window: windowArbitrary, soft: softArbitrary(soft) });
+  return fc.record({
+    limit: unitsArbitrary,
+    window: windowArbitrary.map((ms) => `${ms}ms`),
+    soft: softArbitrary(soft),
+  });
 }
 
 /** Time zones with days of 23, 23.5, 24, 24.5 and 25 hours. */
@@ -76,7 +80,7 @@ export function limitArbitraries(
       })
       .map((rule) => calendarWindow(rule)),
     concurrency: fc
-      .record({ limit: unitsArbitrary, ttl: windowArbitrary })
+      .record({ limit: unitsArbitrary, ttl: windowArbitrary.map((ms) => `${ms}ms`) })
       .map((rule) => concurrency(rule)),
   };
 }

@@ -102,8 +102,8 @@ const CALLS: readonly (readonly [
     ["refund", { ...A, cost: 2 }, { id: "i" }],
     { decision: DECISION },
   ],
-  ["Block", { ...A, duration_ms: 4_000 }, ["block", A, 4_000], {}],
-  ["Block", { ...A, duration_ms: 0 }, ["block", A, 0], {}],
+  ["Block", { ...A, duration_ms: 400 }, ["block", A, "400ms"], {}],
+  ["Block", { ...A, duration_ms: 0 }, ["block", A, "0ms"], {}],
   ["Block", { ...A, retry_after: "2.007" }, ["block", A, "2.007"], {}],
   ["Reset", A, ["reset", A, {}], {}],
   [

@@ -35,7 +35,7 @@ const rate = fc
   .map(({ units: some, per }) => `${some}/${per}`);
 const window = fc.record({
   limit: units(40),
-  window: fc.oneof(units(2_000), units(100_000)),
+  window: fc.oneof(units(2_000), units(100_000)).map((ms) => `${ms}ms`),
   soft: fc.boolean(),
 });
 
