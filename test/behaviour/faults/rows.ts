@@ -93,31 +93,36 @@ function sharesOf(run: Run, mode: OnStoreFailure): Record<string, number> {
 }
 
 const HEAD =
-  "| fault | policy | longest | stall | p99.9 | degraded | cache | wrong | probes | calls | connects | back | late |";
+  "| fault | longest | stall | p99.9 | degraded | cache | wrong | probes | calls | connects | back | late |";
 
-/** Writes rows as a Markdown table. */
+/** Writes a Markdown table with one line for each fault. A cell has the highest value among the failure policies. */
 export function tableOf(rows: readonly Row[]): string {
-  const lines = rows.map((row) => {
-    const { degraded } = row;
-    const share = DEGRADED_SOURCES.reduce((sum, source) => sum + (degraded[source] ?? 0), 0);
+  const titles = new Set(rows.map((row) => row.title));
+  const lines = [...titles].map((title) => {
+    const policies = rows.filter((row) => row.title === title);
+    const max = (read: (row: Row) => number) => Math.max(...policies.map(read));
+    const connects = max((row) => row.connectsPerSecond);
     const cells = [
-      row.title,
-      `${row.mode}`,
-      row.longestMs.toFixed(0),
-      row.stallMs.toFixed(0),
-      row.beyondMs.toFixed(0),
-      percent(share),
-      percent(degraded.cache ?? 0),
-      String(row.wrong.length),
-      row.probesPerSecond.toFixed(1),
-      row.callsPerSecond.toFixed(1),
-      Number.isNaN(row.connectsPerSecond) ? "–" : row.connectsPerSecond.toFixed(1),
-      row.recoveredMs.toFixed(0),
-      String(row.takenUnanswered),
+      title,
+      max((row) => row.longestMs).toFixed(0),
+      max((row) => row.stallMs).toFixed(0),
+      max((row) => row.beyondMs).toFixed(0),
+      percent(max(degradedShareOf)),
+      percent(max((row) => row.degraded.cache ?? 0)),
+      max((row) => row.wrong.length),
+      max((row) => row.probesPerSecond).toFixed(1),
+      max((row) => row.callsPerSecond).toFixed(1),
+      Number.isNaN(connects) ? "–" : connects.toFixed(1),
+      max((row) => row.recoveredMs).toFixed(0),
+      max((row) => row.takenUnanswered),
     ];
     return `| ${cells.join(" | ")} |`;
   });
   return [HEAD, HEAD.replaceAll(/[^|]+/g, "---"), ...lines].join("\n");
+}
+
+function degradedShareOf({ degraded }: Row): number {
+  return DEGRADED_SOURCES.reduce((sum, source) => sum + (degraded[source] ?? 0), 0);
 }
 
 function percent(share: number): string {
