@@ -1,4 +1,4 @@
-// Scaling and rolling updates under load, in real time. docs/measurements/kubernetes.md has the output of one run.
+// Scaling and rolling updates under load, in real time.
 
 import assert from "node:assert/strict";
 import { describe, type TestContext, test } from "node:test";

@@ -1,4 +1,4 @@
-// Models of the servers in docs/api-headers.md. Each allows 60 calls a minute, and reads the time from `Date`.
+// Models of the rate limiters of other APIs. Each allows 60 calls a minute, and reads the time from `Date`.
 
 import { createLimiter, type Limit, rateLimitHeaders } from "tidegate";
 

@@ -1,5 +1,4 @@
-// The flags, markers and special values that the writer and the reader of a message share. docs/gossip-messages.md
-// specifies all fields.
+// The flags, markers and special values that the writer and the reader of a message share.
 
 export const HEADER_FLAGS = { hasJoined: 1, declinesPush: 2, hasAllCounts: 4 } as const;
 

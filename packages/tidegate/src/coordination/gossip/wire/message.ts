@@ -2,7 +2,7 @@
 // the registers that the sender lacks, and with its own digest ("ack"). The sender then returns the registers that the
 // receiver lacks ("push").
 //
-// docs/gossip-messages.md specifies the fields, and how a later version may add some.
+// docs/gossip-messages.md has the encoding, and explains how a later version may add fields.
 
 import type { Reset } from "../counts/cut.ts";
 import type { LimitIds } from "../counts/limit-ids.ts";
@@ -84,6 +84,7 @@ export interface Delta {
   readonly address: string;
   readonly region: string;
   readonly from: number;
+  /** Writes up to this version may be compacted. */
   readonly loggedAfter: number;
   readonly registers: readonly ReceivedRegister[];
   readonly to: number;
@@ -101,9 +102,11 @@ export interface ReceivedRegister {
   readonly names: ReceivedNames | undefined;
   /** Microseconds since it was written; 0 if that was lately. */
   readonly ageUs: number;
+  /** The running total, less refunds. */
   readonly units: number;
+  /** On the logarithmic scale of demand.ts; 0 is none. */
   readonly demand: number;
-  /** One for each limit. */
+  /** The part of each limit that is in use, in percent. */
   readonly levels: readonly number[];
   /** Undefined if there is none, or if the receiver has it already. */
   readonly reset: Reset | undefined;
@@ -116,6 +119,7 @@ export interface ReceivedNames {
   readonly key: string;
   /** The version of the write that the values are from. */
   readonly version: number;
+  /** The units matter for 2^life seconds after the last write. */
   readonly life: number;
   readonly ids?: LimitIds;
 }

@@ -1,5 +1,5 @@
 // A page has the exact states of some keys in a node's store, and the registers that each state includes. Nodes copy
-// pages from each other, and save them in files. docs/gossip-messages.md has the layout.
+// pages from each other, and save them in files.
 
 import { DEFINITIONS } from "../../../algorithms/algorithms.ts";
 import { type CompiledLimit, isBucket } from "../../../algorithms/dispatch.ts";
