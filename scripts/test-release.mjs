@@ -47,7 +47,7 @@ const testsIn = (folder) =>
 const files = given.length > 0 ? given : ["packages", "test"].flatMap(testsIn).filter(hasMore);
 const outside = files.filter((file) => file.includes("test/outside"));
 // The stories send their traffic in real time, so they get the machine to themselves.
-const stories = files.filter((file) => file.endsWith("/stories.test.ts"));
+const stories = files.filter((file) => file.endsWith("/stories.slow.test.ts"));
 const inside = files.filter((file) => ![...outside, ...stories].includes(file));
 const passes = (script, ...args) => {
   const command = [join(root, "scripts", script), ...args];

@@ -22,5 +22,10 @@ if (rest.length > 0 || !git("rev-parse", "--verify", "--quiet", `${commit}^{comm
 process.env.TIDEGATE_TEST_UPGRADE_FROM = commit;
 
 // The rest is the same as `npm run test:long -- FILE`.
-process.argv.splice(2, Number.POSITIVE_INFINITY, "--long", "test/behaviour/soak/upgrade.test.ts");
+process.argv.splice(
+  2,
+  Number.POSITIVE_INFINITY,
+  "--long",
+  "test/behaviour/soak/upgrade.slow.test.ts",
+);
 await import("./test.mjs");

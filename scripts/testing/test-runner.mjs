@@ -15,11 +15,7 @@ import { runOnChanges } from "./watch.mjs";
 const COMPILED = join(root, "node_modules", ".cache", "compiled");
 
 /** The tests that need only npm packages and Redis. */
-export const TESTS = [
-  "packages/*/test/**/*.test.ts",
-  "test/!(outside|project)/**/*.test.ts",
-  "test/project/!(package)/*.test.ts",
-];
+export const TESTS = ["test/!(outside)/**/*.test.ts", "packages/*/test/**/*.test.ts"];
 /** Many tests wait for servers, so it takes three processes to keep a core busy. */
 export const PARALLEL = Math.min(3 * availableParallelism(), 8);
 

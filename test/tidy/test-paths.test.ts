@@ -9,7 +9,9 @@ function testsWithoutSubject(files: readonly string[]): string[] {
   return files
     .filter((path) => /^packages\/[^/]+\/test\/.*\.test\.ts$/.test(path))
     .filter((path) => {
-      const subject = path.replace("/test/", "/src/").replace(/(\.[\w-]+)?\.test\.ts$/, "");
+      const subject = path
+        .replace("/test/", "/src/")
+        .replace(/(\.[\w-]+)?(\.slow)?\.test\.ts$/, "");
       return !files.some((file) => file === `${subject}.ts` || file.startsWith(`${subject}/`));
     });
 }

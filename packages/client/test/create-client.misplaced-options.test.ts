@@ -72,7 +72,7 @@ const MISTAKES: [call: (limiter: Limiter) => Promise<unknown>, message: string][
   ],
   [
     (limiter) => limiter.reset(request, { all: true } as never),
-    'unknown option "all" of reset; expected signal',
+    'unknown option "all" of reset; expected one of limit, previous, signal',
   ],
   [
     (limiter) => limiter.block(request, "1m", { id: "a" } as never),

@@ -58,7 +58,7 @@ test("the oldest supported versions keep the contracts", {
   const pins = Object.entries(OLDEST);
   const directory = install(...pins.map((pin) => pin.join("@")), ...NEST_PLATFORMS).folder;
   const hook = `--import=${import.meta.resolve("./resolve-from-cwd.ts")}`;
-  const names = ["express", "fastify", "hono", "koa", "nest", "socket-io", "ws", "grpc"];
+  const names = ["express", "fastify", "hono", "koa", "nest.slow", "socket-io", "ws", "grpc"];
   runTests(t, directory, [
     hook,
     ...names.map((name) => join(ROOT, `packages/tidegate/test/middleware/${name}.test.ts`)),

@@ -10,7 +10,7 @@ import { ROOT, read } from "../../tidy/repository-files.ts";
 import { isExempt } from "./programs.ts";
 
 const FLAGS = ["continued", "file", "output", "test", "from", "untested"];
-/** code-blocks.test.ts compiles or runs these languages. */
+/** code-blocks.slow.test.ts compiles or runs these languages. */
 const CODE = ["ts", "js", "sh"];
 /** A call of the `tidegate` command in a shell script, with its arguments. */
 const COMMAND =

@@ -1,5 +1,5 @@
 // The scenarios in the package, most with a tenth of their traffic: each shows the effect that it was written for.
-// checks/counts-check.test.ts runs gossip-restarts.
+// checks/counts-check.slow.test.ts runs gossip-restarts.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

@@ -68,7 +68,7 @@ function allowedBy(limit: Limit, nodes: number, traffic: readonly Burst[], first
     clock.setUs(instantOf(burst, limit, clock.now()));
     const cost = costOf(burst, limit);
     // Each node gets the full cost of a burst, and also its whole share in single units.
-    // Costs above a share have a bound of their own, in failure-answers.large-costs.test.ts.
+    // Costs above a share have a bound of their own, in failure-answers.large-costs.slow.test.ts.
     const ofNode = Math.min(
       Math.ceil(cost / nodes),
       Math.max(Math.floor(policy.maxCost / nodes), 1),

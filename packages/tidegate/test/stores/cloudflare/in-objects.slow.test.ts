@@ -47,7 +47,8 @@ for (const coordination of ["central", "hybrid"] as const) {
       const store = durableObjectStore({ binding: createBinding(clock), waitUntil });
       return { store: protocolOf(store), idle: settled };
     });
-    const replay = "npm test -- packages/tidegate/test/stores/cloudflare/in-objects.test.ts --seed";
+    const replay =
+      "npm test -- packages/tidegate/test/stores/cloudflare/in-objects.slow.test.ts --seed";
     for (let seed = SEED; seed < SEED + sized(10, 2); seed += 1)
       assert.equal(await findFault(replay, world, seed), undefined);
   });

@@ -128,7 +128,7 @@ test("passes the options of npm test first, then the files, or all tests", () =>
 
 test("a folder stands for its tests, without those that need other programs", () => {
   const files: string[] = testRunnerArguments(["test/"], []);
-  assert.ok(files.includes("test/project/scripts/scripts.test.ts"));
+  assert.ok(files.includes("test/project/scripts/scripts.slow.test.ts"));
   assert.ok(files.every((file) => /^test\/(?!outside).*\.test\.ts$/.test(file)));
   assert.ok(testRunnerArguments(["test/outside"], []).length > 1);
 });
