@@ -2,6 +2,7 @@
 
 import { formatInstant } from "../algorithms/state.ts";
 import type { KeyRequest } from "../limiter.ts";
+import { readInstant } from "../options/instant.ts";
 import {
   joinWords,
   MAX_UNITS,
@@ -11,7 +12,6 @@ import {
 } from "../options/options.ts";
 import type { Grant, GrantOptions } from "../policy/grant-table.ts";
 import type { LimitSet } from "../policy/limit-set.ts";
-import { readInstant } from "../policy/overrides.ts";
 import { limitSetsOf } from "../policy/plans.ts";
 import { validateId } from "../policy/request.ts";
 import type { CallContext } from "./call-context.ts";

@@ -2,6 +2,7 @@
 
 import type { Limit } from "../algorithms/algorithms.ts";
 import { compileLimits, MAX_LIMITS, readLimitId, validateLimit } from "../algorithms/limits.ts";
+import { readInstant } from "../options/instant.ts";
 import { optionError, validateFlag, validateName, validateOptions } from "../options/options.ts";
 import { type FieldName, pathOf } from "../options/problem.ts";
 import { validatePattern } from "./key-patterns.ts";
@@ -107,10 +108,12 @@ export function compileOverride(
   // A copy, because the caller may change its list later.
   const given = written.map((limit) => ({ ...limit }));
   const expanded = given.flatMap(validateLimit);
+  // Each limit replaces its counterpart, and takes its id to keep the count. Without one, only a named limit is added.
   const over = (set: LimitSet) => {
+    const isFromRequest = set.choice.startsWith("[");
     const [limits, names] = [[...set.limits], [...set.names]];
     for (const [at, limit] of own.limits.entries()) {
-      const index = set.choice.startsWith("[")
+      const index = isFromRequest
         ? findReplacedRule(set.limits, expanded[at]!, { name, limits: standard.limits })
         : findReplaced(set.limits, limit);
       const old = limits[index];
@@ -133,6 +136,7 @@ export function compileOverride(
     throw optionError(path, expected, limits.length, "set only: true, or replace some by name");
   };
   const lists = plan === undefined ? limitSetsOf(standard, plans) : [below];
+  // If a plan would get too many limits, throw now instead of at its first request.
   for (const list of lists) if (list.limits.length + own.limits.length > MAX_LIMITS) over(list);
   const limits = over(below);
   const overChoice = memoize(over);
@@ -148,29 +152,4 @@ export function compileOverride(
       return pinned.limits;
     },
   };
-}
-
-const INSTANT =
-  /^([1-9]\d{3}-\d\d-\d\d)T(?:[01]\d|2[0-3]):\d\d(?::\d\d(?:\.\d{1,9})?)?(?:Z|[+-]\d\d:\d\d)$/;
-
-/** Parses a time, in microseconds since the epoch; Infinity if it is left out. */
-export function readInstant(field: FieldName, value: unknown): number {
-  if (value === undefined) return Number.POSITIVE_INFINITY;
-  const milliseconds = typeof value === "string" ? parseInstant(value.trim().toUpperCase()) : value;
-  if (typeof milliseconds === "number" && milliseconds >= 0 && milliseconds <= MAX_INSTANT_MS) {
-    return Math.round(milliseconds * 1_000);
-  }
-  const expected =
-    'a time with its offset, such as "2027-01-31T12:00:00Z", or milliseconds since the epoch';
-  throw optionError(field, expected, value);
-}
-
-/** The end of the year 9999. Up to then, microseconds are exact to the millisecond. */
-const MAX_INSTANT_MS = 253_402_300_799_999;
-
-/** Parses an RFC 3339 time, in milliseconds since the epoch; NaN if it is invalid. */
-function parseInstant(text: string): number {
-  const date = INSTANT.exec(text)?.[1];
-  // A Date turns the 30th of February into a day of March.
-  return date && new Date(date).toJSON()?.startsWith(date) ? new Date(text).getTime() : Number.NaN;
 }

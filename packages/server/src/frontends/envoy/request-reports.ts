@@ -14,37 +14,37 @@ const MAX_EXPECTED = 1_000;
 export class RequestReports {
   readonly #telemetry: ServiceTelemetry;
   /** By policy: how many of its next charges belong to requests that are counted already. */
-  readonly #expected = new WeakMap<object, number>();
+  readonly #expectedCharges = new WeakMap<object, number>();
 
   constructor(telemetry: ServiceTelemetry) {
     this.#telemetry = telemetry;
   }
 
   /** See AskOptions. */
-  readonly report = (questions: DescriptorCall[], checks: readonly DescriptorCall[]): void => {
-    const requests = questions.filter(
-      (question) => !this.#isSecondCall(question) && question.alternative !== "exhausted",
+  readonly report = (calls: DescriptorCall[], checks: readonly DescriptorCall[]): void => {
+    const requests = calls.filter(
+      (call) => !this.#isSecondCall(call) && call.alternative !== "exhausted",
     );
     const isAllowed = ![...requests, ...checks].some(({ isDenied }) => isDenied);
-    // Like a list of checks, a request counts under its strictest policy.
+    // Like a list of checks, a request counts under its strictest policy. If it has checks, they have counted it.
     const strictest = checks.length > 0 ? undefined : requests.reduce(stricter, undefined);
-    for (const question of questions) {
-      const { decision, kind, hits } = question;
+    for (const call of calls) {
+      const { decision, kind, hits } = call;
       const units = kind === "charge" ? hits : 0;
-      const isAlsoAllowed = isAllowed && question !== strictest && requests.includes(question);
-      if (question === strictest)
-        this.#telemetry.onDecision(decision!, isAllowed ? units : hits || 1);
-      if (question !== strictest || !isAllowed)
+      const isAlsoAllowed = isAllowed && call !== strictest && requests.includes(call);
+      if (call === strictest) this.#telemetry.onDecision(decision!, isAllowed ? units : hits || 1);
+      if (call !== strictest || !isAllowed)
         this.#telemetry.alsoUsed(decision!, units, isAlsoAllowed);
     }
   };
 
+  /** Guesses whether a charge follows a peek: each peek raises the expected charges, and each charge lowers them. */
   #isSecondCall({ kind, request }: DescriptorCall): boolean {
     const policy = this.#telemetry.policies.get(request.policy);
     if (policy === undefined || kind === "check") return false;
-    const expected = this.#expected.get(policy) ?? 0;
+    const expected = this.#expectedCharges.get(policy) ?? 0;
     const next = kind === "peek" ? expected + CHARGES_PER_PEEK : expected - 1;
-    this.#expected.set(policy, Math.min(Math.max(next, 0), MAX_EXPECTED));
+    this.#expectedCharges.set(policy, Math.min(Math.max(next, 0), MAX_EXPECTED));
     return kind === "charge" && expected > 0;
   }
 }

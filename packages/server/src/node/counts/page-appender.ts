@@ -7,7 +7,7 @@ import type { CountsClock } from "./counts-clock.ts";
 
 export type Pages = Generator<string, void>;
 
-/** The usual length of a slice. Under overload it grows with the ticks , or saves would fall behind. */
+/** The usual length of a slice. Under overload it grows with the ticks, or saves would fall behind. */
 const SLICE_MS = 3;
 /** Counts are synced and moved from the log into the main file this often. */
 const SYNC_EVERY_MS = 5_000;

@@ -23,9 +23,9 @@ export class FailureReport {
   readonly #options: FailureReportOptions;
   #calls = 0;
   /** The reason with which the circuit has opened meanwhile. */
-  #reported: string | undefined;
+  #circuitReason: string | undefined;
   #reportedAt = Number.NEGATIVE_INFINITY;
-  #cancel: (() => void) | undefined;
+  #cancelTimer: (() => void) | undefined;
 
   constructor(node: string, options: FailureReportOptions) {
     this.#where = node === "" ? "the shared store" : node;
@@ -37,10 +37,11 @@ export class FailureReport {
     this.#calls += 1;
     if (!isTimeout || this.reason === undefined) this.reason = reason;
     const { clock, timer, store } = this.#options;
-    if (this.#cancel !== undefined) return;
+    if (this.#cancelTimer !== undefined) return;
     const sinceMs = Math.abs(clock.now() - this.#reportedAt) / 1_000;
+    // A serverless process may stop before a timer fires, so it reports at once.
     if (!store.isServerless)
-      this.#cancel = timer.after(Math.max(DELAY_MS, QUIET_MS - sinceMs), () => this.flush());
+      this.#cancelTimer = timer.after(Math.max(DELAY_MS, QUIET_MS - sinceMs), () => this.flush());
     else if (sinceMs >= QUIET_MS) this.flush();
   }
 
@@ -51,20 +52,20 @@ export class FailureReport {
 
   /** Records that the circuit has opened, and reported this reason itself. */
   opened(reason: string): void {
-    this.#reported ??= this.#calls > 0 ? reason : undefined;
+    this.#circuitReason ??= this.#calls > 0 ? reason : undefined;
   }
 
-  /** Reports the calls so far. */
+  /** Reports the calls so far, unless this circuit or another one has just reported the same reason. */
   flush(): void {
     const { clock, telemetry, store } = this.#options;
-    this.#cancel?.();
+    this.#cancelTimer?.();
     const failure = `${this.#where} failed (${this.reason})`;
     const hook = telemetry?.onWarning;
     const last = lastReports.get(store);
-    const isOfOther =
+    const isFromOtherCircuit =
       last?.failure === failure && last.hook === hook && last.at !== this.#reportedAt;
-    const isRepeat = isOfOther && Math.abs(clock.now() - last.at) < QUIET_MS * 1_000;
-    if (this.reason !== this.#reported && !isRepeat) {
+    const isRepeat = isFromOtherCircuit && Math.abs(clock.now() - last.at) < QUIET_MS * 1_000;
+    if (this.reason !== this.#circuitReason && !isRepeat) {
       this.#reportedAt = clock.now();
       lastReports.set(store, { failure, hook, at: this.#reportedAt });
       const message =
@@ -73,6 +74,6 @@ export class FailureReport {
       telemetry?.onWarning?.({ code: "TIDEGATE_STORE_FAILED", message });
     }
     this.#calls = 0;
-    this.#cancel = this.reason = this.#reported = undefined;
+    this.#cancelTimer = this.reason = this.#circuitReason = undefined;
   }
 }

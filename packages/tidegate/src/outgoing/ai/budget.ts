@@ -2,7 +2,7 @@
 
 import { scheduleSoon } from "../../calls/permit-wait.ts";
 import type { Decision } from "../../decisions/decision.ts";
-import type { LimitDescription, PolicyDescription, Reservation } from "../../limiter.ts";
+import type { PolicyDescription, Reservation } from "../../limiter.ts";
 import { reportError } from "../../middleware/core/call-guard.ts";
 import { type MisuseCode, reportOnce } from "../../middleware/core/misuse.ts";
 import { validateDuration } from "../../options/duration.ts";
@@ -13,6 +13,7 @@ import { PAUSED, Pauses, sleep, UP_TO_A_DAY } from "../pauses.ts";
 import type { ResponseHead } from "../quota-headers.ts";
 import { watch } from "../watch.ts";
 import { DeniedCall, describeDeniedCall, type Failure } from "./denied-call.ts";
+import { deniedLimits, fit, lower } from "./fit-estimate.ts";
 import {
   type BudgetKey,
   type BudgetOptions,
@@ -91,6 +92,10 @@ export class Budget {
     }
   }
 
+  /**
+   * schedule() holds a reservation only while its callback runs, but the adapter makes the call. So the callback hands
+   * out the turn through `opened`, waits until the adapter ends it, and then settles.
+   */
   async #open(
     asked: Asked,
     account: BudgetKey | undefined,
@@ -108,13 +113,13 @@ export class Budget {
       meter.estimate,
       (usage) => (price = findPrice(prices, call, usage)),
     );
-    const reject = () => (price ? undefined : this.#rejectUnpriced(call, describe()));
-    const rejection = reject();
+    const checkPrice = () => (price ? undefined : this.#rejectUnpriced(call, describe()));
+    const rejection = checkPrice();
     if (rejection !== undefined) return rejection;
     const opened = withResolvers<Turn | DeniedCall>();
-    const work = async (reservation: Reservation, costs: CallCost[]) => {
+    const holdUntilEnd = async (reservation: Reservation, costs: CallCost[]) => {
       // A client of the service has the key's override only now.
-      const rejection = reject();
+      const rejection = checkPrice();
       if (rejection !== undefined)
         return limiter.settle(reservation, 0).finally(() => opened.resolve(rejection));
       const ended = withResolvers<Parameters<Turn["end"]>>();
@@ -150,7 +155,7 @@ export class Budget {
     const schedule = async (wanted: CallCost): Promise<Decision> => {
       const costs = fit(wanted, describe());
       const requests = keys.map((key, index) => ({ ...key, cost: costs[index]! }));
-      const run = (held: Reservation) => work(held, costs);
+      const run = (held: Reservation) => holdUntilEnd(held, costs);
       const decision = await (maxWait
         ? limiter.schedule(requests, run, { ...options, maxWait })
         : scheduleSoon(limiter, requests, run, options));
@@ -198,34 +203,4 @@ function findPrice(
   const price = prices(call, usage);
   if (price !== undefined) validatePrice(call.model, price);
   return price;
-}
-
-function deniedLimits({ parts = [] }: Decision, policies: PolicyDescription[]): LimitDescription[] {
-  return parts.flatMap((part, index) => {
-    const described = policies[index]!.limits.find(({ name }) => name === part?.limitName);
-    return described && !part!.allowed ? { ...described, limit: part!.limit } : [];
-  });
-}
-
-/**
- * Returns each policy's cost. An estimate is lowered to the limits, so that an unused key is never denied for it. The
- * smallest limit lowers it for all: otherwise one user could take an organisation's whole budget, and abort.
- */
-function fit(estimate: CallCost, policies: PolicyDescription[]): CallCost[] {
-  const common = policies
-    .flatMap(({ limits, shadow }) => (shadow ? [] : limits))
-    .reduce(lower, estimate);
-  return policies.map(({ limits }) => {
-    const cost = { ...common };
-    for (const { unit = "", limit, soft } of limits) {
-      if (!soft && limit > 0 && cost[unit]! > limit) cost[unit] = limit;
-    }
-    return cost;
-  });
-}
-
-/** Lowers all units in proportion until they fit a limit. None falls to 0, which even a used-up limit would allow. */
-function lower(cost: CallCost, { unit = "", limit, soft }: LimitDescription): CallCost {
-  const part = !soft && limit > 0 && cost[unit]! > limit ? limit / cost[unit]! : 1;
-  return mapUnits(cost, (amount) => amount && Math.max(Math.round(amount * part), 1));
 }

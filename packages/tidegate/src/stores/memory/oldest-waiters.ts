@@ -29,8 +29,9 @@ export class OldestWaiters {
     const oldest = part.keepUs === undefined ? undefined : this.#find(nameOfWaiter(part), now);
     if (oldest === undefined || oldest.id === id) return 0;
     if (oldest.since + oldest.headStartUs >= now - waitedUs) return 0;
-    const backUs = oldest.expiresAt - 1_000 * LATE_MS - now;
-    return Math.min(Math.max(backUs, MIN_YIELD_US), MAX_YIELD_US);
+    // A record outlasts the waiter's next try by LATE_MS, in case that try is delayed.
+    const untilRetryUs = oldest.expiresAt - 1_000 * LATE_MS - now;
+    return Math.min(Math.max(untilRetryUs, MIN_YIELD_US), MAX_YIELD_US);
   }
 
   /** Whether another limiter has recorded a waiter for a part that is at least as old. */
@@ -51,7 +52,8 @@ export class OldestWaiters {
     const since = now - waitedUs;
     const oldest = this.#find(name, now);
     const isOldest = oldest === undefined || oldest.id === id || since < oldest.since;
-    if (isAllowed ? oldest?.id !== id : !isOldest || part.keepUs === 0) return;
+    const mayWrite = isAllowed ? oldest?.id === id : isOldest && part.keepUs !== 0;
+    if (!mayWrite) return;
     const expiresAt = isAllowed ? now : now + part.keepUs + 1_000 * LATE_MS;
     const bytes = 240 + 2 * (name.length + id.length);
     const waiter = { name, id: ownCopy(id), since, headStartUs, expiresAt, bytes };

@@ -1,4 +1,5 @@
-// Finds the limit of a key in the policies that are in force.
+// Finds the limit of a key in the policies that are in force. Blocks are in the store, and a quota cannot wait for it.
+// So each key peeks in the background, and uses the last answer.
 
 import { hash } from "node:crypto";
 import type { CompiledPolicy } from "tidegate/internal/options";
@@ -21,29 +22,30 @@ export function createQuotaKeys(
     // Only overrides need the time.
     return buckets.get(compiled)!(key, compiled.overrides.size > 0 ? nowUs() : 0);
   };
-  let peeks = 0;
+  let peeksThisSecond = 0;
   let secondEndsMs = 0;
   return (policy, key) => {
     const options = policies.byName.get(policy)?.definition;
     const isLocal = options !== undefined && policies.coordinationOf(options) === "local";
+    // Nodes share the quota of equal ids, so a limit for one node or region has that name in its id.
     const scope = isLocal ? nodeName : options?.regions && region;
     const id = hash("sha256", JSON.stringify([scope, policy, key]), "base64url").slice(0, 20);
-    let peekAtMs = 0;
+    let nextPeekMs = 0;
     let blockedUntilMs = 0;
     const peek = async () => {
       const nowMs = timers.now();
       if (nowMs >= secondEndsMs) {
-        peeks = 0;
+        peeksThisSecond = 0;
         secondEndsMs = nowMs + 1_000;
       }
       // Each earlier peek in this second postpones the next by a millisecond, so that many keys do not flood the store.
-      peekAtMs = nowMs + peeks++;
+      nextPeekMs = nowMs + peeksThisSecond++;
       // Only a blocked key is denied a cost of 0.
       const status = await limiter.peek({ policy, key, cost: 0 }).catch(() => undefined);
       blockedUntilMs = status?.allowed === false ? timers.now() + (status.retryAfterMs ?? 0) : 0;
     };
     const limit = () => {
-      if (timers.now() >= peekAtMs) void peek();
+      if (timers.now() >= nextPeekMs) void peek();
       return timers.now() < blockedUntilMs ? BLOCKED : limitOf(policy, key);
     };
     return { id, limit };
