@@ -1,9 +1,9 @@
 // One endpoint of the service, behind a circuit breaker.
 
-import type { InternalTelemetry } from "tidegate/internal";
 import {
   afterSteps,
   Circuit,
+  type InternalTelemetry,
   isConnectTimeout,
   outsideRequest,
   systemRandom,

@@ -15,7 +15,6 @@ export {
 } from "./changes/change-log.ts";
 export {
   defineOverride,
-  definePolicy,
   defineWithOverrides,
   isPlanOnly,
   type OverrideDefinition,
@@ -74,8 +73,7 @@ export {
   singleNode,
 } from "./cluster/cluster.ts";
 export { SharedClock } from "./cluster/shared-clock.ts";
-export type { RecorderSettings } from "./history/recorder.ts";
-export { Recorder, type RecorderOptions } from "./history/recorder.ts";
+export { Recorder, type RecorderOptions, type RecorderSettings } from "./history/recorder.ts";
 export {
   addSpans,
   addSteps,
@@ -99,12 +97,12 @@ export {
 } from "./traffic/policy-facts.ts";
 export { PolicyCounts, ServiceTelemetry } from "./traffic/service-telemetry.ts";
 export { SOURCES } from "./traffic/sources.ts";
-export type { StoreHealth } from "./traffic/store-circuits.ts";
 export {
   CIRCUIT_LEVELS,
   hasOutage,
   type NodeChange,
   StoreCircuits,
+  type StoreHealth,
 } from "./traffic/store-circuits.ts";
 export {
   addKeys,

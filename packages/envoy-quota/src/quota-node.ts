@@ -15,7 +15,6 @@ import {
   type Usage,
 } from "./quota-stream.ts";
 
-/** Options of a `QuotaNode`. */
 export interface QuotaNodeOptions {
   /** Differs from node to node, and after each restart. */
   readonly name: string;

@@ -23,7 +23,7 @@ export {
   sortProblems,
   whyUnreadable,
 } from "./file-problem.ts";
-export { asWritten, LIMIT_EXAMPLE, limit, limits } from "./limits.ts";
+export { asWritten, LIMIT_EXAMPLE, limit } from "./limits.ts";
 export {
   attempt,
   below,

@@ -56,7 +56,6 @@ function validateUntil(field: string, until: unknown): string {
   throw optionError(field, 'a time with its offset, such as "2027-01-31T12:00:00Z"', until);
 }
 
-/** The entries of an override. */
 export const overrideEntries = {
   key: described(
     checkedText(

@@ -20,7 +20,6 @@ import { Unquoted } from "./values.ts";
 /** Enough for 32 levels of Envoy's descriptors, each with a map and a list. */
 const MAX_DEPTH = 72;
 
-/** Options of a `YamlFile`. */
 export interface YamlOptions {
   /** The content that an empty file lacks, for its message, such as "`domain`". */
   readonly requiredContent: string;

@@ -1,8 +1,7 @@
 // The "bound" check: no key may exceed its limits by more than docs/measurements/bounds.md allows.
 // In an outage of the store, "local" and "share" have a bound on each node. Requests that "allow" lets pass have none.
 
-import type { Policy } from "tidegate/internal";
-import { type CompiledLimit, nameOfPart, partOfLimit } from "tidegate/internal";
+import { type CompiledLimit, nameOfPart, type Policy, partOfLimit } from "tidegate/internal";
 import type { Subject } from "../measure/subject.ts";
 import { formatUnits } from "../reports/counts.ts";
 import type { CheckResult } from "../reports/report.ts";

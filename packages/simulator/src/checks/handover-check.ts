@@ -1,7 +1,6 @@
 // The "handover" check: the times of "denied too early" and "units for another node" in docs/measurements/bounds.md.
 
-import type { Part } from "tidegate/internal";
-import { nameOfPart } from "tidegate/internal";
+import { nameOfPart, type Part } from "tidegate/internal";
 import type { Subject } from "../measure/subject.ts";
 import type { CheckResult } from "../reports/report.ts";
 import type { DecidedRequest } from "../world/simulated-node.ts";

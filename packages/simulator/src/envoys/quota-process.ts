@@ -1,7 +1,6 @@
 // A simulated node of the quota service: the real QuotaNode, in a process that can crash and pause.
 
-import type { ClaimLog, EnvoyLink, QuotaLimit } from "tidegate-envoy-quota";
-import { QuotaNode } from "tidegate-envoy-quota";
+import { type ClaimLog, type EnvoyLink, type QuotaLimit, QuotaNode } from "tidegate-envoy-quota";
 import type { SimulatedStore } from "../world/simulated-store.ts";
 import { createLoop } from "../world/virtual-time.ts";
 import type { EnvoyConnection } from "./simulated-envoy.ts";

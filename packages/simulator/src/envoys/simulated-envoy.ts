@@ -1,8 +1,7 @@
 // A model of the rate limit quota filter of Envoy 1.40. It allows all requests of
 // a bucket before the first assignment, and none after an assignment has expired.
 
-import type { Assignment, Usage } from "tidegate-envoy-quota";
-import { REPORT_MS } from "tidegate-envoy-quota";
+import { type Assignment, REPORT_MS, type Usage } from "tidegate-envoy-quota";
 import type { VirtualTime } from "../world/virtual-time.ts";
 
 /** Envoy's end of a stream. */

@@ -1,8 +1,7 @@
 // A backend that takes time for each request, so that permits and reservations are held until their settlement.
 
 import type { Limiter, Reservation } from "tidegate";
-import type { Random } from "tidegate/internal";
-import { isUnavailable } from "tidegate/internal";
+import { isUnavailable, type Random } from "tidegate/internal";
 import type { CheckedBackend } from "../scenario/backend.ts";
 import type { CheckedTraffic } from "../scenario/streams.ts";
 import { createSeededRandom } from "./seeded-random.ts";

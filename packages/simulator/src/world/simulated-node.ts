@@ -1,7 +1,6 @@
 // One node of a simulation: a real limiter with its own clock. A crash or a restart replaces the limiter.
 
-import type { Decision, Limiter, Reservation } from "tidegate";
-import { createLimiter } from "tidegate";
+import { createLimiter, type Decision, type Limiter, type Reservation } from "tidegate";
 import { gossip } from "tidegate/gossip";
 import type { GossipStatus, Part, Random } from "tidegate/internal";
 import { costOf, type InternalTelemetry, shareStore, unitsOf, wrapStore } from "tidegate/internal";

@@ -1,8 +1,7 @@
 // The store that the nodes of a simulation share: a memory store in virtual time, behind the simulated network. If an
 // answer is lost on the way, the store has still executed the call.
 
-import type { Decision } from "tidegate";
-import { TidegateError } from "tidegate";
+import { type Decision, TidegateError } from "tidegate";
 import type { Command, Outcome, Part, Policy, RemoteStore, RosterCounts } from "tidegate/internal";
 import { nameOfPart } from "tidegate/internal";
 import type { SimulatedNetwork } from "./simulated-network.ts";

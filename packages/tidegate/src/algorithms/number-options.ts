@@ -44,7 +44,6 @@ export const DURATION: OptionRule<number> = {
   read: (field, value) => 1_000 * parseDuration(field, value),
 };
 
-/** A required rate. */
 export const RATE: OptionRule<Rate> = { kind: "rate", required: true, read: parseRate };
 
 /** At most `limit` units per `window`, e.g. "1m" or a number of milliseconds. */

@@ -12,7 +12,6 @@ import {
 import { type AlgorithmName, DEFINITIONS, type Limit, WORDS } from "./algorithms.ts";
 import { validateLimit } from "./limits.ts";
 
-/** An option of an algorithm. */
 export interface AlgorithmOption extends OptionRule {
   /** For editors, forms and tables. */
   readonly description: string;

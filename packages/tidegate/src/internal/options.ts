@@ -21,12 +21,7 @@ export {
   DEFAULT_IPV6_PREFIX,
   validateIpv6Prefix,
 } from "../options/client-ip.ts";
-export {
-  type DurationBounds,
-  MAX_WAIT_MS,
-  parseDuration,
-  validateDuration,
-} from "../options/duration.ts";
+export { type DurationBounds, parseDuration, validateDuration } from "../options/duration.ts";
 export {
   didYouMean,
   joinWords,
@@ -86,7 +81,6 @@ export {
   DEFAULT_TIMEOUT_MS,
   MAX_RECORD_MS,
   MAX_TIMEOUT_MS,
-  readLimits,
 } from "../policy/policy.ts";
 export {
   COORDINATIONS,

@@ -10,8 +10,7 @@ import { createLimitSet, type LimitSet } from "./limit-set.ts";
 import { memoize } from "./memoize.ts";
 import { readLimits } from "./policy.ts";
 import type { PolicyOptions } from "./policy-options.ts";
-import type { LimitChoice } from "./request.ts";
-import { requestError } from "./request.ts";
+import { type LimitChoice, requestError } from "./request.ts";
 
 /** The limits of each plan, as a request chooses them and as an override assigns them. */
 export type Plans = ReadonlyMap<string, { readonly chosen: LimitSet; readonly assigned: LimitSet }>;

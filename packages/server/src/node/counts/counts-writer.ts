@@ -2,7 +2,6 @@
 // these rows take more room than all keys would, a snapshot of all is appended, and the rows before it are deleted.
 
 import type { SavedLines, SavedStore } from "tidegate/internal/service";
-
 import { type AppenderOptions, PageAppender, type Pages } from "./page-appender.ts";
 import { GOSSIP } from "./read-counts.ts";
 

@@ -10,7 +10,6 @@ import { reportCrossed } from "../../ports/telemetry.ts";
 import { HEAVY, type QueuedKind } from "./call-queue.ts";
 import type { Circuit } from "./circuit.ts";
 import { throwUnavailable } from "./failure-answers.ts";
-
 import type { GuardedParts } from "./guarded-changes.ts";
 
 /** Units that a node has allowed already. */

@@ -2,8 +2,7 @@
 // caller believes that they hold nothing.
 
 import type { HeldCommand, TakeCommand } from "../../ports/store.ts";
-import type { Timer } from "../../ports/timer.ts";
-import { BACKGROUND } from "../../ports/timer.ts";
+import { BACKGROUND, type Timer } from "../../ports/timer.ts";
 
 const PAUSE_MS = 1_000;
 /** The maximum number of tracked takes. It exceeds the number that can be in flight when a connection is lost. */

@@ -7,7 +7,6 @@ import type { LeaseCommand, Outcome } from "../../ports/store.ts";
 import type { QueuedKind } from "./call-queue.ts";
 import type { Circuit } from "./circuit.ts";
 import { throwUnavailable } from "./failure-answers.ts";
-
 import type { GuardedParts } from "./guarded-changes.ts";
 
 interface QueuedLease {

@@ -5,7 +5,6 @@ import { type Resolvers, withResolvers } from "../../platform/es2024.ts";
 import type { Warning } from "../../ports/telemetry.ts";
 import { waitAtMost } from "../../ports/timer.ts";
 import { systemTimer } from "../../runtime/system.ts";
-
 import type { ConnectionEvents, RedisCommands } from "./redis-commands.ts";
 
 /** State of a client's connection: `status` in ioredis, `isReady` in redis. Both emit the same events. */
