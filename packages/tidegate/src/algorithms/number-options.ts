@@ -44,7 +44,6 @@ export const DURATION: OptionRule<number> = {
   read: (field, value) => 1_000 * parseLimitDuration(field, value),
 };
 
-/** A required rate. */
 export const RATE: OptionRule<Rate> = { kind: "rate", required: true, read: parseRate };
 
 /** At most `limit` units per `window`. */
