@@ -21,7 +21,7 @@ const LIBRARIES = [
   "@types/jest@30.0.0",
   "typescript@6.0.3",
   "hono@4.13.27",
-  "ioredis@6.0.0",
+  "ioredis@6.2.0",
   "@nestjs/common@12.7.2",
   "@nestjs/core@12.7.0",
   "@nestjs/platform-express@12.6.3",
