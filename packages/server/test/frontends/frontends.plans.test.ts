@@ -109,14 +109,14 @@ test("the Redis protocol takes plans and units, and resets and blocks", async (c
     await startResp(context, { policies: configuration.policies, access: ACCESS })
   ).open();
   for (const [line, reply] of [
-    ["CHECK api a UNIT tokens 150", /^0,100,100,-1,.*tokens$/],
+    ["CHECK api a UNIT tokens 150", /^0,100,100,-1,.*tokens,/],
     ["CHECK api a UNIT tokens 150 PLAN free AND api b UNIT tokens 1", /^1,/],
     ["PEEK api a UNIT tokens 51 PLAN free", /^0,200,50,/],
     ["CHECK api a PLAN por", /ERR plan must be/],
     ["RESET api a", /^OK$/],
     ["PEEK api a UNIT tokens 100", /^1,/],
     ["BLOCK api a 1h", /^OK$/],
-    ["CHECK api a PLAN pro", /^0,0,0,.*blocked$/],
+    ["CHECK api a PLAN pro", /^0,0,0,.*blocked,/],
   ] as const)
     assert.match(await call(`TIDEGATE.${line}`), reply, line);
 });

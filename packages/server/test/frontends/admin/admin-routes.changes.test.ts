@@ -259,7 +259,9 @@ test("trap 20: each admin call needs the permission read or admin for its policy
     if (method === "GET") await ofReader;
     else await assert.rejects(ofReader, /403 reader lacks the permission "(admin|reset)"/);
     const ofOwn = as("own").call(method, path, body);
-    await (path === "/changes/copy" ? assert.rejects(ofOwn, /403 .* for all policies/) : ofOwn);
+    if (path.endsWith("grants")) await assert.rejects(ofOwn, /400 .* a calendar window/);
+    else
+      await (path === "/changes/copy" ? assert.rejects(ofOwn, /403 .* for all policies/) : ofOwn);
   }
   assert.doesNotMatch(await as("other").call<string>("GET", "/policies?format=yaml"), /api/);
   const [reader, own] = [await as("reader").status(), await as("own").status()];
