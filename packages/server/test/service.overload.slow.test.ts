@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { connect } from "node:net";
 import { text } from "node:stream/consumers";
 import { type TestContext, test } from "node:test";
-import { fixedWindow, type PolicyOptions } from "tidegate";
+import { type Decision, fixedWindow, type PolicyOptions } from "tidegate";
 import { systemTimer } from "tidegate/internal";
 import { createClient, localFallback } from "tidegate-client";
 import {
@@ -244,10 +244,9 @@ test("trap 25: shed calls are denials with their own source, and are counted and
   await paced.advanceMs(50, 2);
   const { status, text: body } = await answer;
   assert.equal(status, 200);
-  assert.equal(
-    body.match(/"allowed":false[^}]*"retryAfterMs":1000[^}]*"source":"overload"/g)?.length,
-    900,
-  );
+  const isShed = ({ allowed, retryAfterMs, source }: Decision) =>
+    !allowed && retryAfterMs === 1_000 && source === "overload";
+  assert.equal(JSON.parse(body).decisions.filter(isShed).length, 900);
   const admin = createHttpClient(service.addresses.admin.port);
   const series = readSeries((await admin("GET", "/metrics")).text);
   assert.equal(series.get('rate_limiter_shed_total{kind="calls"}'), 900);

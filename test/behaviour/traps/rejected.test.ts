@@ -51,17 +51,9 @@ test("trap 11: an option that nothing implements is rejected as unknown at every
   }
 });
 
-test("trap 22: a limit that is zero, fractional or too large is rejected", () => {
-  for (const limit of [
-    0,
-    -1,
-    1.5,
-    Number.NaN,
-    Number.POSITIVE_INFINITY,
-    1e15,
-    "5",
-    null,
-  ] as never[]) {
+test("trap 22: a limit that is negative, fractional or too large is rejected, and so is an empty bucket", () => {
+  assert.throws(() => tokenBucket({ capacity: 0, refill: "1/s" }), { field: "capacity" });
+  for (const limit of [-1, 1.5, Number.NaN, Number.POSITIVE_INFINITY, 1e15, "5", null] as never[]) {
     const table = [
       () => tokenBucket({ capacity: limit, refill: "1/s" }),
       () => fixedWindow({ limit, window: "1s" }),

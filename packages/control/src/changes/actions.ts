@@ -1,7 +1,7 @@
 // Resets and unblocks: changes that act once on a key's state. They define nothing, and cannot be undone.
 
 import type { Limiter } from "tidegate";
-import { resetInStore } from "tidegate/internal";
+import { resetInStore } from "tidegate/internal/service";
 import type { Change, ChangeTarget } from "./change-log.ts";
 
 export type Action = ChangeTarget & Pick<Change, "limit" | "previous">;

@@ -5,7 +5,6 @@ export { type CompiledLimit, isBucket } from "../algorithms/dispatch.ts";
 export { runCall } from "../calls/abort.ts";
 export { contextOf } from "../calls/call-context.ts";
 export { type Joinable, joinableOf } from "../calls/joinable.ts";
-export { resetInStore } from "../calls/key-calls.ts";
 export { OpenCalls } from "../calls/open-calls.ts";
 export type { PolicyEditor, PolicyEntries } from "../calls/policy-entries.ts";
 export { readingAll } from "../calls/read-all.ts";

@@ -4,7 +4,7 @@
 export { contextOf } from "../calls/call-context.ts";
 export { withDefaultTimeout } from "../calls/default-timeout.ts";
 export { readGrant } from "../calls/grants.ts";
-export { validateReset } from "../calls/key-calls.ts";
+export { resetInStore, validateReset } from "../calls/key-calls.ts";
 export { chargeAfterwards, peekBeforeCharge } from "../calls/pay-later.ts";
 export { awaitPermit } from "../calls/permit-wait.ts";
 export { rememberedChoice } from "../calls/usage.ts";

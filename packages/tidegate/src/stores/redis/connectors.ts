@@ -85,7 +85,7 @@ declare class SentinelSteps extends Ioredis.AbstractConnector {
   readonly options: { tls?: ConnectionOptions };
   connect: Ioredis.AbstractConnector["connect"];
   connectToSentinel(sentinel: { host: string }, options?: object): unknown;
-  resolve(sentinel: unknown): Promise<{ host: string } | null>;
+  resolveMaster(sentinel: unknown): Promise<{ host: string } | null>;
 }
 
 /** Returns the option `Connector` of ioredis for a primary behind Sentinels. */
@@ -96,8 +96,12 @@ export function sentinelConnector({ SentinelConnector }: typeof Ioredis, login: 
       return super.connectToSentinel(sentinel, { ...options, tls });
     }
 
-    override async resolve(sentinel: unknown) {
-      const [primary] = await Promise.all([super.resolve(sentinel), login.password?.refresh()]);
+    // Unlike that of resolve(), its result has the same form before and after ioredis 6.2.
+    override async resolveMaster(sentinel: unknown) {
+      const [primary] = await Promise.all([
+        super.resolveMaster(sentinel),
+        login.password?.refresh(),
+      ]);
       if (primary && login.address.tls) this.options.tls = tlsFor(primary.host, login);
       return primary;
     }

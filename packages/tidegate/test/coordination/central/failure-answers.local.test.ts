@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fixedWindow, type PolicyOptions } from "tidegate";
-import { resetInStore } from "tidegate/internal";
+import { resetInStore } from "tidegate/internal/service";
 import { brief, createGuardedLimiter, limits, POLICIES } from "./guarded-limiter.ts";
 
 const ada = { policy: "api", key: "ada" };

@@ -56,7 +56,9 @@ const limits: readonly fc.Arbitrary<Limit>[] = [
     .map(calendarWindow),
 ];
 const anyLimit = fc.oneof(...limits);
-const permits = fc.record({ limit: units(6), ttl: units(60_000) }).map(concurrency);
+const permits = fc
+  .record({ limit: units(6), ttl: units(60_000).map((ms) => `${ms}ms`) })
+  .map(concurrency);
 
 /** Policies of a kind, and half of them of that alone, since a decision is about one limit only. */
 function policiesOf(one: fc.Arbitrary<Limit>): fc.Arbitrary<PolicyOptions> {
