@@ -81,12 +81,12 @@ describe("a store that fails on command", () => {
     assert.equal((await limiter.check({ ...request, cost: 2 })).source, "cache");
     const raised = [fixedWindow({ limit: 200, window: "1h" })];
     limiter.setPolicy("allow", { limits: raised });
-    assert.deepEqual(brief(await limiter.check({ ...request, cost: 2 })), [
-      true,
-      200,
-      0,
-      "fail-open",
-    ]);
+    assert.deepEqual(brief(await limiter.check({ ...request, cost: 2 })), {
+      allowed: true,
+      remaining: 200,
+      retryAfterMs: 0,
+      source: "fail-open",
+    });
   });
 
   test("trap 8: an outage of an hour with ever new keys costs one probe per backoff step, and no memory", {
