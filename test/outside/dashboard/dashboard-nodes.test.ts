@@ -115,8 +115,9 @@ test("in an outage, the other node is unknown, and the warning links to its poli
   await assertUsable(page);
   await pointAtLastStep(page);
   await see(page.locator(".u-legend"), ", so far");
-  const events = (await page.getByText("Redis is still down.").boundingBox())!;
-  assert.ok(events.y + events.height < 900, "the outage is on the first screen");
+  await see(page, "Redis is still down.");
+  const warning = (await alert.first().boundingBox())!;
+  assert.ok(warning.y + warning.height < 900, "the outage is on the first screen");
   await alert.getByRole("link", { name: "login" }).click();
   assert.match(page.url(), /#\/policy\?name=login&from=20/);
   await visit(page, "key?policy=login&key=a");
