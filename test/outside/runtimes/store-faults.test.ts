@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { durableObjectStore } from "tidegate/cloudflare";
 import { redisStore } from "tidegate/redis";
+import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis } from "tidegate-test-support/redis-server";
 import { NETWORK_CAUSES, startNetwork } from "../../behaviour/store-faults/network.ts";
 import { REDIS_CAUSES } from "../../behaviour/store-faults/redis-causes.ts";
@@ -105,6 +106,7 @@ async function startUpstash(context: TestContext) {
     ...network,
     server,
     front,
+    context,
     replace,
     createStore: () => redisStore({ client: connect() }),
   };
@@ -113,6 +115,11 @@ async function startUpstash(context: TestContext) {
 faultSuite("Upstash", startUpstash, {
   ...SERVERLESS_CAUSES,
   ...REDIS_CAUSES,
+  flood({ bypass, context }) {
+    // The REST server shares this process with the flood, so a busy machine can delay one of its answers for a second.
+    context.after(extendTimeouts());
+    bypass();
+  },
   async password({ replace }) {
     await replace("another");
     return { reason: /WRONGPASS/, repair: replace };
