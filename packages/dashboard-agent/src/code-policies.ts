@@ -3,6 +3,7 @@
 
 import type { KeyOverride, PolicyOptions } from "tidegate";
 import type { PolicyEditor, PolicyEntries } from "tidegate/internal";
+import type { Grant, GrantName } from "tidegate/internal/service";
 import type { LivePolicies, Publication } from "tidegate-control";
 
 export class CodePolicies implements PolicyEditor {
@@ -45,7 +46,7 @@ export class CodePolicies implements PolicyEditor {
   }
 
   /** Grants add up, so those of the code and those of the operator share one table. */
-  setGrant(...[name, grant]: Parameters<PolicyEditor["setGrant"]>): void {
+  setGrant(name: GrantName, grant: Grant | undefined): void {
     this.#inForce.setGrant(name, grant);
     this.#publishOwnLimits(name.policy);
   }

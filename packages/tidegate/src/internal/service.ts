@@ -11,7 +11,7 @@ export { rememberedChoice } from "../calls/usage.ts";
 export { denialPage, PAGE_HEADERS, wantsPage } from "../middleware/core/denial-page.ts";
 export { resetSeconds } from "../middleware/core/rate-limit-headers.ts";
 export { looksLikePattern } from "../policy/exact-key.ts";
-export { findRaised, type Grant } from "../policy/grant-table.ts";
+export { findRaised, type Grant, type GrantName } from "../policy/grant-table.ts";
 export type { SavedLines } from "../ports/gossip-context.ts";
 export { unwrapGossip, unwrapStore, wrapGossip, wrapStore } from "../ports/handles.ts";
 export { withSteady } from "../runtime/steady-clock.ts";

@@ -124,13 +124,13 @@ function countOfOverride(
 ): DescriptorCount & { name?: string } {
   const found = shareCounts || shadowOverridePolicy ? findRule(tree, entries) : undefined;
   const { policy, plan, unit } = found?.rule ?? {};
-  const { shadow, limits = [] } = policy === undefined ? {} : limiter.describe(policy);
-  const [limit, second] = limits;
+  const description = policy === undefined ? undefined : limiter.describe(policy);
+  const [limit, second] = description?.limits ?? [];
   const isSame = limit?.algorithm === "fixed-window" && limit.windowMs === windowMs && !second;
   if (shareCounts && isSame && (plan ?? unit) === undefined)
     return { policy: policy!, key: found!.key, name: limit.name };
   return {
-    policy: (shadow && shadowOverridePolicy) || overridePolicy!,
+    policy: (description?.shadow && shadowOverridePolicy) || overridePolicy!,
     // With the window, so that equal entries can have one limit per second and another per day.
     key: buildDescriptorKey([...entries.flatMap(({ key, value }) => [key, value]), window]),
   };
