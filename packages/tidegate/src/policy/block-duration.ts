@@ -44,6 +44,8 @@ function readLength(duration: unknown): number {
   if (duration === Number.POSITIVE_INFINITY) return MAX_DURATION_MS;
   if (typeof duration === "number") return roundWait(duration);
   if (typeof duration !== "string" || HEADER_DURATION.test(duration)) return Number.NaN;
+  // A computed wait may have a fraction, or be negative because its end has just passed.
+  if (/^-?\d+(\.\d+)?ms$/.test(duration)) return roundWait(Number.parseFloat(duration));
   const reading = readDuration(duration);
   return reading.kind === "duration" ? reading.milliseconds : Number.NaN;
 }

@@ -62,6 +62,8 @@ for (const [duration, ms] of [
   ["0", 0],
   [0, 0],
   [-3, 0],
+  ["-3ms", 0],
+  [`${2 * DAY_MS + 0.5}ms`, 2 * DAY_MS + 1],
   ["Wed, 21 Oct 2026 07:27:00 GMT", 0],
 ] as const) {
   test(`a block for ${inspect(duration)} lasts ${ms} ms`, async () => {
