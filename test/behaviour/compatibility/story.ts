@@ -116,8 +116,13 @@ export async function expectStory(limiter: Limiter): Promise<void> {
   assert.equal(remaining, 5, "the count of a limit that was not in force");
   const { used, previous, periodEnd, resetAt } = (await limiter.usage(MOVED)).limits[0]!;
   assert.deepEqual(
-    [used, previous, periodEnd, resetAt],
-    [5, 0, "2027-02-15T14:30:00.000Z", "2027-03-01T00:00:00.000Z"],
+    { used, previous, periodEnd, resetAt },
+    {
+      used: 5,
+      previous: 0,
+      periodEnd: "2027-02-15T14:30:00.000Z",
+      resetAt: "2027-03-01T00:00:00.000Z",
+    },
     "the units from before a move keep their end",
   );
   assert.deepEqual(await usageOf(limiter, REFUNDED), [3, 3]);

@@ -39,7 +39,10 @@ inEveryWorld("blockFor", (world) => {
     await limiter.check({ ...login, cost: 2 });
     const denied = await limiter.check(login);
     const { allowed, limitName, limit, remaining, retryAfterMs, resetAfterMs } = denied;
-    assert.deepEqual([allowed, limitName, limit, remaining], [false, "blocked", 0, 0]);
+    assert.deepEqual(
+      { allowed, limitName, limit, remaining },
+      { allowed: false, limitName: "blocked", limit: 0, remaining: 0 },
+    );
     assert.deepEqual([retryAfterMs, resetAfterMs], [15 * MINUTE_MS, 15 * MINUTE_MS]);
     for (const [passMs, leftMs] of [
       [10 * MINUTE_MS, 5 * MINUTE_MS],

@@ -97,12 +97,13 @@ export function callsContract(open: OpenLimiter, suite: number): void {
     const flags: unknown[] = [];
     for (const cost of [3, 1, 3]) {
       const decision = await soft.limiter.check({ ...soft.request, cost });
-      flags.push([decision.allowed, decision.soft, decision.nearLimit, decision.remaining]);
+      const { allowed, nearLimit, remaining } = decision;
+      flags.push({ allowed, soft: decision.soft, nearLimit, remaining });
     }
     assert.deepEqual(flags, [
-      [true, false, false, 2],
-      [true, false, true, 1],
-      [true, true, true, 0],
+      { allowed: true, soft: false, nearLimit: false, remaining: 2 },
+      { allowed: true, soft: false, nearLimit: true, remaining: 1 },
+      { allowed: true, soft: true, nearLimit: true, remaining: 0 },
     ]);
     const shadow = limiterOf([slidingLog({ limit: 1, window: AGES })], { shadow: true });
     await shadow.limiter.check(shadow.request);
@@ -210,8 +211,9 @@ export function callsContract(open: OpenLimiter, suite: number): void {
       assert.equal((await charge(900)).remaining, 100);
       assert.equal((await limiter.check({ ...request, cost: 500 })).allowed, false);
       const [charged, next] = await Promise.all([charge(500), limiter.check(request)]);
-      const results = [charged.allowed, charged.remaining, next.allowed, await left()];
-      assert.deepEqual(results, [false, 0, false, 0], limit.algorithm);
+      assert.partialDeepStrictEqual(charged, { allowed: false, remaining: 0 }, limit.algorithm);
+      assert.equal(next.allowed, false, limit.algorithm);
+      assert.equal(await left(), 0, limit.algorithm);
     }
   });
 
@@ -220,8 +222,9 @@ export function callsContract(open: OpenLimiter, suite: number): void {
       const { limiter, request, left } = limiterOf([limit], { shadow: true });
       const charge = () => limiter.check({ ...request, cost: 600 }, { chargeDenied: true });
       const [first, second] = [await charge(), await charge()];
-      const results = [first.shadow, second.allowed, second.shadow, await left()];
-      assert.deepEqual(results, [false, true, true, 0], limit.algorithm);
+      assert.equal(first.shadow, false, limit.algorithm);
+      assert.partialDeepStrictEqual(second, { allowed: true, shadow: true }, limit.algorithm);
+      assert.equal(await left(), 0, limit.algorithm);
     }
   });
 

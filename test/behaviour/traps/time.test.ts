@@ -43,7 +43,10 @@ inEveryWorld("time", (world) => {
       for (let time = 0; time < 3; time += 1) {
         const denied = await limiter.check(request);
         const { limitName, limit, remaining } = denied;
-        assert.deepEqual([denied.allowed, limitName, limit, remaining], [false, "api", 5, 0]);
+        assert.deepEqual(
+          { allowed: denied.allowed, limitName, limit, remaining },
+          { allowed: false, limitName: "api", limit: 5, remaining: 0 },
+        );
       }
       limiter.setPolicy("api", { limits: [limitOf(8)] });
       const allowed = await limiter.check(request);

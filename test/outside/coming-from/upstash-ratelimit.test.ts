@@ -168,10 +168,8 @@ test("the wrapper has the calls of the original on Redis, and its answers in an 
         return success && remaining;
       });
       await limiter.resetUsedTokens("ada");
-      assert.deepEqual(
-        [...lefts, (await limiter.getRemaining("ada")).remaining],
-        [6, 8, 0, false, 10],
-      );
+      assert.deepEqual(lefts, [6, 8, 0, false]);
+      assert.equal((await limiter.getRemaining("ada")).remaining, 10);
       const { pending: _, ...late } = await upstash(
         rule,
         { redis: clientOf(silent.port), timeout: 20 },
@@ -276,7 +274,10 @@ row("`timeout`, 5 s by default", async (t) => {
   t.mock.timers.reset();
   const limiter = sharedLimiterOf(t, `redis://127.0.0.1:${await freePort()}`, { limits: [TEN] });
   const { allowed, source } = await limiter.check(ADA);
-  assert.deepEqual([success, reason, allowed, source], [true, "timeout", true, "fail-open"]);
+  assert.deepEqual(
+    { success, reason, allowed, source },
+    { success: true, reason: "timeout", allowed: true, source: "fail-open" },
+  );
 });
 
 row("`dynamicLimits`", async (t) => {
@@ -297,7 +298,10 @@ row("`enableProtection`", async () => {
   const { success, reason } = await upstash(FIXED, { enableProtection: true }).limit("mallory");
   const limiter = limiterOf([TEN], { overrides: [{ key: "mallory", blocked: true }] });
   const { allowed, limitName } = await limiter.check({ ...ADA, key: "mallory" });
-  assert.deepEqual([success, reason, allowed, limitName], [false, "denyList", false, "blocked"]);
+  assert.deepEqual(
+    { success, reason, allowed, limitName },
+    { success: false, reason: "denyList", allowed: false, limitName: "blocked" },
+  );
 });
 
 row(["`getRemaining(id)`", "`resetUsedTokens(id)`", "`reset`, a time", "`pending`"], async (t) => {

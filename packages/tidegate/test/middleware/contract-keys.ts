@@ -98,13 +98,13 @@ export function describeKeys(serve: Serve): void {
     for (let times = 0; times < 3; times += 1) {
       const { status, fields, body } = await ask("ada");
       const { soft, nearLimit } = body as Decision;
-      seen.push([status, soft, nearLimit, ...fields]);
+      seen.push({ status, soft, nearLimit, fields });
     }
     const policy = '"one";q=2;w=3600;tidegate-soft';
     assert.deepEqual(seen, [
-      [200, false, false, policy, '"one";r=1;t=3600', null],
-      [200, false, true, policy, '"one";r=0;t=3600', null],
-      [200, true, true, policy, '"one";r=0;t=3600', null],
+      { status: 200, soft: false, nearLimit: false, fields: [policy, '"one";r=1;t=3600', null] },
+      { status: 200, soft: false, nearLimit: true, fields: [policy, '"one";r=0;t=3600', null] },
+      { status: 200, soft: true, nearLimit: true, fields: [policy, '"one";r=0;t=3600', null] },
     ]);
   });
 

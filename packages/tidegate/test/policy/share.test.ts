@@ -98,8 +98,8 @@ test("a share of a policy keeps its name and settings; the share of one node is 
   );
   assert.deepEqual(share.nearRemaining, [6, 0, 6]);
   assert.deepEqual(
-    [share.name, share.shadow, share.timeoutMs, share.width],
-    ["api", true, 20, policy.width + 2],
+    { name: share.name, shadow: share.shadow, timeoutMs: share.timeoutMs, width: share.width },
+    { name: "api", shadow: true, timeoutMs: 20, width: policy.width + 2 },
   );
   assert.notEqual(share.identity, policy.identity);
   assert.notEqual(share.identity, shareOfPolicy(policy, 3).identity);

@@ -88,13 +88,13 @@ test("CheckLimits decides each request on its own, in order", async (context) =>
     ],
   })) as { decisions: Record<string, unknown>[] };
   const told = decisions.map(withDefaults).map(({ policy, key, allowed, remaining }) => {
-    return [policy, key, allowed, remaining];
+    return { policy, key, allowed, remaining };
   });
   assert.deepEqual(told, [
-    ["login", "a", true, 0],
-    ["login", "a", false, 0],
-    ["api", "a", true, 60],
-    ["login", "b", true, 1],
+    { policy: "login", key: "a", allowed: true, remaining: 0 },
+    { policy: "login", key: "a", allowed: false, remaining: 0 },
+    { policy: "api", key: "a", allowed: true, remaining: 60 },
+    { policy: "login", key: "b", allowed: true, remaining: 1 },
   ]);
   assert.deepEqual(await grpc.call("CheckLimits", { requests: [] }), {});
 });

@@ -69,7 +69,10 @@ for (const asList of [false, true]) {
     const nodes = await createNodes({ shadow: true }, { asList });
     await exhaust(nodes);
     const { allowed, shadow, retryAfterMs, source } = await nodes.check("k", 2);
-    assert.deepEqual([allowed, shadow, retryAfterMs, source], [true, true, 0, "lease"]);
+    assert.deepEqual(
+      { allowed, shadow, retryAfterMs, source },
+      { allowed: true, shadow: true, retryAfterMs: 0, source: "lease" },
+    );
     await nodes.limiters[1]!.reset(KEY);
     await nodes.close();
     assert.equal(await nodes.left(), 93);
@@ -324,6 +327,9 @@ test("a decision on credit has the reset and the nearLimit of the limit that it 
   const nodes = createHybridNodes([...limits, second], { maxOvershoot: 0.5, nearLimit: 0.5 });
   await nodes.timer.advanceMs(3_500);
   const { limit, remaining, resetAfterMs, nearLimit } = await nodes.check("k", 10);
-  assert.deepEqual([limit, remaining, resetAfterMs, nearLimit], [20, 10, 500, true]);
+  assert.deepEqual(
+    { limit, remaining, resetAfterMs, nearLimit },
+    { limit: 20, remaining: 10, resetAfterMs: 500, nearLimit: true },
+  );
   await nodes.close();
 });

@@ -60,7 +60,10 @@ test("a reservation that gets no lock is denied, and leaves nothing to settle", 
   const { mock } = t.mock.method(store, "run");
   await timer.advanceMs(5_000);
   await settled();
-  assert.deepEqual([allowed, source, charged(), mock.callCount()], [false, "overload", 0, 0]);
+  assert.deepEqual(
+    { allowed, source, charged: charged(), storeCalls: mock.callCount() },
+    { allowed: false, source: "overload", charged: 0, storeCalls: 0 },
+  );
 });
 
 test("the charge for finished work outlasts a long lock", async (t) => {
