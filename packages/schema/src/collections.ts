@@ -182,10 +182,14 @@ export function oneOrMany<T>(item: Schema<T>, { mayBeEmpty = false } = {}): Sche
   });
 }
 
-/** A single value, or a list whose items are of another kind. */
-export function valueOrList<A, B>(value: Schema<A>, items: Schema<B>): Schema<A | B> {
-  return withRun(v.union([value, items]), (input, report) =>
-    Array.isArray(input) ? parsePart(items, input, report) : parsePart(value, input, report),
+/** Uses the first schema for the values that `isFirst` accepts, and else the second. */
+export function either<A, B>(
+  isFirst: (input: unknown) => boolean,
+  first: Schema<A>,
+  second: Schema<B>,
+): Schema<A | B> {
+  return withRun(v.union([first, second]), (input, report) =>
+    parsePart<A | B>(isFirst(input) ? first : second, input, report),
   );
 }
 

@@ -3,6 +3,7 @@
 export {
   described,
   type Entries,
+  either,
   list,
   type Notes,
   named,
@@ -13,7 +14,6 @@ export {
   type Section,
   type SectionOf,
   section,
-  valueOrList,
   variant,
 } from "./collections.ts";
 export {

@@ -108,6 +108,18 @@ export interface DeniedKey {
   readonly lastMs: number;
 }
 
+/** All checks, in the order of their rows in a report. */
+export const CHECKS = [
+  "bound",
+  "denials",
+  "convergence",
+  "counts",
+  "fairness",
+  "handover",
+  "memory",
+  "answers",
+] as const;
+
 /** The result of one check. */
 export interface CheckResult {
   /**
@@ -120,15 +132,7 @@ export interface CheckResult {
    * - "memory": idle nodes release their leases and forget their keys.
    * - "answers": every request gets an answer, every denial has a retry time, and every closed limiter ends.
    */
-  readonly check:
-    | "bound"
-    | "denials"
-    | "convergence"
-    | "counts"
-    | "fairness"
-    | "handover"
-    | "memory"
-    | "answers";
+  readonly check: (typeof CHECKS)[number];
   readonly held: boolean;
   /** The finding as a sentence. */
   readonly detail: string;

@@ -5,6 +5,7 @@ import { optionError, parseDuration } from "tidegate/internal/options";
 import {
   asWritten,
   checked,
+  either,
   list,
   type Path,
   parsePart,
@@ -63,17 +64,6 @@ export const anyNumber = checked(
 );
 
 export const nodeList = list(anyNumber, "a list of nodes, such as [1, 2]");
-
-/** Uses the first schema for the values that `isFirst` accepts, and else the second. */
-export function either<A, B>(
-  isFirst: (input: unknown) => boolean,
-  first: Schema<A>,
-  second: Schema<B>,
-): Schema<A | B> {
-  return withRun(v.union([first, second]), (input, report) =>
-    parsePart<A | B>(isFirst(input) ? first : second, input, report),
-  );
-}
 
 /** Replaces an invalid value after its report, so that the other parts are still compared with each other. */
 export function orElse<T>(schema: Schema<T>, standIn: NoInfer<T>): Schema<T> {

@@ -5,6 +5,7 @@ import {
   checkedText,
   convert,
   described,
+  either,
   list,
   named,
   type OutputOf,
@@ -12,7 +13,6 @@ import {
   optional,
   section,
   text,
-  valueOrList,
   whole,
 } from "tidegate-schema";
 import { policyReference } from "../../node/policy-settings.ts";
@@ -35,6 +35,7 @@ const key = convert(oneOrMany(keyPart), (parts): readonly KeyPart[] => [
 ]);
 
 const ranges = list(checkedText(validateProxyRange), "a list of at least one IP range", { min: 1 });
+const proxies = either((input) => !Array.isArray(input), whole(0, 16), ranges);
 
 const endpoint = section(
   {
@@ -52,7 +53,7 @@ const endpoint = section(
     deniedStatus: optional(whole(400, 599), {
       description: "status of a denial instead of 429, for a proxy that passes on only some",
     }),
-    trustedHops: optional(valueOrList(whole(0, 16), ranges), {
+    trustedHops: optional(proxies, {
       default: 0,
       description:
         "the load balancers at the end of X-Forwarded-For: their number, or a list of IP ranges",
