@@ -28,7 +28,7 @@ import {
 import { overriddenKeys, policyUnder } from "./layers.ts";
 import { compilerFor, type LivePolicy } from "./live-policy.ts";
 import { type BuildContext, PolicyBuild } from "./policy-build.ts";
-import { findMisfit, type KeyForm, type PolicyRules } from "./policy-rules.ts";
+import type { KeyForm, PolicyRules } from "./policy-rules.ts";
 import type { Problems } from "./problems.ts";
 
 /** The policies that a node's own configuration has. */
@@ -250,11 +250,6 @@ export class LivePolicies {
   /** Returns the keys that forward auth and Envoy build for a policy. */
   keyFormsOf(policy: string): readonly KeyForm[] {
     return this.#rules.keyForms.get(policy) ?? [];
-  }
-
-  /** Describes the keys that forward auth and Envoy build for a policy, if `key` fits none of them. */
-  findMisfit(policy: string, key: string, isOverride: boolean): string | undefined {
-    return findMisfit(this.#rules.keyForms.get(policy), key, isOverride);
   }
 
   /** Runs changes one after another, in slices. Then it publishes the revision and the problems. */

@@ -100,17 +100,13 @@ function report(
   added: readonly Change[],
 ): void {
   for (const change of added) {
-    const { kind, policy } = change;
-    const options = policies.byName.get(policy)?.definition;
     // Shared counts are reset once, by the node that received the request.
-    if (!isAction(kind) || options === undefined || policies.coordinationOf(options) !== "local")
-      continue;
-    runAction(limiter, change).catch(() => undefined);
+    if (isAction(change.kind) && policies.byName.get(change.policy)?.coordination === "local")
+      runAction(limiter, change).catch(() => undefined);
   }
   // Without the key, which may be secret or personal.
-  for (const { id, revision, kind, policy, summary, author, caller, reason } of added.slice(
-    -MAX_LINES,
-  )) {
+  for (const change of added.slice(-MAX_LINES)) {
+    const { id, revision, kind, policy, summary, author, caller, reason } = change;
     logger.info(
       { id, revision, kind, policy, summary, author, caller, reason },
       "applied a change",

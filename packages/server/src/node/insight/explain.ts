@@ -17,6 +17,7 @@ import {
   writtenLimits,
 } from "tidegate/internal/options";
 import { contextOf, findRaised, rememberedChoice } from "tidegate/internal/service";
+import { findMisfit } from "tidegate-control";
 import { toIso } from "tidegate-control/base";
 import { formatCost, formatDuration, formatNumber } from "../../base/words.ts";
 import { showChange } from "../changes/edits.ts";
@@ -51,7 +52,7 @@ export async function explain(
     request.cost = deniedCost(history.key, (await node.limiter.peek(request)).limits);
   const { policies } = node.control;
   const { revision, fileHash } = policies;
-  const { definition: options, overrides } = policies.byName.get(request.policy)!;
+  const { definition: options, overrides, coordination } = policies.byName.get(request.policy)!;
   const decision = await node.limiter.peek(request);
   const { override: pattern, plan } = decision;
   const applied = pattern === undefined ? undefined : overrides.get(pattern);
@@ -68,14 +69,13 @@ export async function explain(
     )
     .limits.slice(0, limits.length)
     .map((limit, index) => ({ ...limit, definition: limits[index]! }));
-  const coordination = policies.coordinationOf(options);
   const recent = history && recentDenials(history, applied?.blocked ? [] : present);
   const lacksUnits = Boolean(options.maxOvershoot) && ["store", "lease"].includes(decision.source);
   const freshness = isFixed
     ? "The override decides; no count is needed."
     : describeFreshness(node, decision, coordination) + (lacksUnits ? OVERSHOOT : "");
   const { retryAfterMs, source } = decision;
-  const misfit = policies.findMisfit(request.policy, request.key, false);
+  const misfit = findMisfit(policies.keyFormsOf(request.policy), request.key, false);
   const note = misfit === undefined ? "" : ` This key cannot come from ${misfit}.`;
   const block = isFixed ? "" : await describeHiddenBlock(node, request, decision);
   const outlook = buildOutlook(decision, present);

@@ -13,11 +13,11 @@ import {
 import type { Origin, OverrideEntry, PolicyEntry } from "../resources.ts";
 
 export function showPolicy(policies: LivePolicies, name: string): PolicyEntry {
-  const { definition, change, overrides } = policies.byName.get(name)!;
+  const { definition, change, overrides, coordination } = policies.byName.get(name)!;
   const { limits, plans } = definition;
   return {
     name,
-    coordination: policies.coordinationOf(definition),
+    coordination,
     definition,
     summary: summarizeLimits(limits),
     difference: change?.after && "edits" in change.after ? summarizeEdits(change.after) : undefined,

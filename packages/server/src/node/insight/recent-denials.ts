@@ -9,7 +9,6 @@ import type { RecentDenials } from "../resources.ts";
 interface PresentLimit {
   readonly name: string;
   readonly unit?: string | undefined;
-  readonly algorithm: string;
 }
 
 /** By the name that stands for a denial without a limit. */
@@ -30,7 +29,7 @@ const REASONS: Readonly<Record<string, readonly [reason: string, remedy: string]
 /** Returns the cost of a key's denials with its unit, which is chosen as for `Telemetry.onDecision`. */
 export function deniedCost(
   { limitName, cost = 1 }: Pick<RankedKey, "limitName" | "cost">,
-  limits: readonly Pick<PresentLimit, "name" | "unit">[],
+  limits: readonly PresentLimit[],
 ): Cost {
   const { unit } =
     limits.find(({ name }) => name === limitName) ?? limits.find((limit) => limit.unit) ?? {};

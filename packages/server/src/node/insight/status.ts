@@ -13,6 +13,7 @@ import { createSlicer, inSlices, mapSteps } from "tidegate-control/base";
 import { listFirstNames } from "../../base/words.ts";
 import type { ClusterStatus, NodeStatus } from "../resources.ts";
 import type { NodeReport, ServiceNode } from "../service-node.ts";
+import { needsStore } from "../store/store-settings.ts";
 import { showTraffic } from "./show-traffic.ts";
 
 type IsShown = (policy: string) => boolean;
@@ -127,10 +128,8 @@ function describeOutage(
   const where =
     cut.length < nodes.length ? ` for ${listFirstNames(cut.map(({ name }) => name))}` : "";
   const what = isPart ? `Redis at ${listFirstNames(shards)}` : "Redis";
-  const { policies } = node.control;
-  const stored = [...policies.byName].filter(
-    ([name, { definition }]) =>
-      isShown(name) && ["central", "hybrid"].includes(policies.coordinationOf(definition)),
+  const stored = [...node.control.policies.byName].filter(
+    ([name, { coordination }]) => isShown(name) && needsStore(coordination),
   );
   const effects = Object.entries(EFFECTS).flatMap(([mode, [singular, several]]) => {
     const names = stored

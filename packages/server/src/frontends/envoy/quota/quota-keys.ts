@@ -25,10 +25,9 @@ export function createQuotaKeys(
   let peeksThisSecond = 0;
   let secondEndsMs = 0;
   return (policy, key) => {
-    const options = policies.byName.get(policy)?.definition;
-    const isLocal = options !== undefined && policies.coordinationOf(options) === "local";
+    const live = policies.byName.get(policy);
     // Nodes share the quota of equal ids, so a limit for one node or region has that name in its id.
-    const scope = isLocal ? nodeName : options?.regions && region;
+    const scope = live?.coordination === "local" ? nodeName : live?.definition.regions && region;
     const id = hash("sha256", JSON.stringify([scope, policy, key]), "base64url").slice(0, 20);
     let nextPeekMs = 0;
     let blockedUntilMs = 0;
