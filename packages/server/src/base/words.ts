@@ -59,8 +59,10 @@ export const DENIAL_WORDS: ReadonlyMap<string, string> = new Map([
 
 /** Escapes the characters that could control a terminal or end a line. JSON stays valid. */
 export function printable(text: string): string {
-  const inHex = (unit: string) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`;
-  return text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, (character) =>
-    character.replace(/./gs, inHex),
-  );
+  return text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, escapeUnicode);
+}
+
+/** Writes each UTF-16 code unit as \uXXXX. */
+export function escapeUnicode(text: string): string {
+  return text.replace(/./gs, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`);
 }

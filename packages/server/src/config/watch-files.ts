@@ -3,7 +3,7 @@
 
 import { type BigIntStats, statSync } from "node:fs";
 import { stat } from "node:fs/promises";
-import type { Timers } from "tidegate-control/base";
+import { type Timers, withoutOverlap } from "tidegate-control/base";
 
 export const POLL_FILES_MS = 250;
 /** Files that have stayed the same for this long count as complete. */
@@ -25,16 +25,12 @@ export function watchFiles(
   settled?: () => void,
 ): () => void {
   let seen: string | undefined;
-  let isPolling = false;
   let unchangedPolls = 0;
-  return timers.every(POLL_FILES_MS, async () => {
-    if (isPolling) return;
-    isPolling = true;
+  const poll = async () => {
     const paths = [...known.keys()];
     const versions = await Promise.all(
       paths.map((path) => stat(path, { bigint: true }).then(versionOf, () => MISSING)),
     );
-    isPolling = false;
     const version = versions.join();
     if (version === seen && version !== paths.map((path) => known.get(path)).join()) {
       for (const [index, path] of paths.entries()) known.set(path, versions[index]!);
@@ -43,7 +39,8 @@ export function watchFiles(
     unchangedPolls = version === seen ? unchangedPolls + 1 : 0;
     if (unchangedPolls === SETTLE_MS / POLL_FILES_MS) settled?.();
     seen = version;
-  });
+  };
+  return timers.every(POLL_FILES_MS, withoutOverlap(poll));
 }
 
 const MISSING = "missing";

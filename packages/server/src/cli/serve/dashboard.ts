@@ -2,14 +2,11 @@
 
 import { adminFrontend } from "../../frontends/admin/admin-frontend.ts";
 import type { Context } from "../context.ts";
-import { serve } from "./serve.ts";
+import { type ServeOptions, serve } from "./serve.ts";
 
-interface DashboardOptions {
+interface DashboardOptions extends ServeOptions {
   readonly url: string | undefined;
   readonly prefix?: string;
-  readonly port?: number;
-  readonly config?: string;
-  readonly banner?: true;
 }
 
 export function dashboard(options: DashboardOptions, context: Context): Promise<number> {

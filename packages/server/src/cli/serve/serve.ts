@@ -19,7 +19,7 @@ import { loadFirst } from "./load-aside.ts";
 
 type Accepted = Extract<LoadedConfiguration, { configuration: Configuration }>;
 
-interface ServeOptions {
+export interface ServeOptions {
   readonly config?: string;
   readonly banner?: true;
   /** Only for messages, because the caller has already turned it into variables. */

@@ -1,7 +1,7 @@
 // `tidegate simulate LOG --limit LIMIT`: who would be denied, without a scenario file.
 
 import { basename } from "node:path";
-import { type CoordinationName, type PolicyOptions, TidegateError } from "tidegate";
+import type { CoordinationName, PolicyOptions } from "tidegate";
 import { compilePolicy, messageOf, unknownName } from "tidegate/internal/options";
 import { type LogFields, simulateLog } from "tidegate-simulator";
 import { parseLimit } from "../admin/limit-option.ts";
@@ -40,9 +40,7 @@ export async function replayLog(files: readonly string[], flags: LogFlags, conte
       onStart: (lines) => output.write(`\n${lines.map((line) => `  ${line}\n`).join("")}`),
       onProgress,
     }),
-  ).catch((error) => {
-    throw error instanceof TidegateError ? new CommandError(error.message) : error;
-  });
+  );
   return { report, warnings };
 }
 

@@ -45,21 +45,15 @@ export function createAdminApi({ node, access }: FrontendContext): HttpHandler {
       name: route.pattern.exec(path)![1] ?? "",
     });
     return Buffer.isBuffer(result)
-      ? ([result, `${handler.fileType}; charset=utf-8`] as const)
+      ? ([result, { "Content-Type": `${handler.fileType}; charset=utf-8` }] as const)
       : ([JSON.stringify(result)] as const);
   }
   return async (request, response) => {
-    const [body, type] = await answer(request, response).catch((error: unknown) => {
+    const [body, headers] = await answer(request, response).catch((error: unknown) => {
       // Here, options come from the caller.
       if (!(error instanceof TidegateError) || error.code !== "INVALID_OPTION") throw error;
       throw new ProblemError("invalid-request", error.message, error.field);
     });
-    sendBody(
-      response,
-      node.readiness,
-      200,
-      body,
-      type === undefined ? HEADERS : { ...HEADERS, "Content-Type": type },
-    );
+    sendBody(response, node.readiness, 200, body, { ...HEADERS, ...headers });
   };
 }

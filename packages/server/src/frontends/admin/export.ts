@@ -13,6 +13,7 @@ import {
   untilOf,
 } from "tidegate-control";
 import type { Steps } from "tidegate-control/base";
+import { escapeUnicode } from "../../base/words.ts";
 import { CSV_HEADER, fitsCsv, writeCsvRows } from "../../config/overrides-csv.ts";
 import type { Control } from "../../node/changes/control.ts";
 import { overridesAt } from "../../node/insight/pages.ts";
@@ -161,13 +162,10 @@ function writeFlow(value: unknown): string {
   if (typeof value === "string" && PLAIN.test(value)) return value;
   // YAML forbids some characters that JSON allows.
   if (typeof value !== "object")
-    return JSON.stringify(value).replace(/[\x7f-\x9f\u2028\u2029\ufeff-\uffff]/g, escaped);
+    return JSON.stringify(value).replace(/[\x7f-\x9f\u2028\u2029\ufeff-\uffff]/g, escapeUnicode);
   const entries = Object.entries(value!).filter(([, field]) => field !== undefined);
   return `{ ${entries.map(([name, field]) => `${name}: ${writeFlow(field)}`).join(", ")} }`;
 }
-
-const escaped = (character: string) =>
-  `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
 
 /** A long string, encoded piece by piece. */
 class Pieces {

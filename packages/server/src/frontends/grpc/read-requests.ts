@@ -14,7 +14,13 @@ import {
   ttlMs,
 } from "../../calls/requests.ts";
 import { jsonOrText, readJson } from "../../net/http/read-json.ts";
-import { bytesTag, varintTag, WireError, WireReader } from "../../net/protobuf/wire-reader.ts";
+import {
+  bytesTag,
+  readString,
+  varintTag,
+  WireError,
+  WireReader,
+} from "../../net/protobuf/wire-reader.ts";
 
 // All requests use the same number for the same field.
 const POLICY = bytesTag(1);
@@ -121,11 +127,7 @@ export function decodeResetRequest(bytes: Buffer) {
 /** Reads a BlockRequest. The limiter rejects an empty duration. */
 export function decodeBlockRequest(bytes: Buffer) {
   const { policy, key, plan, limits, milliseconds } = readFields(new WireReader(bytes));
-  const reader = new WireReader(bytes);
-  let text = "";
-  reader.readFields((field) => {
-    if (field === RETRY_AFTER) text = reader.string("retry_after");
-  });
+  const text = readString(bytes, RETRY_AFTER, "retry_after");
   if (text !== "" && milliseconds !== undefined)
     throw new WireError("duration_ms must be left out when retry_after is set");
   return { policy, key, plan, limits, duration: milliseconds ?? text };

@@ -86,9 +86,8 @@ export const BATCH_ROUTE: LimiterRoute = {
       throw requestError("calls", `at most ${MAX_BATCH} requests in total`, total);
     const answers = await Promise.all(calls.map((call) => run(context, caller, call, options)));
     const current = buildCatalog(context.node.control.policies.inForce, caller);
-    if (current.version === catalogVersion)
-      return { status: 200, body: JSON.stringify({ answers }) };
-    const catalog = withLimits(current, context.limiter);
+    const isKnown = current.version === catalogVersion;
+    const catalog = isKnown ? undefined : withLimits(current, context.limiter);
     return { status: 200, body: JSON.stringify({ answers, catalog }) };
   },
 };

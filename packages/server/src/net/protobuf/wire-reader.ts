@@ -189,6 +189,16 @@ export class WireReader {
   }
 }
 
+/** Returns one string field of a message, or "" if it is absent. `name` is for the error. */
+export function readString(message: Buffer, tag: number, name: string): string {
+  const reader = new WireReader(message);
+  let value = "";
+  reader.readFields((field) => {
+    if (field === tag) value = reader.string(name);
+  });
+  return value;
+}
+
 /** Twice as fast as Buffer.toString for short strings (measured: 78 and 165 ns). V8 would make ropes of longer ones. */
 function shortLatin1(buffer: Buffer, from: number, end: number): string {
   let text = "";
