@@ -15,7 +15,7 @@ import type { LimitSet } from "../policy/limit-set.ts";
 import { limitSetsOf } from "../policy/plans.ts";
 import { validateId } from "../policy/request.ts";
 import type { CallContext } from "./call-context.ts";
-import { resolve } from "./resolve.ts";
+import { type Resolved, resolve } from "./resolve.ts";
 
 /**
  * Returns the grant to save.
@@ -24,11 +24,10 @@ import { resolve } from "./resolve.ts";
  */
 export function readGrant(
   context: CallContext,
-  request: KeyRequest,
+  { entry, target }: Resolved,
   options: GrantOptions,
   earlier: Grant | undefined,
 ): Grant {
-  const { entry, target } = resolve(context, request, []);
   validateOptions("grant", options, ["id", "units", "limit", "at"]);
   validateId(options.id ?? "");
   const units = positiveInteger("units", options.units, MAX_UNITS);
@@ -78,16 +77,17 @@ function findWindow(sets: readonly LimitSet[], wanted: string | undefined) {
 
 /** See Limiter.addGrant(). */
 export function addGrant(context: CallContext, request: KeyRequest, options: GrantOptions): void {
-  const { entry, key } = resolve(context, request, []);
+  const resolved = resolve(context, request);
+  const { entry, key } = resolved;
   const earlier = context.entries.grants.of(entry.name, key).get(options?.id);
-  const grant = readGrant(context, request, options, earlier);
+  const grant = readGrant(context, resolved, options, earlier);
   if (earlier === undefined)
     context.editor.setGrant({ policy: entry.name, key, id: options.id }, grant);
 }
 
 /** See Limiter.deleteGrant(). */
 export function deleteGrant(context: CallContext, request: KeyRequest, id: string): boolean {
-  const { entry, key } = resolve(context, request, []);
+  const { entry, key } = resolve(context, request);
   const exists = context.entries.grants.of(entry.name, key).has(id);
   if (exists) context.editor.setGrant({ policy: entry.name, key, id }, undefined);
   return exists;

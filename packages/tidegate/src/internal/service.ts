@@ -7,6 +7,7 @@ export { readGrant } from "../calls/grants.ts";
 export { resetInStore, validateReset } from "../calls/key-calls.ts";
 export { chargeAfterwards, peekBeforeCharge } from "../calls/pay-later.ts";
 export { awaitPermit } from "../calls/permit-wait.ts";
+export { resolve } from "../calls/resolve.ts";
 export { rememberedChoice } from "../calls/usage.ts";
 export { denialPage, PAGE_HEADERS, wantsPage } from "../middleware/core/denial-page.ts";
 export { resetSeconds } from "../middleware/core/rate-limit-headers.ts";

@@ -1,7 +1,13 @@
 // Records a grant. Each has a target of its own in the log, so grants add up, also across a partition.
 
 import { countedKey } from "tidegate/internal/options";
-import { contextOf, type Grant, readGrant, rememberedChoice } from "tidegate/internal/service";
+import {
+  contextOf,
+  type Grant,
+  readGrant,
+  rememberedChoice,
+  resolve,
+} from "tidegate/internal/service";
 import { drawBytes } from "tidegate-control/base";
 import { showChange, toChanges } from "../../node/changes/edits.ts";
 import type { ChangeEntry } from "../../node/resources.ts";
@@ -26,12 +32,9 @@ export async function addGrant(
   await changes.update((log) => {
     const last = log.latest(target);
     const earlier = (last?.after ?? last?.before ?? undefined) as Grant | undefined;
-    const value = readGrant(
-      contextOf(limiter),
-      request,
-      { ...options, id, at: nowOf(call) },
-      earlier,
-    );
+    const context = contextOf(limiter);
+    const resolved = resolve(context, request);
+    const value = readGrant(context, resolved, { ...options, id, at: nowOf(call) }, earlier);
     return toChanges(log, last ? [] : [{ ...target, value, ...call.by }], policies, nowOf(call));
   });
   return showChange(changes.log, changes.log.latest(target)!);
