@@ -16,6 +16,7 @@ import type { Random } from "../ports/random.ts";
 import type { Group, TakeWaiter } from "../ports/store.ts";
 import { createSystemId } from "../runtime/system.ts";
 import { unitsNeededBy } from "./queue-name.ts";
+import type { Waiter, WaitQueues } from "./wait-queues.ts";
 
 /** The pauses for units that may come back at any time, as permits do. */
 const MIN_POLL_MS = 3;
@@ -23,78 +24,26 @@ const FIRST_POLL_MS = 20;
 /** If a large request dies, smaller ones yield to it for one pause at most. */
 const LARGE_PAUSE_MS = 1_000;
 
-/** The positions of one limiter's waiters. */
-export interface QueuePositions {
-  /** Counts a reservation with permits as running in these queues, or with -1 as ended. */
-  count(names: readonly string[], step: number): void;
-  begin(
-    requests: readonly CheckRequest[],
-    waiter: QueuedWaiter,
-    queues: { first(name: string): QueuedWaiter | undefined },
-  ): WaiterPosition;
-}
-
-export interface QueuedWaiter {
-  readonly arrival: number;
-  /** The names of its queues, by request. */
-  readonly names: readonly string[];
-  /** The queue that it stands in. */
-  readonly queue: { readonly name: string } | undefined;
-  /** For a list: the milliseconds for which each queue's key has denied it. */
-  readonly waitedMs: ReadonlyMap<string, number> | undefined;
-}
-
-/** All times are in milliseconds. */
-export interface WaiterPosition {
-  /** Adds the id, and the times for which the store keeps the position. */
-  complete(hint: WaiterHint, leftMs: number): WaiterHint;
-  /** Returns the pause after a denial for lack of units. */
-  sleep(denial: Decision, hint: WaiterHint): number;
-  /** Returns the pause after a denial in a queue, for lack of permits. */
-  poll(denial: Decision, hint: WaiterHint, name: string): number;
-}
-
-export function createQueuePositions(): QueuePositions {
+/** Shared by the positions of one limiter's waiters. */
+export class QueuePositions {
   /** By the name of a queue: the reservations with permits. */
-  const running = new Map<string, number>();
+  readonly running = new Map<string, number>();
+  #id: string | undefined;
+
   /** Names this limiter in the stores. Created on first use, as a Worker has no random numbers while it starts. */
-  let id: string | undefined;
-  return {
-    count(names, step) {
-      for (const name of names) {
-        const count = (running.get(name) ?? 0) + step;
-        if (count > 0) running.set(name, count);
-        else running.delete(name);
-      }
-    },
-    begin(requests, waiter, queues): WaiterPosition {
-      /** By request: how much of `ms` the waiter keeps its position at that key. */
-      const spread = (ms: number) =>
-        waiter.names.map((name) => {
-          if (name === waiter.queue?.name) return ms;
-          const hasPosition = queues.first(name)?.arrival === waiter.arrival;
-          return hasPosition ? Math.min(ms, waiter.waitedMs?.get(name) ?? 0) : 0;
-        });
-      const [{ cost = 1 }, ...others] = requests as [CheckRequest];
-      const pace = new Pace(cost !== 1 || others.length > 0);
-      return {
-        complete(hint, leftMs) {
-          id ??= createSystemId();
-          // Before its first denial, a list does not know which key it waits for.
-          const isKept = hint.deniedMs !== undefined || others.length === 0;
-          return {
-            ...hint,
-            id,
-            keepMs: spread(isKept ? Math.max(Math.min(pace.keepMs, leftMs), 0) : 0),
-          };
-        },
-        sleep: (denial, hint) =>
-          denial.onlyHeld ? pace.pollHeld(denial, hint) : pace.sleep(denial),
-        poll: (denial, hint, name) =>
-          pace.poll(denial, hint, (running.get(name) ?? 0) >= denial.limit),
-      };
-    },
-  };
+  get id(): string {
+    this.#id ??= createSystemId();
+    return this.#id;
+  }
+
+  /** Counts a reservation with permits as running in these queues, or with -1 as ended. */
+  count(names: readonly string[], step: number): void {
+    for (const name of names) {
+      const count = (this.running.get(name) ?? 0) + step;
+      if (count > 0) this.running.set(name, count);
+      else this.running.delete(name);
+    }
+  }
 }
 
 /**
@@ -134,21 +83,45 @@ export function restMsOf(
   return Math.floor((maxMs * (1 + random.next())) / 2);
 }
 
-class Pace {
+/** The position of one waiter, and its pauses. All times are in milliseconds. */
+export class WaiterPosition {
+  readonly #waiter: Waiter;
+  readonly #positions: QueuePositions;
   /** How long the waiter expects to pause if it is denied now. */
-  keepMs = MIN_POLL_MS;
+  #keepMs = MIN_POLL_MS;
   /** Also bounded because a reset or a raised limit may end the wait early. */
   readonly #maxMs: number;
 
-  /** @param isLarge whether the request is a list, or has another cost than 1. */
-  constructor(isLarge: boolean) {
+  constructor(waiter: Waiter, positions: QueuePositions) {
+    this.#waiter = waiter;
+    this.#positions = positions;
+    const isLarge = waiter.requests.length > 1 || (waiter.requests[0]!.cost ?? 1) !== 1;
     this.#maxMs = isLarge ? LARGE_PAUSE_MS : MAX_KEEP_MS;
   }
 
+  /** Adds the id, and by request the time for which the store keeps the position at that key. */
+  complete(hint: WaiterHint, leftMs: number, queues: WaitQueues): WaiterHint {
+    const { names, queue, arrival, waitedMs } = this.#waiter;
+    // Before its first denial, a list does not know which key it waits for.
+    const isKept = hint.deniedMs !== undefined || names.length === 1;
+    const ms = isKept ? Math.max(Math.min(this.#keepMs, leftMs), 0) : 0;
+    const keepMs = names.map((name) => {
+      if (name === queue?.name) return ms;
+      const hasPosition = queues.first(name)?.arrival === arrival;
+      return hasPosition ? Math.min(ms, waitedMs?.get(name) ?? 0) : 0;
+    });
+    return { ...hint, id: this.#positions.id, keepMs };
+  }
+
+  /** Returns the pause after a denial for lack of units. */
+  sleep(denial: Decision, hint: WaiterHint): number {
+    return denial.onlyHeld ? this.#pollHeld(denial, hint) : this.#sleepExactly(denial);
+  }
+
   /** Returns the pause for a wait that is exact. If it is longer than expected, the position must be renewed early. */
-  sleep({ retryAfterMs }: Decision): number {
-    const pauseMs = Math.min(retryAfterMs!, this.#maxMs, this.keepMs + 0.8 * LATE_MS);
-    this.keepMs = Math.min(Math.max(retryAfterMs! - pauseMs, MIN_POLL_MS), this.#maxMs);
+  #sleepExactly({ retryAfterMs }: Decision): number {
+    const pauseMs = Math.min(retryAfterMs!, this.#maxMs, this.#keepMs + 0.8 * LATE_MS);
+    this.#keepMs = Math.min(Math.max(retryAfterMs! - pauseMs, MIN_POLL_MS), this.#maxMs);
     return pauseMs;
   }
 
@@ -156,26 +129,28 @@ class Pace {
    * Returns the pause for units that are held. It grows with the wait: each running job holds its units, but most give
    * none back, and units that lie idle for a moment are not lost.
    */
-  pollHeld({ retryAfterMs }: Decision, { deniedMs = 0 }: WaiterHint): number {
-    this.keepMs = Math.min(FIRST_POLL_MS + deniedMs / 4, retryAfterMs!, LARGE_PAUSE_MS);
-    return this.keepMs;
+  #pollHeld({ retryAfterMs }: Decision, { deniedMs = 0 }: WaiterHint): number {
+    this.#keepMs = Math.min(FIRST_POLL_MS + deniedMs / 4, retryAfterMs!, LARGE_PAUSE_MS);
+    return this.#keepMs;
   }
 
   /**
    * Returns the pause for a permit. Once others yield to the waiter, a free permit is idle until it asks. So the pause
    * then grows slowly: 10 ms after 0.4 s, 100 ms after 40 s.
-   * @param isWoken whether this limiter holds all permits, so that each release ends the pause.
+   * @param name of the queue whose key has denied it.
    */
   poll(
-    { retryAfterMs }: Decision,
+    { retryAfterMs, limit }: Decision,
     { waitedMs, deniedMs = 0 }: WaiterHint,
-    isWoken: boolean,
+    name: string,
   ): number {
+    // If this limiter holds all permits, each release ends the pause.
+    const isWoken = (this.#positions.running.get(name) ?? 0) >= limit;
     const aheadMs = Math.min(deniedMs, waitedMs - HEAD_START_MS);
     // A longer pause must end when the others begin to yield.
     const dueMs = aheadMs < 0 ? Math.min(-aheadMs, FIRST_POLL_MS) : Math.sqrt(aheadMs) / 2;
     const pauseMs = isWoken ? deniedMs + FIRST_POLL_MS : Math.max(dueMs, MIN_POLL_MS);
-    this.keepMs = Math.min(pauseMs, retryAfterMs!, LARGE_PAUSE_MS);
-    return this.keepMs;
+    this.#keepMs = Math.min(pauseMs, retryAfterMs!, LARGE_PAUSE_MS);
+    return this.#keepMs;
   }
 }

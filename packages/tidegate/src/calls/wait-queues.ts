@@ -102,8 +102,8 @@ export class WaitQueues {
   }
 
   /** Moves a waiter to its position in a queue. */
-  join(waiter: Waiter, name: string): WaitQueue {
-    if (waiter.queue?.name === name) return waiter.queue;
+  join(waiter: Waiter, name: string): void {
+    if (waiter.queue?.name === name) return;
     this.leave(waiter);
     const queue = this.#queues.get(name) ?? this.#open(name);
     let before = queue.waiters.last;
@@ -117,7 +117,6 @@ export class WaitQueues {
         waiter.sinceUs >= queue.nextForecastUs && waiter.untilUs - waiter.sinceUs > queue.tripUs;
       wakeIfLate(waiter, canRenew);
     }
-    return queue;
   }
 
   /** Records why a waiter waits in its queue, and wakes the later ones that cannot wait for their turn. */
