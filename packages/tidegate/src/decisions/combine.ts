@@ -27,7 +27,7 @@ export function combineShared(decisions: readonly (Decision | undefined)[], rank
  * Combines the decisions of parts that were decided as one. At least one part must have a decision. The numbers come
  * from the most restrictive part. If all parts were allowed, the flags and the delay cover all of them.
  */
-export function combineKnown(decisions: readonly (Decision | undefined)[], rank: Rank): Decision {
+function combineKnown(decisions: readonly (Decision | undefined)[], rank: Rank): Decision {
   let bound = decisions.find(Boolean)!;
   if (decisions.length === 1) return bound;
   let min = Number.POSITIVE_INFINITY;
