@@ -15,8 +15,8 @@ export interface Refunds {
 /** Maximum number of refunds with a position. Beyond it, the two nearest are merged. */
 const MAX_REFUNDS = 64;
 
-export function createRefunds(): Refunds {
-  return { passed: 0, positions: [], sizes: [] };
+export function createRefunds(passed = 0): Refunds {
+  return { passed, positions: [], sizes: [] };
 }
 
 export function totalOf({ passed, sizes }: Refunds): number {
@@ -34,7 +34,7 @@ export function positionTaken(refunds: Refunds, instant: number): number {
   const last = refunds.positions.at(-1);
   // After a step back of the clock, a reset or a changed rate, all units return earlier than the refunds assume.
   if (last !== undefined && last > position)
-    Object.assign(refunds, createRefunds(), { passed: totalOf(refunds) });
+    Object.assign(refunds, createRefunds(totalOf(refunds)));
   return position;
 }
 

@@ -38,18 +38,11 @@ export function advanceFixedWindow(limit: FixedWindowLimit, { numbers, at, now }
     numbers[at] = startFixedWindow(limit, now);
 }
 
-/**
- * Fast path: brings the state to `now`, returns the wait, and takes the cost if the wait is 0 and `consume` is true.
- */
-export function decideFixedWindow(
-  limit: FixedWindowLimit,
-  state: State,
-  cost: number,
-  consume: boolean,
-): number {
+/** Fast path: brings the state to `now`, returns the wait, and takes the cost if the wait is 0. */
+export function decideFixedWindow(limit: FixedWindowLimit, state: State, cost: number): number {
   const { numbers, at } = state;
   advanceFixedWindow(limit, state);
   const wait = waitCount(limit, state, cost, numbers[at]! + limit.windowUs);
-  if (wait === 0 && consume) numbers[at + 1]! += cost;
+  if (wait === 0) numbers[at + 1]! += cost;
   return wait;
 }

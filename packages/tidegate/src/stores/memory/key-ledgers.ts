@@ -2,7 +2,7 @@
 // reservations, and the refunds: units given back to a token bucket. Lua twin: ledger.lua.
 
 import type { KeyHold } from "../../algorithms/holds.ts";
-import { type Refunds, totalOf } from "../../algorithms/refunds.ts";
+import { createRefunds, type Refunds, totalOf } from "../../algorithms/refunds.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { Records, type Remembered, recordName } from "./records.ts";
 
@@ -94,5 +94,5 @@ function carry(ledger: KeyLedger, policy: Policy): KeyLedger {
 
 /** Returns refunds for each limit, with this sum in microseconds. */
 function refundsOf({ limits }: Policy, passed: number): Refunds[] {
-  return limits.map(() => ({ passed, positions: [], sizes: [] }));
+  return limits.map(() => createRefunds(passed));
 }

@@ -90,6 +90,11 @@ export class KeyTable {
     return slot;
   }
 
+  /** Like `find`, but tries an earlier slot of the key first. */
+  findAt(key: CountName, slot: number): number | undefined {
+    return slot !== NO_SLOT && this.keys[slot] === key ? slot : this.find(key);
+  }
+
   /** Whether keys without room share the slot. */
   isShared(slot: number): boolean {
     return typeof this.keys[slot] === "number";
@@ -348,9 +353,4 @@ export class KeyTable {
 
 function isChoiceOnly({ blockUs, absentUntil }: KeyExtras): boolean {
   return blockUs === 0 && absentUntil === 0;
-}
-
-/** Like `table.find`, but tries an earlier slot of the key first. Only gossip and rows need it, so it is no method. */
-export function findAt(table: KeyTable, key: CountName, slot: number): number | undefined {
-  return slot !== NO_SLOT && table.keys[slot] === key ? slot : table.find(key);
 }

@@ -1,4 +1,4 @@
-// Runs all commands besides plain checks and leases, in memory. Twin of redis/lua/commands.lua, take.lua and
+// Runs all commands besides plain checks, in memory. Twin of redis/lua/commands.lua, take.lua and
 // reservations.lua: a differential test keeps them equal, so change both sides.
 
 import { carryReceipt } from "../../algorithms/changed-limits.ts";
@@ -12,13 +12,14 @@ import { hasOnlyPermits, nameOfPart } from "../../ports/parts.ts";
 import type {
   Command,
   HeldCommand,
-  LeaseCommand,
   Outcome,
   Part,
   TakeCommand,
+  Undone,
 } from "../../ports/store.ts";
 import { buildOutcome, buildUntakenOutcome, type PartAnswer } from "../part-answer.ts";
 import { identifyRequest, limitsOf, needsRecords, reusedId } from "../request-identity.ts";
+import { grantLease } from "./grant-lease.ts";
 import { type KeySpace, SWEEP_EVERY } from "./key-space.ts";
 import { hasBucket, MemoryKeys } from "./memory-keys.ts";
 import { takeParts } from "./memory-take.ts";
@@ -65,12 +66,16 @@ export class MemoryCommands {
     this.keys.ledgers.followClock(us);
   }
 
-  run(command: Exclude<Command, LeaseCommand>, now: number): Outcome {
+  run(command: Command, now: number): Outcome {
     switch (command.kind) {
       case "take":
         return this.#take(command, now);
       case "give":
+        if (command.undoes !== undefined) this.#undoTake(command, command.undoes, now);
         return this.#give(command, now);
+      case "lease":
+        this.#space.sweep(command.part.policy, now);
+        return grantLease(this.keys, command, now);
       case "settle":
         return this.#standing(command.parts, this.#settle(command, now), now);
       case "extend":
@@ -150,6 +155,20 @@ export class MemoryCommands {
 
   findRecord(first: Part, id: string, now: number): Recorded | undefined {
     return this.records.find(nameOfRecord(first, id), now);
+  }
+
+  /** Undoes the take of one group of a call, because another group has denied. Call it before the units go back. */
+  #undoTake({ part, takenAt, receipt, record }: GiveCommand, undoes: Undone, now: number): void {
+    const undone = this.findRecord(undoes.first, undoes.id, now);
+    if (undone !== undefined) {
+      undone.status = "undone";
+      undone.expiresAt = Math.min(undone.expiresAt, now + undoes.deniedUs);
+    }
+    const isRepeated = record && this.findRecord(part, record.id, now);
+    if (isRepeated || receipt?.holdAt === undefined) return;
+    const { ttlUs } = undoes;
+    const change = { at: receipt.holdAt, ends: takenAt + ttlUs, ttlUs, held: -part.cost };
+    this.keys.changeHold(part, change, takenAt, now);
   }
 
   #give({ part, takenAt, receipt, record, undoes }: GiveCommand, now: number): Outcome {

@@ -7,7 +7,7 @@ import type { KeyExtras } from "../../algorithms/extras.ts";
 import { briefState, type State } from "../../algorithms/state.ts";
 import { encodeRules } from "../../algorithms/stored-rules.ts";
 import type { Policy } from "../../policy/policy.ts";
-import { type CountName, findAt, KEY_BYTES, type KeyTable } from "../memory/key-table.ts";
+import { type CountName, KEY_BYTES, type KeyTable } from "../memory/key-table.ts";
 import type { InMemory } from "../memory/memory-store.ts";
 import { Recorded } from "../memory/recorded-answers.ts";
 import type { Records, Remembered } from "../memory/records.ts";
@@ -102,7 +102,7 @@ export class RowReader {
       const key = names[count]!;
       const at = count * policy.width;
       saved += steps[count] ?? 0;
-      const slot = findAt(table, key, slots[saved] ?? 0);
+      const slot = table.findAt(key, slots[saved] ?? 0);
       if (slot !== undefined && !table.mixed) {
         slots[saved] = slot;
         // Half of a file may be later rows of the same keys. To remove and insert them takes three times as long.

@@ -8,7 +8,7 @@ import { extrasOf, type KeyExtras } from "../../../algorithms/extras.ts";
 import { createState, mapLimits, type State, stateOfLimit } from "../../../algorithms/state.ts";
 import { createHinted, type Decision } from "../../../decisions/decision.ts";
 import { MAX_WIDTH, type Policy } from "../../../policy/policy.ts";
-import { findAt, InMemory, type InMemoryOptions } from "../../../stores/memory/memory-store.ts";
+import { InMemory, type InMemoryOptions } from "../../../stores/memory/memory-store.ts";
 import { storedPolicy } from "../../../stores/rows/limit-format.ts";
 import {
   type Availability,
@@ -53,7 +53,7 @@ export function countingStore(options: InMemoryOptions = {}) {
 
   function find(policy: Policy, key: KeySlot, now: number): State | undefined {
     const table = keys.tableOf(policy);
-    const slot = findAt(table, key.name, key.slot) ?? keys.find(policy, key.name, now)?.slot;
+    const slot = table.findAt(key.name, key.slot) ?? keys.find(policy, key.name, now)?.slot;
     if (slot === undefined) return undefined;
     key.slot = slot;
     key.name = table.keys[slot] as string;
@@ -66,7 +66,8 @@ export function countingStore(options: InMemoryOptions = {}) {
     return keys.tableOf(policy).stateOf(key.slot, now);
   }
 
-  function findOrUnused(policy: Policy, key: KeySlot, now = memory.now()): State {
+  function findOrUnused(policy: Policy, key: KeySlot): State {
+    const now = memory.now();
     return find(policy, key, now) ?? unused(now);
   }
 
