@@ -1,10 +1,9 @@
 // The id of a limit. Counts, overrides and edits find their limit by it, and never by a position.
 
+import { formatPeriod } from "../options/duration.ts";
 import { parseRate } from "../options/rate.ts";
 import type { Limit } from "./algorithms.ts";
 import type { LimitBase } from "./limit-base.ts";
-
-const UNITS_MS = Object.entries({ d: 86_400_000, h: 3_600_000, m: 60_000, s: 1_000, ms: 1 });
 
 /** Returns the name of a limit, or else its unit and period, such as "/1m" or "tokens/month". No name has a slash. */
 export function limitIdOf(written: Limit, { windowUs }: LimitBase): string {
@@ -30,10 +29,4 @@ function periodOf(limit: Limit, windowUs: number): string {
     default:
       return formatPeriod(windowUs);
   }
-}
-
-/** Uses the largest unit that divides the period, so that "60s" and "1m" are equal. */
-export function formatPeriod(us: number): string {
-  const [unit, ms] = UNITS_MS.find(([, length]) => us % (1_000 * length) === 0)!;
-  return `${us / (1_000 * ms)}${unit}`;
 }

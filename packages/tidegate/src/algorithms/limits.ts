@@ -1,6 +1,6 @@
 // Checks limits, which are plain data, and computes the numbers that the algorithms need.
 
-import { optionError, validateWord } from "../options/options.ts";
+import { isRecord, optionError, validateWord } from "../options/options.ts";
 import { type FieldName, invalid, pathOf, within } from "../options/problem.ts";
 import { compileWith } from "./algorithm.ts";
 import { DEFINITIONS, definitionOf, type Limit } from "./algorithms.ts";
@@ -50,7 +50,7 @@ export function readLimitId(limit: Limit): string {
 }
 
 function compileLimit(limit: Limit): CompiledLimit[] {
-  if (typeof limit !== "object" || limit === null || Array.isArray(limit)) {
+  if (!isRecord(limit)) {
     const expected = 'a limit such as { algorithm: "token-bucket", capacity: 100, refill: "10/s" }';
     throw optionError([], expected, limit);
   }

@@ -1,7 +1,7 @@
 // How a stored state names its limits. Lua twin: lua/rules.lua.
 
+import { formatPeriod } from "../options/duration.ts";
 import { type CompiledLimit, isBucket } from "./dispatch.ts";
-import { formatPeriod } from "./limit-id.ts";
 
 /** Returns the id of a limit without its unit, which is in the name of the state. */
 export function storedIdOf({ id }: CompiledLimit): string {

@@ -1,5 +1,6 @@
 // Describes algorithms and limits in words. Each algorithm has its sentences, and this file formats their numbers.
 
+import { formatPeriod } from "../options/duration.ts";
 import type { Rate } from "../options/rate.ts";
 import {
   type Algorithm,
@@ -60,7 +61,7 @@ function describeOne({ algorithm: name, ...written }: Limit): string {
 
 function formatValue(kind: OptionRule["kind"], value: unknown): string {
   if (kind === "rate") return formatRate(value as Rate);
-  if (kind === "duration") return formatLength(value as number);
+  if (kind === "duration") return formatPeriod(value as number);
   return kind === "integer" ? formatNumber(value as number) : String(value);
 }
 
@@ -83,12 +84,5 @@ function formatRate({ units, periodUs }: Rate): string {
     const count = (units * microseconds) / periodUs;
     if (count >= 1 && Number.isInteger(count)) return `${formatNumber(count)}/${unit}`;
   }
-  return `${formatNumber(units)}/${formatLength(periodUs)}`;
-}
-
-/** Formats a duration of whole milliseconds in the largest unit that needs no fraction: "15m". */
-function formatLength(microseconds: number): string {
-  const found = UNITS_US.findLast(([, length]) => microseconds % length === 0);
-  const [unit, length] = found ?? ["ms", 1_000];
-  return `${microseconds / length}${unit}`;
+  return `${formatNumber(units)}/${formatPeriod(periodUs)}`;
 }

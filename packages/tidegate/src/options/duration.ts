@@ -176,3 +176,11 @@ export function readNumber(text: string): DecimalNumber | undefined {
     decimals: point < 0 ? 0 : text.length - point - 1,
   };
 }
+
+const FORMATTED_UNITS = Object.entries({ d: 86_400_000, h: 3_600_000, m: 60_000, s: 1_000, ms: 1 });
+
+/** Uses the largest unit that divides the period: "1m" for 60 s. The stored ids of limits depend on this format. */
+export function formatPeriod(us: number): string {
+  const [unit, ms] = FORMATTED_UNITS.find(([, length]) => us % (1_000 * length) === 0)!;
+  return `${us / (1_000 * ms)}${unit}`;
+}

@@ -101,12 +101,15 @@ export function joinWords(words: readonly string[]): string {
   return words.length < 2 ? words.join() : `${words.slice(0, -1).join(", ")} or ${words.at(-1)}`;
 }
 
-/** Throws if `port` is set and has no function `method`. */
+/** Throws unless `port` is an object with the function `method`. */
 export function validatePort(field: FieldName, port: unknown, method: string): void {
-  if (port === undefined) return;
-  const found = typeof port === "object" && port !== null && method in port;
-  if (found && typeof (port as Record<string, unknown>)[method] === "function") return;
+  if (isRecord(port) && typeof port[method] === "function") return;
   throw optionError(field, `an object with ${method}()`, port);
+}
+
+/** Whether a value is an object, and neither null nor an array. */
+export function isRecord(value: unknown): value is Record<string, unknown> {
+  return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
 /**
@@ -120,7 +123,7 @@ export function validateOptions(
 ): void {
   // Messages do not offer the option `internal`.
   const known = names.filter((name) => name !== "internal");
-  if (typeof options !== "object" || options === null || Array.isArray(options)) {
+  if (!isRecord(options)) {
     throw optionError(where, `an object with ${known.join(", ")}`, options);
   }
   const key = Object.keys(options).find((name) => !names.includes(name));

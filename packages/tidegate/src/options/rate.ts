@@ -3,6 +3,7 @@
 
 import {
   type DecimalNumber,
+  formatPeriod,
   MAX_DURATION_MS,
   MAX_TEXT_LENGTH,
   readDuration,
@@ -79,14 +80,6 @@ function periodIn(rest: string): { text: string; named: boolean } | undefined {
   return short === null ? undefined : { text: short[1]!.toLowerCase(), named: true };
 }
 
-const PERIODS: readonly (readonly [string, bigint])[] = [
-  ["d", 86_400_000n],
-  ["h", 3_600_000n],
-  ["m", 60_000n],
-  ["s", 1_000n],
-  ["ms", 1n],
-];
-
 /** Returns a hint with the same rate in whole units; "" if there is none. */
 function suggestion({ digits, decimals }: DecimalNumber, milliseconds: number): string {
   const scale = 10n ** BigInt(decimals);
@@ -94,8 +87,9 @@ function suggestion({ digits, decimals }: DecimalNumber, milliseconds: number): 
   const units = digits / common;
   const periodMs = (scale / common) * BigInt(milliseconds);
   if (units > MAX_UNITS || periodMs > MAX_DURATION_MS) return "";
-  const [unit, unitMs] = PERIODS.find(([, length]) => periodMs % length === 0n)!;
-  return `: write "${units}/${periodMs === unitMs ? "" : periodMs / unitMs}${unit}"`;
+  // "10/s" instead of "10/1s".
+  const period = formatPeriod(1_000 * Number(periodMs)).replace(/^1(?=\D)/, "");
+  return `: write "${units}/${period}"`;
 }
 
 function greatestCommonDivisor(a: bigint, b: bigint): bigint {

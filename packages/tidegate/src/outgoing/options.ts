@@ -1,7 +1,7 @@
 // The options of limitFetch.
 
 import type { Cost, Limiter } from "../limiter.ts";
-import { type ByRequest, requireFunction } from "../middleware/core/options.ts";
+import { type ByRequest, validateFunction } from "../middleware/core/options.ts";
 import { optionError, validateNumber, validateOptions, validatePort } from "../options/options.ts";
 import type { Warning } from "../runtime/warnings.ts";
 import type { AnyFetch } from "./fetch-arguments.ts";
@@ -62,6 +62,5 @@ export function validateFetchOptions(options: LimitFetchOptions): void {
     limiter.describe(policy!, policy === undefined ? "any" : undefined);
   validateNumber("retries", retries, { min: 0, max: 10, whole: true });
   validateNumber("deniedStatus", deniedStatus, { min: 400, max: 599, whole: true });
-  for (const name of FUNCTIONS)
-    if (options[name] !== undefined) requireFunction(name, options[name]);
+  for (const name of FUNCTIONS) validateFunction(name, options[name]);
 }

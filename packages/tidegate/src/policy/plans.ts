@@ -4,7 +4,7 @@ import type { Limit } from "../algorithms/algorithms.ts";
 import type { CompiledLimit } from "../algorithms/dispatch.ts";
 import { compileLimits } from "../algorithms/limits.ts";
 import { type ErrorCode, TidegateError } from "../errors.ts";
-import { didYouMean, joinWords, optionError, validateName } from "../options/options.ts";
+import { didYouMean, isRecord, joinWords, optionError, validateName } from "../options/options.ts";
 import { type FieldName, invalid, pathOf, show } from "../options/problem.ts";
 import { createLimitSet, type LimitSet } from "./limit-set.ts";
 import { memoize } from "./memoize.ts";
@@ -24,7 +24,7 @@ const MAX_LIST_LENGTH = 2_000;
 export function createPlans(standard: LimitSet, plans: PolicyOptions["plans"] = {}): Plans {
   const { name } = standard.base;
   const path = ["policies", name, "plans"];
-  if (typeof plans !== "object" || plans === null || Array.isArray(plans))
+  if (!isRecord(plans))
     throw optionError(path, "an object with a list of limits for each plan", plans);
   return new Map(
     Object.entries(plans).map(([plan, written]) => {

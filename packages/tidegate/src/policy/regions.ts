@@ -1,6 +1,6 @@
 // Regions that split the limits of a policy by fixed weights.
 
-import { optionError, positiveInteger } from "../options/options.ts";
+import { isRecord, optionError, positiveInteger } from "../options/options.ts";
 import { show } from "../options/problem.ts";
 import type { PolicyBase } from "./policy-options.ts";
 import { partOfLimit } from "./share.ts";
@@ -15,7 +15,7 @@ export function inRegion(base: PolicyBase, region: string): PolicyBase {
   const { regions } = base.settings;
   if (regions === undefined) return base;
   const field = ["policies", base.name, "regions"];
-  if (typeof regions !== "object" || regions === null || Array.isArray(regions)) {
+  if (!isRecord(regions)) {
     throw optionError(field, "an object with a weight for each region", regions);
   }
   let whole = 0;

@@ -153,7 +153,7 @@ export function validatePolicy({ limiter, plan, limits }: AnyOptions<never>, pol
   });
 }
 
-function validateFunction(field: FieldName, value: unknown): void {
+export function validateFunction(field: FieldName, value: unknown): void {
   if (value !== undefined) requireFunction(field, value);
 }
 

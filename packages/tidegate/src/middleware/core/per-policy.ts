@@ -1,6 +1,7 @@
 // The options that belong to one policy. In a list they must name it, or the limits of a customer would also replace
 // those of an IP address.
 
+import { isRecord } from "../../options/options.ts";
 import { invalid } from "../../options/problem.ts";
 
 export const PER_POLICY = ["key", "cost", "plan", "limits", "refundWhen"] as const;
@@ -15,7 +16,7 @@ export type ByPolicy<Value, Request, Name extends string = string> =
 
 /** Whether an option is an object by policy. A cost by unit has numbers, and limits are an array. */
 export function isTable(option: unknown): option is Record<string, unknown> {
-  if (typeof option !== "object" || option === null || Array.isArray(option)) return false;
+  if (!isRecord(option)) return false;
   return !Object.values(option).some((value) => typeof value === "number");
 }
 

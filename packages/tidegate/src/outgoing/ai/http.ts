@@ -1,6 +1,6 @@
 // The adapters that see HTTP: a fetch, and a middleware for Anthropic's client.
 
-import { requireFunction } from "../../middleware/core/options.ts";
+import { validateFunction } from "../../middleware/core/options.ts";
 import { validateWord } from "../../options/options.ts";
 import { type AnyFetch, copyFetchArguments, mergeFetchArguments } from "../fetch-arguments.ts";
 import { isWebStream, withBody } from "../watch.ts";
@@ -47,7 +47,7 @@ export function limitModelFetch<Name extends string>(
   options: ModelFetchOptions<Name>,
 ): typeof fetch {
   const exchange = createExchange("limitModelFetch", options, ["fetch"]);
-  if (options.fetch !== undefined) requireFunction("fetch", options.fetch);
+  validateFunction("fetch", options.fetch);
   const send = (options.fetch ?? fetch) as typeof fetch;
   return async (...given) => {
     const [input, init] = copyFetchArguments(...given);

@@ -1,7 +1,7 @@
 // The options of all three adapters.
 
 import type { KeyRequest, Limiter, PolicyDescription } from "../../limiter.ts";
-import { type ByRequest, requireFunction } from "../../middleware/core/options.ts";
+import { type ByRequest, validateFunction } from "../../middleware/core/options.ts";
 import {
   didYouMean,
   joinWords,
@@ -131,7 +131,7 @@ export function validateBudget(
   if (given.length === 0) throw optionError("budgets", "a policy with a key, or a list", budgets);
   for (const budget of given) if (typeof budget !== "function") describeBudget(limiter, budget);
   for (const [name, value] of Object.entries(options))
-    if (value !== undefined && FUNCTIONS.includes(name)) requireFunction(name, value);
+    if (FUNCTIONS.includes(name)) validateFunction(name, value);
   if (Object(prices) !== prices)
     throw optionError("prices", "an object by model, or a function", prices);
   for (const [model, price] of Object.entries(prices)) validatePrice(model, price);
