@@ -41,7 +41,6 @@ export interface ScriptCallsOptions {
   readonly script: Script;
   readonly clock: Clock;
   readonly listeners: Listeners;
-  readonly warn: (warning: Warning) => void;
   readonly data: DataWatch | undefined;
   /** Called after the first answer, with a key of its server. */
   readonly afterFirst: (key: string) => void;
@@ -56,7 +55,6 @@ export class ScriptCalls {
   readonly #script: Script;
   readonly #clock: Clock;
   readonly #listeners: Listeners;
-  readonly #warn: ScriptCallsOptions["warn"];
   readonly #data: DataWatch | undefined;
   /** Number of calls that have carried the script's text, and by server the number of the last one. */
   #loads = 0;
@@ -64,12 +62,11 @@ export class ScriptCalls {
   #afterFirst: ScriptCallsOptions["afterFirst"] | undefined;
   #hasSkipped = false;
 
-  constructor({ commands, script, clock, listeners, warn, data, afterFirst }: ScriptCallsOptions) {
+  constructor({ commands, script, clock, listeners, data, afterFirst }: ScriptCallsOptions) {
     this.#commands = commands;
     this.#script = script;
     this.#clock = clock;
     this.#listeners = listeners;
-    this.#warn = warn;
     this.#data = data;
     this.#afterFirst = afterFirst;
   }
@@ -99,7 +96,7 @@ export class ScriptCalls {
     if (!Number.isSafeInteger(reply[0])) throw new Error("the script returned no time");
     this.#aheadUs = reply[0]! - call.askedAt;
     if (reply[reply.length - 1] !== "!?") return reply;
-    if (!this.#hasSkipped) this.#warn(SKIPPED);
+    if (!this.#hasSkipped) this.#listeners.warn(SKIPPED);
     this.#hasSkipped = true;
     return reply.slice(0, -1);
   }

@@ -4,12 +4,10 @@
 // Example: a bucket of 100 refills at 2,000/s, and a peer reports the 190 units of its last 100 ms. Charged in full,
 // they would leave a debt of 90. But the bucket here has lost 200 units of refill in that time, so it stays full.
 
-import { consumed } from "../../../algorithms/dispatch.ts";
-import { stateOfLimit } from "../../../algorithms/state.ts";
 import type { Policy } from "../../../policy/policy.ts";
 import { groupOf, type NodeContext } from "../counts/node-context.ts";
 import type { Register } from "../counts/register.ts";
-import { isWindow } from "../counts/remote-units.ts";
+import { isWindow, usedOfLimit } from "../counts/remote-units.ts";
 
 /**
  * Lowers the `units` of each bucket by those that it would have regained, had they been counted in time.
@@ -35,7 +33,7 @@ export function payFromOverflow(
     const perUs = limit.limit / limit.windowUs;
     if (isWindow(limit) || (perUs * lagUs < 1 && !isAfterGap)) continue;
     const state = store.stateOf(policy, key);
-    const used = state ? consumed(limit, stateOfLimit(policy.limits, state, index)) : 0;
+    const used = usedOfLimit(policy, state, index);
     const late = units[index]!;
     if (isAfterGap) {
       // Assume that the whole refill of a partition overflowed, but go at least to the writer's level. At the first
