@@ -3,7 +3,7 @@
 
 import type { Limiter } from "../limiter.ts";
 import { sharedSymbol } from "../platform/shared-by-copies.ts";
-import { compilePolicy } from "../policy/coordination-rules.ts";
+import type { compilePolicy } from "../policy/compile-policy.ts";
 import type { StoreLink } from "../ports/shared-store.ts";
 import type { CircuitChange, InternalTelemetry } from "../ports/telemetry.ts";
 import type { CallContext } from "./call-context.ts";
@@ -24,10 +24,6 @@ export interface Joinable {
     readonly clock: { readonly offsetMs: number };
     close(): Promise<void>;
   };
-}
-
-export function createJoinable(parts: Omit<Joinable, "compilePolicy">): Joinable {
-  return { ...parts, compilePolicy };
 }
 
 export function joinableOf(limiter: Limiter): Joinable | undefined {

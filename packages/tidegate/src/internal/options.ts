@@ -64,8 +64,7 @@ export {
   validateProxyRange,
 } from "../options/trusted-proxies.ts";
 export { groupBy } from "../platform/es2024.ts";
-export type { CompiledPolicy } from "../policy/compile-policy.ts";
-export { compilePolicy, readPolicy } from "../policy/coordination-rules.ts";
+export { type CompiledPolicy, compilePolicy, readPolicy } from "../policy/compile-policy.ts";
 export { countedKey, ownCopy } from "../policy/counted-key.ts";
 export {
   followId,
