@@ -230,6 +230,7 @@ class Run {
       ...measured,
       lostUnits,
       movedShares,
+      leases: stores.flatMap(({ leases }) => leases),
       returns: stores.flatMap(({ returns }) => returns),
     };
     return {

@@ -7,7 +7,7 @@ import { formatUnits } from "../reports/counts.ts";
 import type { CheckResult } from "../reports/report.ts";
 import { listFailovers } from "../scenario/faults.ts";
 import type { DecidedRequest } from "../world/simulated-node.ts";
-import type { LeaseReturn } from "../world/simulated-store.ts";
+import type { GrantedLease, LeaseReturn } from "../world/simulated-store.ts";
 import { sum } from "../world/sums.ts";
 import { GossipBound } from "./gossip-bound.ts";
 import { type Allowed, accountOf, judge, roundedUp } from "./judge.ts";
@@ -23,6 +23,7 @@ export interface Totals {
   readonly lostUnits: ReadonlyMap<string, number>;
   /** See SimulatedStore. */
   readonly movedShares?: number;
+  readonly leases?: readonly GrantedLease[];
   readonly returns?: readonly LeaseReturn[];
 }
 
@@ -42,6 +43,7 @@ export class BoundCheck {
   /** Time of the first request of each part. */
   readonly #sinceUs = new Map<string, number>();
   #degradedUnits = 0;
+  #hasSeveralParts = false;
 
   constructor(subject: Subject) {
     const { scenario, startUs } = subject;
@@ -80,13 +82,14 @@ export class BoundCheck {
     const isDegraded = decision.source === "fail-open" || decision.source === "fallback";
     if (isDegraded) this.#degradedUnits += request.units;
     if (decision.source === "fail-open") return;
+    this.#hasSeveralParts ||= parts.length > 1;
     for (const part of parts)
       (isDegraded ? this.#fallbacks : this.allowed).push({ ...part, ...allowed });
   }
 
   verdict(totals: Totals): CheckResult {
     this.allowed.sort((one, other) => one.atUs - other.atUs);
-    const fallback = this.#fallback();
+    const fallback = this.#fallback(totals);
     if (!fallback.held) return fallback;
     switch (this.#subject.configuration.coordination) {
       case "local":
@@ -130,8 +133,12 @@ export class BoundCheck {
     });
   }
 
-  /** Without the store, each node keeps the whole limit, or its share. A cost above the share comes on top. */
-  #fallback(): CheckResult {
+  /**
+   * Without the store, each node keeps the whole limit, or its share. A cost above the share comes on top. So do the
+   * node's leases if a request has several parts, because the fallback counts only those that no lease covers.
+   */
+  #fallback({ leases = [] }: Totals): CheckResult {
+    const leasesByPart = Map.groupBy(this.#hasSeveralParts ? leases : [], nameOfPart);
     const subject = this.#subject;
     const isShare = subject.configuration.policy.onStoreFailure === "share";
     return judge(subject, {
@@ -141,8 +148,10 @@ export class BoundCheck {
         const nodes = isShare ? countSharing(subject, node).min : 1;
         const limit = partOfLimit(limitInRegion(subject, whole, node), 1, nodes);
         const largest = requests.reduce((max, { cost }) => Math.max(max, cost), 0);
+        const leasesOfPart = leasesByPart.get(nameOfPart(requests[0]!)) ?? [];
+        const leased = sum(leasesOfPart.map((lease) => (lease.node === node ? lease.cost : 0)));
         return findExcess(limit, requests, {
-          beyond: isShare && largest > limit.limit ? largest : 0,
+          beyond: leased + (isShare && largest > limit.limit ? largest : 0),
         });
       },
       scope: `${isShare ? "in the share of" : "on"} a node without the store`,

@@ -41,9 +41,13 @@ interface StoreStandby {
   readonly lostUnits: Map<string, number>;
 }
 
-/** Unused units of a lease: when the store debited them, and when their node sent them back. */
-export interface LeaseReturn extends Part {
+/** The units that the store has leased to a node. */
+export interface GrantedLease extends Part {
   readonly node: number;
+}
+
+/** Unused units of a lease: when the store debited them, and when their node sent them back. */
+export interface LeaseReturn extends GrantedLease {
   readonly takenUs: number;
   readonly sentUs: number;
 }
@@ -57,6 +61,7 @@ export class SimulatedStore {
   /** By part, units that the store had debited and that failovers lost. */
   readonly lostUnits = new Map<string, number>();
   readonly returns: LeaseReturn[] = [];
+  readonly leases: GrantedLease[] = [];
   /** Adds 1/N for each node that joins or leaves N nodes, after the start. */
   movedShares = 0;
   readonly #members = new Map<string, number>();
@@ -205,6 +210,8 @@ export function connect(
       return connection.callScript(() => {
         const run = ({ memory }: SimulatedStoreState) => memory.run(command);
         const outcome = store.do(run, (value) => takenBy(command, value));
+        if (command.kind === "lease")
+          store.leases.push({ ...command.part, node, cost: outcome.lease!.units });
         const decisions = outcome.decisions.map((decision) => fromStore(decision!));
         return { ...outcome, decision: fromStore(outcome.decision), decisions };
       });
