@@ -57,6 +57,15 @@ export class ModelKey {
     return true;
   }
 
+  /** A bucket keeps its count if its rate changes, so a fast one also refills a slow one of the same name. */
+  refill(limit: ModelLimit, nowMs: number): void {
+    if (limit.endOf(nowMs) > nowMs) return;
+    for (const charge of this.charges) {
+      const { name, isWindow, isPermit } = charge.limit;
+      if (name === limit.name && !isWindow && !isPermit) charge.units = 0;
+    }
+  }
+
   /** Returns the units of a limit that open reservations hold. */
   held(limit: ModelLimit, nowMs: number): number {
     const live = this.#live(limit, nowMs);

@@ -70,8 +70,10 @@ export class Model {
         const { plan, limits } = requests[0]!;
         key.requested.set(choiceOf({ plan, limits }), limits ? { limits } : { plan });
         const inForce = limitsOf(policy, requests[0]!, this.#now());
-        for (const limit of inForce.limits)
+        for (const limit of inForce.limits) {
+          key.refill(limit, this.#now());
           if (key.dropOverflow(limit, this.#now())) this.isExact = false;
+        }
         return { requests, policy, key, ...inForce };
       },
     );

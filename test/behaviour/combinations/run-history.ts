@@ -48,9 +48,10 @@ export async function findFault(replay: string, kind: WorldKind, seed: number) {
 /** Returns the steps up to a fault, and the fault; undefined if there is none. */
 async function runHistory(history: History, kind: WorldKind, seed: number) {
   const lines = [JSON.stringify(history.policies)];
-  const run = async (steps: readonly Step[]) => {
+  const run = async (steps: readonly Step[], skipped = new Set<Step>()) => {
     const world = await kind.open(history.policies, seed);
     const runner = new Runner(world, kind, history, lines);
+    runner.skipped = skipped;
     try {
       for (const step of steps) await runner.run(step);
       return runner;
@@ -59,12 +60,15 @@ async function runHistory(history: History, kind: WorldKind, seed: number) {
     }
   };
   try {
-    const { answers, isExact } = await run(history.steps);
+    const { answers, isExact, skipped } = await run(history.steps);
     // An exact model notices a peek that writes. Otherwise, the same history without its peeks does.
     // With gossip, a peek draws the node's share for the round, which changes no count.
     if (isExact || kind.coordination === "gossip" || kind.isRandom) return undefined;
     lines.push("Again, without the peeks:");
-    const unseen = await run(history.steps.filter((step) => !isPeek(step)));
+    const unseen = await run(
+      history.steps.filter((step) => !isPeek(step)),
+      skipped,
+    );
     const at = answers.findIndex((answer, index) => answer !== unseen.answers[index]);
     assert.ok(at < 0, `a peek changed an answer from ${unseen.answers[at]} to ${answers[at]}`);
     return undefined;
@@ -79,6 +83,8 @@ const oneOrList = (requests: Request[]) => (requests.length === 1 ? requests[0]!
 class Runner {
   /** The decisions of all calls but peeks. */
   readonly answers: string[] = [];
+  /** The refunds that were left out. A peek can lower the model's bound, so a run without peeks must be told. */
+  skipped = new Set<Step>();
   readonly isExact: boolean;
   readonly #world: World;
   readonly #kind: WorldKind;
@@ -112,7 +118,7 @@ class Runner {
       this.#model.policies[step.policy] = step.options;
     } else if ("back" in step) await this.#useHeld(step);
     else if (isPeek(step)) return this.#peekWithoutWrite(step.kind, step.request);
-    else await this.#changeKey(step.kind, step.request);
+    else await this.#changeKey(step, step.request);
     const { coordination } = this.#kind;
     if (coordination === "gossip" || !["check", "reserve", "repeat"].includes(step.kind))
       await this.#world.pass(CALM_MS[coordination]);
@@ -290,7 +296,8 @@ class Runner {
     });
   }
 
-  async #changeKey(kind: string, request: Request): Promise<void> {
+  async #changeKey(step: Step, request: Request): Promise<void> {
+    const { kind } = step;
     const call = { requests: [request] };
     if (kind === "reset") {
       await this.#call(kind, call, (reset) => reset(request));
@@ -299,10 +306,10 @@ class Runner {
       await this.#call(kind, call, (block) => block(request, BLOCK_MS));
       this.#model.block(request, BLOCK_MS);
       // A refund of more than was taken would return the units of leases.
-    } else if (this.isExact || this.#model.hasUsed(request)) {
+    } else if (this.isExact || (this.#model.hasUsed(request) && !this.skipped.has(step))) {
       await this.#call("refund", call, (refund) => refund(request));
       this.#model.refund(request);
-    }
+    } else this.skipped.add(step);
   }
 }
 

@@ -61,16 +61,19 @@ function timeoutProblems(
   if (typeof timeout !== "number") return [];
   const problems: string[] = [];
   const isPaused = faults.some(({ fault }) => fault === "pause");
-  // From 25 reservations or 50 checks of a log in flight, a store counts as busy, and calls may wait for it.
-  const mayQueue = traffic.some(
-    ({ rate = 0, burst }) =>
-      (rate * timeout) / 1_000 >= 50 || (backend !== undefined && burst && burst.requests >= 25),
-  );
+  const { latencyMs: travelMs = 0.25, jitterMs = 0.1, loss = 0 } = network;
+  // A store counts as busy, and calls may wait for it, from 50 calls in flight, or 25 reservations or calls with two
+  // units. A settlement that gets lost stays in flight for a second.
+  const mayQueue = traffic.some(({ rate = 0, burst, cost }) => {
+    const lostSettlements = backend === undefined ? 0 : 2 * loss * rate;
+    const isHeavy = backend !== undefined || typeof cost === "object";
+    const inFlight = (rate * timeout) / 1_000 + lostSettlements;
+    return inFlight >= 50 || (isHeavy && burst !== undefined && burst.requests >= 25);
+  });
   if (!isPaused && latencyMs.max > (mayQueue ? MAX_QUEUE_MS : timeout)) {
     problems.push(`${name}: an answer took ${latencyMs.max} ms, with a timeout of ${timeout} ms`);
   }
   const isCalm = faults.every(({ fault }) => fault === "restart" || fault === "reload");
-  const { latencyMs: travelMs = 0.25, jitterMs = 0.1, loss = 0 } = network;
   // A check may wait for a store call in flight, and for two of its own.
   const isNear = nodes.regions === undefined && 8 * (travelMs + 10 * jitterMs) <= timeout;
   const isInTime = isCalm && isNear && loss === 0;
