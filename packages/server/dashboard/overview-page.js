@@ -46,7 +46,7 @@ export function OverviewPage() {
     <${ProblemNotice} problem=${problem} />
     <${Range} past=${past} />
     <${Facts} kind="figures tiles" of=${trafficFacts(past.traffic, past.isPartial)} />
-    <div class="split mirrored">
+    <div class="split level mirrored">
       <${TopKeys} title=${past.isLive ? "Limited now" : "Most denied"} unit="denials" tone="bad" keys=${mostDenied}
         total=${past.traffic.reduce((sum, { denied }) => sum + denied, 0)} isHashed=${past.isHashed} />
       <${Card} title="Requests" aside="${past.perStep} · drag to zoom">
