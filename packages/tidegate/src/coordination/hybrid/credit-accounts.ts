@@ -105,18 +105,18 @@ export class CreditAccounts {
   /** The timer keeps the process alive, so that a job pays before it ends. It does not wait for an outage to end. */
   #flushLater(account: CreditAccount): void {
     if (this.#isClosed) return;
-    const { timer } = this.#options;
+    const { store, timer } = this.#options;
     this.#unflushed.add(account);
     this.#cancelFlush ??= timer.after(FLUSH_MS, () => this.#flush(), {
-      ref: !this.#isUnreachable(account),
+      ref: !store.isUnreachable(account),
     });
   }
 
   #flush(): void {
-    const { clock } = this.#options;
+    const { store, clock } = this.#options;
     this.#cancelFlush = undefined;
     for (const account of this.#unflushed)
-      if (this.#isUnreachable(account)) this.#flushLater(account);
+      if (store.isUnreachable(account)) this.#flushLater(account);
       else void this.#pay(account, clock.steady());
   }
 
@@ -162,7 +162,7 @@ export class CreditAccounts {
   async #pay(account: CreditAccount, now: number): Promise<void> {
     const { store, clock } = this.#options;
     const { policy, key, terms } = account;
-    if (this.#isUnreachable(account)) return;
+    if (store.isUnreachable(account)) return;
     this.#unschedule(account);
     const cost = account.beginPayment(now);
     if (cost === 0) return;
@@ -173,10 +173,6 @@ export class CreditAccounts {
       // The circuit breaker reports the failure.
     }
     account.endPayment(cost, answer, clock.steady());
-  }
-
-  #isUnreachable({ policy, key }: CreditAccount): boolean {
-    return this.#options.store.circuitOf(policy, key).isUnreachable;
   }
 
   /** Pays all debts. */

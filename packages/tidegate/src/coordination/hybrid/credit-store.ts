@@ -115,7 +115,7 @@ export class CreditStore implements PolicyStore {
       const account = this.#accounts.open(part);
       const terms = this.#accounts.termsOf(part.policy);
       if (!account?.update(part.policy, terms, now, now - this.#startedAt)) continue;
-      const isDown = store.circuitOf(part.policy, part.key).isUnreachable;
+      const isDown = store.isUnreachable(part);
       const denial = account.denial(part.cost, now, isDown);
       if (denial !== undefined || (isCertain && !isDown && account.hasRoom(part.cost, now)))
         covered.push({ part, account, denial });
@@ -138,11 +138,7 @@ export class CreditStore implements PolicyStore {
     const { store, clock } = this.#options;
     const account = this.#accounts.find(part);
     if (account?.policy.identity !== part.policy.identity) return undefined;
-    return account.denial(
-      part.cost,
-      clock.steady(),
-      store.circuitOf(part.policy, part.key).isUnreachable,
-    );
+    return account.denial(part.cost, clock.steady(), store.isUnreachable(part));
   }
 
   takeNow(parts: readonly Part[]): Outcome | undefined {
@@ -193,20 +189,17 @@ export class CreditStore implements PolicyStore {
   }
 
   async #askStore(take: TakeCommand): Promise<Outcome> {
+    const { clock } = this.#options;
     const wantsCredit = !take.record && !take.permit;
     const paid = take.parts.map((part) => this.#accounts.payNow(part, { wantsCredit }));
     const [outcome] = await Promise.all([this.#leases.askStore(take), ...paid]);
     const isSpent = wantsCredit && outcome.decision.allowed;
-    this.#accounts.sweep(take.parts.length, this.#options.clock.steady());
+    this.#accounts.sweep(take.parts.length, clock.steady());
     const decisions = take.parts.map((part, index) => {
       const decision = outcome.decisions[index];
       const account = this.#hasCredit(part.policy) ? this.#accounts.open(part) : undefined;
       if (decision === undefined || account === undefined) return decision;
-      account.observe(
-        isSpent ? part : { ...part, cost: 0 },
-        decision,
-        this.#options.clock.steady(),
-      );
+      account.observe(isSpent ? part : { ...part, cost: 0 }, decision, clock.steady());
       // After a denied payment, this node denies the retry for longer than the store would.
       const denial = wantsCredit && !decision.allowed && this.#peekDenial(part);
       return denial ? this.#apply({ part, account, denial }) : decision;
@@ -235,7 +228,7 @@ export class CreditStore implements PolicyStore {
   }
 
   use(policy: Policy): void {
-    this.#leases.use(policy);
+    this.#options.store.use(policy);
     this.#hasCredit(policy);
   }
 
@@ -248,16 +241,17 @@ export class CreditStore implements PolicyStore {
   }
 
   ping(): void | Promise<void> {
-    return this.#leases.ping();
+    return this.#options.store.ping();
   }
 
   attach(telemetry: InternalTelemetry | undefined): void {
-    this.#leases.attach(telemetry);
+    this.#options.store.attach(telemetry);
   }
 
   async detach(telemetry: InternalTelemetry | undefined): Promise<void> {
     await this.#accounts.close();
-    await this.#leases.detach(telemetry);
+    await this.#leases.close();
+    await this.#options.store.detach(telemetry);
   }
 }
 

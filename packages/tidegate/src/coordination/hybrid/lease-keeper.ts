@@ -101,7 +101,8 @@ export class LeaseKeeper {
 
   /** Queues a request that no check waits for, unless the lease is backing off or the store is down. */
   renew(lease: Lease, now: number): void {
-    if (!lease.isRequested && !lease.isBackingOff(now) && !this.#isDown(lease)) this.#queue(lease);
+    if (!lease.isRequested && !lease.isBackingOff(now) && !this.#options.store.isUnreachable(lease))
+      this.#queue(lease);
   }
 
   /** Whether a key gets no spare units. They would hardly be used, and returning them takes a second call. */
@@ -134,7 +135,7 @@ export class LeaseKeeper {
   /** Returns the held units to the store, before any later call reaches it. */
   giveBack(lease: Lease, now: number): void {
     lease.held.setAside();
-    if (!lease.held.hasReturns(now) || this.#isDown(lease)) return;
+    if (!lease.held.hasReturns(now) || this.#options.store.isUnreachable(lease)) return;
     lease.isYielding = true;
     this.#queue(lease);
     this.#requests.flush();
@@ -176,7 +177,8 @@ export class LeaseKeeper {
     for (const lease of this.#leases.all()) {
       this.#leases.drop(lease);
       lease.held.setAside();
-      if (lease.held.hasReturns(now) && !this.#isDown(lease)) this.#queue(lease);
+      if (lease.held.hasReturns(now) && !this.#options.store.isUnreachable(lease))
+        this.#queue(lease);
       else lease.held.forfeit();
       this.#reportLost(lease, now);
     }
@@ -189,10 +191,6 @@ export class LeaseKeeper {
       this.#requests.flush();
       if (this.#inFlight.size > 0) await Promise.all(this.#inFlight.values());
     } while (this.#inFlight.size > 0 || this.#requests.size > 0);
-  }
-
-  #isDown({ policy, key }: Lease): boolean {
-    return this.#options.store.circuitOf(policy, key).isUnreachable;
   }
 
   /** Adds a lease to the next batch, unless it has an open request. */
@@ -260,7 +258,7 @@ export class LeaseKeeper {
     lease.isRequested = false;
     // The store may have received these units. They are never returned twice, so count them as expired.
     for (const { units } of request.ask.backs) this.#report(lease, "expired", units);
-    for (const check of lease.fail()) check.reject(error);
+    for (const check of lease.takeWaiting()) check.reject(error);
   }
 
   /** One timer serves all leases. It keeps the process alive only while units may have to go back. */
@@ -289,7 +287,7 @@ export class LeaseKeeper {
     if (isIdle || now >= lease.quietAt) lease.held.setAside();
     const needsStore = lease.held.hasReturns(now);
     this.#reportLost(lease, now);
-    if (needsStore && !this.#isDown(lease)) {
+    if (needsStore && !this.#options.store.isUnreachable(lease)) {
       // Only a check renews a lease. The demand of an idle key fades slowly, and would keep its units from others.
       lease.isYielding ||= !lease.isRequested;
       this.#queue(lease);

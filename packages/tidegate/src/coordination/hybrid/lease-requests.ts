@@ -1,8 +1,6 @@
 // Batches lease requests. Sends at once after a quiet time, else collects the keys of up to 5 ms in one batch.
 
-import type { Clock } from "../../ports/clock.ts";
-import type { Scheduler } from "../../ports/scheduler.ts";
-import type { Timer } from "../../ports/timer.ts";
+import type { Timing } from "../central/timeout.ts";
 import type { Lease } from "./lease.ts";
 import { shortestSpanUs } from "./lease-pace.ts";
 
@@ -13,12 +11,9 @@ const GAP_SHARE = 0.25;
 /** The same, as a share of the limits' shortest span. Batching turns steady requests into a burst, which must fit. */
 const GAP_OF_SPAN = 0.0125;
 
-export interface LeaseRequestsOptions {
+export interface LeaseRequestsOptions extends Timing {
   /** Sends a request for each lease, all in one tick of the event loop. */
   readonly send: (leases: readonly Lease[]) => void;
-  readonly clock: Clock;
-  readonly timer: Timer;
-  readonly scheduler: Scheduler;
 }
 
 export class LeaseRequests {
@@ -44,15 +39,12 @@ export class LeaseRequests {
    */
   add(lease: Lease, timeoutMs = Number.POSITIVE_INFINITY): void {
     this.#waiting.push(lease);
-    this.#flushFor(lease, timeoutMs);
+    this.hurry(lease, timeoutMs);
   }
 
   /** Sends the next batch early enough for a check with this timeout. */
-  hurry(lease: Lease, timeoutMs: number): void {
-    if (this.#waiting.length > 0) this.#flushFor(lease, timeoutMs);
-  }
-
-  #flushFor({ policy }: Lease, timeoutMs: number): void {
+  hurry({ policy }: Lease, timeoutMs: number): void {
+    if (this.#waiting.length === 0) return;
     const now = this.#options.clock.now();
     const age = now - this.#sentAt;
     const spanMs = shortestSpanUs(policy) / 1_000;

@@ -330,10 +330,7 @@ export class Lease {
   }
 
   #serve(isShort: boolean, now: number): void {
-    const checks = this.#waiting;
-    if (checks.length === 0) return;
-    this.#waiting = NO_CHECKS;
-    for (const check of checks) {
+    for (const check of this.takeWaiting()) {
       if (check.isOver) continue;
       const { cost } = check.request;
       if ("retry" in check) check.retry();
@@ -355,8 +352,8 @@ export class Lease {
     return unserved;
   }
 
-  /** Handles a failed request. Removes and returns all waiting checks. */
-  fail(): readonly LeaseWaiter[] {
+  /** Removes and returns all waiting checks. */
+  takeWaiting(): readonly LeaseWaiter[] {
     const checks = this.#waiting;
     this.#waiting = NO_CHECKS;
     return checks;

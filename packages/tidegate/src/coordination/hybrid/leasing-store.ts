@@ -5,8 +5,7 @@ import type { Decision } from "../../decisions/decision.ts";
 import { isNever, type Policy } from "../../policy/policy.ts";
 import type { Clock, SteadyClock } from "../../ports/clock.ts";
 import { isPlainTake, partsOf } from "../../ports/parts.ts";
-import type { Command, Outcome, Part, PolicyStore, TakeCommand } from "../../ports/store.ts";
-import type { InternalTelemetry } from "../../ports/telemetry.ts";
+import type { Command, Outcome, Part, TakeCommand } from "../../ports/store.ts";
 import type { GuardedStore } from "../central/guarded-store.ts";
 import type { Lease } from "./lease.ts";
 import { isSlow, LeaseKeeper, type LeaseKeeperOptions } from "./lease-keeper.ts";
@@ -29,7 +28,7 @@ export interface LeasingStoreOptions extends LeaseKeeperOptions {
  *
  * Calls that a lease cannot decide go to the GuardedStore below. docs/coordination.md describes the protocol.
  */
-export class LeasingStore implements PolicyStore {
+export class LeasingStore {
   readonly #store: GuardedStore;
   readonly #clock: Clock;
   readonly #keeper: LeaseKeeper;
@@ -52,10 +51,6 @@ export class LeasingStore implements PolicyStore {
         cost === 0 ? lease.peek(now) : this.#spend(lease, cost, now, demand),
       askStore: (parts) => this.askStore({ kind: "take", parts }),
     });
-  }
-
-  use(policy: Policy): void {
-    this.#store.use(policy);
   }
 
   decide(
@@ -139,18 +134,9 @@ export class LeasingStore implements PolicyStore {
     return isPlain && areLeasable(parts) ? [parts] : this.#store.split(parts);
   }
 
-  ping(): void | Promise<void> {
-    return this.#store.ping();
-  }
-
-  attach(telemetry: InternalTelemetry | undefined): void {
-    this.#store.attach(telemetry);
-  }
-
-  /** Returns all leases to the store first. */
-  async detach(telemetry: InternalTelemetry | undefined): Promise<void> {
-    await this.#keeper.close();
-    await this.#store.detach(telemetry);
+  /** Returns all leases to the store. */
+  close(): Promise<void> {
+    return this.#keeper.close();
   }
 
   /**
