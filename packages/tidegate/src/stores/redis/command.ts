@@ -178,10 +178,8 @@ function hashOf(text: string): string {
 }
 
 /** Whether a command is a lease request that returns no units. It has a short form. */
-export function isShortLease(command: Command | undefined): command is LeaseCommand {
-  return (
-    command?.kind === "lease" && !hasThresholds(command.part) && command.ask.backs.length === 0
-  );
+export function isShortLease(command: Command): command is LeaseCommand {
+  return command.kind === "lease" && !hasThresholds(command.part) && command.ask.backs.length === 0;
 }
 
 /** Returns a lease request as lua/leases.lua reads it. */

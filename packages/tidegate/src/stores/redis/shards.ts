@@ -116,15 +116,13 @@ export class Shards {
       const args = ["EVAL", NAME_SERVER, "2", key, `${prefix}:{ping}:server`];
       return this.#commands.send(key, args, CALL_TIMEOUT_MS);
     });
-    const results = await Promise.allSettled(calls);
-    const names = results.flatMap((result) =>
-      result.status === "fulfilled" ? [String(result.value)] : [],
-    );
-    const errors = results.flatMap((result) =>
-      result.status === "rejected" ? [result.reason] : [],
-    );
+    const names = new Set<string>();
+    const errors: unknown[] = [];
+    for (const result of await Promise.allSettled(calls))
+      if (result.status === "fulfilled") names.add(String(result.value));
+      else errors.push(result.reason);
     // CROSSSLOT comes through a proxy in front of a Cluster.
-    if (new Set(names).size > 1 || errors.some((error) => /^CROSSSLOT\b/.test(messageOf(error))))
+    if (names.size > 1 || errors.some((error) => /^CROSSSLOT\b/.test(messageOf(error))))
       return true;
     if (errors.length > 0) throw storeUnavailable(errors[0], this.#commands.cluster);
     return false;
