@@ -211,16 +211,15 @@ class Run {
     for (const [index, name] of MESSAGE_COUNTS.entries())
       messagesInTraffic[name] += skippedMessages[index]!;
     await this.#time.runUntil(this.#startUs + durationUs + REST_US);
-    const unansweredRequests = this.#nodes.reduce((sum, { pending }) => sum + pending, 0);
+    const unansweredRequests = sum(this.#nodes.map(({ pending }) => pending));
     const stores = [...this.#stores.values()];
-    const storeCalls = stores.reduce((sum, { calls }) => sum + calls, skippedCalls!);
-    const keyUpdates = stores.reduce((sum, store) => sum + store.keyUpdates, 0);
+    const storeCalls = skippedCalls! + sum(stores.map(({ calls }) => calls));
+    const keyUpdates = sum(stores.map((store) => store.keyUpdates));
     // After churn, the last counts must reach all nodes.
     const restUs = REST_US + (churnUs > 0 ? joiningUs(this.#configuration) : 0);
     await this.#time.runUntil(
       this.#startUs + durationUs + Math.max(this.#checkers?.idleUs ?? 0, restUs),
     );
-    const { name, coordination } = this.#configuration;
     const measured = this.#meter.measured();
     const lostUnits = new Map<string, number>();
     for (const [key, units] of stores.flatMap((store) => [...store.lostUnits]))
@@ -234,8 +233,6 @@ class Run {
       returns: stores.flatMap(({ returns }) => returns),
     };
     return {
-      name,
-      coordination,
       ...measured,
       unansweredRequests,
       storeCalls,

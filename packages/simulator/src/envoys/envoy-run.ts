@@ -72,7 +72,7 @@ export class EnvoyRun {
   async report(): Promise<ConfigurationReport> {
     const { scenario, configuration, startUs } = this.#subject;
     const { seed, durationUs, nodes } = scenario;
-    const { name, coordination, envoys, traffic } = configuration;
+    const { envoys, traffic } = configuration;
     const time = this.#time;
     const meter = new Meter(this.#subject, time);
     const draw = createWeighted(envoys!.weights, createSeededRandom(seed, 6));
@@ -91,13 +91,9 @@ export class EnvoyRun {
     }
     await time.runUntil(startUs + durationUs);
     return {
-      name,
-      coordination,
       ...meter.measured(),
-      unansweredRequests: 0,
       storeCalls: this.#store.calls,
       keyUpdates: this.#store.keyUpdates,
-      messages: { sent: 0, sentBytes: 0, arrived: 0, arrivedBytes: 0 },
       messagesPerEnvoySecond: this.#messages / this.#envoys.length / (durationUs / 1e6),
       verdicts: [this.#verdict()],
     };

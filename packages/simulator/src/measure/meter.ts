@@ -2,12 +2,7 @@
 
 import type { Decision, Source } from "tidegate";
 import { describeLimits } from "../reports/counts.ts";
-import type {
-  ConfigurationReport,
-  StreamReport,
-  Timeline,
-  WorstSecond,
-} from "../reports/report.ts";
+import type { ConfigurationReport, StreamReport, WorstSecond } from "../reports/report.ts";
 import { addTo, sum } from "../world/sums.ts";
 import type { SimulatedRequest } from "../world/traffic.ts";
 import type { VirtualTime } from "../world/virtual-time.ts";
@@ -35,13 +30,6 @@ interface KeyUnits {
   lastMs: number;
 }
 
-/** The part of the report that the meter fills in. */
-export type Measured = Omit<
-  ConfigurationReport,
-  | ("name" | "coordination" | "unansweredRequests" | "storeCalls" | "keyUpdates")
-  | ("messages" | "verdicts")
->;
-
 /** Units requested, allowed, and allowed by the ideal. */
 export type Units = Pick<StreamReport, "units" | "allowedUnits" | "idealUnits">;
 
@@ -63,7 +51,7 @@ export class Meter {
   readonly #latency = new LatencyHistogram();
   readonly #sources = new Map<Source, number>();
   readonly #traffic;
-  readonly #intervals: Series;
+  readonly #timeline;
   /** Units by the second in which their request has arrived. */
   readonly #seconds = { allowed: new Map<number, number>(), ideal: new Map<number, number>() };
   #steps = 0;
@@ -91,7 +79,15 @@ export class Meter {
       INTERVALS_MS.find(
         (length) => length >= minMs && durationUs / 1_000 / length <= MAX_INTERVALS,
       ) ?? HOUR_MS * Math.ceil(durationUs / 1_000 / HOUR_MS / MAX_INTERVALS);
-    this.#intervals = new Series(intervalMs, durationUs, traffic.length);
+    const zeros = () => new Array<number>(Math.ceil(durationUs / 1_000 / intervalMs)).fill(0);
+    this.#timeline = {
+      intervalMs,
+      units: zeros(),
+      allowedUnits: zeros(),
+      idealUnits: zeros(),
+      deniedRequests: zeros(),
+      streams: traffic.map(zeros),
+    };
     time.onEvent = () => this.#reportProgress();
   }
 
@@ -110,15 +106,21 @@ export class Meter {
     count.requests += 1;
     count.waiting += units;
     this.#traffic[stream]!.units += units;
-    this.#intervals.add("units", atUs, units);
+    this.#addToInterval(this.#timeline.units, atUs, units);
     this.#ideal(request);
   }
 
   #allowedByIdeal({ atUs, key, units, stream }: SimulatedRequest): void {
     this.#getOrCreateCount(key).ideal += units;
     this.#traffic[stream]!.idealUnits += units;
-    this.#intervals.add("idealUnits", atUs, units);
+    this.#addToInterval(this.#timeline.idealUnits, atUs, units);
     this.#addToSecond(this.#seconds.ideal, atUs, units);
+  }
+
+  /** Events after the end of the traffic count for the last interval. */
+  #addToInterval(counts: number[], atUs: number, count: number): void {
+    const interval = Math.floor(atUs / 1_000 / this.#timeline.intervalMs);
+    counts[Math.min(interval, counts.length - 1)]! += count;
   }
 
   #addToSecond(seconds: Map<number, number>, atUs: number, units: number): void {
@@ -139,8 +141,8 @@ export class Meter {
     if (allowed) {
       count.allowed += units;
       this.#traffic[stream]!.allowedUnits += units;
-      this.#intervals.add("allowedUnits", nowUs, units);
-      this.#intervals.add(stream, nowUs, units);
+      this.#addToInterval(this.#timeline.allowedUnits, nowUs, units);
+      this.#addToInterval(this.#timeline.streams[stream]!, nowUs, units);
       this.#addToSecond(this.#seconds.allowed, atUs, units);
       return;
     }
@@ -148,7 +150,7 @@ export class Meter {
     count.lastMs = atUs / 1_000;
     count.denials += 1;
     this.deniedKeys.add(key);
-    this.#intervals.add("deniedRequests", atUs, 1);
+    this.#addToInterval(this.#timeline.deniedRequests, atUs, 1);
     // Requests without an answer may still be allowed, so they do not add to the deficit.
     count.missed = Math.max(count.missed, count.ideal - count.allowed - count.waiting);
   }
@@ -173,11 +175,15 @@ export class Meter {
     return this.#getOrCreateCount(key).isWithin;
   }
 
-  measured(): Measured {
+  /** The meter counts no calls, messages or unanswered requests. A run that has some replaces those zeros. */
+  measured(): Omit<ConfigurationReport, "verdicts"> {
+    const { name, coordination, options } = this.#subject.configuration;
     const within = [...this.#keys.values()].filter(({ isWithin }) => isWithin);
     const { units, allowedUnits, idealUnits } = this.units();
     return {
-      limits: describeLimits(this.#subject.configuration.options),
+      name,
+      coordination,
+      limits: describeLimits(options),
       requests: this.#requests,
       keys: this.#keys.size,
       denied: this.#denied(),
@@ -202,11 +208,15 @@ export class Meter {
         [...this.#sources].sort(([one], [other]) => (one < other ? -1 : 1)),
       ),
       traffic: this.#traffic,
-      timeline: this.#intervals.timeline,
+      timeline: this.#timeline,
+      unansweredRequests: 0,
+      storeCalls: 0,
+      keyUpdates: 0,
+      messages: { sent: 0, sentBytes: 0, arrived: 0, arrivedBytes: 0 },
     };
   }
 
-  #denied(): Measured["denied"] {
+  #denied(): ConfigurationReport["denied"] {
     const denied = [...this.#keys]
       .filter(([, { denials }]) => denials > 0)
       .sort((a, b) => b[1].denials - a[1].denials);
@@ -242,34 +252,6 @@ export class Meter {
       this.#keys.set(key, count);
     }
     return count;
-  }
-}
-
-/** Units per interval. Events after the end of the traffic count for the last interval. */
-class Series {
-  readonly timeline;
-
-  constructor(intervalMs: number, durationUs: number, streams: number) {
-    const zeros = () => new Array<number>(Math.ceil(durationUs / 1_000 / intervalMs)).fill(0);
-    this.timeline = {
-      intervalMs,
-      units: zeros(),
-      allowedUnits: zeros(),
-      idealUnits: zeros(),
-      deniedRequests: zeros(),
-      streams: Array.from({ length: streams }, zeros),
-    };
-  }
-
-  /** @param name of a count, or the index of a stream. */
-  add(
-    name: Exclude<keyof Timeline, "intervalMs" | "streams"> | number,
-    atUs: number,
-    count: number,
-  ): void {
-    const { intervalMs, streams } = this.timeline;
-    const counts = typeof name === "number" ? streams[name]! : this.timeline[name];
-    counts[Math.min(Math.floor(atUs / 1_000 / intervalMs), counts.length - 1)]! += count;
   }
 }
 

@@ -15,21 +15,10 @@ export async function replayExactly(
   subject: Subject,
   requests: Iterable<ReplayedRequest>,
 ): Promise<{ report: ConfigurationReport; deniedKeys: Set<string> }> {
-  const { name, coordination } = subject.configuration;
   const time = new VirtualTime(subject.startUs);
   const meter = new Meter({ ...subject, isIdeal: true }, time);
   await play(subject, time, requests, (request) => meter.arrived(request));
-  const report = {
-    name,
-    coordination,
-    ...meter.measured(),
-    unansweredRequests: 0,
-    storeCalls: 0,
-    keyUpdates: 0,
-    messages: { sent: 0, sentBytes: 0, arrived: 0, arrivedBytes: 0 },
-    verdicts: [],
-  };
-  return { report, deniedKeys: meter.deniedKeys };
+  return { report: { ...meter.measured(), verdicts: [] }, deniedKeys: meter.deniedKeys };
 }
 
 /** Like `replayExactly`, without the time and memory for a whole report. */
