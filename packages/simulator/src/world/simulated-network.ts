@@ -93,8 +93,9 @@ export class SimulatedNetwork {
     const travelUs = Math.round(1_000 * (link.latencyMs + exponential(random, link.jitterMs)));
     const cut = this.cuts.get(node);
     const isCut = cut === "both" || cut === direction;
-    const isApart = !isNear && this.#dividesFromStore(node, direction);
-    return isLost || isCut || isApart ? undefined : travelUs;
+    const isApart =
+      direction === "questions" ? this.#divides(node, "store") : this.#divides("store", node);
+    return isLost || isCut || (isApart && !isNear) ? undefined : travelUs;
   }
 
   /** Registers the receiver for an address. Replaces the previous one. */
@@ -143,8 +144,7 @@ export class SimulatedNetwork {
       const lateMs = late * random.next();
       return Math.round(1_000 * (link.latencyMs + exponential(random, link.jitterMs) + lateMs));
     });
-    const isCut = this.#divides((partition) => [partition.sideOf[from], partition.sideOf[to]]);
-    if (isLost || isCut) return [];
+    if (isLost || this.#divides(from, to)) return [];
     return isTwice ? delays : delays.slice(1);
   }
 
@@ -153,21 +153,13 @@ export class SimulatedNetwork {
     return this.#regions[from] === this.#regions[to] ? this.options : betweenRegions;
   }
 
-  #dividesFromStore(node: number, direction: "questions" | "answers"): boolean {
-    return this.#divides(({ sideOf, storeSide }) => {
-      return direction === "questions" ? [sideOf[node], storeSide] : [storeSide, sideOf[node]];
-    });
-  }
-
-  #divides(
-    sidesIn: (
-      partition: NetworkPartition,
-    ) => readonly [from: number | undefined, to: number | undefined],
-  ): boolean {
-    for (const partition of this.partitions) {
-      const [from, to] = sidesIn(partition);
+  /** Whether a partition drops the messages from the sender to the receiver. */
+  #divides(sender: number | "store", receiver: number | "store"): boolean {
+    for (const { sideOf, storeSide, lost } of this.partitions) {
+      const from = sender === "store" ? storeSide : sideOf[sender];
+      const to = receiver === "store" ? storeSide : sideOf[receiver];
       if (from === undefined || to === undefined || from === to) continue;
-      if (partition.lost === "both" || (partition.lost === "forward") === from < to) return true;
+      if (lost === "both" || (lost === "forward") === from < to) return true;
     }
     return false;
   }

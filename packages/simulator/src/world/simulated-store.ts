@@ -68,14 +68,15 @@ export class SimulatedStore {
   #firstAnnouncedUs: number | undefined;
   /** Whether the store has the Lua scripts cached and accepts calls by hash. False once its server was replaced. */
   hasScripts = true;
+  /** "answers" in normal operation, else the kind of outage. */
+  state: Absence | "answers" = "answers";
   readonly time: VirtualTime;
   readonly network: SimulatedNetwork;
   readonly isNear: boolean;
   readonly #seed: number;
   /** A chain: the first replica follows the store, each other one the replica before it. */
   #replicas: StoreStandby[];
-  #state: SimulatedStoreState;
-  #absence: Absence | undefined;
+  #primary: SimulatedStoreState;
   #frozen: (() => void)[] = [];
 
   constructor({ time, network, seed, isNear, failovers }: SimulatedStoreOptions) {
@@ -84,23 +85,23 @@ export class SimulatedStore {
     this.isNear = isNear;
     this.#seed = seed;
     this.#replicas = failovers.map(({ keptUs }) => this.#createReplica(keptUs));
-    this.#state = new SimulatedStoreState(this.time, this.#seed);
+    this.#primary = new SimulatedStoreState(this.time, this.#seed);
   }
 
   /** Starts an outage. */
   leave(absence: Absence): void {
-    this.#absence = absence;
+    this.state = absence;
   }
 
   /** Ends the outage. */
   comeBack(as: Return): void {
-    this.#absence = undefined;
+    this.state = "answers";
     if (as === "empty") {
-      this.#state = new SimulatedStoreState(this.time, this.#seed);
+      this.#primary = new SimulatedStoreState(this.time, this.#seed);
       this.#replicas = this.#replicas.map(({ keptUs }) => this.#createReplica(keptUs));
     } else if (as === "replica") {
       const { state, lostUnits } = this.#replicas.shift()!;
-      this.#state = state;
+      this.#primary = state;
       for (const [key, units] of lostUnits) addTo(this.lostUnits, key, units);
     }
     if (as !== "whole") this.hasScripts = false;
@@ -115,7 +116,7 @@ export class SimulatedStore {
     operation: (state: SimulatedStoreState) => T,
     takenBy: (value: T) => readonly Part[] = () => [],
   ): T {
-    const value = operation(this.#state);
+    const value = operation(this.#primary);
     for (const { keptUs, state, lostUnits } of this.#replicas) {
       if (this.time.nowUs > keptUs) {
         for (const part of takenBy(value)) addTo(lostUnits, nameOfPart(part), part.cost);
@@ -145,11 +146,6 @@ export class SimulatedStore {
     return this.do(({ memory }) => memory.decide(policy, key, 0, false).remaining);
   }
 
-  /** "answers" in normal operation, else the kind of outage. */
-  get state(): Absence | "answers" {
-    return this.#absence ?? "answers";
-  }
-
   /** Queues a callback until the outage ends. */
   whenBack(callback: () => void): void {
     this.#frozen.push(callback);
@@ -165,7 +161,8 @@ interface StoreBatch {
   readonly atUs: number;
   /** Whether the batch calls a Lua script. */
   isScripted: boolean;
-  readonly operations: (() => void)[];
+  /** Each runs in the store, and returns a callback that delivers its result. */
+  readonly operations: (() => () => void)[];
   readonly refusals: (() => void)[];
 }
 
@@ -185,8 +182,6 @@ export function connect(
   run: (callback: () => void) => void,
 ): ConnectedStore {
   const connection = new SimulatedConnection(store, node, run);
-  const call = <T>(operation: (state: SimulatedStoreState) => T) =>
-    connection.call(() => store.do(operation));
   return {
     isServerless: false,
     isCluster: false,
@@ -217,7 +212,7 @@ export function connect(
       });
     },
     split: (parts) => [parts],
-    ping: () => call(() => {}),
+    ping: () => connection.call(() => {}),
     announce: (limiter, ttlMs, roster) =>
       connection.call(() => store.announce(limiter, ttlMs, roster)),
     attach() {},
@@ -238,10 +233,8 @@ class SimulatedConnection {
   readonly #node: number;
   readonly #run: (callback: () => void) => void;
   #message: StoreBatch | undefined;
-  /** Callbacks that deliver the results of the message in progress. */
-  #settlements: (() => void)[] = [];
-  #arrivesUs = 0;
-  #answeredUs = 0;
+  /** Arrival of the last message in each direction. */
+  readonly #arrivalUs = { questions: 0, answers: 0 };
 
   constructor(store: SimulatedStore, node: number, run: (callback: () => void) => void) {
     this.#store = store;
@@ -269,7 +262,7 @@ class SimulatedConnection {
     return new Promise((resolve, reject) => {
       message.operations.push(() => {
         const value = decide();
-        this.#settlements.push(() => resolve(value));
+        return () => resolve(value);
       });
       message.refusals.push(() => {
         reject(new TidegateError("STORE_UNAVAILABLE", "the simulated store gave no answer"));
@@ -280,20 +273,21 @@ class SimulatedConnection {
   #send(): StoreBatch {
     const { nowUs } = this.#store.time;
     const message: StoreBatch = { atUs: nowUs, isScripted: false, operations: [], refusals: [] };
-    this.#carry(message, () => this.#arrive(message));
+    this.#carry(message, "questions", () => this.#arrive(message));
     return message;
   }
 
-  #carry(message: StoreBatch, arrive: () => void): void {
-    const { time, network } = this.#store;
-    this.#store.calls += 1;
-    const travelUs = network.travelUs(this.#node, "questions", this.#store.isNear);
+  /** Carries a message over the network. It cannot overtake an earlier one. */
+  #carry(message: StoreBatch, direction: "questions" | "answers", arrive: () => void): void {
+    const { time, network, isNear } = this.#store;
+    if (direction === "questions") this.#store.calls += 1;
+    const travelUs = network.travelUs(this.#node, direction, isNear);
     if (travelUs === undefined) {
       this.#giveUp(message);
       return;
     }
-    this.#arrivesUs = Math.max(time.nowUs + travelUs, this.#arrivesUs);
-    time.at(this.#arrivesUs, arrive);
+    this.#arrivalUs[direction] = Math.max(time.nowUs + travelUs, this.#arrivalUs[direction]);
+    time.at(this.#arrivalUs[direction], arrive);
   }
 
   /** Sends a message again, with the full text of its scripts, because the store does not have them cached. */
@@ -302,7 +296,7 @@ class SimulatedConnection {
       if (this.#store.state === "answers") this.#store.hasScripts = true;
       this.#arrive(message);
     };
-    this.#answer(message, [() => this.#carry(message, arrive)]);
+    this.#answer(message, [() => this.#carry(message, "questions", arrive)]);
   }
 
   #arrive(message: StoreBatch): void {
@@ -315,25 +309,17 @@ class SimulatedConnection {
   }
 
   #execute(message: StoreBatch): void {
-    this.#settlements = [];
-    runAll(message.operations);
-    this.#answer(message, this.#settlements);
+    const answers = message.operations.map((operation) => operation());
+    this.#answer(message, answers);
   }
 
   #answer(message: StoreBatch, answers: readonly (() => void)[]): void {
-    const { time, network } = this.#store;
-    const travelUs = network.travelUs(this.#node, "answers", this.#store.isNear);
-    if (travelUs === undefined) {
-      this.#giveUp(message);
-      return;
-    }
-    const executedUs = time.nowUs;
+    const executedUs = this.#store.time.nowUs;
     const deliver = () => {
       this.executedUs = executedUs;
       runAll(answers);
     };
-    this.#answeredUs = Math.max(executedUs + travelUs, this.#answeredUs);
-    time.at(this.#answeredUs, () => this.#run(deliver));
+    this.#carry(message, "answers", () => this.#run(deliver));
   }
 
   #giveUp({ atUs, refusals }: StoreBatch): void {
