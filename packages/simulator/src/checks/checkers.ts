@@ -5,7 +5,6 @@ import type { Meter } from "../measure/meter.ts";
 import type { Subject } from "../measure/subject.ts";
 import { formatCount, formatUnits } from "../reports/counts.ts";
 import type { CheckResult } from "../reports/report.ts";
-import type { CheckedFault } from "../scenario/faults.ts";
 import { planOperator } from "../world/operator.ts";
 import type { DecidedRequest, SimulatedNode } from "../world/simulated-node.ts";
 import type { SimulatedRequest } from "../world/traffic.ts";
@@ -149,10 +148,9 @@ export class Checkers {
   /** Whether a node is neither down nor paused at the end of the traffic. */
   #isUp({ index }: SimulatedNode): boolean {
     const { faults, durationUs } = this.#subject.scenario;
-    return !faults.some((fault) => isDown(fault, index, durationUs));
+    const lasting = faults.filter(
+      ({ nodes, untilUs }) => nodes.includes(index) && untilUs > durationUs,
+    );
+    return !lasting.some(({ fault }) => fault === "crash" || fault === "pause");
   }
-}
-
-function isDown({ fault, nodes, untilUs }: CheckedFault, node: number, durationUs: number) {
-  return (fault === "crash" || fault === "pause") && nodes.includes(node) && untilUs > durationUs;
 }

@@ -61,8 +61,7 @@ export function drawChart(
       ([ms, text]) => `<text x="${x(ms)}" y="${height - 8}" text-anchor="middle">${text}</text>`,
     ),
     `<g clip-path="url(#${id})">`,
-    ...(report.isReplay ? [drawDenied(lines, x, y)] : []),
-    ...drawLines(lines, x, y),
+    ...drawLines(lines, x, y, report),
     drawBeyond(lines, highest, plot),
     ...drawFigures(lines, plot, report),
     "</g></svg>",
@@ -89,64 +88,49 @@ function linesOfTime(
   { intervalMs, units, allowedUnits, idealUnits, streams }: ConfigurationReport["timeline"],
   durationMs: number,
 ): ChartLines {
+  // The last interval may be shorter than the others.
+  const toRates = (counts: readonly number[]) =>
+    counts.map((count, at) => (count * 1_000) / Math.min(intervalMs, durationMs - at * intervalMs));
   return {
-    asked: ratesOf(units, intervalMs, durationMs),
-    allowed: ratesOf(allowedUnits, intervalMs, durationMs),
-    ideal: ratesOf(idealUnits, intervalMs, durationMs),
-    streams:
-      streams.length < 2 ? [] : streams.map((stream) => ratesOf(stream, intervalMs, durationMs)),
+    asked: toRates(units),
+    allowed: toRates(allowedUnits),
+    ideal: toRates(idealUnits),
+    streams: streams.length < 2 ? [] : streams.map(toRates),
     beginMs: (at) => Math.min(at * intervalMs, durationMs),
   };
-}
-
-/** Converts counts per interval to rates per second. The last interval may be shorter than the others. */
-function ratesOf(counts: readonly number[], intervalMs: number, durationMs: number): number[] {
-  return counts.map((count, at) => {
-    return (count * 1_000) / Math.min(intervalMs, durationMs - at * intervalMs);
-  });
 }
 
 function drawLines(
   { asked, allowed, ideal, streams, beginMs }: ChartLines,
   x: (ms: number) => number,
   y: (rate: number) => number,
+  { isReplay }: Report,
 ): string[] {
   const edge = (at: number) => x(beginMs(at));
   const steps = (line: readonly number[]) => {
     return line.map((rate, at) => `${at === 0 ? "M" : "L"}${edge(at)} ${y(rate)}H${edge(at + 1)}`);
   };
-  const gaps = (isShown: (at: number) => boolean) => {
-    return allowed.flatMap((rate, at) => {
-      if (!isShown(at)) return [];
-      return `M${edge(at)} ${y(rate)}H${edge(at + 1)}V${y(ideal[at]!)}H${edge(at)}Z`;
+  /** Fills the area between two lines, in the intervals in which the first is on this side of the second. */
+  const gaps = (first: readonly number[], side: "above" | "below", second: readonly number[]) => {
+    return first.flatMap((rate, at) => {
+      const isShown = side === "above" ? rate > second[at]! : rate < second[at]!;
+      return isShown
+        ? `M${edge(at)} ${y(rate)}H${edge(at + 1)}V${y(second[at]!)}H${edge(at)}Z`
+        : [];
     });
   };
   const line = (name: string, path: readonly string[]) => {
     return `<path class="${name}" d="${path.join("")}"/>`;
   };
-  const over = gaps((at) => allowed[at]! > ideal[at]!);
-  const under = gaps((at) => allowed[at]! < ideal[at]!);
   return [
+    ...(isReplay ? [line("denied", gaps(asked, "above", allowed))] : []),
     line("asked", steps(asked)),
-    line("over", over),
-    line("under", under),
+    line("over", gaps(allowed, "above", ideal)),
+    line("under", gaps(allowed, "below", ideal)),
     ...streams.map((rates, index) => line(classOfStream(index), steps(rates))),
     line("ideal", steps(ideal)),
     line("allowed", steps(allowed)),
   ];
-}
-
-/** Fills the area between the requested and the allowed rate. */
-function drawDenied(
-  { asked, allowed, beginMs }: ChartLines,
-  x: (ms: number) => number,
-  y: (rate: number) => number,
-): string {
-  const areas = asked.map((rate, at) => {
-    const [left, right] = [x(beginMs(at)), x(beginMs(at + 1))];
-    return rate > allowed[at]! ? `M${left} ${y(rate)}H${right}V${y(allowed[at]!)}H${left}Z` : "";
-  });
-  return `<path class="denied" d="${areas.join("")}"/>`;
 }
 
 /** Writes the highest requested rate as text if it does not fit into the chart; otherwise returns "". */
