@@ -146,7 +146,8 @@ export class Http2Stream implements ServerCall, Outgoing {
 
   send(message: Buffer): void {
     if (this.isOver || this.trailers !== undefined) return;
-    this.#sendHeaders();
+    if (!this.#hasHeaders) this.#owner.sender.block(this.id, RESPONSE_HEADERS, false);
+    this.#hasHeaders = true;
     this.#owner.sender.data(this, prefixed(message));
   }
 
@@ -212,12 +213,6 @@ export class Http2Stream implements ServerCall, Outgoing {
     sender.block(this.id, NOT_GRPC_HEADERS, false);
     sender.data(this, NOT_GRPC);
     if (sender.trailers(this, NOT_GRPC_TRAILERS)) this.#finish();
-  }
-
-  #sendHeaders(): void {
-    if (this.#hasHeaders) return;
-    this.#hasHeaders = true;
-    this.#owner.sender.block(this.id, RESPONSE_HEADERS, false);
   }
 
   #finish(): void {

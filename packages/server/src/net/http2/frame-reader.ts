@@ -24,10 +24,7 @@ export class FrameReader {
   readonly #sink: FrameSink;
   #rest = NOTHING;
   /** The parts of a header block so far, and the flags and stream of its first frame. */
-  #block: Buffer | undefined;
-  #blockFrames = 0;
-  #blockFlags = 0;
-  #blockStream = 0;
+  #block: { bytes: Buffer; frames: number; flags: number; stream: number } | undefined;
 
   constructor(sink: FrameSink) {
     this.#sink = sink;
@@ -36,7 +33,7 @@ export class FrameReader {
   /** A small Buffer keeps the whole pool of Node that it is a part of. */
   get heldBytes(): number {
     const rest = this.#rest === NOTHING ? 0 : this.#rest.buffer.byteLength;
-    return rest + (this.#block?.buffer.byteLength ?? 0);
+    return rest + (this.#block?.bytes.buffer.byteLength ?? 0);
   }
 
   /**
@@ -101,26 +98,23 @@ export class FrameReader {
       this.#sink(type, flags, stream, buffer, first, last);
       return;
     }
-    this.#block = Buffer.from(buffer.subarray(first, last));
-    this.#blockFrames = 1;
-    this.#blockFlags = flags;
-    this.#blockStream = stream;
+    this.#block = { bytes: Buffer.from(buffer.subarray(first, last)), frames: 1, flags, stream };
   }
 
   #continue(type: number, flags: number, stream: number, part: Buffer): void {
-    const before = this.#block;
-    if (before === undefined || type !== FRAME.continuation || stream !== this.#blockStream)
+    const block = this.#block;
+    if (block === undefined || type !== FRAME.continuation || stream !== block.stream)
       throw new Http2Error(ERROR.protocol, "a header block must continue until its end");
-    this.#blockFrames += 1;
-    if (this.#blockFrames > MAX_BLOCK_FRAMES)
+    block.frames += 1;
+    if (block.frames > MAX_BLOCK_FRAMES)
       throw new Http2Error(ERROR.enhanceYourCalm, "a header block in too many frames");
-    const block = Buffer.concat([before, part]);
-    if (block.length > MAX_BLOCK)
+    const bytes = Buffer.concat([block.bytes, part]);
+    if (bytes.length > MAX_BLOCK)
       throw new Http2Error(ERROR.enhanceYourCalm, `a header block above ${MAX_BLOCK} bytes`);
-    this.#block = block;
+    block.bytes = bytes;
     if ((flags & FLAG.endHeaders) === 0) return;
     this.#block = undefined;
-    this.#sink(FRAME.headers, this.#blockFlags, stream, block, 0, block.length);
+    this.#sink(FRAME.headers, block.flags, stream, bytes, 0, bytes.length);
   }
 }
 

@@ -1,6 +1,6 @@
 // Decodes the headers of requests. Most clients repeat them byte for byte, and then the last result is returned.
 
-import type { HeaderDecoder, HeaderField } from "./hpack.ts";
+import { HeaderDecoder, type HeaderField } from "./hpack.ts";
 import type { Methods } from "./method.ts";
 import { type RequestHead, readHead } from "./request-head.ts";
 import { STATUS } from "./status.ts";
@@ -32,13 +32,12 @@ const TOO_LARGE: RequestHead = {
 };
 
 export class HeadCache {
-  readonly #decoder: HeaderDecoder;
+  readonly #decoder = new HeaderDecoder();
   readonly #methods: Methods;
   readonly #entries: CachedHead[] = [];
   #next = 0;
 
-  constructor(decoder: HeaderDecoder, methods: Methods) {
-    this.#decoder = decoder;
+  constructor(methods: Methods) {
     this.#methods = methods;
   }
 

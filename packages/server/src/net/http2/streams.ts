@@ -6,7 +6,6 @@ import { type CallOwner, Http2Stream } from "./call.ts";
 import type { ControlFrames } from "./control-frames.ts";
 import { ERROR, FLAG, Http2Error, MAX_WINDOW, protocolError } from "./frames.ts";
 import { HeadCache } from "./head-cache.ts";
-import { HeaderDecoder } from "./hpack.ts";
 import type { Methods } from "./method.ts";
 import type { FrameOutput } from "./output.ts";
 import { areTrailers } from "./request-head.ts";
@@ -63,7 +62,7 @@ export class Streams implements CallOwner {
     this.#unexpected = handlers.unexpected;
     this.#control = control;
     this.sender = new Sender(output, (bytes) => this.hold(bytes));
-    this.#heads = new HeadCache(new HeaderDecoder(), handlers.methods);
+    this.#heads = new HeadCache(handlers.methods);
   }
 
   get heldBytes(): number {
