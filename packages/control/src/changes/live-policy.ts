@@ -15,18 +15,11 @@ import type { PolicyDefinition } from "./definitions.ts";
 import type { FilePolicy } from "./file-policies.ts";
 import type { PolicyRules } from "./policy-rules.ts";
 
-export interface LivePolicyOptions {
-  readonly definition: PolicyDefinition;
-  /** The change that has set the definition; undefined if it is from the file. */
-  readonly change: Change | undefined;
-  readonly coordination: CoordinationName;
-  readonly region: string;
-}
-
-/** The constructor and all methods throw TidegateError INVALID_OPTION if something does not fit. */
+/** All methods throw TidegateError INVALID_OPTION if something does not fit. */
 export class LivePolicy {
   readonly name: string;
   readonly definition: PolicyDefinition;
+  /** The change that has set the definition; undefined if it is from the file. */
   readonly change: Change | undefined;
   readonly coordination: CoordinationName;
   readonly compiled: CompiledPolicy;
@@ -38,16 +31,14 @@ export class LivePolicy {
   #entries: PolicyEntries | undefined;
 
   constructor(
-    name: string,
-    { definition, change, coordination, region }: LivePolicyOptions,
-    compile = compilePolicy,
+    parts: Pick<LivePolicy, "name" | "definition" | "change" | "coordination" | "compiled">,
   ) {
-    this.name = name;
-    this.definition = definition;
-    this.change = change;
-    this.coordination = coordination;
-    this.compiled = compile(name, definition, { coordination, region, hasClients: true });
-    this.overrides = this.compiled.overrides;
+    this.name = parts.name;
+    this.definition = parts.definition;
+    this.change = parts.change;
+    this.coordination = parts.coordination;
+    this.compiled = parts.compiled;
+    this.overrides = parts.compiled.overrides;
   }
 
   *addOverridesOf(file: FilePolicy | undefined): Steps<this> {
@@ -138,19 +129,20 @@ export function compilerFor(node: {
   ): LivePolicy => {
     const { region = "" } = file?.published ?? node.configuration;
     const { coordination = node.defaultCoordination } = definition;
-    const options = { definition, change, coordination, region };
+    const parts = { name, definition, change, coordination };
+    const options = { coordination, region, hasClients: true };
     // The service does not gossip with applications. So it validates the policy as "gossip", but runs it as "local".
-    if (file?.published && coordination === "gossip")
-      return new LivePolicy(name, options, (...args) => ({
-        ...compilePolicy(...args),
-        coordination: "local",
-      }));
+    if (file?.published && coordination === "gossip") {
+      const compiled = compilePolicy(name, definition, options);
+      return new LivePolicy({ ...parts, compiled: { ...compiled, coordination: "local" } });
+    }
     const isPossible = coordination === "gossip" ? node.configuration.peers : node.isShared;
     if (coordination !== "local" && !isPossible) {
       const field = ["policies", name, "coordination"];
       const remedy = `restart it with ${coordination === "gossip" ? "peers" : "a Redis as its store"}`;
       throw optionError(field, "one that the service was started with", coordination, remedy);
     }
-    return new LivePolicy(name, options, node.compilePolicy);
+    const compile = node.compilePolicy ?? compilePolicy;
+    return new LivePolicy({ ...parts, compiled: compile(name, definition, options) });
   };
 }

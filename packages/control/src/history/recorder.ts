@@ -158,7 +158,7 @@ export class Recorder {
         const step = await this.#buildStep(part);
         const packed = await pack(step, this.#options.timers);
         for (const { stepMs } of TIERS)
-          await this.#write({ stepMs, startMs: startOf(part.minuteMs, stepMs) }, step, packed);
+          await this.#write(stepMs, startOf(part.minuteMs, stepMs), step, packed);
         if (this.#parts[0] === part) this.#parts.shift();
       }
       if (this.#failures >= LOGGED_FAILURES) logger.info({}, "writing the history works again");
@@ -260,11 +260,7 @@ export class Recorder {
     return contains(step, [this.#writer, number]);
   }
 
-  async #write(
-    { stepMs, startMs }: Record<"stepMs" | "startMs", number>,
-    step: Step,
-    packed: string,
-  ): Promise<void> {
+  async #write(stepMs: number, startMs: number, step: Step, packed: string): Promise<void> {
     const name = nameOf(stepMs, startMs);
     const { store, settings } = this.#options;
     const ttlMs = expiryOf(name, settings.keep) - this.#now();

@@ -57,7 +57,7 @@ export function followApplications(
     const isAlone = isShown && policies.fileHash === NO_POLICIES;
     const isForeign = (name: string) => published.has(name) || isAlone;
     const rejected = await policies.setPublished(published, { isShown, isForeign });
-    const differences = [...published].flatMap(describeDifference);
+    const differences = [...published].filter(([, code]) => code.differs).map(describeDifference);
     const all = [...unreadable, ...rejected, ...differences];
     if (isShown) problems.set("applications", all.slice(0, MAX_PROBLEMS));
     applied = { state, inForce };
@@ -102,16 +102,10 @@ function mergePolicies(versions: readonly PublishedVersion[]): Map<string, Publi
   return published;
 }
 
-function describeDifference([name, { differs, applications }]: [
-  string,
-  PublishedPolicy,
-]): string[] {
-  if (!differs) return [];
-  return [
-    applications.length === 1
-      ? `the processes of ${applications[0]} have different versions of \`${name}\` in their code, as during a ` +
+function describeDifference([name, { applications }]: [string, PublishedPolicy]): string {
+  return applications.length === 1
+    ? `the processes of ${applications[0]} have different versions of \`${name}\` in their code, as during a ` +
         "deployment; each follows its own, and the newest is shown"
-      : `${listFirstNames(applications)} define \`${name}\` differently, but share its counts and changes; ` +
-        `showing the version from ${applications[0]}; rename one policy, or give each application its own prefix`,
-  ];
+    : `${listFirstNames(applications)} define \`${name}\` differently, but share its counts and changes; ` +
+        `showing the version from ${applications[0]}; rename one policy, or give each application its own prefix`;
 }

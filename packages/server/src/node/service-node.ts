@@ -153,9 +153,8 @@ function createNode(options: NodeParts): ServiceNode {
   const { control, timers, gossip, readiness, storeWatch } = options;
   const startedAt = timers.timestamp();
   let name = hostname();
-  let cluster: Cluster | undefined;
+  let link: ClusterLink | undefined;
   let recorder: Recorder | undefined;
-  const stops: (() => void)[] = [];
   const joined = Promise.withResolvers<ClusterLink>();
   // A node gets no requests before it has the blocks and overrides of the others.
   const opened = Promise.all([joined.promise, options.joined]).then(async () => {
@@ -186,24 +185,22 @@ function createNode(options: NodeParts): ServiceNode {
     },
     async join(ownPort) {
       name = gossip?.transport.address ?? `${name}:${ownPort}`;
-      const asText = async () => JSON.stringify(await report());
       const ownNode: OwnNode = {
         name,
         replica: control.changes,
-        report: asText,
+        report: async () => JSON.stringify(await report()),
         steps: (page) => recorder?.readPacked(page),
       };
-      const link = await openCluster(options, ownNode, stops);
-      cluster = link.cluster;
+      link = await openCluster(options, ownNode);
       void options.database?.setOwner({ startedAt, savesCounts: options.savesCounts });
-      recorder = openHistory({ ...options, node: name, shared: cluster.steps });
-      control.changes.follow(cluster);
+      recorder = openHistory({ ...options, node: name, shared: link.cluster.steps });
+      control.changes.follow(link.cluster);
       joined.resolve(link);
     },
     report,
     claims: async (text, after) => (await joined.promise).claims(text, after),
-    otherReports: async () => cluster?.reports() ?? new Map(),
-    peerSteps: async (page, skipped) => cluster?.peerSteps?.(page, skipped) ?? new Map(),
+    otherReports: async () => link?.cluster.reports() ?? new Map(),
+    peerSteps: async (page, skipped) => link?.cluster.peerSteps?.(page, skipped) ?? new Map(),
     denialId: denials.idOf,
     async ready() {
       if (storeWatch.state === "unknown") await storeWatch.check();
@@ -211,9 +208,9 @@ function createNode(options: NodeParts): ServiceNode {
       return readiness.check().ready;
     },
     async close() {
-      for (const stop of stops) stop();
+      link?.stopFollowing?.();
       await recorder?.close();
-      await Promise.all([denials.close(), control.stop(), cluster?.close()]);
+      await Promise.all([denials.close(), control.stop(), link?.cluster.close()]);
       await options.close();
     },
   };
@@ -234,22 +231,12 @@ interface ClusterLink {
   readonly cluster: Cluster;
   /** The log of claims on Envoy's quotas that all nodes write to. */
   readonly claims: ClaimLog;
+  /** Stops reading the policies of applications. Only with Redis. */
+  readonly stopFollowing?: () => void;
 }
 
-async function openCluster(
-  {
-    configuration,
-    control,
-    gossip,
-    readiness,
-    timers,
-    storeName,
-    storeWatch,
-    onlyWatches,
-  }: NodeParts,
-  node: OwnNode,
-  stops: (() => void)[],
-): Promise<ClusterLink> {
+async function openCluster(parts: NodeParts, node: OwnNode): Promise<ClusterLink> {
+  const { configuration, gossip, readiness, timers, storeName, storeWatch, onlyWatches } = parts;
   const { store, redis } = configuration;
   if (store !== "memory") {
     const { connectRedis } = await import("tidegate/internal/redis");
@@ -257,19 +244,18 @@ async function openCluster(
     const { followApplications } = await import("./applications.ts");
     const { redisClaims } = await import("./cluster/redis-claims.ts");
     const connection = connectRedis(store, toRedisOptions(redis));
-    stops.push(followApplications(connection, configuration, { control, timers }));
+    const stopFollowing = followApplications(connection, configuration, parts);
     const member = { ...node, store: storeName.replace(/\/\/.*@/, "//"), onlyWatches };
     const cluster = new ThroughRedis(connection, redis.prefix, member, timers, readiness.hasOutage);
     storeWatch.relyOn(cluster);
-    return { cluster, claims: redisClaims(cluster) };
+    return { cluster, claims: redisClaims(cluster), stopFollowing };
   }
   const claims = ownClaims(timers);
   if (gossip === undefined) return { cluster: singleNode(node), claims };
   const { throughPeers } = await import("./cluster/through-peers.ts");
-  const peers = () => gossip.counts.status()?.peers ?? [];
   const options = {
     transport: gossip.transport,
-    peers,
+    peers: () => gossip.counts.status()?.peers ?? [],
     secrets: configuration.peers!.secret,
     timers,
   };

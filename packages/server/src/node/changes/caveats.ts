@@ -27,9 +27,9 @@ export function findAdded(
 }
 
 /** Returns the id of a limit that an override replaces, and that a new definition lacks. */
-function findOverridden(live: LivePolicy | undefined, next: PolicyDefinition): string | undefined {
-  for (const id of live ? removedIds(live.definition, next) : [])
-    for (const { effect } of live!.overrides.entries())
+function findOverridden(live: LivePolicy, next: PolicyDefinition): string | undefined {
+  for (const id of removedIds(live.definition, next))
+    for (const { effect } of live.overrides.entries())
       if (effect?.replaced?.includes(id)) return id;
   return undefined;
 }
@@ -39,7 +39,9 @@ export function findCaveat(
   { kind, policy, key = "" }: ChangeTarget,
   value: Change["after"],
 ): string | undefined {
-  if (!isAction(kind) && value !== null && policies.codeOf(policy)?.isRunning === false)
+  const live = policies.byName.get(policy);
+  const code = policies.codeOf(policy);
+  if (!isAction(kind) && value !== null && code?.isRunning === false)
     return "only once a process with this policy has joined";
   const { published, fileHash } = policies;
   if (value !== null && fileHash === NO_POLICIES && published.size > 0 && !published.has(policy))
@@ -48,10 +50,10 @@ export function findCaveat(
     const written = policies.inFile(policy, undefined) as PolicyDefinition | null;
     const options = value && policyUnder(value, written ?? undefined);
     if (!options) return undefined;
-    const [unit] = policies.byName.get(policy)?.lacks({ limits: options.limits, only: true }) ?? [];
+    const [unit] = live?.lacks({ limits: options.limits, only: true }) ?? [];
     if (unit)
       return `the ${unit} is new to this policy, so check that requests name it in their cost`;
-    const id = findOverridden(policies.byName.get(policy), options);
+    const id = live && findOverridden(live, options);
     if (id) return `overrides of the limit "${id}" replace nothing now, so set them again`;
     return describeUnusedOptions(options, policies.coordinationOf(options));
   }
@@ -59,7 +61,7 @@ export function findCaveat(
   if (added?.includes("/"))
     return `the policy has no ${added}, so this applies only to requests that bring such a limit`;
   if (added) return `the policy has no ${added}, so this adds a limit`;
-  if (isAction(kind) && policies.codeOf(policy)?.hasHashTag && !policies.codeOf(policy)!.isRunning)
+  if (isAction(kind) && code?.hasHashTag && !code.isRunning)
     return "only if a process with this policy joins within a minute";
   if (!isAction(kind) && value === null) return undefined;
   const form = policies
@@ -72,7 +74,6 @@ export function findCaveat(
       : undefined;
   if (kind === "grant" && looksLikePattern(key))
     return "only for this exact key: a grant takes no pattern";
-  const live = policies.byName.get(policy);
   const current = live?.overrides.get(key);
   if (kind === "plan")
     return current?.blocked || current?.unlimited || current?.only

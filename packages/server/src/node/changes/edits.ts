@@ -10,6 +10,7 @@ import {
   defineOverride,
   digestOf,
   endOf,
+  type Follower,
   isAction,
   isKnown,
   isPlanOnly,
@@ -119,10 +120,7 @@ function draftChange(
 
 /** Returns the error for the removal of a target that has no change in force. */
 export function nothingToRemove(
-  node: {
-    control: { changes: { log: ChangeLog }; policies: LivePolicies };
-    servesExamples?: boolean;
-  },
+  node: { control: Follower; servesExamples?: boolean },
   target: ChangeTarget,
   nowMs: number,
 ): ProblemError {

@@ -119,19 +119,13 @@ const headOf = ({ secret, compactedAt, home }: ChangeLog) => ({ secret, compacte
 function parseRows([head, ...rows]: readonly Row[]) {
   if (head?.id !== 0) return undefined;
   try {
-    const {
-      format,
-      secret,
-      compactedAt,
-      home,
-      first,
-      last,
-      checksum: stated,
-    } = JSON.parse(head.page);
+    const stated = JSON.parse(head.page);
+    const { format, secret, compactedAt, home, first, last } = stated;
     const pages = rows.filter(({ id }) => id >= first && id <= last);
     const checksum = pages.reduce((sum, { page }) => crc32(page, sum), 0);
     // The first versions of this format wrote no checksum.
-    const isIntact = pages.length === last - first + 1 && checksum === (stated ?? checksum);
+    const isIntact =
+      pages.length === last - first + 1 && checksum === (stated.checksum ?? checksum);
     if (format === FORMAT && isIntact) {
       const log = new ChangeLog(secret);
       for (const line of pages.flatMap(({ page }) => page.trimEnd().split("\n"))) {

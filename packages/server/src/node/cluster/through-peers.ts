@@ -80,16 +80,14 @@ export function throughPeers(node: PeerNode, options: ThroughPeersOptions): Peer
     read: (known, after) => ask(address, { kind: "read", known, after }),
     write: (write) => ask(address, { kind: "write", write }),
   });
-  const addressesOf = (state: Peer["state"]) =>
+  const listReachable = () =>
     peers()
-      .flatMap((peer) => (peer.state === state ? peer.address : []))
+      .flatMap((peer) => (peer.state === "reachable" ? peer.address : []))
       .sort();
   /** Returns undefined if this node is the primary. */
   const findPrimary = () => {
     for (const [address, endMs] of backoffs) if (endMs <= timers.now()) backoffs.delete(address);
-    return addressesOf("reachable").find(
-      (address) => address < transport.address && !backoffs.has(address),
-    );
+    return listReachable().find((address) => address < transport.address && !backoffs.has(address));
   };
   return {
     primary() {
@@ -98,7 +96,7 @@ export function throughPeers(node: PeerNode, options: ThroughPeersOptions): Peer
     },
     claims: primaryClaims(node, findPrimary, ask),
     next() {
-      const all = addressesOf("reachable");
+      const all = listReachable();
       turn += 1;
       return all.length === 0 ? undefined : replicaOf(all[turn % all.length]!);
     },
@@ -141,16 +139,14 @@ function primaryClaims(
   };
 }
 
-function answer(node: PeerNode, request: Request): Promise<unknown> {
+async function answer(node: PeerNode, request: Request): Promise<unknown> {
   if (request.kind === "read") return node.replica.read(request.known, request.after);
   if (request.kind === "write") return node.replica.write(request.write);
   if (request.kind === "claims") return node.claims(request.text, request.after);
-  if (request.kind === "steps") return node.steps?.(request.page) ?? Promise.resolve([]);
+  if (request.kind === "steps") return node.steps?.(request.page) ?? [];
   if (request.kind === "report") return node.report();
   const { kind } = request as { kind: string };
-  return Promise.reject(
-    new Error(`the request "${kind}" needs a newer version of Tidegate on this peer`),
-  );
+  throw new Error(`the request "${kind}" needs a newer version of Tidegate on this peer`);
 }
 
 function signatureOf(secret: string, context: Uint8Array, body: Uint8Array): Buffer {

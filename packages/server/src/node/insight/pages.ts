@@ -27,17 +27,15 @@ export function* overridesAt({ overrides }: LivePolicy, nowMs: number): Generato
 /** By key. The search finds a part of a key or of a plan's name, and the words "blocked" and "unlimited". */
 export function pageOfOverrides(
   all: Iterable<OverrideOptions>,
-  { after, ...search }: Search<string>,
+  { search, after, limit }: Search<string>,
 ): Steps<Found<OverrideOptions>> {
-  const isKind = /^(blocked|unlimited)$/i.test(search.search);
+  const isKind = /^(blocked|unlimited)$/i.test(search);
   const searchedFieldsOf = ({ key, plan, blocked, unlimited }: OverrideOptions) =>
     isKind ? [blocked ? "blocked" : unlimited ? "unlimited" : undefined] : [key, plan];
   const order = (a: OverrideOptions, b: OverrideOptions) =>
     a.key < b.key ? -1 : a.key > b.key ? 1 : 0;
-  return findPage(all, searchedFieldsOf, order, {
-    ...search,
-    after: after === undefined ? undefined : { key: after },
-  });
+  const cursor = after === undefined ? undefined : { key: after };
+  return findPage(all, searchedFieldsOf, order, { search, after: cursor, limit });
 }
 
 /** Newest first. */
@@ -50,12 +48,8 @@ export function pageOfChanges(
     isShown(change)
       ? [change.policy, change.key, change.author, change.caller, change.reason, change.summary]
       : [];
-  return findPage(
-    log.changes.toReversed(),
-    searchedFieldsOf,
-    (a, b) => (a === b ? 0 : inOrder(b, a)),
-    search,
-  );
+  const order = (a: Change, b: Change) => (a === b ? 0 : inOrder(b, a));
+  return findPage(log.changes.toReversed(), searchedFieldsOf, order, search);
 }
 
 function* findPage<Item>(

@@ -116,14 +116,14 @@ function describeOutage(
   nodes: readonly NodeStatus[],
   isShown: IsShown,
 ): string[] {
-  const openOf = ({ readiness }: NodeStatus) =>
-    readiness.circuits.filter(({ state }) => state !== "closed");
   const cut = nodes.filter(({ readiness }) => hasOutage(readiness));
   if (cut.length === 0) return [];
-  const times = cut.flatMap(openOf).map(({ since }) => since);
+  const circuits = cut.flatMap(({ readiness }) => readiness.circuits);
+  const open = circuits.filter(({ state }) => state !== "closed");
+  const times = open.map(({ since }) => since);
   if (node.storeWatch.state === "unavailable") times.push(node.storeWatch.since);
   const since = times.length > 0 ? ` since ${times.sort()[0]}` : "";
-  const shards = [...new Set(cut.flatMap(openOf).map((circuit) => circuit.node))];
+  const shards = [...new Set(open.map((circuit) => circuit.node))];
   const isPart = !shards.includes("") && shards.length > 0;
   const where =
     cut.length < nodes.length ? ` for ${listFirstNames(cut.map(({ name }) => name))}` : "";
@@ -131,13 +131,11 @@ function describeOutage(
   const stored = [...node.control.policies.byName].filter(
     ([name, { coordination }]) => isShown(name) && needsStore(coordination),
   );
+  const byMode = Map.groupBy(stored, ([, { definition }]): string =>
+    definition.shadow ? "allow" : (definition.onStoreFailure ?? "allow"),
+  );
   const effects = Object.entries(EFFECTS).flatMap(([mode, [singular, several]]) => {
-    const names = stored
-      .filter(
-        ([, { definition }]) =>
-          (definition.shadow ? "allow" : (definition.onStoreFailure ?? "allow")) === mode,
-      )
-      .map(([name]) => `\`${name}\``);
+    const names = byMode.get(mode)?.map(([name]) => `\`${name}\``) ?? [];
     return names.length === 0
       ? []
       : `${listFirstNames(names)} ${names.length > 1 ? several : singular}`;

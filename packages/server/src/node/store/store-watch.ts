@@ -47,7 +47,7 @@ export function watchStore({ ping, timers, changed }: StoreWatchOptions) {
   let poller: { readonly answeredAtMs: number } | undefined;
   /** The codes that were reported since the last change of state. */
   const reported = new Set<string | undefined>();
-  let pending: { readonly answer: Promise<boolean>; readonly sentMs: number } | undefined;
+  let pending: Promise<boolean> | undefined;
 
   function become(next: StoreState, cause: unknown): void {
     if (stopped) return;
@@ -83,14 +83,13 @@ export function watchStore({ ping, timers, changed }: StoreWatchOptions) {
   /** Sends a ping, or joins the one in flight. Resolves to whether the store answers in time. */
   function check(): Promise<boolean> {
     const sentMs = timers.now();
-    if (pending !== undefined && sentMs - pending.sentMs < PING_ABANDONED_MS) return pending.answer;
+    if (pending !== undefined && sentMs - pingedAtMs < PING_ABANDONED_MS) return pending;
     lastPing += 1;
     pingedAtMs = sentMs;
-    const answer = withTimeout(send(lastPing), timers, () => {
+    pending = withTimeout(send(lastPing), timers, () => {
       become("unavailable", new Error(`no answer within ${PING_TIMEOUT_MS} ms`));
     });
-    pending = { answer, sentMs };
-    return pending.answer;
+    return pending;
   }
 
   function stop(): void {
