@@ -101,10 +101,7 @@ export class Pauses {
         for (const quota of isDenied ? [] : current)
           if (quota.id) touch(refills, quota.id, Refill, MAX_QUOTAS).record(quota, sentAt, nowMs());
         const untilRoom = async () => {
-          const inFlight = await this.#countInFlight(key, current, {
-            here: unanswered.size,
-            sentAt,
-          });
+          const inFlight = await this.#countInFlight(key, current, unanswered.size, sentAt);
           const waits = current.map((quota) => {
             const { id, remaining, resetAfterMs } = quota;
             const missing = inFlight + 1 - Math.floor(remaining);
@@ -171,7 +168,8 @@ export class Pauses {
   async #countInFlight(
     key: KeyRequest,
     quotas: readonly StatedQuota[],
-    { here, sentAt }: { here: number; sentAt: number },
+    here: number,
+    sentAt: number,
   ): Promise<number> {
     const { limiter } = this.#options;
     try {

@@ -9,6 +9,7 @@ import type { CheckedGossip } from "./gossip-options.ts";
 import type { Joining } from "./membership/joining.ts";
 import type { Peers } from "./membership/peers.ts";
 import type { Publisher } from "./replication/publisher.ts";
+import type { RemoteUsage } from "./replication/remote-usage.ts";
 import type { ReceivedMessage, Replica } from "./replication/replica.ts";
 import { RequestQueue } from "./replication/request-queue.ts";
 import { TriggeredUpdates } from "./replication/triggered-updates.ts";
@@ -24,13 +25,10 @@ export interface GossiperOptions {
   readonly peers: Peers;
   readonly joining: Joining;
   readonly publisher: Publisher;
+  readonly usage: RemoteUsage;
   readonly stateTransfer: StateTransfer;
   readonly transport: SignedTransport;
   readonly timer: Timer;
-  /** Called before a message is read. */
-  readonly eachMessage: () => void;
-  /** Called after the registers of a message are merged. */
-  readonly afterMerge: () => void;
   /** Called after each round that a timer has started. The first ones run before the limiter has its policies. */
   readonly eachRound: () => void;
 }
@@ -157,25 +155,17 @@ export class Gossiper {
     publisher.publish(now);
     peers.refresh(now);
     this.#followUps.clear();
-    if (this.#isOpen) {
-      // Also ask unreachable nodes, and own addresses that may belong to another node by now.
-      const unreachable = this.#chooseRandom(
-        peers.unreachable(),
-        cluster.hasJoined ? 1 : MAX_PROBES,
-      );
-      const sources = this.#chooseRandom(stateTransfer.startRound(now), 1);
-      // A slow peer of another region might not be asked again otherwise.
-      const slow = cluster.hasJoined ? [] : this.#chooseRandom(joining.slowPeers, 1);
-      for (const address of new Set([
-        ...unreachable,
-        ...slow,
-        ...sources,
-        ...peers.startOwnAddressChecks(now),
-      ]))
-        this.#request(address);
-      this.#requests.start(this.#chooseTargets(now), nextMs);
-      joining.update(now);
-    }
+    if (!this.#isOpen) return;
+    // Also ask unreachable nodes, and own addresses that may belong to another node by now.
+    const unreachable = this.#chooseRandom(peers.unreachable(), cluster.hasJoined ? 1 : MAX_PROBES);
+    const sources = this.#chooseRandom(stateTransfer.startRound(now), 1);
+    // A slow peer of another region might not be asked again otherwise.
+    const slow = cluster.hasJoined ? [] : this.#chooseRandom(joining.slowPeers, 1);
+    const own = peers.startOwnAddressChecks(now);
+    const probed = new Set([...unreachable, ...slow, ...sources, ...own]);
+    for (const address of probed) this.#request(address);
+    this.#requests.start(this.#chooseTargets(now), nextMs);
+    joining.update(now);
   }
 
   /** Returns the nodes to ask, in order: some of this region, and every `regionInterval` one of each other region. */
@@ -217,14 +207,14 @@ export class Gossiper {
 
   #receive(bytes: Uint8Array): void {
     if (this.#isClosed) return;
-    const { peers, replica, eachMessage } = this.#options;
+    const { peers, replica, usage } = this.#options;
     const { own } = replica;
     const now = this.#context.steady();
-    eachMessage();
+    usage.startMessage();
     const message = readMessage(bytes);
     const { header } = message;
     const received = replica.receive(message, now, this.#timeOf(header.echo));
-    this.#options.afterMerge();
+    usage.endMessage();
     if (header.instance === own.instance) {
       peers.addOwnAddress(header.to, now);
       return;

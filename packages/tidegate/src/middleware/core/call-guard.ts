@@ -85,7 +85,6 @@ export function createCallGuard<Request extends object, Answer, Result extends R
       hasBacklog,
       clientIp,
       exchange: (_request, exchange) => exchange,
-      outcome: (exchange) => exchange.outcome,
     },
     options,
   );

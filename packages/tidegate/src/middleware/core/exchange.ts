@@ -1,6 +1,8 @@
 // The lifetime of a request. Queues, permits and refunds depend on its end.
 
 export interface Exchange {
+  /** The second argument of `refundWhen`. Default: the response. */
+  readonly outcome?: unknown;
   /** Whether the client disconnected before the response was sent. */
   abandoned(): boolean;
   /**

@@ -35,8 +35,6 @@ export interface Framework<Request, Response> {
   /** The default key. */
   clientIp(request: Request): string;
   exchange(request: Request, response: Response): Exchange;
-  /** Returns the second argument of `refundWhen`. Default: the response. */
-  outcome?(response: Response): unknown;
   /** Passes the decision to the handler, and sets the headers. */
   publish?(
     request: Request,
@@ -227,7 +225,7 @@ export class Guard<Request extends object, Response> {
       reportOnce(this.#settings.warn, "TIDEGATE_REFUND_WHEN", message);
     const isRefunded = (test: unknown) =>
       typeof test === "function" &&
-      wantsRefund(() => test(request, framework.outcome?.(response) ?? response), report);
+      wantsRefund(() => test(request, exchange.outcome ?? response), report);
     const findRefunds = () => tests.map(isRefunded);
     return hold(limiter, questions, exchange, { ...hints, findRefunds });
   }

@@ -164,7 +164,6 @@ function createPipe(body: ReadableStream): Pick<TransformStream, "readable" | "w
 export const WEB = {
   options: [...HEADER_OPTIONS, "trustProxy", "ip"],
   exchange: (_request: unknown, exchange: WebExchange) => exchange.listen(),
-  outcome: (exchange: WebExchange) => exchange.outcome,
 };
 
 /** See `Framework.fingerprint`. A request from the network has a Host header. */

@@ -99,6 +99,9 @@ const VALUES = [
   "prices",
   "defaultOutputTokens",
   "unansweredCost",
+  "maxWait",
+  "maxPause",
+  "readTimeout",
 ];
 const UNITS = ["input", "uncachedInput", "output", "tokens", "microdollars"];
 const KINDS = [
@@ -117,14 +120,7 @@ export function validateBudget(
   options: BudgetOptions,
   extraOptions: string[] = [],
 ): void {
-  validateOptions(owner, options, [
-    ...VALUES,
-    "maxWait",
-    "maxPause",
-    "readTimeout",
-    ...FUNCTIONS,
-    ...extraOptions,
-  ]);
+  validateOptions(owner, options, [...VALUES, ...FUNCTIONS, ...extraOptions]);
   const { limiter, budgets, provider, prices = {}, defaultOutputTokens = 1 } = options;
   validatePort("limiter", limiter ?? null, "schedule");
   const given = [budgets ?? [], provider ?? []].flat();

@@ -177,13 +177,16 @@ export async function httpTransport(options: HttpTransportOptions): Promise<Http
     },
     members: () => known.members(),
     knowsMembers: () => Array.isArray(members) || known.members().length > 0,
-    isRejected: () => known.members().some((member) => links.isUnlistedBy(member)),
-    isListening: (peer) => links.isListening(peer),
+    isRejected: () => known.members().some((member) => links.find(member)?.isUnlisted),
+    isListening: (peer) => links.find(peer)?.isListening === true,
     request: (peer, body) => links.request(peer, body),
     serve(given) {
       handler = given;
     },
-    whyUnreachable: (peer) => links.whyUnreachable(peer),
+    whyUnreachable(peer) {
+      const link = links.find(peer);
+      return link && (link.reason ?? "the peer has sent no counts lately");
+    },
     close() {
       closing ??= close();
       return closing;
@@ -258,22 +261,14 @@ class PeerLinks {
     throw new Error(`the peer rejected the request with HTTP status ${response.statusCode}`);
   }
 
-  whyUnreachable(address: string): string | undefined {
-    const link = this.#links.get(address);
-    return link && (link.reason ?? "the peer has sent no counts lately");
+  /** Returns the link to a peer; undefined if nothing was sent to it yet. */
+  find(address: string): PeerLink | undefined {
+    return this.#links.get(address);
   }
 
   /** Whether one of the links leads to the process with this value of NODE_HEADER. */
   leadTo(name: string): boolean {
     return [...this.#links.values()].some((link) => link.name === name);
-  }
-
-  isListening(address: string): boolean {
-    return this.#links.get(address)?.isListening === true;
-  }
-
-  isUnlistedBy(address: string): boolean {
-    return this.#links.get(address)?.isUnlisted === true;
   }
 
   async close(): Promise<void> {

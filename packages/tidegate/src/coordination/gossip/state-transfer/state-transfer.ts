@@ -127,16 +127,10 @@ export class StateTransfer {
     const { states, replica } = this.#options;
     let served = this.#listings.get(instance);
     if (served?.id !== wanted.listing) {
-      if (
-        wanted.from !== FIRST_PAGE ||
-        (served === undefined && this.#listings.size >= MAX_LISTINGS)
-      )
-        return;
-      served = {
-        id: wanted.listing,
-        listing: states.list(region !== this.#context.region),
-        usedAt: now,
-      };
+      const isFull = served === undefined && this.#listings.size >= MAX_LISTINGS;
+      if (wanted.from !== FIRST_PAGE || isFull) return;
+      const isFar = region !== this.#context.region;
+      served = { id: wanted.listing, listing: states.list(isFar), usedAt: now };
       this.#listings.set(instance, served);
     }
     served.usedAt = now;
@@ -153,15 +147,13 @@ export class StateTransfer {
     if (header.hasAllCounts && now - this.#lacksSince < BUSY_US) replica.lastProgressAt = now;
     const transfer = this.#transfer;
     if (transfer?.start.header.instance !== header.instance) return this.#start(received, now);
-    if (!isComplete) {
+    const isWanted =
+      page?.listing === transfer.cursor.listing && page.from === transfer.cursor.from;
+    if (isWanted || !isComplete) {
       transfer.deadline = this.#deadlineAfter(received, now);
       transfer.askAt = now;
     }
-    if (page?.listing !== transfer.cursor.listing || page.from !== transfer.cursor.from)
-      return false;
-    transfer.deadline = this.#deadlineAfter(received, now);
-    transfer.askAt = now;
-    if (!this.#isKnownTo(received.versions)) return false;
+    if (!isWanted || !this.#isKnownTo(received.versions)) return false;
     transfer.replaces &&= header.hasAllCounts;
     const offsetUs = Math.round(this.#context.wall() - page.wallUs);
     states.apply(received, { replaces: transfer.replaces, offsetUs });

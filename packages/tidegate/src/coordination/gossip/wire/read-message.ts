@@ -180,13 +180,8 @@ function readNames(reader: ByteReader, first: number, hasIds: boolean): Received
   const version = first + readVersion(reader);
   const life = reader.byte();
   if (!hasIds) return { policy, key, version, life };
-  return {
-    policy,
-    key,
-    version,
-    life,
-    ids: parseLimitIds(reader.repeatedString(MAX_LIMITS * MAX_POLICY)),
-  };
+  const ids = parseLimitIds(reader.repeatedString(MAX_LIMITS * MAX_POLICY));
+  return { policy, key, version, life, ids };
 }
 
 function readVersion(reader: ByteReader): number {

@@ -64,15 +64,12 @@ export function writePage(
   writer.emptyExtension();
   let count = 0;
   let next = states.next();
-  for (
-    ;
-    !next.done && (count === 0 || (count < MAX_STATES && writer.length < fullAt));
-    next = states.next()
-  ) {
+  while (!next.done && (count === 0 || (count < MAX_STATES && writer.length < fullAt))) {
     writer.byte(STATE_MARKS.state);
     writeState(writer, next.value);
     writer.emptyExtension();
     count += 1;
+    next = states.next();
   }
   writer.byte(STATE_MARKS.end);
   writer.number(next.done ? NO_NEXT_PAGE : head.from + count);
@@ -190,9 +187,8 @@ function readCount(reader: ByteReader): KeyCount {
 }
 
 function parseLimits(text: string): CompiledLimit[] {
-  let limits: CompiledLimit[] = [];
   try {
-    limits = readLimits(text);
+    const limits = readLimits(text);
     if (limits.length <= MAX_LIMITS && limits.every(isValid) && writeLimits(limits) === text)
       return limits;
   } catch {
