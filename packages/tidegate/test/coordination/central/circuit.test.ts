@@ -296,3 +296,12 @@ test("stop() ends the timers, and a probe in flight schedules nothing more", asy
   closed.fail(10);
   assert.deepEqual([closed.timer.size, closed.changes.length], [0, 0]);
 });
+
+test("a background call that succeeds while the circuit is open does not restart the backoff", async () => {
+  const one = createTestBreaker();
+  one.fail(5);
+  one.succeed();
+  await one.timer.advanceMs(50);
+  await endProbe(one, new Error("gone"));
+  assert.equal(one.breaker.untilProbeMs, 100);
+});
