@@ -5,13 +5,12 @@ import { formatNumber } from "tidegate/internal/options";
 import { sum } from "../world/sums.ts";
 import { formatShare } from "./counts.ts";
 import { formatTime } from "./log-times.ts";
-import {
-  CHECKS,
-  type CheckResult,
-  type ConfigurationReport,
-  type Report,
-  type StreamReport,
-  type WorstSecond,
+import type {
+  CheckResult,
+  ConfigurationReport,
+  Report,
+  StreamReport,
+  WorstSecond,
 } from "./report.ts";
 
 /** A row of the table, with one value for each configuration. */
@@ -19,6 +18,17 @@ export interface ReportRow {
   readonly label: string;
   readonly values: readonly string[];
 }
+
+const CHECKS = [
+  "bound",
+  "denials",
+  "convergence",
+  "counts",
+  "fairness",
+  "handover",
+  "memory",
+  "answers",
+] as const;
 
 /** The rows for a log without a scenario, in the words of that command. */
 const LOG_LABELS: Readonly<Record<string, string>> = {

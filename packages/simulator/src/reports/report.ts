@@ -108,18 +108,6 @@ export interface DeniedKey {
   readonly lastMs: number;
 }
 
-/** All checks, in the order of their rows in a report. */
-export const CHECKS = [
-  "bound",
-  "denials",
-  "convergence",
-  "counts",
-  "fairness",
-  "handover",
-  "memory",
-  "answers",
-] as const;
-
 /** The result of one check. */
 export interface CheckResult {
   /**
@@ -132,7 +120,15 @@ export interface CheckResult {
    * - "memory": idle nodes release their leases and forget their keys.
    * - "answers": every request gets an answer, every denial has a retry time, and every closed limiter ends.
    */
-  readonly check: (typeof CHECKS)[number];
+  readonly check:
+    | "bound"
+    | "denials"
+    | "convergence"
+    | "counts"
+    | "fairness"
+    | "handover"
+    | "memory"
+    | "answers";
   readonly held: boolean;
   /** The finding as a sentence. */
   readonly detail: string;
