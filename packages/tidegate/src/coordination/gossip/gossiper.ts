@@ -48,7 +48,7 @@ const MAX_PROBES = 16;
 /** Longest wait for a confirmation when the node leaves. */
 const LEAVE_MS = 500;
 const LEAVE_STEP_MS = 20;
-/** A leaving node asks a peer again if there was no answer for this time, in microseconds. */
+/** Between rounds, a node asks a peer again if there was no answer for this time, in microseconds. */
 const ASK_AGAIN_US = 50_000;
 
 /** The range of the timestamps' random origin: 142 years, so that those of two runs practically never overlap. */
@@ -69,8 +69,8 @@ export class Gossiper {
   #nextFarAt = Number.NEGATIVE_INFINITY;
   /** Resolves when a peer confirms that this node has left. */
   readonly #departure = withResolvers<void>();
-  /** While the node leaves: time of the last request or answer, by address. */
-  readonly #contactedAt = new Map<string, number>();
+  /** When the open requests of this round were sent, by address. A leaving node also waits after a push. */
+  readonly #waitingSince = new Map<string, number>();
   /** Follow-up requests in the present round, by address. */
   readonly #followUps = new Map<string, number>();
   /** Zero of the timestamps in messages. Random, so that timestamps of an earlier run are out of range. */
@@ -95,7 +95,9 @@ export class Gossiper {
       timer: options.timer,
       publisher: options.publisher,
       exchange: (max) => {
-        const addresses = this.#chooseRandom(options.peers.near(), max);
+        // The answer to an open request is followed by a push, which takes the new counts along.
+        const idle = options.peers.near().filter((address) => !this.#isWaitingFor(address));
+        const addresses = this.#chooseRandom(idle, max);
         this.#requests.add(addresses);
         return addresses.length;
       },
@@ -155,6 +157,7 @@ export class Gossiper {
     publisher.publish(now);
     peers.refresh(now);
     this.#followUps.clear();
+    this.#waitingSince.clear();
     if (!this.#isOpen) return;
     // Also ask unreachable nodes, and own addresses that may belong to another node by now.
     const unreachable = this.#chooseRandom(peers.unreachable(), cluster.hasJoined ? 1 : MAX_PROBES);
@@ -196,7 +199,13 @@ export class Gossiper {
   /** Sends a request whose answer the queue waits for. */
   #ask(address: string): void {
     this.#requests.expectAnswer(address);
+    this.#waitingSince.set(address, this.#context.steady());
     this.#request(address);
+  }
+
+  #isWaitingFor(address: string): boolean {
+    const since = this.#waitingSince.get(address);
+    return since !== undefined && this.#context.steady() - since < ASK_AGAIN_US;
   }
 
   #request(address: string): void {
@@ -241,6 +250,7 @@ export class Gossiper {
     const { header, versions, isComplete } = received;
     const { replica, stateTransfer, joining } = this.#options;
     const { own } = replica;
+    this.#waitingSince.delete(header.askedAddress);
     // Push before the next request: the node's next digest then includes these counts, and they are not sent twice.
     const isPushed = (!header.declinesPush || this.#isLeaving) && this.#answer("push", received);
     const wantsPage = !this.#isLeaving && stateTransfer.receive(received, this.#context.steady());
@@ -248,7 +258,7 @@ export class Gossiper {
     else if (!isComplete) this.#followUp(header.address);
     else if (!replica.lacksCounts || stateTransfer.hasCompleted) joining.recordComplete(header);
     if (!this.#isLeaving) return;
-    this.#contactedAt.set(header.askedAddress, this.#context.steady());
+    this.#waitingSince.set(header.askedAddress, this.#context.steady());
     if ((versions.get(own.instance) ?? 0) >= own.version) this.#departure.resolve();
     else if (!isPushed) this.#followUp(header.address);
   }
@@ -353,13 +363,7 @@ export class Gossiper {
     if (targets.length === 0) return;
     // Messages may be lost, and only an answer written after the push confirms it. So ask repeatedly.
     const ask = () => {
-      const now = steady();
-      for (const address of targets) {
-        if (now - (this.#contactedAt.get(address) ?? Number.NEGATIVE_INFINITY) < ASK_AGAIN_US)
-          continue;
-        this.#contactedAt.set(address, now);
-        this.#ask(address);
-      }
+      for (const address of targets) if (!this.#isWaitingFor(address)) this.#ask(address);
     };
     const cancels: (() => void)[] = [];
     for (let ms = LEAVE_STEP_MS; ms < LEAVE_MS; ms += LEAVE_STEP_MS) {

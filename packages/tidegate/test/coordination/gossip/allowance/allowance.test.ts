@@ -159,3 +159,27 @@ test("thousands of bursting keys are served with a bounded number of messages", 
   });
   assert.ok(messages <= ROUND_MESSAGES + 5 * (32 + 100) * 3, `${messages} messages`);
 });
+
+test("early reports to a slow peer share the exchange that is under way", async () => {
+  const cluster = await createCluster({ limits: [bucket] }, 2);
+  cluster.weather.latencyUs = 15_000;
+  const messages = await countMessages(cluster, async () => {
+    for (const key of "abcdefghij") await send(cluster, key, { cost: 100, gapMs: 2 });
+  });
+  // A request and its answer for the reports, and for a round of each node.
+  assert.ok(messages <= 6, `${messages} messages`);
+  await cluster.pass(45);
+  for (const key of "abcdefghij") assert.equal(await cluster.ask(1, "api", key), 0);
+});
+
+test("a lost request does not hold back the early reports until the next round", async () => {
+  const policies = { api: { limits: [bucket] } };
+  const random = createSeededRandom(1);
+  const cluster = new Cluster({ policies, nodes: 2, interval: "1s", random });
+  await cluster.pass(1_300);
+  cluster.weather.loss = 1;
+  await send(cluster, "lost", { cost: 100, gapMs: 60 });
+  cluster.weather.loss = 0;
+  await send(cluster, "next", { cost: 100, gapMs: 5 });
+  for (const key of ["lost", "next"]) assert.equal(await cluster.ask(1, "api", key, 1, 100), 0);
+});
