@@ -48,7 +48,7 @@ const MAX_PROBES = 16;
 /** Longest wait for a confirmation when the node leaves. */
 const LEAVE_MS = 500;
 const LEAVE_STEP_MS = 20;
-/** Between rounds, a node asks a peer again if there was no answer for this time, in microseconds. */
+/** After this many microseconds, an unanswered request no longer holds back a new one. */
 const ASK_AGAIN_US = 50_000;
 
 /** The range of the timestamps' random origin: 142 years, so that those of two runs practically never overlap. */
@@ -69,7 +69,7 @@ export class Gossiper {
   #nextFarAt = Number.NEGATIVE_INFINITY;
   /** Resolves when a peer confirms that this node has left. */
   readonly #departure = withResolvers<void>();
-  /** When the open requests of this round were sent, by address. A leaving node also waits after a push. */
+  /** When the open requests were sent, by address. Each round clears it, because some peers never answer. */
   readonly #waitingSince = new Map<string, number>();
   /** Follow-up requests in the present round, by address. */
   readonly #followUps = new Map<string, number>();
@@ -95,7 +95,7 @@ export class Gossiper {
       timer: options.timer,
       publisher: options.publisher,
       exchange: (max) => {
-        // The answer to an open request is followed by a push, which takes the new counts along.
+        // The other peers get the new counts in the push that follows their answer, unless they decline it.
         const idle = options.peers.near().filter((address) => !this.#isWaitingFor(address));
         const addresses = this.#chooseRandom(idle, max);
         this.#requests.add(addresses);
@@ -258,6 +258,7 @@ export class Gossiper {
     else if (!isComplete) this.#followUp(header.address);
     else if (!replica.lacksCounts || stateTransfer.hasCompleted) joining.recordComplete(header);
     if (!this.#isLeaving) return;
+    // Give the push time to arrive before asking for its confirmation.
     this.#waitingSince.set(header.askedAddress, this.#context.steady());
     if ((versions.get(own.instance) ?? 0) >= own.version) this.#departure.resolve();
     else if (!isPushed) this.#followUp(header.address);

@@ -172,7 +172,7 @@ test("early reports to a slow peer share the exchange that is under way", async 
   for (const key of "abcdefghij") assert.equal(await cluster.ask(1, "api", key), 0);
 });
 
-test("a lost request does not hold back the early reports until the next round", async () => {
+test("after a lost request, a later report of the same round carries both keys", async () => {
   const policies = { api: { limits: [bucket] } };
   const random = createSeededRandom(1);
   const cluster = new Cluster({ policies, nodes: 2, interval: "1s", random });
