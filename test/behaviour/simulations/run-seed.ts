@@ -57,16 +57,16 @@ function timeoutProblems(
   name: string,
   { latencyMs, sources }: Pick<ConfigurationReport, "latencyMs" | "sources">,
 ): string[] {
-  const { timeout } = configurations[name]!;
+  const { timeout, limits } = configurations[name]!;
   if (typeof timeout !== "number") return [];
   const problems: string[] = [];
   const isPaused = faults.some(({ fault }) => fault === "pause");
   const { latencyMs: travelMs = 0.25, jitterMs = 0.1, loss = 0 } = network;
   // A store counts as busy, and calls may wait for it, from 50 calls in flight, or 25 reservations or calls with two
   // units. A settlement that gets lost stays in flight for a second.
-  const mayQueue = traffic.some(({ rate = 0, burst, cost }) => {
+  const isHeavy = backend !== undefined || limits.some(({ unit }) => unit === "tokens");
+  const mayQueue = traffic.some(({ rate = 0, burst }) => {
     const lostSettlements = backend === undefined ? 0 : 2 * loss * rate;
-    const isHeavy = backend !== undefined || typeof cost === "object";
     const inFlight = (rate * timeout) / 1_000 + lostSettlements;
     return inFlight >= 50 || (isHeavy && burst !== undefined && burst.requests >= 25);
   });
