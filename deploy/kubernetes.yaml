@@ -7,7 +7,7 @@
 #
 #   kubectl rollout restart deployment/tidegate
 #
-# Written by `npm run manifests` from deploy/helm, which has more options. docs/kubernetes.md describes both.
+# Written by `npm run generate` from deploy/helm, which has more options. docs/kubernetes.md describes both.
 
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

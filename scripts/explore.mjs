@@ -1,22 +1,50 @@
-// `npm run explore -- [MINUTES [FILE…]]`: runs the random tests with fresh seeds, for ten minutes by default. Prints
-// how to replay and to keep each failure. All other commands use fixed seeds.
+// `npm run explore -- [NAME] ARGS`: the long searches for faults. Without a name, it runs the random tests with fresh
+// seeds. Each search prints how to replay a failure, and test/README.md lists its arguments.
 
+import { delimiter } from "node:path";
+import { condaDirectory, installCondaProgram, POSTGRES } from "./programs/conda-programs.mjs";
 import { ensureRedisServer } from "./programs/redis-server.mjs";
 import { ensurePackages } from "./setup/packages.mjs";
+import { runSource } from "./setup/run-source.mjs";
+import { runWithRedis } from "./testing/run-with-redis.mjs";
 import { endWithNpm, PARALLEL, runPlan, TESTS } from "./testing/test-runner.mjs";
 
-const [time = "10", ...files] = process.argv.slice(2);
-const minutes = Number(time);
-if (!(minutes > 0)) {
-  console.error(`MINUTES must be a number above 0, got ${JSON.stringify(time)}`);
+const SEARCHES = {
+  combinations: () => runWithRedis("test/behaviour/combinations/main.ts", "The histories"),
+  differential: () => runWithRedis("test/behaviour/differential/main.ts", "The histories"),
+  faults: () => runWithRedis("test/behaviour/faults/main.ts", "The faults"),
+  races: () => import("./testing/explore-races.mjs"),
+  simulations: () => runSource("test/behaviour/simulations/main.ts"),
+  soak,
+};
+
+// The other arguments are those of the search.
+const [first = "10"] = process.argv.splice(2, 1);
+const isNamed = Object.hasOwn(SEARCHES, first);
+if (!isNamed && !(Number(first) > 0)) {
+  console.error(`${JSON.stringify(first)} is neither a search nor a number of minutes above 0.`);
   console.error("Usage: npm run explore -- [MINUTES [FILE…]]");
+  console.error(`       npm run explore -- ${Object.keys(SEARCHES).join("|")} [ARGS]`);
   process.exit(2);
 }
 ensurePackages();
-endWithNpm();
-const server = ensureRedisServer("The random tests");
-if (server === undefined) process.exit(1);
-const patterns = files.length > 0 ? files : TESTS;
-const plan = { patterns, minutes, parallel: PARALLEL, timeoutMinutes: 20 };
-const env = { ...process.env, TIDEGATE_REDIS_SERVER: server };
-process.exit(await runPlan("explore-seeds.mjs", plan, env));
+await (isNamed ? SEARCHES[first]() : drawSeeds(Number(first), process.argv.slice(2)));
+
+async function drawSeeds(minutes, files) {
+  endWithNpm();
+  const server = ensureRedisServer("The random tests") ?? process.exit(1);
+  const patterns = files.length > 0 ? files : TESTS;
+  const plan = { patterns, minutes, parallel: PARALLEL, timeoutMinutes: 20 };
+  const env = { ...process.env, TIDEGATE_REDIS_SERVER: server };
+  process.exit(await runPlan("explore-seeds.mjs", plan, env));
+}
+
+function soak() {
+  const problem = installCondaProgram(POSTGRES);
+  if (problem !== undefined) {
+    console.error(`The soak needs PostgreSQL, which could not be installed: ${problem}.`);
+    process.exit(1);
+  }
+  process.env.PATH = [condaDirectory(POSTGRES), process.env.PATH].join(delimiter);
+  runWithRedis("test/behaviour/soak/main.ts", "The soak");
+}

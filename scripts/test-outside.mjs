@@ -1,9 +1,9 @@
 // `npm run test:outside`: installs other programs into node_modules/.cache, and tests Tidegate with them. Takes the
-// arguments of `npm test`. `--download` only fetches the programs that `npm test` does not share.
+// arguments of `npm test`; without files, it chooses them by the change. `--download` only fetches the programs that
+// `npm test` does not share.
 
-import { availableParallelism } from "node:os";
 import { delimiter, join } from "node:path";
-import { condaDirectory, installCondaProgram, POSTGRES } from "./programs/conda-programs.mjs";
+import { condaDirectory, HELM, installCondaProgram, POSTGRES } from "./programs/conda-programs.mjs";
 import { DEBIAN_BIN, downloadPrograms } from "./programs/debian-programs.mjs";
 import { buildGoProgram, goDirectory } from "./programs/go-programs.mjs";
 import { cacheDirectory } from "./programs/install-once.mjs";
@@ -14,8 +14,14 @@ import {
   PYTHON_HOSTS,
   pythonDirectory,
 } from "./programs/python-packages.mjs";
-import { ensurePackages, root } from "./setup/packages.mjs";
-import { endWithNpm, runNode, runTests } from "./testing/test-runner.mjs";
+import { ensurePackages } from "./setup/packages.mjs";
+import { buildCommand } from "./testing/bundled-command.mjs";
+import { findChangedFiles } from "./testing/changed-files.mjs";
+import { chooseOutsideTests } from "./testing/outside-tests.mjs";
+import { findTests } from "./testing/test-arguments.mjs";
+import { endWithNpm, PARALLEL, runTests } from "./testing/test-runner.mjs";
+
+const isRelease = process.env.TIDEGATE_TEST_RELEASE === "1";
 
 /** Packages of Debian, by program. */
 const DEBIAN = {
@@ -43,11 +49,11 @@ const CONDA = [
   "etcd=3.4.16",
   "kubernetes-server=1.34.3",
   "kubernetes-client=1.34.3",
-  "kubernetes-helm=4.2.0",
+  HELM,
   "grpcurl=1.9.3",
   "llama.cpp=9222=cpu*",
   "ollama=0.24.0=cpu*",
-  ...(process.env.TIDEGATE_TEST_RELEASE === "1" ? ["coredns=1.8.4"] : []),
+  ...(isRelease ? ["coredns=1.8.4"] : []),
 ];
 /** Servers that can stand in for Redis. They are not on the PATH, because some have the same name. */
 const STORES = [
@@ -75,6 +81,8 @@ const PYTHON = [
   "slowapi==0.1.10 djangorestframework==3.18.3 django==5.2.20",
   "mypy==2.5.0 ruff==0.17.8",
 ];
+/** The oldest and the newest version that the client supports. */
+const PYTHONS = isRelease ? ["python=3.11", "python=3.15"] : [];
 /** For examples/ai-gateway. Not on the PYTHONPATH, because FastAPI has some of their dependencies too. */
 const MODEL_CLIENTS =
   "openai==3.76.1 anthropic==2.25.0 langchain-openai==1.8.11 langchain-anthropic==1.9.3 " +
@@ -89,15 +97,21 @@ const JAVA = [
 const SLOWEST =
   "site install store-faults any-client cases frameworks systemd runtimes dashboard first-start redis-* postgres";
 
+const pythons = PYTHONS.map((name) => ({
+  name,
+  program: join(condaDirectory(name), "python"),
+  directory: cacheDirectory("python", name.replace("=", "-"), PYTHON_HOSTS),
+}));
 const given = process.argv.slice(2);
 const onlyDownloads = given[0] === "--download";
 if (!onlyDownloads) ensurePackages();
 endWithNpm();
 const problem = [
   onlyDownloads ? undefined : downloadPrograms(DEBIAN),
-  ...[...CONDA, ...STORES].map(installCondaProgram),
+  ...[...CONDA, ...STORES, ...PYTHONS].map(installCondaProgram),
   ...GO.map(buildGoProgram),
-  ...[...PYTHON, MODEL_CLIENTS].map(installPythonPackage),
+  ...[...PYTHON, MODEL_CLIENTS].map((name) => installPythonPackage(name)),
+  ...pythons.map((python) => installPythonPackage(PYTHON_HOSTS, python)),
   ...JAVA.map(downloadJavaLibrary),
 ].find((reason) => reason !== undefined);
 if (problem !== undefined) {
@@ -105,9 +119,6 @@ if (problem !== undefined) {
   process.exit(1);
 }
 if (onlyDownloads) process.exit(0);
-// Files that pack a package then find its build up to date, and do not delete it under each other.
-const built = await runNode([join(root, "scripts", "build.mjs")], process.env);
-if (built !== 0) process.exit(built);
 const list = (...directories) => directories.join(delimiter);
 const python = PYTHON.map(pythonDirectory);
 const programs = [
@@ -119,8 +130,10 @@ const programs = [
 const env = {
   ...process.env,
   PATH: list(...programs, process.env.PATH),
+  TIDEGATE_TEST_COMMAND: await buildCommand(),
   TIDEGATE_TEST_STORES: JSON.stringify(STORES.map((store) => [store, condaDirectory(store)])),
   TIDEGATE_TEST_MODEL_CLIENTS: pythonDirectory(MODEL_CLIENTS),
+  TIDEGATE_TEST_PYTHONS: JSON.stringify(pythons),
   PYTHONPATH: list(...python),
   // Container images often switch bytecode off. Each start of Python would then compile FastAPI or an SDK anew.
   PYTHONDONTWRITEBYTECODE: undefined,
@@ -128,6 +141,16 @@ const env = {
   CLASSPATH: list(...JAVA.map((library) => join(javaDirectory(library), "*"))),
 };
 const all = [...SLOWEST.split(" "), "*"].map((name) => `test/outside/**/${name}.test.ts`);
-// Fewer than in `npm test`: each file starts whole systems.
-const parallel = Math.min(availableParallelism() + 2, 6);
-process.exit(await runTests({ parallel, given, all, timeoutMinutes: 30, env }));
+const exclude = isRelease || given.length > 0 ? [] : findUnaffected();
+process.exit(await runTests({ parallel: PARALLEL, given, all, exclude, timeoutMinutes: 30, env }));
+
+function findUnaffected() {
+  const changed = findChangedFiles();
+  const chosen = chooseOutsideTests(changed);
+  const files = findTests("test/outside");
+  console.log(
+    `Changed files: ${changed.length}. Running ${chosen.length} of ${files.length} test files.`,
+  );
+  console.log("`npm run test:outside -- test/outside` runs all.");
+  return files.filter((file) => !chosen.includes(file));
+}

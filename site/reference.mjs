@@ -59,7 +59,7 @@ const OPTIONS = {
   readme: "none",
   disableGit: true,
   disableSources: true,
-  // `npm run typecheck` checks the types, with a newer compiler.
+  // `npm run lint` checks the types, with a newer compiler.
   skipErrorChecking: true,
   excludeExternals: true,
   excludeInternal: true,

@@ -1,10 +1,12 @@
-# Runs .ci/run for each change. Before a release, it also runs the tests that take too long for that.
+# Runs .ci/run for each change. Each night and before a release, it runs all tests at their full size instead.
 name: CI
 
 on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: "43 1 * * *"
   workflow_call:
     inputs:
       release:
@@ -16,7 +18,7 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-latest
-    timeout-minutes: 120
+    timeout-minutes: 180
     container:
       # The tests download Debian's packages. Ubuntu has Chromium only as a snap.
       image: node:24-bookworm
@@ -26,7 +28,7 @@ jobs:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
-          # The test of an upgrade needs the last release.
+          # The test of an upgrade needs the last release, and the choice of tests needs the base of the change.
           fetch-depth: 0
       - name: Install the installers
         run: |
@@ -40,8 +42,11 @@ jobs:
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
-      - run: .ci/run
-      - if: inputs.release
+      - if: ${{ !inputs.release && github.event_name != 'schedule' }}
+        run: .ci/run
+        env:
+          TIDEGATE_TEST_BASE: ${{ github.event.pull_request.base.sha || github.event.before }}
+      - if: inputs.release || github.event_name == 'schedule'
         run: npm run test:release
   # This job has never been run, so it blocks nothing yet.
   macos:

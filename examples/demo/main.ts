@@ -1,11 +1,11 @@
-// `npm run demo`: reads the options, and runs the demo until it is over or stopped.
+// `npm run example -- demo`: reads the options, and runs the demo until it is over or stopped.
 
 import { parseArgs } from "node:util";
 import { TidegateError } from "tidegate";
 import { type DemoOptions, demo } from "./demo.ts";
 import { DemoError } from "./terminal.ts";
 
-const USAGE = `Usage: npm run demo -- [options]
+const USAGE = `Usage: npm run example -- demo [options]
 
 Several nodes share one limit, and keep answering while their Redis is killed and frozen. Starts the redis-server of
 the PATH or of TIDEGATE_REDIS_SERVER. Exits with 0, or 1 if the limit was not kept.
@@ -40,7 +40,7 @@ function readOptions(): DemoOptions | undefined {
 const stopped = new Promise<void>((resolve) => {
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, resolve);
 });
-// `npm run demo | head` closes the pipe early.
+// `npm run example -- demo | head` closes the pipe early.
 process.stdout.on("error", () => process.exit());
 try {
   const options = readOptions();

@@ -3558,5 +3558,5 @@ if nextKey or list and list[nextCommand] then
 elseif mayPack and filled < 7000 then return pack(string.rep('<d', filled), unpack(reply, 1, filled)) end
 return reply
 
--- Written by `npm run lua`. Do not edit. This note stands last so that each line keeps its number.
+-- Written by `npm run generate`. Do not edit. This note stands last so that each line keeps its number.
 -- If an error of Redis names the script cec5287a8a0f3acb3234dc9d69452322c6bde309 and "user_script:12", see line 12.

@@ -1,7 +1,8 @@
-// The files that follow from the schemas. `npm run generate` writes them, and a test fails if one is stale.
+// The files that follow from the schemas and the algorithms. A test fails if one is stale.
 
 import { readFileSync } from "node:fs";
 import { limit, override, policy } from "tidegate-schema";
+import { algorithmPictures } from "../../docs/pictures/generator/algorithm-pictures.ts";
 import { valueAt } from "../../packages/server/src/config/settings.ts";
 import { configurationSchema, SETTINGS } from "../../packages/server/src/configuration.ts";
 import { scenarioFile } from "../../packages/simulator/src/files/read-scenario.ts";
@@ -37,7 +38,12 @@ function configurationJsonSchema(): JsonSchema {
 
 /** Returns the content of each file, by its path from the repository. */
 export async function generatedFiles(): Promise<Record<string, string>> {
+  const pictures = Array.from(await algorithmPictures(), ([file, svg]) => [
+    `docs/pictures/algorithms/${file}`,
+    svg,
+  ]);
   return {
+    ...Object.fromEntries(pictures),
     "packages/server/tidegate.schema.json": toJson(configurationJsonSchema()),
     "packages/server/openapi.json": toJson(await httpDocument()),
     "packages/server/admin-openapi.json": toJson(adminDocument()),

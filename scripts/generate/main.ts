@@ -1,4 +1,4 @@
-// `npm run generate`: writes the files that follow from the schemas.
+// The last step of `npm run generate`: writes the files that follow from the schemas and the algorithms.
 
 import { writeFileSync } from "node:fs";
 import { generatedFiles, ROOT } from "./generated-files.ts";

@@ -1,4 +1,4 @@
-# The globals of a script in Redis, and the names that scripts/lua.mjs replaces.
+# The globals of a script in Redis, and the names that the linker replaces.
 base: lua51
 globals:
   ARGV: { any: true }

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { cacheDirectory, installOnce } from "./install-once.mjs";
 
 export const POSTGRES = "postgresql=18.6";
+export const HELM = "kubernetes-helm=4.2.0";
 
 /** The directory of a program, for a PATH. `program` is a package, "tool=1.2.3" or "tool=1.2.3=BUILD". */
 export function condaDirectory(program) {

@@ -18,11 +18,12 @@ export function pythonDirectory(name) {
 /**
  * Installs the package unless it was installed before. Returns the reason if that failed, else undefined.
  * @param name may list several packages, with spaces. They then share their dependencies.
+ * @param python another `program` than the Python on the PATH, with the `directory` for its packages.
  */
-export function installPythonPackage(name) {
-  const directory = pythonDirectory(name);
+export function installPythonPackage(name, python = {}) {
+  const { program = "python3", directory = pythonDirectory(name) } = python;
   const command = [
-    "python3",
+    program,
     "-m",
     "pip",
     "install",

@@ -4,7 +4,7 @@
 import { readFileSync } from "node:fs";
 
 /** The files of a batch run one after the other, so a run needs more batches than the machine has cores. */
-const FILES_PER_BATCH = 16;
+const FILES_PER_BATCH = 40;
 /** A file that changes or measures its whole process says so in a comment. */
 const NEEDS_OWN_PROCESS = /^\/\/ Needs its own process\b/m;
 

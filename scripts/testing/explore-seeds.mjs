@@ -15,13 +15,14 @@ const fullRuns = new Set();
 
 /** Each file runs at its small size first, so that a short time reaches all. Full rounds follow, in a random order. */
 function* drawJobs() {
-  for (let long = false; ; long = true) {
+  for (let full = false; ; full = true) {
     const order = files.map((file) => ({ file, seed: randomInt(2, 1e9) }));
     for (const { file, seed } of order.sort((a, b) => a.seed - b.seed)) {
       if (performance.now() > minutes * 60_000) return;
-      if (long) fullRuns.add(file);
-      const env = { TIDEGATE_TEST_SEED: String(seed), TIDEGATE_TEST_LONG: long ? "1" : "" };
-      yield { files: [file], seed, long, env };
+      if (full) fullRuns.add(file);
+      const size = full ? { TIDEGATE_TEST_LONG: "1", TIDEGATE_TEST_RELEASE: "1" } : {};
+      const env = { TIDEGATE_TEST_SEED: String(seed), ...size };
+      yield { files: [file], seed, full, env };
     }
   }
 }
@@ -30,11 +31,11 @@ console.log(`${files.length} files have random tests. No file starts after ${min
 const failures = await runPool(drawJobs(), options);
 console.log(`${fullRuns.size} of the ${files.length} files ran at their full size.`);
 for (const { job, name } of failures) {
-  const { seed, long } = job;
+  const { seed, full } = job;
   const [file] = job.files;
   console.log(`\nFailed: ${name}`);
-  console.log(`Replay: npm test --${long ? " --long" : ""} --seed ${seed} ${file}`);
+  console.log(`Replay: npm ${full ? "run test:release" : "test"} -- --seed ${seed} ${file}`);
   console.log("Keep it: mend the fault, and add this to test/fixtures/failed-seeds.json:");
-  console.log(`  ${JSON.stringify({ file, test: name, seed, long })}`);
+  console.log(`  ${JSON.stringify({ file, test: name, seed, full })}`);
 }
 process.exit(failures.length === 0 ? 0 : 1);

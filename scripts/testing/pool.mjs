@@ -1,4 +1,5 @@
-// Runs test files, and prints a line for each. At the end, it prints the failures with the output of their files.
+// Runs test files, and prints a line for each. At the end, it prints the slowest tests, and the failures with
+// the output of their files.
 
 import { constants } from "node:os";
 import { run } from "node:test";
@@ -7,12 +8,14 @@ import { inspect, styleText } from "node:util";
 import { FILE_OPTIONS } from "./test-arguments.mjs";
 
 const RUN_BATCH = fileURLToPath(new URL("run-batch.mjs", import.meta.url));
+const SLOWEST_SHOWN = 10;
 
 /**
  * Resolves with the failures: `{ job, name }`.
  * @param jobs an iterator of `{ files, env }`, one for each process. It is read whenever a process has ended.
+ * @param soloJobs these run after the others, one at a time.
  */
-export async function runPool(jobs, { parallel, timeoutMinutes }) {
+export async function runPool(jobs, { parallel, timeoutMinutes, soloJobs = [] }) {
   const stop = new AbortController();
   for (const name of ["SIGINT", "SIGTERM", "SIGHUP"]) {
     process.on(name, () => {
@@ -23,10 +26,12 @@ export async function runPool(jobs, { parallel, timeoutMinutes }) {
   // Each run of a file adds listeners to the process.
   process.setMaxListeners(0);
   const results = [];
-  async function work() {
-    for (const job of jobs) results.push(...(await runJob(job, timeoutMinutes, stop.signal)));
+  async function work(queue) {
+    for (const job of queue) results.push(...(await runJob(job, timeoutMinutes, stop.signal)));
   }
-  await Promise.all(Array.from({ length: parallel }, work));
+  await Promise.all(Array.from({ length: parallel }, () => work(jobs)));
+  await work(soloJobs);
+  printSlowest(results);
   const failed = results.filter(({ failures }) => failures.length > 0);
   // The failures come last, because most of the output is warnings that the tests expect.
   for (const job of new Set(failed.map(({ job }) => job))) printOutput(job, results);
@@ -61,7 +66,16 @@ async function runJob(job, timeoutMinutes, signal) {
 }
 
 function createResult(job, file) {
-  return { job, file, startMs: performance.now(), passed: 0, skipped: 0, failures: [], output: "" };
+  return {
+    job,
+    file,
+    startMs: performance.now(),
+    passed: 0,
+    skipped: 0,
+    failures: [],
+    times: [],
+    output: "",
+  };
 }
 
 function record(result, type, data) {
@@ -71,9 +85,10 @@ function record(result, type, data) {
   // An exception after the end of its test. The file's own failure then has no reason.
   else if (type === "test:diagnostic" && data.message.startsWith("Error: "))
     result.output += `${data.message}\n`;
-  else if (type === "test:pass" && data.details.type !== "suite")
+  else if (type === "test:pass" && data.details.type !== "suite") {
     result[data.skip ? "skipped" : "passed"] += 1;
-  else if (type === "test:fail" && data.details.error.failureType !== "subtestsFailed") {
+    result.times.push({ file: result.file, name: data.name, ms: data.details.duration_ms });
+  } else if (type === "test:fail" && data.details.error.failureType !== "subtestsFailed") {
     result.failures.push(data);
     const { cause, message } = data.details.error;
     const reason = String(cause?.message ?? message).replace(/\s+/g, " ");
@@ -85,6 +100,13 @@ function printResult(result) {
   const mark = result.failures.length === 0 ? styleText("green", "✔") : styleText("red", "✖");
   const seconds = ((result.ms ?? performance.now() - result.startMs) / 1_000).toFixed(1);
   console.log(mark, result.file, styleText("dim", `(${describe([result])}, ${seconds} s)`));
+}
+
+function printSlowest(results) {
+  const times = results.flatMap((result) => result.times).sort((a, b) => b.ms - a.ms);
+  console.log("\nThe slowest tests:");
+  for (const { file, name, ms } of times.slice(0, SLOWEST_SHOWN))
+    console.log(`${(ms / 1_000).toFixed(1).padStart(6)} s  ${name}`, styleText("dim", `(${file})`));
 }
 
 function describe(results) {

@@ -55,7 +55,7 @@ function expandFolder(path) {
 }
 
 /** Does not descend into test/outside, because those tests need the programs of `npm run test:outside`. */
-function findTests(folder) {
+export function findTests(folder) {
   return readdirSync(resolve(root, folder), { withFileTypes: true }).flatMap((entry) => {
     const path = posix.join(folder, entry.name);
     if (!entry.isDirectory()) return path.endsWith(".test.ts") ? path : [];

@@ -16,8 +16,8 @@ const COMPILED = join(root, "node_modules", ".cache", "compiled");
 
 /** The tests that need only npm packages and Redis. */
 export const TESTS = ["test/!(outside)/**/*.test.ts", "packages/*/test/**/*.test.ts"];
-/** Many tests wait for servers, so it takes three processes to keep a core busy. */
-export const PARALLEL = Math.min(3 * availableParallelism(), 8);
+/** One process more than there are cores, because some tests wait for servers. More would only slow each other. */
+export const PARALLEL = Math.min(availableParallelism() + 1, 8);
 
 const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"];
 

@@ -19,8 +19,8 @@ const KILLS = 3;
 const LATER_US = 300;
 
 /**
- * Runs the rounds that `npm run races` asks for; by default one round of `calls` calls. Each round has its own seed and
- * begins with empty servers and new limiters. Prints the seed of a failed round.
+ * Runs the rounds that `npm run explore -- races` asks for; by default one round of `calls` calls. Each round has
+ * its own seed and begins with empty servers and new limiters. Prints the seed of a failed round.
  */
 export async function runRounds(
   fleet: Fleet,
@@ -38,7 +38,7 @@ export async function runRounds(
     } catch (error) {
       // A test's own size may be below the minimum of --calls.
       const option = TIDEGATE_RACES_CALLS === undefined ? "" : ` --calls ${size}`;
-      console.error(`The race that failed: npm run races -- --seed ${seed}${option}`);
+      console.error(`The race that failed: npm run explore -- races --seed ${seed}${option}`);
       throw error;
     }
     seed += 1;

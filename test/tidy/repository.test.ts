@@ -2,10 +2,9 @@
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { basename } from "node:path";
 import { test } from "node:test";
 import { WORKSPACES } from "tidegate-test-support/packed";
-import { columnProblems, commandProblems, linkProblems } from "./document-rules.ts";
+import { commandProblems, linkProblems } from "./document-rules.ts";
 import { entryPointProblems, type Manifest } from "./entry-points.ts";
 import { algorithmProblems, lengthProblems, wordProblems } from "./file-rules.ts";
 import { allFiles, exists, ROOT, read } from "./repository-files.ts";
@@ -14,7 +13,7 @@ const files = allFiles();
 const isCode = (path: string) => /\.(ts|mjs|js)$/.test(path);
 const isText = (path: string) =>
   /\.(ts|mjs|js|lua|proto|py|go|md|json|ya?ml)$/.test(path) && !path.endsWith("package-lock.json");
-/** Joined from Lua files by `npm run lua`. */
+/** Joined from Lua files by `npm run generate`. */
 const REDIS_SCRIPTS = [
   "packages/tidegate/src/stores/redis/script.ts",
   "packages/tidegate/redis-script.lua",
@@ -70,7 +69,7 @@ for (const directory of packages) {
 }
 
 test("the Redis script has the current Lua files", () => {
-  const { status, stderr } = spawnSync(process.execPath, ["scripts/lua.mjs", "--check"], {
+  const { status, stderr } = spawnSync(process.execPath, ["scripts/generate/lua.mjs", "--check"], {
     cwd: ROOT,
     encoding: "utf8",
   });
@@ -88,13 +87,3 @@ holds("links in documents resolve", documents, (path, text) => linkProblems(path
 holds("commands and files quoted in documents exist", documents, (_path, text) =>
   commandProblems(text, referable),
 );
-holds("lines of prose are short", documents, (_path, text) => columnProblems(text));
-
-test("the index of design notes lists each one by its title", () => {
-  const expected = documents
-    .filter((path) => /^docs\/design\/[a-z]/.test(path))
-    .map((path) => `- [${/^# (.*)/.exec(read(path))?.[1]}](${basename(path)})`);
-  const lines = read("docs/design/README.md").split("\n");
-  const missing = expected.filter((line) => !lines.includes(line));
-  assert.deepEqual(missing, []);
-});

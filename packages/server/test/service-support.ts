@@ -8,6 +8,7 @@ import { fileURLToPath } from "node:url";
 import { Client, credentials, Metadata, type ServiceError } from "@grpc/grpc-js";
 import { type Decision, fixedWindow, tokenBucket } from "tidegate";
 import type { Policy } from "tidegate/internal";
+import { eventually } from "tidegate-test-support/eventually";
 import { asShared, type SharedTestStore, type StandIn } from "tidegate-test-support/stores";
 import type { Logger } from "../../control/src/base/logger.ts";
 import { systemTimers, type Timers } from "../../control/src/base/timers.ts";
@@ -138,13 +139,14 @@ export interface GrpcClient {
   close(): void;
 }
 
+const root = new protobuf.Root().loadSync(PROTO_FILE, { keepCase: true });
+const { methods } = root.lookupService("tidegate.v1.RateLimiter");
+
 export function createGrpcClient(
   port: number,
   security = credentials.createInsecure(),
 ): GrpcClient {
   const channel = new Client(`127.0.0.1:${port}`, security);
-  const root = new protobuf.Root().loadSync(PROTO_FILE, { keepCase: true });
-  const service = root.lookupService("tidegate.v1.RateLimiter");
   const callBytes = (method: string, bytes: Buffer, headers = {}) => {
     const metadata = Metadata.fromHttp2Headers(headers);
     const same = (value: Buffer) => value;
@@ -167,7 +169,7 @@ export function createGrpcClient(
     channel,
     callBytes,
     async call(method, request, headers) {
-      const { requestType, responseType } = service.methods[method]!;
+      const { requestType, responseType } = methods[method]!;
       const bytes = root.lookupType(`tidegate.v1.${requestType}`).encode(request).finish();
       const type = root.lookupType(`tidegate.v1.${responseType}`);
       const answer = type.decode(await callBytes(method, Buffer.from(bytes), headers));
@@ -299,10 +301,9 @@ export function createManualTimers(): ManualTimers {
 }
 
 /** Waits for a condition that other parts of this process, or the loopback, will fulfil. */
-export async function until(condition: () => boolean): Promise<void> {
-  const deadlineMs = performance.now() + 60_000;
-  while (!condition()) {
-    if (performance.now() > deadlineMs) throw new Error(`never came true: ${condition}`);
-    await new Promise((resolve) => setImmediate(resolve));
-  }
+export function until(condition: () => boolean): Promise<void> {
+  const attempt = () => {
+    if (!condition()) throw new Error(`never came true: ${condition}`);
+  };
+  return eventually(attempt, undefined, 1);
 }

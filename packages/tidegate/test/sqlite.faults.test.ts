@@ -11,6 +11,7 @@ import { createLimiter, fixedWindow, manualClock, type Store, slidingLog } from 
 import { sqliteStore } from "tidegate/sqlite";
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts, patient } from "tidegate-test-support/patient";
+import { onlyLong } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { createPolicy } from "../src/policy/policy.ts";
 import { InSqlite } from "../src/stores/sql/in-sqlite.ts";
@@ -124,7 +125,9 @@ test("a full disk fails calls with its reason, and counts only those that were a
   assert.equal(remaining, 99 - allowed);
 });
 
-test("a write-ahead log that other connections have kept from restarting returns to its size", async (context) => {
+test("a write-ahead log that other connections have kept from restarting returns to its size", {
+  skip: onlyLong,
+}, async (context) => {
   const file = createFile();
   const store = new InRows(new InSqlite(dirname(file), manualClock()));
   context.after(() => store.detach());
@@ -165,7 +168,9 @@ test("expired rows are deleted in small steps, faster than new ones arrive", asy
   assert.equal((await store.decide(lasting, "k", 1, true)).remaining, 97);
 });
 
-test("a long log stays whole, and limiters count each other", async (context) => {
+test("a long log stays whole, and limiters count each other", {
+  skip: onlyLong,
+}, async (context) => {
   const clock = manualClock(Date.UTC(2026, 0, 1));
   const store = new InRows(new InSqlite(temporaryFolder("sqlite"), clock));
   context.after(() => store.detach());

@@ -25,7 +25,7 @@ for (const [name, kind] of Object.entries(createWorlds(() => server!))) {
   }, async () => {
     if (needsRedis) server ??= await startRedis();
     for (let seed = SEED; seed < SEED + (HISTORIES[name] ?? sized(20, 2)); seed += 1) {
-      const fault = await findFault(`npm run combinations -- 1 ${name}`, kind, seed);
+      const fault = await findFault(`npm run explore -- combinations 1 ${name}`, kind, seed);
       if (fault !== undefined) assert.fail(fault);
     }
   });

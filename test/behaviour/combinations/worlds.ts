@@ -1,4 +1,4 @@
-// All worlds, by the name that `npm run combinations` takes.
+// All worlds, by the name that `npm run explore -- combinations` takes.
 
 import type { RedisServer } from "tidegate-test-support/redis-server";
 import { InSqlite } from "../../../packages/tidegate/src/stores/sql/in-sqlite.ts";

@@ -1,4 +1,5 @@
-// Compares memory and Redis over many random histories, and prints its progress. Started by `npm run differential`.
+// Compares memory and Redis over many random histories, and prints its progress.
+// Started by `npm run explore -- differential`.
 
 import { withEdges } from "tidegate-test-support/edges";
 import { ALGORITHMS, historyArbitrary } from "tidegate-test-support/histories";
@@ -12,7 +13,7 @@ const [histories = "10000", algorithm, seed = String(process.pid)] = process.arg
 const count = Number(histories);
 const chosen = ALGORITHMS.filter((one) => algorithm === undefined || one === algorithm);
 if (!Number.isInteger(count) || count < 1 || chosen.length === 0 || !/^-?\d+$/.test(seed)) {
-  const usage = "npm run differential -- HISTORIES [ALGORITHM] [SEED]";
+  const usage = "npm run explore -- differential HISTORIES [ALGORITHM] [SEED]";
   console.error(`Usage: ${usage}, with ALGORITHM one of ${ALGORITHMS.join(", ")}`);
   process.exit(2);
 }
@@ -28,7 +29,7 @@ try {
         numRuns,
         seed: sliceSeed,
       }).catch((error) => {
-        console.error(`Replay: npm run differential -- ${numRuns} ${one} ${sliceSeed}`);
+        console.error(`Replay: npm run explore -- differential ${numRuns} ${one} ${sliceSeed}`);
         throw error;
       });
       done += numRuns;

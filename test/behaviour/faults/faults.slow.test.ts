@@ -1,5 +1,5 @@
 // The most important faults, shortened, under the load of three processes: decisions follow the documented failure
-// policy, every call settles, and no rejection stays unhandled. `npm run faults` runs all faults, for longer.
+// policy, every call settles, and no rejection stays unhandled. `npm run explore -- faults` runs all faults, longer.
 
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";

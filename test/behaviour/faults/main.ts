@@ -1,5 +1,5 @@
-// `npm run faults`: runs every fault under every coordination and failure policy on real servers, and writes the tables
-// of docs/measurements/faults.md.
+// `npm run explore -- faults`: runs every fault under every coordination and failure policy on real servers, and
+// writes the tables of docs/measurements/faults.md.
 // `--only NAME` or `--coordination hybrid` runs some of them and writes nothing. `--outage 3m` runs one long outage and
 // prints the heap use.
 
@@ -16,7 +16,7 @@ import { type RunOptions, runFault } from "./run-fault.ts";
 
 const NODES = 3;
 const PAGE = fileURLToPath(new URL("../../../docs/measurements/faults.md", import.meta.url));
-const BEGIN = "<!-- table: npm run faults -->";
+const BEGIN = "<!-- table: npm run explore -- faults -->";
 const END = "<!-- end of the table -->";
 
 const { values } = parse();
@@ -60,7 +60,7 @@ function parse() {
 
 function fail(message: string): never {
   console.error(
-    `${message}\nUsage: npm run faults -- [--only NAME]... [--coordination NAME] [--outage DURATION]`,
+    `${message}\nUsage: npm run explore -- faults [--only NAME]... [--coordination NAME] [--outage DURATION]`,
   );
   process.exit(2);
 }

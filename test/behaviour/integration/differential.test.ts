@@ -1,6 +1,6 @@
 // TypeScript and Lua make the same decisions: random histories run through the memory store and a real Redis, and are
-// compared field by field, for every algorithm alone and mixed, also with restarted limiters. `npm run differential --
-// RUNS` runs more of them, for example a million.
+// compared field by field, for every algorithm alone and mixed, also with restarted limiters.
+// `npm run explore -- differential RUNS` runs more of them, for example a million.
 // Needs its own process: it is by far the slowest file at its full size.
 
 import assert from "node:assert/strict";
@@ -18,9 +18,9 @@ import { holdEqual } from "tidegate-test-support/hold-equal";
 import { withLists, withPlainLists, withWaiters } from "tidegate-test-support/list-histories";
 import { MOVING_PERIODS } from "tidegate-test-support/moving-histories";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
-import { isRelease, onlyLong, sized } from "tidegate-test-support/size";
+import { onlyLong, sized } from "tidegate-test-support/size";
 
-const HISTORIES = isRelease ? 2_000 : sized(400, 40);
+const HISTORIES = sized(2_000, 40);
 const SEEDS = JSON.parse(
   readFileSync(new URL("../../fixtures/differential-seeds.json", import.meta.url), "utf8"),
 ) as { algorithm: AlgorithmName; seed: number; restarts: boolean; numRuns?: number }[];
@@ -41,7 +41,7 @@ test("histories that differed in the past", { skip: onlyLong || withoutRedis }, 
 });
 
 test("memory and Redis grant the same leases after many refunds", {
-  skip: withoutRedis,
+  skip: onlyLong || withoutRedis,
 }, async (context) => {
   await holdEqual(await startOwnRedis(context), withSomeEdges(BUSY_LEASES), {
     numRuns: sized(300),

@@ -20,6 +20,7 @@ import {
   startRedisCluster,
   withoutRedis,
 } from "tidegate-test-support/redis-server";
+import { onlyLong } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { startTidegate } from "tidegate-test-support/tidegate-process";
 
@@ -124,14 +125,18 @@ describe("hosted Redis: names and tokens", { skip: withoutRedis, concurrency: tr
       await counts();
     });
 
-    test(`rediss${kind}:// connects although each read of the password takes 3 s`, async (t) => {
+    test(`rediss${kind}:// connects although each read of the password takes 3 s`, {
+      skip: onlyLong,
+    }, async (t) => {
       const { server, url } = await startHosted(t, kind);
       await rotate(server, "slow");
       await open(t, { url, tls, password: readSlowly }).counts();
     });
   }
 
-  test("all shards of a Cluster connect although each read of the password takes 3 s", async (t) => {
+  test("all shards of a Cluster connect although each read of the password takes 3 s", {
+    skip: onlyLong,
+  }, async (t) => {
     const { url, nodes, stop } = await startRedisCluster();
     t.after(stop);
     for (const node of nodes) await rotate(node, "slow");
@@ -145,7 +150,9 @@ describe("hosted Redis: names and tokens", { skip: withoutRedis, concurrency: tr
     );
   });
 
-  test("the service reads its password file anew, for both of its connections", async (t) => {
+  test("the service reads its password file anew, for both of its connections", {
+    skip: onlyLong,
+  }, async (t) => {
     const server = await start(t);
     const file = join(temporaryFolder("password"), "token");
     writeFileSync(file, "first\n");

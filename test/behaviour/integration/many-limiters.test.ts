@@ -13,6 +13,7 @@ import { redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
 import { patiently } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { onlyLong } from "tidegate-test-support/size";
 
 const limits = [tokenBucket({ capacity: 100, refill: "1/1d" })];
 
@@ -48,7 +49,9 @@ async function countAllowed(limiters: Limiter[], key: string) {
 
 describe("many limiters in one process", { skip: withoutRedis }, () => {
   for (const stores of ["one store", "a store each"])
-    test(`are one node, and allow the whole limit once in an outage: ${stores}`, async (t) => {
+    test(`are one node, and allow the whole limit once in an outage: ${stores}`, {
+      skip: onlyLong,
+    }, async (t) => {
       const { redis, codes, open, nodesOf } = await setUp(t);
       const store = stores === "one store" ? redisStore({ url: redis.url }) : undefined;
       const limiters = Array.from({ length: 8 }, () => open({ store }));

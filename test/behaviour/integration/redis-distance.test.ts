@@ -10,6 +10,7 @@ import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import { freePort } from "tidegate-test-support/free-port";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { onlyLong } from "tidegate-test-support/size";
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
 
 const request = { policy: "api", key: "ann" };
@@ -47,7 +48,7 @@ function open(t: TestContext, options: Parameters<typeof redisStore>[0], timeout
 }
 
 describe("a distant Redis", { skip: withoutRedis }, () => {
-  test("decides the first check, with TLS and a password", async (t) => {
+  test("decides the first check, with TLS and a password", { skip: onlyLong }, async (t) => {
     slowDownTimers(t);
     const pem = (name: string) => `${import.meta.dirname}/../../fixtures/tls/nodes/${name}.pem`;
     const port = await freePort();
@@ -65,7 +66,9 @@ describe("a distant Redis", { skip: withoutRedis }, () => {
     assert.deepEqual([(await limiter.check(request)).source, warnings], ["store", []]);
   });
 
-  test("is reached if its first answer takes as long as through a tunnel at 270 ms", async (t) => {
+  test("is reached if its first answer takes as long as through a tunnel at 270 ms", {
+    skip: onlyLong,
+  }, async (t) => {
     const { port } = await startServer(t);
     const { limiter } = open(t, { url: `redis://${await delay(t, port, 2 * 270)}` });
     await eventually(async () => assert.equal((await limiter.check(request)).source, "store"));

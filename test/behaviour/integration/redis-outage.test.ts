@@ -152,7 +152,7 @@ describe("a Redis that hangs", options, () => {
     await server.stop();
   });
 
-  test("checks beyond 100,000 waiting ones are rejected at once", async () => {
+  test("checks beyond 100,000 waiting ones are rejected at once", { skip: onlyLong }, async () => {
     const server = await startRedis();
     const limiter = open({ url: server.url });
     await check(limiter);
@@ -354,7 +354,9 @@ describe("a store", options, () => {
     await server.stop();
   });
 
-  test("for one server names the remedy if the server is part of a Cluster", async () => {
+  test("for one server names the remedy if the server is part of a Cluster", {
+    skip: onlyLong,
+  }, async () => {
     const cluster = await startRedisCluster();
     const limiters = cluster.nodes.map((node) => open({ url: node.url }));
     const asked = limiters.map((limiter) => check(limiter).catch((error: Error) => error.message));

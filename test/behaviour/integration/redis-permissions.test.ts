@@ -180,7 +180,7 @@ test("SECURITY.md lists exactly the commands of the scripts", () => {
 });
 
 test("services with these permissions exchange changes and reports", {
-  skip: withoutRedis,
+  skip: onlyLong || withoutRedis,
 }, async (context) => {
   const redis = await startRedis();
   context.after(() => redis.stop());

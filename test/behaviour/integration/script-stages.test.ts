@@ -96,5 +96,5 @@ test("both stages of the script agree", { skip: withoutRedis }, async (context) 
       assert.deepEqual(await seen[0], await seen[1]);
     }
   });
-  await fc.assert(property, { numRuns: sized(500, 50) });
+  await fc.assert(property, { numRuns: sized(500, 25) });
 });

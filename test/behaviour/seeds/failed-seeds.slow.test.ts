@@ -5,7 +5,7 @@ import { execFile } from "node:child_process";
 import { test } from "node:test";
 import { promisify } from "node:util";
 import { withoutRedis } from "tidegate-test-support/redis-server";
-import { onlyLong } from "tidegate-test-support/size";
+import { onlyRelease } from "tidegate-test-support/size";
 import { ROOT, read } from "../../tidy/repository-files.ts";
 
 interface FailedSeed {
@@ -13,21 +13,17 @@ interface FailedSeed {
   readonly test: string;
   readonly seed: number;
   /** Whether it has failed at the full size. */
-  readonly long: boolean;
+  readonly full: boolean;
 }
 
 const FAILED: FailedSeed[] = JSON.parse(read("test/fixtures/failed-seeds.json"));
 
-for (const { file, test: name, seed, long } of FAILED) {
-  test(`seed ${seed}: ${name}`, { skip: (long && onlyLong) || withoutRedis }, async () => {
+for (const { file, test: name, seed, full } of FAILED) {
+  test(`seed ${seed}: ${name}`, { skip: (full && onlyRelease) || withoutRedis }, async () => {
     const escaped = name.replace(/[^\w ]/g, "\\$&");
-    const options = [
-      ...(long ? ["--long"] : []),
-      `--seed=${seed}`,
-      `--test-name-pattern=^${escaped}$`,
-    ];
+    const options = ["--long", `--seed=${seed}`, `--test-name-pattern=^${escaped}$`];
     const args = ["scripts/test.mjs", ...options, file];
-    const env = { ...process.env, FORCE_COLOR: "0" };
+    const env = { ...process.env, FORCE_COLOR: "0", TIDEGATE_TEST_RELEASE: full ? "1" : "" };
     const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: ROOT, env }).catch(
       (error) => assert.fail(error.stdout + error.stderr),
     );

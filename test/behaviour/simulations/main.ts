@@ -1,12 +1,12 @@
 // Runs random scenarios of the simulator over many seeds, or over one to see a failure again. Started by
-// `npm run simulations`.
+// `npm run explore -- simulations`.
 
 import { runSeed } from "./run-seed.ts";
 
 const [runs = "1000", from = "1"] = process.argv.slice(2);
 const count = Number(runs);
 if (!Number.isInteger(count) || count < 1 || !/^\d{1,9}$/.test(from)) {
-  console.error("Usage: npm run simulations -- RUNS [FROM_SEED]");
+  console.error("Usage: npm run explore -- simulations RUNS [FROM_SEED]");
   process.exit(2);
 }
 let requests = 0;

@@ -20,7 +20,7 @@ const MAX_QUEUE_MS = 5_000;
 /** Runs the scenario of a seed. */
 export async function runSeed(seed: number): Promise<Finding> {
   const scenario = drawScenario(seed);
-  const replay = `npm run simulations -- 1 ${seed}`;
+  const replay = `npm run explore -- simulations 1 ${seed}`;
   let report: Report;
   const wrong: string[] = [];
   try {

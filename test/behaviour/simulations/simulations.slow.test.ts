@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SEED } from "tidegate-test-support/seed";
-import { isRelease, onlyRelease, sized } from "tidegate-test-support/size";
+import { onlyRelease, sized } from "tidegate-test-support/size";
 import { runSeed } from "./run-seed.ts";
 
-const SEEDS = isRelease ? 500 : sized(100, 8);
+const SEEDS = sized(500, 8);
 /** A test has a time limit, so each runs a part of the seeds. */
 const SEEDS_IN_TEST = sized(50, 4);
 const checks = new Set<string>();

@@ -1,4 +1,5 @@
-// `npm run soak -- 30m [SEED]`: runs the soak for that long, and prints its results. Fails if a promise is broken.
+// `npm run explore -- soak 30m [SEED]`: runs the soak for that long, and prints its results.
+// Fails if a promise is broken.
 
 import { randomInt } from "node:crypto";
 import { parseDuration } from "../../../packages/tidegate/src/options/duration.ts";
@@ -12,7 +13,7 @@ try {
   durationMs = parseDuration("the duration", duration);
   if (!/^\d+$/.test(seedText) || rest.length > 0) throw new Error("the seed must be one number");
 } catch (error) {
-  console.error(`${(error as Error).message}\nUsage: npm run soak -- [DURATION] [SEED]`);
+  console.error(`${(error as Error).message}\nUsage: npm run explore -- soak [DURATION] [SEED]`);
   process.exit(2);
 }
 // The servers end with this process, if it runs its exit handlers.
@@ -35,7 +36,7 @@ function reportGrowth(setup: string, samples: readonly Sample[]): void {
   if (grown) throw new Error(`${setup}: "${grown.name}" of the ${grown.owner} has grown`);
 }
 
-console.log(`npm run soak -- ${duration} ${seed}`);
+console.log(`npm run explore -- soak ${duration} ${seed}`);
 // Each setup waits for the first event of the one before: a busy machine cannot start all processes at once.
 let lastStart = Promise.resolve();
 await Promise.all(

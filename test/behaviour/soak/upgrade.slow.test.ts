@@ -1,8 +1,8 @@
 // Upgrades three services one by one under the traffic of the soak, from a commit to this checkout, and back.
-// `npm run test:upgrade -- COMMIT` runs it, and so does `npm run test:release`.
+// TIDEGATE_TEST_UPGRADE_FROM names the commit.
 
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
 import { mkdirSync, readdirSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { before, describe, test } from "node:test";
@@ -11,16 +11,28 @@ import { eventually } from "tidegate-test-support/eventually";
 import { startRedis } from "tidegate-test-support/redis-server";
 import { SEED } from "tidegate-test-support/seed";
 import { createSeededRandom } from "tidegate-test-support/seeded-random";
+import { onlyRelease } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { TIDEGATE_COMMAND } from "tidegate-test-support/tidegate-process";
 import { Auditor } from "./audit.ts";
 import { Nodes, POSITIONS } from "./nodes.ts";
 
 const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
-const COMMIT = process.env.TIDEGATE_TEST_UPGRADE_FROM;
+const git = (...args: string[]) =>
+  spawnSync("git", args, { cwd: ROOT, encoding: "utf8" }).stdout?.trim();
+/** By default the last release before HEAD, or else the commit that recorded the samples of the formats. */
+const COMMIT =
+  process.env.TIDEGATE_TEST_UPGRADE_FROM ||
+  git("describe", "--tags", "--abbrev=0", "--match=v*", "HEAD^") ||
+  git("log", "-1", "--format=%h", "HEAD^", "--", "test/fixtures/formats") ||
+  "HEAD^";
 
 /** Unpacks the packages of a commit. They find each other, and the dependencies of this checkout. */
 function unpack(commit: string, directory: string): void {
+  assert.ok(
+    git("rev-parse", "--verify", "--quiet", `${commit}^{commit}`),
+    `${commit} is no commit of this clone. If the clone is shallow, run "git fetch --unshallow --tags".`,
+  );
   const archive = join(directory, "packages.tar");
   execFileSync("git", ["archive", "-o", archive, commit, "packages"], { cwd: ROOT });
   execFileSync("tar", ["-xf", archive], { cwd: directory });
@@ -49,13 +61,13 @@ async function checkViews({ running }: Nodes): Promise<void> {
   }
 }
 
-const skip = COMMIT === undefined && "only in npm run test:upgrade";
-
-describe(`three services of ${COMMIT ?? "a commit"}`, { concurrency: true, skip }, () => {
+describe(`three services of ${COMMIT}`, { concurrency: true, skip: onlyRelease }, () => {
   let directory: string;
   before(() => {
+    // The admin client then accepts the answers of an earlier version.
+    process.env.TIDEGATE_TEST_UPGRADE_FROM = COMMIT;
     directory = temporaryFolder("upgrade");
-    unpack(COMMIT!, directory);
+    unpack(COMMIT, directory);
   });
 
   for (const sharing of ["redis", "gossip"]) {

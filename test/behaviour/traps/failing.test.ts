@@ -8,7 +8,7 @@ import type { InternalTelemetry } from "tidegate/internal";
 import { redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
-import { onlyLong } from "tidegate-test-support/size";
+import { onlyLong, sized } from "tidegate-test-support/size";
 import {
   brief,
   createGuardedLimiter,
@@ -192,7 +192,7 @@ describe("a Redis that is stopped", { skip: withoutRedis }, () => {
       assert.rejects(limiter.refund({ policy: "opener", key: "k" }), /unavailable .*; next probe/),
     );
     calls.length = 0;
-    const asked = 20_000;
+    const asked = sized(20_000);
     for (let index = 0; index < asked; index += 1) {
       const policy = ANSWERS[index % 3]!;
       const { source } = await limiter.check({ policy, key: `k${index}` });

@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { startTidegate, TIDEGATE_COMMAND } from "tidegate-test-support/tidegate-process";
 import { parse, parseAllDocuments } from "yaml";
@@ -216,13 +215,9 @@ test("a reference without a target is found", () => {
   ]);
 });
 
-test("deploy/kubernetes.yaml is what `npm run manifests` writes", async () => {
-  await inDirectory({}, async (directory) => {
-    const file = `${directory}/kubernetes.yaml`;
-    const { status, stderr } = run(process.execPath, ["scripts/manifests.mjs", file]);
-    assert.equal(status, 0, stderr);
-    assert.equal(read("deploy/kubernetes.yaml"), readFileSync(file, "utf8"));
-  });
+test("deploy/kubernetes.yaml is what `npm run generate` writes", async () => {
+  const { renderManifests } = await import(`${ROOT}scripts/generate/manifests.mjs`);
+  assert.equal(read("deploy/kubernetes.yaml"), renderManifests("helm"));
 });
 
 test("a long release name makes no name that Kubernetes rejects", () => {

@@ -1,4 +1,4 @@
-// The shortest soak of applications: each kind of event once. `npm run soak -- 30m` is the long one.
+// The shortest soak of applications: each kind of event once. `npm run explore -- soak 30m` is the long one.
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";

@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type CodeBlock, codeBlocks, parseCodeBlocks } from "tidegate-test-support/code-blocks";
-import { onlyLong } from "tidegate-test-support/size";
+import { onlyLong, onlyRelease } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
-import { allFiles } from "../../tidy/repository-files.ts";
+import { allFiles, ROOT } from "../../tidy/repository-files.ts";
 import { checkBlock } from "./check-block.ts";
 import { compile, programsOf } from "./programs.ts";
 import { runExamples } from "./run-examples.ts";
@@ -48,9 +48,13 @@ async function checkPage(page: string, blocks: readonly CodeBlock[]): Promise<vo
   if (problems.length > 0) throw new Error(problems.join("\n"));
 }
 
+const { findChangedFiles } = await import(`${ROOT}scripts/testing/changed-files.mjs`);
+const changed: string[] = findChangedFiles();
+
 for (const { page, blocks } of pages) {
+  const skip = page !== "README.md" && !changed.includes(page) && onlyRelease;
   test(`the code of ${page} is valid`, () => checkPage(page, blocks));
-  test(`the code of ${page} works`, { skip: onlyLong }, () => runExamples(page, blocks));
+  test(`the code of ${page} works`, { skip }, () => runExamples(page, blocks));
 }
 
 // A syntax error on any page also fails "a wrong import": the compiler then checks no types.

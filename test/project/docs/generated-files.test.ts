@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { generatedFiles, ROOT } from "../../../scripts/generate/generated-files.ts";
 
 for (const [path, content] of Object.entries(await generatedFiles())) {
-  test(`${path} matches the schemas`, () => {
+  test(`${path} is up to date`, () => {
     const isFresh = readFileSync(new URL(path, ROOT), "utf8") === content;
     assert.ok(isFresh, `${path} is stale: run \`npm run generate\``);
   });

@@ -11,7 +11,7 @@ import { ROOT, read } from "../../tidy/repository-files.ts";
 import { isExempt, outputOf, programsOf } from "./programs.ts";
 
 const REDIS = "redis://127.0.0.1:6379";
-const DEMO = /npm run demo/g;
+const DEMO = /npm run example -- demo/g;
 const NEEDS_SERVICE = /:808[012]|tidegate (?!(-- )?(config|simulate))/;
 
 /** Names the service, turns HTTP errors into failures, and shortens long runs. */
@@ -19,7 +19,7 @@ function adapt(script: string): string {
   return script
     .replace(/tidegate (check|ready)/g, "$& --url http://127.0.0.1:8080")
     .replace(/\bcurl /g, "$&--fail-with-body ")
-    .replace(DEMO, "$& -- --seconds 5");
+    .replace(DEMO, "$& --seconds 5");
 }
 
 /** Rejects if an example fails, or prints another output than the page shows. */

@@ -1,4 +1,5 @@
 // Runs the five stories as users do, and checks the lesson of each.
+// Needs the machine to itself: the stories send their traffic in real time.
 
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";

@@ -4,8 +4,9 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { cpSync, mkdirSync, readdirSync, readlinkSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
-import { before, test } from "node:test";
+import { before, describe, test } from "node:test";
 import { PACKAGE_NAMES, userEnvironment } from "tidegate-test-support/packed";
+import { onlyRelease } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { allFiles, exists, ROOT } from "../../tidy/repository-files.ts";
 
@@ -23,47 +24,49 @@ function run(file: string, args: readonly string[], extra = {}): string {
   return execFileSync(file, args, { cwd: clone, env, encoding: "utf8", stdio: "pipe" });
 }
 
-before(() => {
-  for (const file of allFiles()) cpSync(join(ROOT, file), join(clone, file));
-  for (const folder of ["node_modules", "packages/server/node_modules"].filter(exists)) {
-    mkdirSync(join(clone, folder));
-    for (const entry of readdirSync(join(ROOT, folder), { withFileTypes: true })) {
-      const path = join(ROOT, folder, entry.name);
-      // The link to a workspace is relative, and must lead to its copy.
-      const target =
-        entry.isSymbolicLink() && entry.name.startsWith("tidegate") ? readlinkSync(path) : path;
-      symlinkSync(target, join(clone, folder, entry.name));
+describe("a packed README", { skip: onlyRelease }, () => {
+  before(() => {
+    for (const file of allFiles()) cpSync(join(ROOT, file), join(clone, file));
+    for (const folder of ["node_modules", "packages/server/node_modules"].filter(exists)) {
+      mkdirSync(join(clone, folder));
+      for (const entry of readdirSync(join(ROOT, folder), { withFileTypes: true })) {
+        const path = join(ROOT, folder, entry.name);
+        // The link to a workspace is relative, and must lead to its copy.
+        const target =
+          entry.isSymbolicLink() && entry.name.startsWith("tidegate") ? readlinkSync(path) : path;
+        symlinkSync(target, join(clone, folder, entry.name));
+      }
     }
-  }
-  for (const name of PACKAGE_NAMES) {
-    const address = "repository.url=git+https://git.example/owner/name.git";
-    run("npm", ["pkg", "set", address, "--workspace", `packages/${name}`]);
-  }
-  run("git", ["init"]);
-  run("git", ["add", "--all"]);
-});
-
-/** Returns the targets of the links in the packed README, and the packed files. Fails if packing changes the clone. */
-function pack(name: string, environment: object) {
-  const status = run("git", ["status", "--porcelain"]);
-  const tarball = run("npm", ["pack", "--silent", `./packages/${name}`], environment).trim();
-  assert.equal(run("git", ["status", "--porcelain"]), status);
-  const readme = run("tar", ["-xzOf", tarball, "package/README.md"]);
-  const links = readme.match(/(?<=\]\()[^)#]+/g) ?? [];
-  assert.ok(links.length > 0);
-  return { links, files: run("tar", ["-tzf", tarball]) };
-}
-
-for (const name of PACKAGE_NAMES) {
-  test(`packages/${name}: in a release, links lead to files at the tag`, () => {
-    const { links, files } = pack(name, WORKFLOW);
-    for (const link of links)
-      assert.ok(link.startsWith(TAG) && exists(link.slice(TAG.length)), link);
-    assert.doesNotMatch(files, /dist\/docs/);
+    for (const name of PACKAGE_NAMES) {
+      const address = "repository.url=git+https://git.example/owner/name.git";
+      run("npm", ["pkg", "set", address, "--workspace", `packages/${name}`]);
+    }
+    run("git", ["init"]);
+    run("git", ["add", "--all"]);
   });
-}
 
-test("packed by the workflow of another repository, links lead to the packed pages", () => {
-  const { links, files } = pack("tidegate", { ...WORKFLOW, GITHUB_REPOSITORY: "other/shop" });
-  for (const link of links) assert.ok(files.includes(`package/${link}\n`), link);
+  /** Returns the targets of the links in the packed README, and the packed files. Fails if packing changes the clone. */
+  function pack(name: string, environment: object) {
+    const status = run("git", ["status", "--porcelain"]);
+    const tarball = run("npm", ["pack", "--silent", `./packages/${name}`], environment).trim();
+    assert.equal(run("git", ["status", "--porcelain"]), status);
+    const readme = run("tar", ["-xzOf", tarball, "package/README.md"]);
+    const links = readme.match(/(?<=\]\()[^)#]+/g) ?? [];
+    assert.ok(links.length > 0);
+    return { links, files: run("tar", ["-tzf", tarball]) };
+  }
+
+  for (const name of PACKAGE_NAMES) {
+    test(`packages/${name}: in a release, links lead to files at the tag`, () => {
+      const { links, files } = pack(name, WORKFLOW);
+      for (const link of links)
+        assert.ok(link.startsWith(TAG) && exists(link.slice(TAG.length)), link);
+      assert.doesNotMatch(files, /dist\/docs/);
+    });
+  }
+
+  test("packed by the workflow of another repository, links lead to the packed pages", () => {
+    const { links, files } = pack("tidegate", { ...WORKFLOW, GITHUB_REPOSITORY: "other/shop" });
+    for (const link of links) assert.ok(files.includes(`package/${link}\n`), link);
+  });
 });

@@ -6,7 +6,7 @@ import { type TestContext, test } from "node:test";
 import { connectRedis } from "tidegate/internal/redis";
 import { fc } from "tidegate-test-support/fast-check";
 import { startRedis } from "tidegate-test-support/redis-server";
-import { sized } from "tidegate-test-support/size";
+import { onlyLong, sized } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { showChange } from "../../../server/src/node/changes/edits.ts";
 import { SavedChanges } from "../../../server/src/node/changes/saved-changes.ts";
@@ -196,7 +196,7 @@ test("after any partitions, peers have the same changes in force", async () => {
       assert.deepEqual(blocked, logs[0]!.blocked);
     }
   });
-  await fc.assert(converges, { numRuns: sized(300) });
+  await fc.assert(converges, { numRuns: sized(300, 10) });
 });
 
 async function createNodes(context: TestContext) {
@@ -261,7 +261,7 @@ test("nodes lose no change if Redis loses its head, its changes or both", async 
     { kind: "set", node: 0, keys: [..."kcedlbf"] },
     { kind: "remove", node: 0, keys: [..."lkfdecbj"] },
   ];
-  await fc.assert(keeps, { numRuns: sized(100) + 1, examples: [[compactsAtOnce]] });
+  await fc.assert(keeps, { numRuns: sized(100, 2) + 1, examples: [[compactsAtOnce]] });
 });
 
 const [HEAD, LOG] = ["t:{admin}:head", "t:{admin}:log"];
@@ -335,7 +335,9 @@ async function openLog(folder: string) {
   return Object.assign(replica, { database });
 }
 
-test("the database gets a row for a change, ignores an unfinished one, and survives its deletion", async () => {
+test("the database gets a row for a change, ignores an unfinished one, and survives its deletion", {
+  skip: onlyLong,
+}, async () => {
   const folder = temporaryFolder("admin");
   const first = await openLog(folder);
   for (const keys of ["ab", "c"]) await first.update(edit(keys));
@@ -363,7 +365,9 @@ for (const [fault, sql] of Object.entries({
     await assert.rejects(openLog(folder), /damaged.* Restore it/);
   });
 
-test("writers that share a folder lose no change, and bring no dropped one back", async () => {
+test("writers that share a folder lose no change, and bring no dropped one back", {
+  skip: onlyLong,
+}, async () => {
   const folder = temporaryFolder("admin");
   const first = await openLog(folder);
   await first.update(edit("e"));

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { sized } from "tidegate-test-support/size";
 import { DistinctKeys, hashOf } from "../../src/traffic/distinct-keys.ts";
 
 /** Names as applications give them: alike but for a few characters. */
@@ -13,7 +14,7 @@ const SHAPES: Readonly<Record<string, (index: number) => string>> = {
 
 test("the estimate is within five standard errors, for every shape of key", () => {
   for (const [shape, keyOf] of Object.entries(SHAPES)) {
-    for (const count of [0, 1, 10, 1_000, 10_000, 200_000]) {
+    for (const count of [0, 1, 10, 1_000, 10_000, sized(200_000)]) {
       const keys = new DistinctKeys();
       for (let index = 0; index < count; index += 1) keys.add(hashOf(keyOf(index)));
       const error = Math.abs(keys.estimate() - count);

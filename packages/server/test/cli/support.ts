@@ -3,12 +3,9 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { tmpdir } from "node:os";
-import { fileURLToPath } from "node:url";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { TIDEGATE_COMMAND } from "tidegate-test-support/tidegate-process";
 import { run } from "../../src/cli/main.ts";
-
-/** File of the command, for Node. */
-export const BIN = fileURLToPath(new URL("../../bin/tidegate.js", import.meta.url));
 
 /** Result of a command. */
 export interface Outcome {
@@ -46,7 +43,7 @@ export const AS_TERMINAL = [
 
 /** Starts bin/tidegate.js. */
 export function start(args: readonly string[], options: RunOptions = {}): Running {
-  const { nodeOptions = [], file = BIN } = options;
+  const { nodeOptions = [], file = TIDEGATE_COMMAND } = options;
   // A service keeps its data in its working directory, and must not find that of another test.
   const cwd = options.directory ?? temporaryFolder("command");
   const { PATH, NODE_COMPILE_CACHE } = process.env;

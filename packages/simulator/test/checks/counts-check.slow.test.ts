@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { calendarWindow, fixedWindow, type Limit } from "tidegate";
 import { type Scenario, simulate, validateScenario } from "tidegate-simulator";
 import { SEED } from "tidegate-test-support/seed";
-import { isRelease, sized } from "tidegate-test-support/size";
+import { sized } from "tidegate-test-support/size";
 import { checkCounts } from "../../src/checks/counts-check.ts";
 import type { Allowed } from "../../src/checks/judge.ts";
 import { readScenario } from "../../src/files/read-scenario.ts";
@@ -16,7 +16,7 @@ const read = readScenario("gossip-restarts", loadShippedScenario("gossip-restart
 assert.ok("scenario" in read);
 const shipped = read.scenario;
 
-for (let number = 0; number < (isRelease ? 3 : 1); number += 1) {
+for (let number = 0; number < sized(3); number += 1) {
   test(`sequence ${number + 1}: all nodes end with the exact counts`, async () => {
     const duration = `${sized(180, 40)}m`;
     const { faults, configurations } = await simulate({

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fixedWindow, tokenBucket } from "tidegate";
 import { type FaultOptions, type Scenario, simulate, validateScenario } from "tidegate-simulator";
-import { isLong } from "tidegate-test-support/size";
+import { isRelease } from "tidegate-test-support/size";
 
 const limits = [tokenBucket({ capacity: 200, refill: "200/s" })];
 const BASE = {
@@ -29,7 +29,7 @@ const FAULTS: readonly (readonly [FaultOptions, number, number])[] = [
 
 for (const [fault, min, max] of FAULTS) {
   test(`${fault.fault}: five Envoys allow ${min} to ${max} times the limit`, async () => {
-    for (const seed of isLong ? [1, 2, 3] : [1]) {
+    for (const seed of isRelease ? [1, 2, 3] : [1]) {
       const configurations = {
         quota: { limits, envoys: { count: 5, distribution: "zipf" as const } },
       };

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { isLong } from "tidegate-test-support/size";
+import { isRelease } from "tidegate-test-support/size";
 import { memoryClaimLog } from "../../../envoy-quota/src/claim-log.ts";
 import { QuotaNode } from "../../../envoy-quota/src/quota-node.ts";
 import { type EnvoyConnection, SimulatedEnvoy } from "../../src/envoys/simulated-envoy.ts";
@@ -86,7 +86,7 @@ function connect(node: QuotaNode, envoy: SimulatedEnvoy, time: VirtualTime): Env
   return connection;
 }
 
-const SEEDS = isLong ? [1, 2, 3, 4, 5] : [1];
+const SEEDS = isRelease ? [1, 2, 3, 4, 5] : [1];
 
 for (const [every, gap] of [
   [10, 2],

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { gzipSync } from "node:zlib";
 import { parse } from "tidegate-schema";
+import { onlyLong } from "tidegate-test-support/size";
 import { streamWithLog } from "../../src/files/replayed-logs.ts";
 import type { LogFields } from "../../src/logs/choose-fields.ts";
 import { readLog, streamLog } from "../../src/logs/read-log.ts";
@@ -283,7 +284,7 @@ const PREFIXES = [
   "[pod/web-5d8/nginx] ",
 ];
 
-test("the prefix of a runtime or of syslog never becomes the caller", () => {
+test("the prefix of a runtime or of syslog never becomes the caller", { skip: onlyLong }, () => {
   for (const [name, line] of servers.filter(([, text]) => !text.includes("\n"))) {
     const divided = `2026-01-31T12:00:00.1Z stdout P ${line.slice(0, 9)}\n${PREFIXES[5]}${line.slice(9)}`;
     for (const text of [
@@ -362,7 +363,9 @@ test("a stream may be cut at any byte, and each file has its own header", async 
   });
 });
 
-test("a wholly unsorted log of several runs is sorted stably, each time it is iterated", () => {
+test("a wholly unsorted log of several runs is sorted stably, each time it is iterated", {
+  skip: onlyLong,
+}, () => {
   const rows = Array.from(
     { length: 270_000 },
     (_, n) => [(n * 7_919) % 50_021, `k${n % 7}`, n] as const,

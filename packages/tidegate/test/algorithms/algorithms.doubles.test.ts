@@ -12,6 +12,7 @@ import {
   slidingWindow,
 } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
+import { sized } from "tidegate-test-support/size";
 import { MAX_UNITS } from "../../src/options/options.ts";
 import { ceilDivide } from "../support/bucket-oracle.ts";
 import { numbersOf } from "../support/numbers-of.ts";
@@ -73,12 +74,15 @@ test("sliding window: weights are exact up to units × microseconds = 2^52, and 
       }
     }),
     {
-      numRuns: 10_000,
+      numRuns: sized(10_000, 2_500),
       // The quotient comes out above the units.
       examples: [[{ windowMs: LONGEST_MS, units: 999_999_925, leftUs: 1_000 * LONGEST_MS }]],
     },
   );
-  assert.ok(seen.exact > 1_000 && seen.large > 1_000 && seen.off > 0, JSON.stringify(seen));
+  assert.ok(
+    seen.exact > sized(1_000) && seen.large > sized(1_000) && seen.off > 0,
+    JSON.stringify(seen),
+  );
 });
 
 test("sliding window: waits are exact to the microsecond, for all numbers", () => {
@@ -115,7 +119,7 @@ test("sliding window: waits are exact to the microsecond, for all numbers", () =
       }
     }),
     {
-      numRuns: 3_000,
+      numRuns: sized(3_000, 750),
       // The estimate of the remaining time comes out a microsecond too high.
       examples: [
         [
@@ -125,7 +129,7 @@ test("sliding window: waits are exact to the microsecond, for all numbers", () =
       ],
     },
   );
-  assert.ok(waited > 1_000, `${waited} denials were waited for`);
+  assert.ok(waited > sized(1_000), `${waited} denials were waited for`);
 });
 
 const LARGE: [string, Limit, number][] = [

@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { calendarWindow, type Limit } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
-import { onlyLong } from "tidegate-test-support/size";
+import { onlyLong, sized } from "tidegate-test-support/size";
 import type { CalendarWindowLimit } from "../../src/algorithms/calendar-window/arithmetic.ts";
 import { ZONES } from "../support/any-limit.ts";
 import { numbersOf } from "../support/numbers-of.ts";
@@ -163,10 +163,10 @@ test("calendar window: a local day, week or month allows at most the limit, any 
         if (allowed.some(({ at }) => isOdd(numbersOf(limit), at))) odd += 1;
       },
     ),
-    { numRuns: 400 },
+    { numRuns: sized(400, 100) },
   );
-  assert.ok(beyond > 40, `${beyond} histories had more than the limit in a window's length`);
-  assert.ok(odd > 40, `${odd} histories took from windows in which the clocks change`);
+  assert.ok(beyond > sized(40), `${beyond} histories had more than the limit in a window's length`);
+  assert.ok(odd > sized(40), `${odd} histories took from windows in which the clocks change`);
 });
 
 /** Whether the window of an instant is not of whole days. */

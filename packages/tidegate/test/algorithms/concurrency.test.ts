@@ -6,6 +6,7 @@ import { test } from "node:test";
 import { concurrency, type Decision, type Limit } from "tidegate";
 import { InMemory } from "tidegate/internal";
 import { fc } from "tidegate-test-support/fast-check";
+import { sized } from "tidegate-test-support/size";
 import { createPolicy } from "../../src/policy/policy.ts";
 import { createServerClock } from "../support/manual-clock.ts";
 import { numbersOf } from "../support/numbers-of.ts";
@@ -207,10 +208,10 @@ test("concurrency: a permit is held until its release or the end of its ttl; nev
         if (remaining === 0) seen.full += 1;
       }
     }),
-    { numRuns: 600 },
+    { numRuns: sized(600, 150) },
   );
   for (const [what, count] of Object.entries(seen))
-    assert.ok(count > 150, `${what} ${count} times`);
+    assert.ok(count > sized(150), `${what} ${count} times`);
 });
 
 test("concurrency: after clock steps no wait exceeds a ttl, and a step back ends no ttl early", () => {
@@ -258,10 +259,10 @@ test("concurrency: after clock steps no wait exceeds a ttl, and a step back ends
       clock.advanceMs(rule.ttl);
       assert.equal(peek(rule.limit).allowed, true, "all of them are back after a ttl");
     }),
-    { numRuns: 400 },
+    { numRuns: sized(400, 100) },
   );
   for (const [what, count] of Object.entries(seen))
-    assert.ok(count > 150, `${what} ${count} times`);
+    assert.ok(count > sized(150), `${what} ${count} times`);
 });
 
 test("concurrency: lost permits return after exactly one ttl, also after a step back of an hour", () => {

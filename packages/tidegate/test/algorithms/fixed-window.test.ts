@@ -5,6 +5,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fixedWindow } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
+import { sized } from "tidegate-test-support/size";
 import { numbersOf } from "../support/numbers-of.ts";
 import { runSteps } from "../support/step-table.ts";
 import { allowedRequestsOf, createTestKey } from "../support/test-key.ts";
@@ -85,9 +86,12 @@ test("fixed window: each window allows at most the limit, any span of n windows 
         if (windows === 1 && max > rule.limit) beyond += 1;
       }
     }),
-    { numRuns: 600 },
+    { numRuns: sized(600, 150) },
   );
-  assert.ok(beyond > 100, `${beyond} histories had more than the limit in a window's length`);
+  assert.ok(
+    beyond > sized(100),
+    `${beyond} histories had more than the limit in a window's length`,
+  );
 });
 
 test("fixed window: bursts on both sides of a boundary can get twice the limit, and n + 1 times over n windows", () => {

@@ -5,6 +5,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Limit, leakyBucket } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
+import { sized } from "tidegate-test-support/size";
 import {
   createBucketOracle,
   largeRuleArbitrary,
@@ -152,10 +153,10 @@ for (const [name, rules] of [
         waited += departures.filter(({ at, toldUs }) => toldUs > at).length;
         denied += full;
       }),
-      { numRuns: 600 },
+      { numRuns: sized(600, 150) },
     );
-    assert.ok(waited > 600, `${waited} had to wait`);
-    assert.ok(denied > 600, `${denied} found it full`);
+    assert.ok(waited > sized(600), `${waited} had to wait`);
+    assert.ok(denied > sized(600), `${denied} found it full`);
   });
 }
 
@@ -210,9 +211,9 @@ test("leaky bucket: at most `queue` units wait, and a cost of 1 is denied only i
         });
       }
     }),
-    { numRuns: 300 },
+    { numRuns: sized(300, 75) },
   );
-  assert.ok(filled > 200, `${filled} were denied because the queue was full`);
+  assert.ok(filled > sized(200), `${filled} were denied because the queue was full`);
 });
 
 test("leaky bucket: one leaves at once and `queue` wait, spaced by exactly the rate; a large cost leaves whole", () => {

@@ -5,6 +5,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createLimiter, type Limit, memoryStore, slidingLog } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
+import { sized } from "tidegate-test-support/size";
 import { EntryLog } from "../../src/algorithms/entry-log.ts";
 import { createManualClock } from "../support/manual-clock.ts";
 import { numbersOf } from "../support/numbers-of.ts";
@@ -117,10 +118,10 @@ test("sliding log: any span allows at most the limit, and a request within it is
       assert.ok(max <= rule.limit, `${max} of ${rule.limit}`);
       if (max === rule.limit) full += 1;
     }),
-    { numRuns: 600 },
+    { numRuns: sized(600, 150) },
   );
-  assert.ok(denied > 600, `${denied} were denied for now`);
-  assert.ok(full > 300, `${full} histories had a span that held the whole limit`);
+  assert.ok(denied > sized(600), `${denied} were denied for now`);
+  assert.ok(full > sized(300), `${full} histories had a span that held the whole limit`);
 });
 
 test("sliding log: allows the whole limit again in every window, exactly when each unit is a window old", () => {
@@ -254,10 +255,10 @@ test("sliding log: never more entries than units, plus one for debt, for random 
         });
       },
     ),
-    { numRuns: 1_000 },
+    { numRuns: sized(1_000, 250) },
   );
-  assert.ok(filled > 500, `${filled} times it was full of entries`);
-  assert.ok(inDebt > 500, `${inDebt} times more than the limit was in use`);
+  assert.ok(filled > sized(500), `${filled} times it was full of entries`);
+  assert.ok(inDebt > sized(500), `${inDebt} times more than the limit was in use`);
 });
 
 test("sliding log: units taken at one instant share an entry, and all charges beyond the limit share one more", () => {
@@ -307,9 +308,9 @@ test("sliding log: its ring buffer keeps order while it grows, wraps, and drops 
         if (model.length > 16) grown += 1;
       });
     }),
-    { numRuns: 300 },
+    { numRuns: sized(300, 75) },
   );
-  assert.ok(grown > 300, `${grown} times it held more than 16`);
+  assert.ok(grown > sized(300), `${grown} times it held more than 16`);
 });
 
 function createCounted(limit: number) {

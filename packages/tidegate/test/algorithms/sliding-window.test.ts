@@ -7,6 +7,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { slidingWindow } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
+import { sized } from "tidegate-test-support/size";
 import { ceilDivide } from "../support/bucket-oracle.ts";
 import { numbersOf } from "../support/numbers-of.ts";
 import { runSteps } from "../support/step-table.ts";
@@ -135,10 +136,10 @@ test("sliding window: a span exceeds the limit only if the end of the earlier wi
         if (bound > rule.limit) unevenly += 1;
       }
     }),
-    { numRuns: 1_000 },
+    { numRuns: sized(1_000, 250) },
   );
-  assert.ok(beyond > 100, `${beyond} spans held more than the limit`);
-  assert.ok(unevenly > 300, `${unevenly} spans had to allow for that`);
+  assert.ok(beyond > sized(100), `${beyond} spans held more than the limit`);
+  assert.ok(unevenly > sized(300), `${unevenly} spans had to allow for that`);
 });
 
 test("sliding window: a span can reach L + floor(P f) to the microsecond, and so 2 L - 1", () => {
@@ -166,9 +167,9 @@ test("sliding window: a span can reach L + floor(P f) to the microsecond, and so
         if (before + rest === 2 * rule.limit - 1) max += 1;
       },
     ),
-    { numRuns: 1_000 },
+    { numRuns: sized(1_000, 250) },
   );
-  assert.ok(max > 40, `${max} histories reached 2 L - 1`);
+  assert.ok(max > sized(40), `${max} histories reached 2 L - 1`);
 });
 
 test("sliding window: after even traffic any span allows at most the limit", () => {
@@ -208,9 +209,9 @@ test("sliding window: after even traffic any span allows at most the limit", () 
         }
       },
     ),
-    { numRuns: 800 },
+    { numRuns: sized(800, 200) },
   );
-  assert.ok(full > 80, `${full} spans across the boundary held the whole limit`);
+  assert.ok(full > sized(80), `${full} spans across the boundary held the whole limit`);
 });
 
 /** Returns when a log of the allowed requests has room for `cost` again. */
@@ -266,10 +267,10 @@ test("sliding window: of n units the m-th returns at m / n of the next window", 
         if (now + wait < logAt) earlier += 1;
       }
     }),
-    { numRuns: 1_000 },
+    { numRuns: sized(1_000, 250) },
   );
-  assert.ok(later > 300, `${later} were denied for longer than by a log`);
-  assert.ok(earlier > 100, `${earlier} were denied for a shorter time`);
+  assert.ok(later > sized(300), `${later} were denied for longer than by a log`);
+  assert.ok(earlier > sized(100), `${earlier} were denied for a shorter time`);
 });
 
 test("sliding window: units taken at the start of a window can return a whole window later than in a log", () => {

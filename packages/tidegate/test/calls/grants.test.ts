@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { onlyLong } from "tidegate-test-support/size";
 import {
   calendarWindow,
   createLimiter,
@@ -56,7 +57,9 @@ test("a grant can be repeated after the key has got a second window", async () =
   assert.equal(await limitNow(), 105);
 });
 
-test("a key keeps the same limits, and so its lease, while many others have different grants", () => {
+test("a key keeps the same limits, and so its lease, while many others have different grants", {
+  skip: onlyLong,
+}, () => {
   const { limiter } = prepare();
   const described = Array.from({ length: 10_010 }, (_, index) => {
     limiter.addGrant({ policy: "api", key: `${index}` }, { id: "a", units: index + 1 });

@@ -11,6 +11,7 @@ import {
   tokenBucket,
 } from "tidegate";
 import { wrapStore } from "tidegate/internal";
+import { sized } from "tidegate-test-support/size";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createManualTimer } from "../support/manual-timer.ts";
 import { createSharedStore } from "../support/shared-store.ts";
@@ -71,8 +72,9 @@ for (const [limit, workMs] of [
   test(`four busy processes share ${limit} permits for jobs of ${workMs} ms, and use them`, async () => {
     const { timer, starts, keepBusy } = create([slots(limit)], workMs);
     for (const node of [0, 1, 2, 3]) keepBusy(node, 2 * limit);
-    await timer.advanceMs(10_000);
-    assert.ok(starts.length >= (0.9 * limit * 10_000) / workMs, `${starts.length} jobs`);
+    const forMs = sized(10_000, 3_000);
+    await timer.advanceMs(forMs);
+    assert.ok(starts.length >= (0.9 * limit * forMs) / workMs, `${starts.length} jobs`);
     for (const node of [0, 1, 2, 3])
       assert.ok(starts.filter((one) => one === node).length >= starts.length / 12, starts.join(""));
   });

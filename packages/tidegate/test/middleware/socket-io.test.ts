@@ -14,6 +14,7 @@ import {
   limitMessages,
   type SocketIoMessage,
 } from "tidegate/socket.io";
+import { onlyLong } from "tidegate-test-support/size";
 import { listen, seenInNode, translator } from "./adapter.ts";
 import { CALLBACKS, type Reply, testCalls } from "./call-contract.ts";
 import { createSetup } from "./contract-setup.ts";
@@ -136,7 +137,7 @@ describe("Socket.IO", () => {
     assert.match(onError.mock.calls[0]!.arguments[0].message, /no JSON/);
   });
 
-  it("disconnects a socket whose waiting messages exceed 32 MiB", async (t) => {
+  it("disconnects a socket whose waiting messages exceed 32 MiB", { skip: onlyLong }, async (t) => {
     const { io, open } = await start(t);
     const key = () => new Promise<string>(() => {});
     io.on("connection", limitMessages({ limiter: createSetup().limiter, policy: "api", key }));

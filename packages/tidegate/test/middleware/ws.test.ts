@@ -13,6 +13,7 @@ import {
   type MessageOptions,
   type WsMessage,
 } from "tidegate/ws";
+import { onlyLong } from "tidegate-test-support/size";
 import WebSocket, { type ServerOptions, WebSocketServer } from "ws";
 import { listen, seenInNode, translator } from "./adapter.ts";
 import { CALLBACKS, type Reply, testCalls } from "./call-contract.ts";
@@ -151,7 +152,7 @@ describe("ws", () => {
     assert.deepEqual(sizes, [large, 1, 2, large]);
   });
 
-  it("closes a socket with more than 10,000 undecided messages", async (t) => {
+  it("closes a socket with more than 10,000 undecided messages", { skip: onlyLong }, async (t) => {
     const { sockets, open } = await start(t);
     const key = () => new Promise<string>(() => {});
     sockets.on(

@@ -11,7 +11,7 @@ import {
   type LimiterOptions,
 } from "tidegate";
 import { wrapStore } from "tidegate/internal";
-import { onlyLong } from "tidegate-test-support/size";
+import { onlyLong, sized } from "tidegate-test-support/size";
 import { countedKey } from "../../src/policy/counted-key.ts";
 import { heapUsed } from "../support/heap-used.ts";
 import { createManualClock } from "../support/manual-clock.ts";
@@ -89,8 +89,10 @@ for (const [name, call] of Object.entries(calls)) {
     const policies = { api: { limits, coordination: "local" }, shared: { limits } } as const;
     const limiter = createLimiter({ clock, store: wrapStore(createSharedStore(clock)), policies });
     const before = heapUsed();
-    for (let index = 0; index < 10_000; index += 1) {
-      const cookies = JSON.parse(`"session=${1e9 + index}-abcdef; ${"x".repeat(4_000)}"`);
+    for (let index = 0; index < sized(10_000); index += 1) {
+      const cookies = JSON.parse(
+        `"session=${1e9 + index}-abcdef; ${"x".repeat(sized(4_000, 40_000))}"`,
+      );
       await call(limiter, cookies.slice(8, 25));
     }
     const grown = heapUsed() - before;

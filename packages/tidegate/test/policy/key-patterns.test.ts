@@ -186,13 +186,13 @@ test("keys of 1,024 characters match patterns of every length", () => {
   assert.equal(patterns.find(`${ones.slice(24)}b${ones.slice(1_001)}`), `${ones.slice(24)}b*`);
 });
 
-test("supports a hundred thousand entries", () => {
+test("supports many entries", () => {
   const patterns = new KeyPatterns<number>();
-  for (let index = 0; index < 50_000; index += 1) {
+  for (let index = 0; index < sized(50_000); index += 1) {
     patterns.set(`user:${index}`, index);
     patterns.set(`tenant:${index}:*`, index);
   }
-  for (let index = 0; index < 50_000; index += 1) {
+  for (let index = 0; index < sized(50_000); index += 1) {
     assert.equal(patterns.find(`user:${index}`), index);
     assert.equal(patterns.find(`tenant:${index}:x`), index);
     assert.equal(patterns.find(`tenant:${index}`), undefined);
@@ -285,5 +285,5 @@ test("finds the smallest range while ranges are added and deleted", () => {
       }
     },
   );
-  fc.assert(agrees, { numRuns: sized(1_000) });
+  fc.assert(agrees, { numRuns: sized(1_000, 25) });
 });

@@ -5,6 +5,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fixedWindow, type PolicyOptions, slidingLog, tokenBucket } from "tidegate";
 import { InMemory, wrapStore } from "tidegate/internal";
+import { sized } from "tidegate-test-support/size";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createTestLimiter } from "../support/test-limiter.ts";
 
@@ -73,8 +74,9 @@ test("reset clears a key under any override", async () => {
   assert.equal((await limiter.check(request)).remaining, 6);
 });
 
-test("ten thousand overrides with their own limits are correct, without a table for each", async () => {
-  const overrides = Array.from({ length: 10_000 }, (_, index) => ({
+test("many overrides with their own limits are correct, without a table for each", async () => {
+  const keys = sized(10_000);
+  const overrides = Array.from({ length: keys }, (_, index) => ({
     key: `user:${index}`,
     limits:
       index % 2 === 0
@@ -87,14 +89,14 @@ test("ten thousand overrides with their own limits are correct, without a table 
   const { limiter } = createTestLimiter({ api: { limits: window(3), overrides } });
   const before = process.memoryUsage().arrayBuffers;
   for (const cost of [1, 0]) {
-    for (let index = 0; index < 10_000; index += 1) {
+    for (let index = 0; index < keys; index += 1) {
       const decision = await limiter.check({ policy: "api", key: `user:${index}`, cost });
       assert.deepEqual([decision.limit, decision.remaining], [index + 1, index], `user:${index}`);
     }
   }
   const grown = process.memoryUsage().arrayBuffers - before;
-  // A table has room for 1,024 keys at once: 10,000 of them would take 170 MB.
-  assert.ok(grown < 5_000_000, `${grown} bytes for 10,000 keys of 2 or 4 numbers`);
+  // A table has room for 1,024 keys at once: 1,000 of them would take 17 MB.
+  assert.ok(grown < 5_000_000, `${grown} bytes for ${keys} keys of 2 or 4 numbers`);
   assert.equal((await limiter.check({ policy: "api", key: "user:10000" })).limit, 3);
 });
 

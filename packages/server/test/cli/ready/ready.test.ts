@@ -7,6 +7,7 @@ import { createServer } from "node:http";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { freePort } from "tidegate-test-support/free-port";
+import { onlyLong } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { startTidegate } from "tidegate-test-support/tidegate-process";
 import { runHere } from "../support.ts";
@@ -31,7 +32,7 @@ function directoryWith(file: string): string {
   return directory;
 }
 
-test("a running service is ready, and a stopped one is not", async () => {
+test("a running service is ready, and a stopped one is not", { skip: onlyLong }, async () => {
   const { httpPort, drain } = await startTidegate(POLICIES);
   const environment = { TIDEGATE_HTTP_PORT: String(httpPort) };
   const running = await runHere(["ready"], environment);

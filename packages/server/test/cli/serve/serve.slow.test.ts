@@ -9,16 +9,9 @@ import { type TestContext, test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { onlyLong } from "tidegate-test-support/size";
+import { TIDEGATE_COMMAND } from "tidegate-test-support/tidegate-process";
 import { inDirectory } from "../../config/support.ts";
-import {
-  AS_TERMINAL,
-  BIN,
-  execute,
-  type Outcome,
-  type Running,
-  runHere,
-  start,
-} from "../support.ts";
+import { AS_TERMINAL, execute, type Outcome, type Running, runHere, start } from "../support.ts";
 
 const ANY_PORTS = {
   TIDEGATE_HTTP_PORT: "0",
@@ -112,7 +105,7 @@ for (const [name, output] of [
   }, async (t) => {
     const port = await freePort();
     const target = output === "pipe" ? output : openSync(output, "w");
-    const child = spawn(process.execPath, [BIN, "serve"], {
+    const child = spawn(process.execPath, [TIDEGATE_COMMAND, "serve"], {
       env: { ...ANY_PORTS, TIDEGATE_HTTP_PORT: `${port}`, TIDEGATE_STORE: "redis://127.0.0.1:1" },
       stdio: ["ignore", target, target],
     });
@@ -134,7 +127,9 @@ for (const [name, output] of [
 
 test("a command whose result cannot be written fails", { skip: !existsSync(FULL) }, async () => {
   const full = openSync(FULL, "w");
-  const child = spawn(process.execPath, [BIN, "--version"], { stdio: ["ignore", full, "pipe"] });
+  const child = spawn(process.execPath, [TIDEGATE_COMMAND, "--version"], {
+    stdio: ["ignore", full, "pipe"],
+  });
   const chunks = await child.stderr!.toArray();
   assert.match(String(Buffer.concat(chunks)), /^tidegate: cannot write the output: ENOSPC/);
   assert.equal(child.exitCode ?? (await once(child, "exit"))[0], 2);

@@ -29,7 +29,7 @@ const ajv = new Ajv2020({
 }).addSchema(OPENAPI, "admin");
 
 /** In the test of an upgrade, earlier versions answer too. They lack the fields that were added since. */
-const IS_UPGRADE = process.env.TIDEGATE_TEST_UPGRADE_FROM !== undefined;
+const isUpgrade = () => process.env.TIDEGATE_TEST_UPGRADE_FROM !== undefined;
 
 export function assertValid({ content }: Content, value: unknown): void {
   assert.ok(
@@ -58,7 +58,7 @@ export function adminOf(port: number, token?: string) {
       .replace(/(?<=policies\/)[^/]+/, "{policy}")
       .replace(/(?<=changes\/)[^/]+/, "{id}");
     const { responses, requestBody } = OPENAPI.paths[template]![method.toLowerCase()]!;
-    if (json !== undefined && !IS_UPGRADE) assertValid(responses[200], json);
+    if (json !== undefined && !isUpgrade()) assertValid(responses[200], json);
     if (body !== undefined) assertValid(requestBody!, body);
     return (json ?? text) as Body;
   }

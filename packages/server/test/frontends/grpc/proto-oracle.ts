@@ -1,6 +1,6 @@
 // protobufjs with the proto file: writes requests and reads responses, as a reference for the codec.
 
-import { fc } from "tidegate-test-support/fast-check";
+import { anyCharacter, fc } from "tidegate-test-support/fast-check";
 import { PROTO_FILE, protobuf } from "../../service-support.ts";
 
 const root = new protobuf.Root().loadSync(PROTO_FILE, { keepCase: true });
@@ -41,7 +41,7 @@ function readLoosely(name: string, bytes: Uint8Array): Record<string, unknown> |
 /** Any text, most of it of few bytes, some of several bytes a character. */
 export function text(maxLength: number): fc.Arbitrary<string> {
   return fc.oneof(
-    fc.string({ maxLength, unit: "binary" }),
+    fc.string({ maxLength, unit: anyCharacter }),
     fc.string({ maxLength, unit: "grapheme-ascii" }),
   );
 }

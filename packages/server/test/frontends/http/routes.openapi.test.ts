@@ -19,7 +19,7 @@ const ajv = new Ajv2020({ strict: false, allErrors: true });
 ajv.addSchema(openApi, "document");
 
 function validator(pointer: string): ValidateFunction {
-  return ajv.compile({ $ref: `document#${pointer}` });
+  return ajv.getSchema(`document#${pointer}`)!;
 }
 
 function assertValid(validate: ValidateFunction, value: unknown, what: string): void {

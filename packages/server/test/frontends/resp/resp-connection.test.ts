@@ -4,6 +4,7 @@ import { connect } from "node:net";
 import { after, test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts } from "tidegate-test-support/patient";
+import { onlyLong } from "tidegate-test-support/size";
 import {
   createManualStore,
   createManualTimers,
@@ -28,7 +29,9 @@ test("replies keep their order, and another command waits for those before it", 
   assert.match(await replies, /:99\r.*:98\r.*:97\r.*\+OK/s);
 });
 
-test("long pipelines wait for the store, and are not shed as overload", async (context) => {
+test("long pipelines wait for the store, and are not shed as overload", {
+  skip: onlyLong,
+}, async (context) => {
   const store = createManualStore();
   const { exchange } = await startResp(context, { policies: PATIENT_POLICIES }, { store });
   const keys = [..."abcdefgh"];

@@ -1,5 +1,5 @@
 // Holds the fast path to node:http: the routes see the same requests, and the client gets the same bytes.
-// For a million requests: TIDEGATE_FAST_PATH_REQUESTS=1000000 npm run test:long -- THIS_FILE
+// For a million requests: TIDEGATE_FAST_PATH_REQUESTS=1000000 npm test -- --long THIS_FILE
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
+import { onlyLong } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { nextTick } from "../../../../control/src/base/timers.ts";
 import { timersWithTicksOf } from "../../long-ticks.ts";
@@ -33,7 +34,7 @@ async function pagesOfWrites(t: TestContext, { tickMs = 0, diskMs = 0 }): Promis
   return pages.filter((count) => count > 0);
 }
 
-test("under overload, the changes are saved in one tick", async (t) => {
+test("under overload, the changes are saved in one tick", { skip: onlyLong }, async (t) => {
   assert.deepEqual(await pagesOfWrites(t, { tickMs: 200 }), [60]);
 });
 

@@ -1,4 +1,4 @@
-// Written by `npm run lua` from the files in lua/ and algorithms/. Do not edit.
+// Written by `npm run generate` from the files in lua/ and algorithms/. Do not edit.
 
 /** A Lua script and its SHA-1 in hex, for EVALSHA. */
 export interface Script {

@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fc } from "tidegate-test-support/fast-check";
-import { onlyLong } from "tidegate-test-support/size";
+import { onlyLong, sized } from "tidegate-test-support/size";
 import {
   CALENDAR_PERIODS,
   type CalendarPeriod,
@@ -193,7 +193,7 @@ function everywhere(
     fc.property(startArbitrary, placeArbitrary, ([period, startsOn], { zone, nowUs }) =>
       holds(period, zone, nowUs, startsOn),
     ),
-    { numRuns: 800 },
+    { numRuns: sized(800, 200) },
   );
 }
 

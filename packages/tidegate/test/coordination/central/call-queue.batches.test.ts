@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { type Decision, fixedWindow } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
 import { assertFloodIsLimited, createPacedStore, FLOOD_LIMIT } from "tidegate-test-support/flood";
-import { onlyLong } from "tidegate-test-support/size";
+import { onlyLong, sized } from "tidegate-test-support/size";
 import { unavailable } from "../../../src/errors.ts";
 import { heapUsed, withHeapLimit } from "../../support/heap-used.ts";
 import { CALLS, createPacedLimiter, range, tally } from "./paced-limiter.ts";
@@ -182,7 +182,7 @@ test("in a Cluster, denied lists return their units before further checks are se
     {},
     { paced: createPacedStore({ slots: 2 }) },
   );
-  for (const _ of range(3_000))
+  for (const _ of range(sized(3_000, 1_000)))
     CALLS["lists with a common key"]!(limiter, { policy: "api", key: "flooder" });
   while (calls.length > 0) {
     assert.ok(calls.length <= 250, `${calls.length} commands are in flight`);

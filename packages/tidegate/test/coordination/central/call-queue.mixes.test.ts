@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { type Decision, fixedWindow } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
 import { FLOOD_LIMIT } from "tidegate-test-support/flood";
-import { sized } from "tidegate-test-support/size";
+import { onlyLong, sized } from "tidegate-test-support/size";
 import { CALLS, createPacedLimiter, range, tally } from "./paced-limiter.ts";
 
 const RUN_MS = 400;
@@ -89,7 +89,9 @@ async function assertPromises(mix: Mix): Promise<void> {
   assert.ok(counted.filter(({ allowed }) => allowed).length <= FLOOD_LIMIT);
 }
 
-test("any mix of a batch, floods, a busy customer and a stall keeps the promises", () => {
+test("any mix of a batch, floods, a busy customer and a stall keeps the promises", {
+  skip: onlyLong,
+}, () => {
   const maybe = <Value>(value: fc.Arbitrary<Value>) =>
     fc.option(value, { nil: undefined, freq: 3 });
   const mixes = fc.record({
@@ -121,7 +123,9 @@ test("users who share the site's key with a batch do not wait for it", async () 
 });
 
 for (const [name, keyOf] of Object.entries({ "new keys": String, "one key": () => "pool" })) {
-  test(`no worker of a pool starves on a saturated store: ${name}`, async () => {
+  test(`no worker of a pool starves on a saturated store: ${name}`, {
+    skip: onlyLong,
+  }, async () => {
     const { check, advanceMs, events } = createPacedLimiter({}, { maxQueueMs: 600 });
     let jobs = 0;
     const workers = range(2_000).map(async () => {

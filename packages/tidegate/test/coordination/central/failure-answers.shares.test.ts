@@ -6,6 +6,7 @@ import { test } from "node:test";
 import { fixedWindow, type Limit } from "tidegate";
 import { InMemory } from "tidegate/internal";
 import { fc } from "tidegate-test-support/fast-check";
+import { sized } from "tidegate-test-support/size";
 import { FailureAnswers } from "../../../src/coordination/central/failure-answers.ts";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import { ALGORITHMS, limitArbitraries } from "../../support/any-limit.ts";
@@ -95,7 +96,7 @@ for (const name of ALGORITHMS) {
         const max = maxOf(limit, units, START_US, endUs) + nodes;
         assert.ok(allowed <= max, `${allowed} of ${max}`);
       }),
-      { numRuns: 60 },
+      { numRuns: sized(60, 15) },
     );
   });
 }

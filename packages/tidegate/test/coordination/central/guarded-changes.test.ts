@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { concurrency, type Limiter } from "tidegate";
+import { sized } from "tidegate-test-support/size";
 import type { Reservations } from "../../../src/calls/reservations.ts";
 import { settled } from "../../support/manual-timer.ts";
 import { ANSWERS, brief, createGuardedLimiter, limits, POLICIES } from "./guarded-limiter.ts";
@@ -165,7 +166,7 @@ test("a callback with an uncounted permit is not aborted for a lost permit", asy
     lost = signal;
     return promise;
   });
-  await timer.advanceMs(3_600_000);
+  await timer.advanceMs(sized(3_600_000, 180_000));
   assert.equal(lost?.aborted, false);
   resolve();
   assert.equal((await working).allowed, true);

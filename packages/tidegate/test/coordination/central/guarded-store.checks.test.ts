@@ -162,7 +162,7 @@ test("requests that the failure policy allows are not counted in the store after
 });
 
 test("in an outage, memory still counts allowed requests of the previous one, within the window", async () => {
-  const { limiter, timer, goDown, comeBack } = createGuardedLimiter();
+  const { limiter, clock, goDown, comeBack } = createGuardedLimiter();
   await settled();
   const allow = async () => {
     let allowed = 0;
@@ -174,7 +174,7 @@ test("in an outage, memory still counts allowed requests of the previous one, wi
   await comeBack();
   await goDown();
   assert.equal(await allow(), 0);
-  await timer.advanceMs(3_600_000);
+  clock.advanceMs(3_600_000);
   assert.equal(await allow(), 5);
 });
 

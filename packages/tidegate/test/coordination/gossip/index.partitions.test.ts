@@ -3,7 +3,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { isLong, onlyLong } from "tidegate-test-support/size";
+import { isRelease, onlyLong, sized } from "tidegate-test-support/size";
 import { createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
 import { fixedWindow, tokenBucket } from "../../../src/index.ts";
 import type { Partition } from "../../../src/policy/policy-options.ts";
@@ -60,7 +60,8 @@ async function requireHealed(cluster: Cluster, load: ReturnType<typeof loadOf>):
   }
 }
 
-const SEEDS = isLong ? [1, 2] : [1];
+const PARTITION_SECONDS = sized(20, 5);
+const SEEDS = isRelease ? [1, 2] : [1];
 
 for (const [name, sides] of Object.entries(SIDES)) {
   const skip = sides.length > 2 && onlyLong;
@@ -72,12 +73,13 @@ for (const [name, sides] of Object.entries(SIDES)) {
       cluster.weather.sides = sides;
       // Time until each side has noticed the partition.
       await ask(cluster, load, 2_000);
-      const { units } = await ask(cluster, load, 20_000);
-      const asked = 20 * 500;
-      const max = sides.length * (CAPACITY + 20 * RATE);
+      const { units } = await ask(cluster, load, 1_000 * PARTITION_SECONDS);
+      const asked = PARTITION_SECONDS * 500;
+      const max = sides.length * (CAPACITY + PARTITION_SECONDS * RATE);
       assert.ok(units <= max, `${units} of ${max}`);
       // A side with more than one node gets more requests than the limit, so it can use its whole part.
-      const wanted = sides.reduce((sum, side) => sum + Math.min(side.length * 100, RATE), 0) * 20;
+      const wanted =
+        sides.reduce((sum, side) => sum + Math.min(side.length * 100, RATE), 0) * PARTITION_SECONDS;
       assert.ok(units >= 0.93 * Math.min(wanted, asked), `${units} of ${wanted} wanted`);
       await requireHealed(cluster, load);
     }
@@ -89,11 +91,11 @@ for (const [name, sides] of Object.entries(SIDES)) {
       const load = loadOf(seed);
       await ask(cluster, load, 3_000);
       cluster.weather.sides = sides;
-      const { units } = await ask(cluster, load, 20_000);
+      const { units } = await ask(cluster, load, 1_000 * PARTITION_SECONDS);
       // The silence is noticed after four rounds and the lag of one.
-      const max = CAPACITY + 20 * RATE + 0.5 * RATE * (sides.length - 1);
+      const max = CAPACITY + PARTITION_SECONDS * RATE + 0.5 * RATE * (sides.length - 1);
       assert.ok(units <= max, `${units} of ${max}`);
-      assert.ok(units >= 0.7 * 20 * RATE, `${units} of ${max}`);
+      assert.ok(units >= 0.7 * PARTITION_SECONDS * RATE, `${units} of ${max}`);
       await requireHealed(cluster, load);
     }
   });

@@ -72,7 +72,9 @@ async function allowedByGossip(): Promise<number> {
 }
 
 describe("gossip", () => {
-  test("trap 16: merging remaining tokens by maximum enforces no limit; merging allowed units does", async () => {
+  test("trap 16: merging remaining tokens by maximum enforces no limit; merging allowed units does", {
+    skip: onlyLong,
+  }, async () => {
     const ideal = CAPACITY + RATE * SECONDS;
     const larger = allowedByLarger() / ideal;
     assert.ok(larger > 1.9, `the larger of remaining tokens allows ${larger} of the limit`);

@@ -11,6 +11,7 @@ import {
   tokenBucket,
 } from "tidegate";
 import { wrapStore } from "tidegate/internal";
+import { onlyLong } from "tidegate-test-support/size";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { settled } from "../../support/manual-timer.ts";
 import { createSharedStore } from "../../support/shared-store.ts";
@@ -81,7 +82,7 @@ test("checks that wait when the limiter closes are answered", async () => {
   assert.equal(await nodes.left(), 98);
 });
 
-test("keys with a single request leave nothing in memory", async () => {
+test("keys with a single request leave nothing in memory", { skip: onlyLong }, async () => {
   const nodes = createHybridNodes([HOUR]);
   const { limiter, timer, store } = nodes;
   for (let round = 0; round < 10; round += 1) {

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { calendarWindow, slidingWindow } from "tidegate";
+import { onlyLong } from "tidegate-test-support/size";
 import { createHybridNodes, type HybridNodes } from "./hybrid-nodes.ts";
 
 const open = (limit: number) =>
@@ -46,7 +47,9 @@ for (const cost of [34_997, 35_000]) {
   });
 }
 
-test("a node that stops asking at any time in its lease returns it within the stated time", async () => {
+test("a node that stops asking at any time in its lease returns it within the stated time", {
+  skip: onlyLong,
+}, async () => {
   for (let lastMs = 0; lastMs <= 2_000; lastMs += 20) {
     const nodes = open(40_000);
     let left = 40_000;

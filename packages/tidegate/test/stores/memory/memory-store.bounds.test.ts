@@ -13,7 +13,7 @@ import {
 } from "tidegate";
 import { InMemory, type InternalTelemetry, wrapStore } from "tidegate/internal";
 import { createSeededRandom } from "tidegate-test-support/seeded-random";
-import { onlyLong } from "tidegate-test-support/size";
+import { onlyLong, sized } from "tidegate-test-support/size";
 import { heapUsed } from "../../support/heap-used.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { createTestLimiter } from "../../support/test-limiter.ts";
@@ -92,7 +92,7 @@ test("trap 9: a log that denies requests is not dropped", async () => {
     await check("full", 3);
     await check("denied", 2);
     assert.equal((await check("denied", 2)).allowed, false);
-    for (let index = 0; index < 20_000; index += 1) await check(`k${index}`);
+    for (let index = 0; index < sized(20_000); index += 1) await check(`k${index}`);
     assert.equal((await limiter.peek({ policy: "api", key: "full" })).allowed, false);
     assert.equal((await limiter.peek({ policy: "api", key: "denied", cost: 2 })).allowed, false);
     assert.ok(store.size <= 52, `${store.size} logs`);
@@ -239,7 +239,9 @@ test("records of reset keys and of reservations are bounded", { skip: onlyLong }
   assert.ok(grown < 10_000_000, `${grown} bytes, where the keys alone are 50 MB`);
 });
 
-test("trap 8: request ids of long keys stay within the room of maxBytes", async () => {
+test("trap 8: request ids of long keys stay within the room of maxBytes", {
+  skip: onlyLong,
+}, async () => {
   const limits = [tokenBucket({ capacity: 10, refill: "1/h" })];
   const { limiter } = create({ api: { limits } }, 1_000_000);
   const before = heapUsed();

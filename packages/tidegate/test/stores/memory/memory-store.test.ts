@@ -7,7 +7,7 @@ import v8 from "node:v8";
 import { type Clock, fixedWindow, slidingLog, tokenBucket } from "tidegate";
 import { InMemory } from "tidegate/internal";
 import { createSeededRandom } from "tidegate-test-support/seeded-random";
-import { onlyLong } from "tidegate-test-support/size";
+import { onlyLong, sized } from "tidegate-test-support/size";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import { defaultMaxBytes } from "../../../src/runtime/system.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
@@ -45,7 +45,8 @@ test("never drops a key that is being limited", () => {
   store.decide(bucket, "denied", 5, true);
   store.decide(bucket, "denied", 6, true);
   store.decide(bucket, "heavy", 9, true);
-  for (let index = 0; index < 100_000; index += 1) store.decide(bucket, `k${index}`, 1, true);
+  for (let index = 0; index < sized(100_000); index += 1)
+    store.decide(bucket, `k${index}`, 1, true);
   assert.equal(store.decide(bucket, "exhausted", 1, false).allowed, false);
   assert.equal(store.decide(bucket, "denied", 6, false).allowed, false);
   assert.ok(store.size <= 100);

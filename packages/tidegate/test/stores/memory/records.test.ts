@@ -4,6 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fc } from "tidegate-test-support/fast-check";
+import { sized } from "tidegate-test-support/size";
 import { Records, type Remembered, recordName } from "../../../src/stores/memory/records.ts";
 import { heapUsed } from "../../support/heap-used.ts";
 
@@ -74,9 +75,9 @@ test("keeps the same records as a simple list, for random histories", () => {
         }
       }
     }),
-    { numRuns: 500 },
+    { numRuns: sized(500, 125) },
   );
-  assert.ok(dropped > 5_000, `${dropped} were dropped`);
+  assert.ok(dropped > sized(5_000), `${dropped} were dropped`);
 });
 
 for (const staying of [["cold"], []]) {

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { slidingLog, tokenBucket } from "tidegate";
+import { onlyLong } from "tidegate-test-support/size";
 import { OVERLOADED } from "../../../src/errors.ts";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import { InRedis } from "../../../src/stores/redis/in-redis.ts";
@@ -61,7 +62,9 @@ test("a check is sent before its tick ends only if the tick before had a single 
   assert.deepEqual(sentEarly, [0, 1, 1, 0, 0, 1]);
 });
 
-test("trap 8: requests to a hanging Redis are bounded, and all are answered in the end", async () => {
+test("trap 8: requests to a hanging Redis are bounded, and all are answered in the end", {
+  skip: onlyLong,
+}, async () => {
   const { store, calls, endTick } = createHung();
   const asks: Promise<unknown>[] = [];
   for (let index = 0; index < 120_000; index += 1) {

@@ -46,7 +46,7 @@ test("different policy keys have different names with a custom hash tag", () => 
         assert.notEqual(nameOf(p, k), redisKey("t", q, l));
       },
     ),
-    { numRuns: 2_000 },
+    { numRuns: sized(2_000) },
   );
   const empty = createKeyNames("t", () => "");
   assert.throws(() => empty("api", "k"), { code: "INVALID_OPTION", field: "hashTag" });

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { createLimiter, fixedWindow, type PolicyOptions } from "tidegate";
 import { wrapStore } from "tidegate/internal";
+import { onlyLong } from "tidegate-test-support/size";
 import { asShared } from "tidegate-test-support/stores";
 import { InRows } from "../../../src/stores/sql/sql-store.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
@@ -76,7 +77,9 @@ test("a check that gets no lock in five seconds is denied, and never charged", a
   assert.equal(await used(), 0);
 });
 
-test("a batch on a locked key is served in the end, and other keys pass meanwhile", async (t) => {
+test("a batch on a locked key is served in the end, and other keys pass meanwhile", {
+  skip: onlyLong,
+}, async (t) => {
   const { limiter, database, used } = await open(t, { limits: limitOf(10_000) });
   database.locksLeft = 40;
   const flood = Array.from({ length: 3_000 }, () => limiter.check(busy));

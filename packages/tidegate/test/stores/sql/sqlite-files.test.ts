@@ -97,7 +97,7 @@ for (const [name, pathsOf] of Object.entries(DELETIONS)) {
   });
 
   test(`the ${name} is deleted, and a new process comes first: both count together`, {
-    skip,
+    skip: onlyLong || skip,
   }, async (context) => {
     const { take, directory, file } = open(context);
     await take(80);

@@ -63,7 +63,7 @@
 --
 -- Redis runs a script from its first line in each call, and defining a function takes as long as running it several
 -- times. So the script has two stages. Most calls end with the first, whose functions are all pasted in. The second has
--- the other files, and defines each function on first use. `npm run lua` links them, see scripts/lua/README.md.
+-- the other files, and defines each function on first use. `npm run generate` links them, see scripts/lua/README.md.
 
 local now, reply, list, given, pack, filled, MAX_NUMBERS = link('prelude')
 local mayPack, endHour = given[1], given[2]

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { onlyLong } from "tidegate-test-support/size";
 import { createSeededRandom } from "../../../../../simulator/src/world/seeded-random.ts";
 import { calendarWindow, fixedWindow, slidingWindow, tokenBucket } from "../../../../src/index.ts";
 import type { PolicyOptions } from "../../../../src/policy/policy-options.ts";
@@ -149,7 +150,9 @@ test("a key that lives on its refill triggers no updates", async () => {
   }
 });
 
-test("thousands of bursting keys are served with a bounded number of messages", async () => {
+test("thousands of bursting keys are served with a bounded number of messages", {
+  skip: onlyLong,
+}, async () => {
   const cluster = await createCluster({ limits: [bucket] });
   const messages = await countMessages(cluster, async () => {
     for (let key = 0; key < 2_000; key += 1) {

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { onlyLong } from "tidegate-test-support/size";
 import { createSeededRandom } from "../../../../../simulator/src/world/seeded-random.ts";
 import { tokenBucket } from "../../../../src/index.ts";
 import { Cluster } from "../cluster.ts";
@@ -50,7 +51,9 @@ for (const [name, roundedToMs] of [
   ["retryAfterMs", 1],
   ["Retry-After", 1_000],
 ] as const) {
-  test(`a worker on each node that obeys ${name} gets its part of the rate`, async () => {
+  test(`a worker on each node that obeys ${name} gets its part of the rate`, {
+    skip: onlyLong,
+  }, async () => {
     const { cluster } = await createCluster();
     const workers = cluster.nodes.map(({ limiter }) => ({ limiter, nextMs: 0, allowed: 0 }));
     for (let ms = 0; ms < 20_000; ms += 5) {

@@ -220,7 +220,9 @@ async function createAnswering() {
   return { cluster, askFrom };
 }
 
-test("while a better informed peer is expected to answer, others are asked not to send the same state", async () => {
+test("while a better informed peer is expected to answer, others are asked not to send the same state", {
+  skip: onlyLong,
+}, async () => {
   const { cluster, askFrom } = await createAnswering();
   assert.deepEqual(askFrom(1, 1), ["ack"]);
   assert.deepEqual(
@@ -234,7 +236,9 @@ test("while a better informed peer is expected to answer, others are asked not t
   assert.deepEqual(askFrom(2, 1), ["ack"], "nodes of other regions may still push");
 });
 
-test("a new peer is queried, and does not need to send the same state again", async () => {
+test("a new peer is queried, and does not need to send the same state again", {
+  skip: onlyLong,
+}, async () => {
   const { askFrom } = await createAnswering();
   assert.deepEqual(askFrom(1, 1, "00000000000000ff"), ["syn", "ack, no push"]);
 });

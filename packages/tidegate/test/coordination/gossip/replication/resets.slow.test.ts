@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SEED } from "tidegate-test-support/seed";
-import { isRelease, sized } from "tidegate-test-support/size";
+import { sized } from "tidegate-test-support/size";
 import { below, createSeededRandom } from "../../../../../simulator/src/world/seeded-random.ts";
 import { calendarWindow, fixedWindow, slidingWindow, tokenBucket } from "../../../../src/index.ts";
 import type { Cluster } from "../cluster.ts";
@@ -198,7 +198,7 @@ test("the messages about busy keys shrink again once all nodes have their resets
 const KEYS = ["a", "b", "c", "d", "e", "f"];
 const EXTRA = fixedWindow({ name: "extra", limit: 100_000, window: "1m" });
 
-for (let number = 0; number < (isRelease ? 200 : sized(12, 4)); number += 1) {
+for (let number = 0; number < sized(200, 4); number += 1) {
   test(`history ${number + 1}: nodes agree, and count at least the units after the last reset`, async () => {
     const random = createSeededRandom(SEED + number);
     const pick = <T>(list: readonly T[]) => list[below(random, list.length)]!;

@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SEED } from "tidegate-test-support/seed";
-import { isRelease, sized } from "tidegate-test-support/size";
+import { sized } from "tidegate-test-support/size";
 import { below, createSeededRandom } from "../../../../../simulator/src/world/seeded-random.ts";
 import {
   calendarWindow,
@@ -210,7 +210,7 @@ class History {
   }
 }
 
-const HISTORIES = isRelease ? 60 : sized(20, 4);
+const HISTORIES = sized(60, 4);
 
 for (let number = 0; number < HISTORIES; number += 1) {
   test(`history ${number + 1}: all nodes end with the exact counts`, async () => {

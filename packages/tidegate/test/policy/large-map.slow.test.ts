@@ -1,8 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { onlyLong } from "tidegate-test-support/size";
 import { LargeMap } from "../../src/policy/large-map.ts";
 
-test("a large map has each key once, across its parts", () => {
+test("a large map has each key once, across its parts", { skip: onlyLong }, () => {
   const [large, usual] = [new LargeMap<{ step: number }>(), new Map<string, { step: number }>()];
   for (let step = 0; step < 500_000; step += 1) {
     const key = `${(step * 7_919) % 300_000}`;

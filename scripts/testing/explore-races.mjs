@@ -1,5 +1,5 @@
-// `npm run races -- --calls N --seconds S`: runs the tests in test/behaviour/races. Each repeats rounds of N calls for
-// S seconds, every round with another seed. `--seed X` starts with the seed of a failed round.
+// `npm run explore -- races --calls N --seconds S`: runs the tests in test/behaviour/races. Each repeats rounds of N
+// calls for S seconds, every round with another seed. `--seed X` starts with the seed of a failed round.
 
 import { parseArgs } from "node:util";
 
@@ -8,7 +8,7 @@ const NUMBERS = { calls: 5_000, seconds: 0, seed: 0 };
 
 const options = Object.fromEntries(Object.keys(NUMBERS).map((name) => [name, { type: "string" }]));
 const { values } = parse();
-const args = ["--long", "test/behaviour/races/*.test.ts"];
+const args = ["test/behaviour/races/*.test.ts"];
 for (const [name, min] of Object.entries(NUMBERS)) {
   const value = values[name];
   if (value === undefined) continue;
@@ -19,9 +19,9 @@ for (const [name, min] of Object.entries(NUMBERS)) {
   else process.env[`TIDEGATE_RACES_${name.toUpperCase()}`] = value;
 }
 
-// The rest is the same as `npm run test:long -- FILES`.
+// The rest is the same as `npm run test:release -- FILES`.
 process.argv.splice(2, Number.POSITIVE_INFINITY, ...args);
-await import("./test.mjs");
+await import("../test-release.mjs");
 
 function parse() {
   try {
@@ -32,6 +32,6 @@ function parse() {
 }
 
 function fail(message) {
-  console.error(`${message}\nUsage: npm run races -- [--calls N] [--seconds S] [--seed X]`);
+  console.error(`${message}\nUsage: npm run explore -- races [--calls N] [--seconds S] [--seed X]`);
   process.exit(2);
 }

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { test } from "node:test";
 import { promisify } from "node:util";
+import { onlyLong } from "tidegate-test-support/size";
 
 const MODULE = new URL("../../../src/cli/serve/bound-heap.ts", import.meta.url).href;
 
@@ -27,7 +28,9 @@ async function youngMiB(nodeOptions: string): Promise<number> {
   return Number(stdout);
 }
 
-test("the young generation stays at 32 MiB, unless the user has set its size", async () => {
+test("the young generation stays at 32 MiB, unless the user has set its size", {
+  skip: onlyLong,
+}, async () => {
   assert.ok((await youngMiB("")) <= 32);
   assert.ok((await youngMiB("--max-semi-space-size=64")) > 32);
 });

@@ -1,8 +1,8 @@
-// The pictures of docs/algorithms.md equal the output of `npm run pictures`, byte for byte. If an algorithm changes,
-// its picture must change too.
+// docs/algorithms.md shows a picture of each algorithm. generated-files.test.ts checks that they are up to date.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { onlyLong } from "tidegate-test-support/size";
 import { algorithmPictures } from "../../docs/pictures/generator/algorithm-pictures.ts";
 import { allFiles, read } from "./repository-files.ts";
 
@@ -15,10 +15,6 @@ test("there is exactly one picture of each algorithm", () => {
 });
 
 for (const [file, svg] of drawn) {
-  test(`${FOLDER}${file} is up to date with npm run pictures`, () => {
-    assert.equal(read(`${FOLDER}${file}`), svg);
-  });
-
   test(`${file} is shown in docs/algorithms.md, with a text alternative`, () => {
     assert.match(
       read("docs/algorithms.md"),
@@ -28,6 +24,6 @@ for (const [file, svg] of drawn) {
   });
 }
 
-test("drawing is deterministic", async () => {
+test("drawing is deterministic", { skip: onlyLong }, async () => {
   assert.deepEqual(await algorithmPictures(), drawn);
 });

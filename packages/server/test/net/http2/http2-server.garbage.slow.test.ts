@@ -6,6 +6,7 @@ import { once } from "node:events";
 import { test } from "node:test";
 import { getHeapSpaceStatistics, setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
+import { onlyLong } from "tidegate-test-support/size";
 import { FRAME } from "../../../src/net/http2/frames.ts";
 import { connectRaw, data, frame, head, startTestServer } from "./raw-client.ts";
 
@@ -18,7 +19,9 @@ function oldBytes(): number {
     .space_used_size;
 }
 
-test("the calls of an old connection leave no garbage in the old generation", async (context) => {
+test("the calls of an old connection leave no garbage in the old generation", {
+  skip: onlyLong,
+}, async (context) => {
   const server = await startTestServer(context);
   const { socket } = await connectRaw(context, server.port);
   socket.removeAllListeners("data").resume();

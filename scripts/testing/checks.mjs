@@ -1,0 +1,50 @@
+// The checks that read the code without running it. Both functions resolve with whether all checks have passed.
+
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { root } from "../setup/packages.mjs";
+import { findChangedFiles } from "./changed-files.mjs";
+import { runNode } from "./test-runner.mjs";
+
+/** More paths than this may not fit on a command line. */
+const MAX_PATHS = 300;
+
+const types = (project) => ({
+  title: `Types (${project})`,
+  program: "typescript/bin/tsc",
+  // Each thread would check the shared types again.
+  args: ["-p", project, "--singleThreaded"],
+});
+const biome = (paths) => ({
+  title: "Lint and format (biome)",
+  program: "@biomejs/biome/bin/biome",
+  args: ["check", "--no-errors-on-unmatched", ...paths],
+});
+const TYPES = [types("tsconfig.json"), types("tsconfig.dashboard.json")];
+const IMPORTS = {
+  title: "Imports (dependency-cruiser)",
+  program: "dependency-cruiser/bin/dependency-cruiser.mjs",
+  args: ["packages"],
+};
+const UNUSED = { title: "Unused code (knip)", program: "knip/bin/knip.js", args: [] };
+
+export function checkAll() {
+  return runChecks([...TYPES, biome(["."]), IMPORTS, UNUSED]);
+}
+
+/** Checks the types, which are incremental, and lints the changed files. */
+export function checkChanges() {
+  const changed = findChangedFiles().filter((path) => existsSync(join(root, path)));
+  if (changed.length === 0) return runChecks(TYPES);
+  const needsAll = changed.includes("biome.json") || changed.length > MAX_PATHS;
+  return runChecks([...TYPES, biome(needsAll ? ["."] : changed)]);
+}
+
+async function runChecks(checks) {
+  const codes = [];
+  for (const { title, program, args } of checks) {
+    console.log(title);
+    codes.push(await runNode([join(root, "node_modules", program), ...args], process.env));
+  }
+  return codes.every((code) => code === 0);
+}
