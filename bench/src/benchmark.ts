@@ -20,8 +20,6 @@ export interface Benchmark {
   readonly page?: string;
   /** Runs the benchmark. A long one yields its tables one by one, so that they are printed at once. */
   run(effort: Effort): Promise<readonly Section[]> | AsyncIterable<Section>;
-  /** For a long scenario: its charts in docs/pictures/benchmarks, by the names of their files. */
-  charts?(sections: readonly Section[]): Readonly<Record<string, Chart>>;
   /** Turns the tables of `run` into parts of docs/benchmarks.md. */
   answer?(sections: readonly Section[]): readonly Answer[];
 }

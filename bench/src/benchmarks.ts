@@ -7,14 +7,10 @@ import type { Benchmark } from "./benchmark.ts";
 import { broadcastBenchmark } from "./broadcast/benchmark.ts";
 import { bundleBenchmark } from "./bundle/benchmark.ts";
 import { centralBenchmark } from "./central/benchmark.ts";
-import { changesBenchmark } from "./changes/benchmark.ts";
 import { clientsBenchmark } from "./clients/benchmark.ts";
-import { dashboardBenchmark } from "./dashboard/benchmark.ts";
 import { databasesBenchmark } from "./databases/benchmark.ts";
-import { databaseLoadBenchmark } from "./databases/load.ts";
 import { exactnessBenchmark } from "./exactness/benchmark.ts";
 import { falseDenialsBenchmark } from "./false-denials/benchmark.ts";
-import { gossipBenchmark } from "./gossip/benchmark.ts";
 import { partitionBenchmark } from "./gossip/simulated.ts";
 import { hybridBenchmark } from "./hybrid/benchmark.ts";
 import { distanceBenchmark, realDistanceBenchmark } from "./hybrid/distance.ts";
@@ -25,18 +21,10 @@ import { instructionsBenchmark } from "./instructions/benchmark.ts";
 import { largeLogBenchmark } from "./large-log/benchmark.ts";
 import { memoryBenchmark } from "./memory/benchmark.ts";
 import { manyKeysBenchmark } from "./memory/many-keys.ts";
-import { overridesBenchmark } from "./memory/overrides.ts";
 import { middlewareBenchmark } from "./middleware/benchmark.ts";
-import { outgoingBenchmark } from "./outgoing/benchmark.ts";
-import { quotaBenchmark } from "./quota/benchmark.ts";
-import { quotaReportBenchmark } from "./quota/large-report.ts";
-import { quotaRestartBenchmark } from "./quota/rolling-restart.ts";
-import { restartsBenchmark } from "./restarts/benchmark.ts";
-import { savedCountsBenchmark } from "./saved-counts/benchmark.ts";
 import { serviceBenchmark } from "./service/benchmark.ts";
 import { latencyBenchmark } from "./service/latency.ts";
 import { startBenchmark } from "./start/benchmark.ts";
-import { turnsBenchmark } from "./turns/benchmark.ts";
 
 /** The benchmarks of the run that writes docs/benchmarks.md, in the order of that page. */
 export const WHOLE_RUN: readonly Benchmark[] = [
@@ -56,7 +44,6 @@ export const WHOLE_RUN: readonly Benchmark[] = [
   callsBenchmark,
   serviceBenchmark,
   latencyBenchmark,
-  changesBenchmark,
   sizeBenchmark,
   startBenchmark,
 ];
@@ -67,19 +54,8 @@ export const LONG_SCENARIOS: readonly Benchmark[] = [
   realDistanceBenchmark,
   falseDenialsBenchmark,
   databasesBenchmark,
-  databaseLoadBenchmark,
-  overridesBenchmark,
   manyKeysBenchmark,
   largeLogBenchmark,
-  gossipBenchmark,
-  quotaBenchmark,
-  quotaRestartBenchmark,
-  quotaReportBenchmark,
-  savedCountsBenchmark,
-  restartsBenchmark,
-  turnsBenchmark,
-  outgoingBenchmark,
-  dashboardBenchmark,
   bundleBenchmark,
   clientsBenchmark,
 ];

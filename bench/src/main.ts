@@ -12,7 +12,6 @@ import { describeMachine } from "./report/machine.ts";
 import { sectionToMarkdown } from "./report/markdown.ts";
 import type { Section } from "./report/section.ts";
 import { createFrontendsBenchmark } from "./service/frontends.ts";
-import { createProxiesBenchmark } from "./service/proxies.ts";
 
 const FULL: Effort = { rounds: 7, sliceMs: 300, quick: false };
 const QUICK: Effort = { rounds: 3, sliceMs: 100, quick: true };
@@ -29,7 +28,6 @@ const COMPARISONS = new Map<
       createAgainstBenchmark(other ?? fail("against needs the path of another checkout"), parts),
   ],
   ["frontends", createFrontendsBenchmark],
-  ["proxies", createProxiesBenchmark],
 ]);
 
 const names = process.argv.slice(2).filter((name) => name !== "--quick" && name !== "--resume");
@@ -47,7 +45,9 @@ for (const benchmark of chosen) {
   // The tables behind an answer of docs/benchmarks.md must be from the same run as that page.
   const standsAlone = benchmark.page !== undefined && benchmark.answer === undefined;
   if (effort.quick || !standsAlone) continue;
-  writeTables(HERE, benchmark, `A run of its own, at commit ${commit}: ${machine}.`, sections);
+  // Not the commit, because a rebase would remove it from the history.
+  const day = new Date().toISOString().slice(0, 10);
+  writeTables(HERE, benchmark, `A run of its own, on ${day}: ${machine}.`, sections);
   console.log(`docs/measurements/${benchmark.page} is written.`);
 }
 // A benchmark that failed may have left processes, which end with this one.
@@ -119,8 +119,7 @@ function comparison([name, path, ...parts]: readonly string[]): Benchmark {
 function fail(problem: string): never {
   const known = KNOWN.map(({ name }) => name).join(", ");
   console.error(
-    `${problem}.\nThe arguments are ${known}, against PATH [PARTS], frontends [PATH], proxies [PATH], ` +
-      "--quick and --resume.",
+    `${problem}.\nThe arguments are ${known}, against PATH [PARTS], frontends [PATH], --quick and --resume.`,
   );
   process.exit(2);
 }

@@ -1,4 +1,4 @@
-// Installs other rate limit services, to compare with in benchmarks, load generators, nginx, a bundler and API clients.
+// Installs other rate limit services, to compare with in benchmarks, load generators and a bundler.
 
 import { join } from "node:path";
 import { buildCargoProgram, cargoDirectory } from "./cargo-programs.mjs";
@@ -10,7 +10,6 @@ const THROTTLECRAB = "throttlecrab-server@0.4.40";
 const GHZ = "github.com/bojand/ghz/cmd/ghz@v0.93.0";
 const GUBERNATOR = "github.com/gubernator-io/gubernator/v2/cmd/gubernator@v2.13.0";
 const ESBUILD = "esbuild@0.28.2";
-const API_CLIENTS = ["@octokit/core@7.0.8", "bottleneck@2.19.5", "ioredis@5.8.2"];
 
 /**
  * Installs each program that this machine can install.
@@ -19,14 +18,12 @@ const API_CLIENTS = ["@octokit/core@7.0.8", "bottleneck@2.19.5", "ioredis@5.8.2"
 export function installPeers() {
   const inDebian = downloadPrograms({
     h2load: "nghttp2-client",
-    nginx: "nginx",
     "redis-benchmark": "redis-tools",
     protoc: "protobuf-compiler",
   });
   const crab = inDebian ?? buildCargoProgram(THROTTLECRAB);
   return {
     h2load: found(inDebian, DEBIAN_BIN, "h2load"),
-    nginx: found(inDebian, DEBIAN_BIN, "nginx"),
     "redis-benchmark": found(inDebian, DEBIAN_BIN, "redis-benchmark"),
     ghz: found(buildGoProgram(GHZ), goDirectory(GHZ), "ghz"),
     throttlecrab: {
@@ -47,19 +44,6 @@ export function installEsbuild() {
   const command = ["npm", "install", "--ignore-scripts", "--prefix", prefix, ESBUILD];
   const problem = installOnce({ directory, name: ESBUILD, command, remedy: "https://nodejs.org" });
   return found(problem, directory, "esbuild");
-}
-
-/** Returns the directory with Octokit and Bottleneck, or the reason why it is missing. */
-export function installApiClients() {
-  const name = API_CLIENTS.join(", ");
-  const prefix = cacheDirectory("npm", name.replace(/\W+/g, "-").slice(1));
-  const directory = join(prefix, "node_modules");
-  const command = ["npm", "install", "--ignore-scripts", "--prefix", prefix, ...API_CLIENTS];
-  return found(
-    installOnce({ directory, name, command, remedy: "https://nodejs.org" }),
-    prefix,
-    ".",
-  );
 }
 
 function found(problem, directory, program) {

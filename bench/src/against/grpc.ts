@@ -61,11 +61,11 @@ export async function measureGrpc(
 }
 
 /** No key is denied, and none expires. */
-export const MANY_KEYS_POLICIES = `maxMemory: 256MiB
+const MANY_KEYS_POLICIES = `maxMemory: 256MiB
 policies: { api: { limits: [{ algorithm: token-bucket, capacity: 30000, refill: 1/d }] } }`;
 
 /** Starts a load for many keys, and calls the service once for each. */
-export async function fillKeys({ grpcPort }: TidegateProcess, keys: number): Promise<Contender> {
+async function fillKeys({ grpcPort }: TidegateProcess, keys: number): Promise<Contender> {
   const file = new URL("./many-keys-load.ts", import.meta.url);
   const load = await startContender("the load", file, [String(grpcPort)]);
   while ((await load.measure({ sliceMs: 1_000, keys, fills: 1 })).sent! < keys);
@@ -114,7 +114,7 @@ export async function measureManyKeys(
 }
 
 /** Returns a service's decisions and its processor time so far. */
-export async function readTotals({ adminPort }: TidegateProcess) {
+async function readTotals({ adminPort }: TidegateProcess) {
   const lines = (await (await fetch(`http://127.0.0.1:${adminPort}/metrics`)).text()).split("\n");
   const sum = (name: string) => {
     return lines

@@ -1,9 +1,7 @@
 // Processor time and latency of a check from Python and Go, beside `limits` and redis_rate, which call Redis directly.
 // A driver reads lines of a contender's name, the checks in flight and a time in milliseconds. It prints a Slice each.
 
-import { execFileSync, spawn } from "node:child_process";
-import { cpSync, mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { spawn } from "node:child_process";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { startRedis } from "tidegate-test-support/redis-server";
@@ -14,8 +12,6 @@ import { cpuMsOf } from "../process/cpu-time.ts";
 import type { Measurement, Section } from "../report/section.ts";
 import { median, percentile } from "../report/statistics.ts";
 
-/** At this commit, the clients sent one request for each check. */
-const BEFORE = "322c4b1c";
 const GO_DRIVER = "bench/src/clients/go";
 
 const CLIENTS = [
@@ -48,11 +44,6 @@ export const clientsBenchmark: Benchmark = {
   page: "clients.md",
   async *run(effort) {
     await using cleanup = new AsyncDisposableStack();
-    const folder = mkdtempSync(join(tmpdir(), "tidegate-bench-"));
-    cleanup.defer(() => rmSync(folder, { recursive: true }));
-    const archive = execFileSync("git", ["archive", BEFORE, "clients"], { cwd: HERE });
-    execFileSync("tar", ["-x"], { cwd: folder, input: archive });
-    cpSync(join(HERE, GO_DRIVER), join(folder, GO_DRIVER), { recursive: true });
     const redis = await startRedis();
     cleanup.defer(() => redis.stop());
     const limits = [{ algorithm: "token-bucket", capacity: 100_000, refill: "100000/h" }];
@@ -62,13 +53,11 @@ export const clientsBenchmark: Benchmark = {
     cleanup.defer(() => service.stop());
     const urls = [`http://127.0.0.1:${service.httpPort}`, redis.url];
     for (const { title, language, prefix, peer, loads } of CLIENTS) {
-      using driver = startDriver(language, HERE, urls);
-      using earlier = startDriver(language, folder, urls);
+      using driver = startDriver(language, urls);
       const ours = { name: `${prefix}tidegate`, servers: [service, redis] };
       const contenders = [
         { title: peer, name: `${prefix}peer`, driver, servers: [redis] },
         { ...ours, title: "Tidegate", driver },
-        { ...ours, title: `Tidegate at ${BEFORE}`, driver: earlier },
       ];
       // V8 needs some seconds to compile the service.
       await driver.run(ours.name, 8, 10 * effort.sliceMs);
@@ -77,12 +66,12 @@ export const clientsBenchmark: Benchmark = {
   },
 };
 
-function startDriver(language: "python" | "go", checkout: string, urls: readonly string[]) {
+function startDriver(language: "python" | "go", urls: readonly string[]) {
   const [program, ...args] =
     language === "go"
-      ? ["go", "-C", join(checkout, GO_DRIVER), "run", "."]
+      ? ["go", "-C", join(HERE, GO_DRIVER), "run", "."]
       : ["python3", "-B", join(import.meta.dirname, "contenders.py")];
-  const PYTHONPATH = `${join(checkout, "clients/python/src")}:${process.env.TIDEGATE_BENCH_LIMITS}`;
+  const PYTHONPATH = `${join(HERE, "clients/python/src")}:${process.env.TIDEGATE_BENCH_LIMITS}`;
   const child = spawn(program!, [...args, ...urls], {
     env: { ...process.env, PYTHONPATH },
     stdio: ["pipe", "pipe", "inherit"],

@@ -1,5 +1,5 @@
-// The scenario for five nodes with gossip, in processes and in the simulator: hot users above their limit, a
-// partition of two nodes against three, and a node that is killed and restarts.
+// The scenario for five nodes with gossip: hot users above their limit, a partition of two nodes against three, and a
+// node that is killed and restarts.
 
 import type { Buckets } from "../traffic/ideal.ts";
 
@@ -28,11 +28,6 @@ export const USERS: Buckets = { keys: 50, capacity: 100, refillPerSecond: 100 };
 /** Indexes of the nodes behind the partition, and of the killed one. */
 export const CUT_OFF: readonly number[] = [0, 1];
 export const KILLED = 4;
-/** Requests that are due within this time are sent together. */
-export const BATCH_MS = 4;
-
-/** Names of the scenario's keys, by index. */
-export const USER_NAMES = Array.from({ length: USERS.keys }, (_, place) => `user:${1_000 + place}`);
 
 const SECONDS = [5, 20, 20, 15, 12, 13];
 const SECONDS_QUICK = [3, 5, 8, 6, 3, 4];
@@ -77,17 +72,4 @@ export function bordersOf(phases: readonly Phase[]): readonly number[] {
   const borders = [0];
   for (const { seconds } of phases) borders.push(borders.at(-1)! + 1_000 * seconds);
   return borders;
-}
-
-/**
- * Returns the most units of one key that may be allowed during a partition of this length. With `full`, each side
- * allows the whole limit. With `share`, it does so only until it has detected the partition: in the first round after
- * a silence of eight intervals, or of a second if that is longer.
- */
-export function boundWhileCut({ partition, intervalMs }: Scenario, seconds: number): number {
-  const { capacity, refillPerSecond } = USERS;
-  const limit = capacity + refillPerSecond * seconds;
-  if (partition === "full") return 2 * limit;
-  const detectedMs = Math.max(8 * intervalMs, 1_000) + intervalMs;
-  return limit + capacity + (refillPerSecond * Math.min(detectedMs, 1_000 * seconds)) / 1_000;
 }

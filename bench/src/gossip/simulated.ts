@@ -74,7 +74,7 @@ export const partitionBenchmark: Benchmark = {
 };
 
 /** Returns the row of a scenario: allowed ÷ ideal in the whole run and in each phase, and the failed checks. */
-export async function simulateScenario(scenario: Scenario): Promise<Measurement> {
+async function simulateScenario(scenario: Scenario): Promise<Measurement> {
   const { intervalMs, partition, phases, seed } = scenario;
   const limits = [tokenBucket({ capacity: USERS.capacity, refill: `${USERS.refillPerSecond}/s` })];
   const { configurations } = await simulate({

@@ -51,18 +51,16 @@ export function writePages(root: string, benchmarks: readonly Benchmark[], run: 
   write(root, "README.md", withPart(root, "README.md", README_PART, readmeTable(answers)));
 }
 
-/** Writes the tables of a benchmark to their place in its handwritten page, and its charts. */
+/** Writes the tables of a benchmark to their place in its handwritten page. */
 export function writeTables(
   root: string,
-  { name, page, charts }: Benchmark,
+  { name, page }: Benchmark,
   origin: string,
   sections: readonly Section[],
 ): void {
   const path = `docs/measurements/${page}`;
   const text = [origin, ...sections.map((section) => sectionToMarkdown(section))].join("\n\n");
   write(root, path, withPart(root, path, name, text));
-  for (const [file, chart] of Object.entries(charts?.(sections) ?? {}))
-    write(root, `docs/pictures/benchmarks/${file}.svg`, drawChart(chart));
 }
 
 function withPart(root: string, path: string, name: string, text: string): string {

@@ -13,9 +13,3 @@ export function cpuMsOf(pid: number): number {
     return Number.NaN;
   }
 }
-
-/** Returns the processor time of this thread so far, in milliseconds. Linux may round it to 4 ms. */
-export function threadMs(): number {
-  const { user, system } = process.threadCpuUsage();
-  return (user + system) / 1_000;
-}

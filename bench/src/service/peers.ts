@@ -16,14 +16,7 @@ export interface Peer {
   stop(): Promise<void>;
 }
 
-type ProgramName =
-  | "h2load"
-  | "nginx"
-  | "redis-benchmark"
-  | "ghz"
-  | "esbuild"
-  | "throttlecrab"
-  | "gubernator";
+type ProgramName = "h2load" | "redis-benchmark" | "ghz" | "esbuild" | "throttlecrab" | "gubernator";
 
 /** The programs of scripts/programs/peers.mjs: each has a path, or the reason why it is missing. */
 const PROGRAMS: Partial<

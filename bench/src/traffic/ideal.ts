@@ -19,14 +19,10 @@ export interface Asked {
 /** Tolerance for rounding errors in a sum that should be a whole unit. */
 const ROUNDING = 1e-9;
 
-/**
- * Returns the units of each key that the ideal limiter allows.
- * @param each called for each unit, with the index of its key and the time in microseconds.
- */
+/** Returns the units of each key that the ideal limiter allows. */
 export function allowedByIdeal(
   { keys, capacity, refillPerSecond }: Buckets,
   nodes: readonly Asked[],
-  each?: (key: number, atUs: number) => void,
 ): Uint32Array {
   const allowed = new Uint32Array(keys);
   const tokens = new Float64Array(keys).fill(capacity);
@@ -43,7 +39,6 @@ export function allowedByIdeal(
     if (tokens[key]! < 1 - ROUNDING) continue;
     tokens[key]! -= 1;
     allowed[key]! += 1;
-    each?.(key, atUs);
   }
   return allowed;
 }

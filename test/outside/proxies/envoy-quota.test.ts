@@ -1,4 +1,4 @@
-// The quota service with real Envoys. `npm run bench -- quota` measures their rates.
+// The quota service with real Envoys.
 
 import assert from "node:assert/strict";
 import { exec } from "node:child_process";
