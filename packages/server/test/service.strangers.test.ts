@@ -1,10 +1,12 @@
 // Connections that have not authenticated get little time and little work, on every port.
 
 import assert from "node:assert/strict";
+import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { once } from "node:events";
+import type { Server } from "node:http";
 import { connect } from "node:net";
 import { networkInterfaces } from "node:os";
-import { type TestContext, test } from "node:test";
+import { after, type TestContext, test } from "node:test";
 import { gzipSync } from "node:zlib";
 import { httpTransport } from "tidegate/gossip";
 import { eventually } from "tidegate-test-support/eventually";
@@ -46,6 +48,17 @@ const WATCH = "/grpc.health.v1.Health/Watch";
 const GZIP = literal("grpc-encoding", "gzip");
 const TOKEN = literal("authorization", "Bearer shop");
 const NOTHING = Buffer.alloc(0);
+
+/**
+ * The timeouts of node:http ignore the manual timers, and could close a connection before the service does. For
+ * example, a busy machine needs more than the 5 s of a peer's request to read 35 MB.
+ */
+function disableHttpTimeouts(message: unknown): void {
+  const { server } = message as { server: Server };
+  Object.assign(server, { headersTimeout: 0, requestTimeout: 0, keepAliveTimeout: 0 });
+}
+subscribe("http.server.request.start", disableHttpTimeouts);
+after(() => unsubscribe("http.server.request.start", disableHttpTimeouts));
 
 async function start(context: TestContext, access = ACCESS, more = "") {
   const timers = createManualTimers();
