@@ -12,7 +12,7 @@ import {
 } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
-import { extendTimeouts, patient } from "tidegate-test-support/patient";
+import { extendTimeouts, patiently } from "tidegate-test-support/patient";
 import type { Answer, Ask, WorkerCalls } from "tidegate-test-support/worker-calls";
 import { BUDGETS, policies, QUOTAS } from "./policies.ts";
 
@@ -30,9 +30,13 @@ async function openStore(url: string): Promise<Store> {
 
 /** Returns a limiter that is connected, so that all calls of a race are in flight at once. */
 async function connect(): Promise<Limiter> {
+  // On a busy machine, a retry may wait for a new worker for longer than the default idTtl.
+  const all = Object.entries({ ...policies, ...BUDGETS, ...QUOTAS }).map(
+    ([name, options]) => [name, patiently({ idTtl: "1h", ...options })] as const,
+  );
   const opened = createLimiter({
     store: await openStore(process.argv[2]!),
-    policies: patient({ ...policies, ...BUDGETS, ...QUOTAS }),
+    policies: Object.fromEntries(all),
   });
   // Eight processes that start together keep a busy machine so busy that a connection may be late. In a Cluster, the
   // keys are on all masters.
