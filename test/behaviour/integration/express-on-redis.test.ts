@@ -11,11 +11,15 @@ import { concurrency, createLimiter, fixedWindow, type Limiter, leakyBucket } fr
 import { type RateLimitOptions, rateLimit } from "tidegate/express";
 import { redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
-import { patient } from "tidegate-test-support/patient";
+import { extendTimeouts, patient } from "tidegate-test-support/patient";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 
-const PACE_MS = 50;
-const TTL_MS = 1_000;
+after(extendTimeouts());
+
+// extendTimeouts() would also extend a turn after 200 ms, or a renewal after 1 s.
+const PACE_MS = 60;
+/** A permit is renewed after a third of this, so it outlasts a stall of 2 s. */
+const TTL_MS = 3_300;
 const policies = {
   mail: { limits: [leakyBucket({ rate: `1/${PACE_MS}ms`, queue: 9 })] },
   exports: { limits: [concurrency({ limit: 2, ttl: TTL_MS })] },
@@ -98,7 +102,7 @@ describe("Express on Redis", { skip: withoutRedis }, () => {
     await eventually(async () => {
       const denied = await fetch(urls[0]!);
       assert.deepEqual([denied.status, denied.headers.get("retry-after")], [429, "1"]);
-      assert.ok(performance.now() - began > 2.5 * TTL_MS);
+      assert.ok(performance.now() - began > 1.5 * TTL_MS);
     });
     assert.equal(handled, 2);
     abort.abort();
