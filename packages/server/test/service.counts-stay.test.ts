@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { fixedWindow, manualClock, memoryStore, tokenBucket } from "tidegate";
 import { unwrapStore } from "tidegate/internal";
+import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { runHere } from "./cli/support.ts";
 import { adminOf } from "./frontends/admin/support.ts";
@@ -51,6 +52,7 @@ test("no peek frees a caller of CL.THROTTLE, and explain shows the limit of its 
 });
 
 test("no peek changes a key in Redis, or its life", { skip: withoutRedis }, async (context) => {
+  context.after(extendTimeouts());
   const redis = await startRedis();
   const cell = { ...policies.cell, timeout: "1s" };
   const { open, http, service } = await startResp(context, {

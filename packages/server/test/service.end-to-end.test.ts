@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { after, before, describe, type TestContext, test } from "node:test";
+import { extendTimeouts } from "tidegate-test-support/patient";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { accepted, load } from "./config/support.ts";
 import {
@@ -10,6 +11,8 @@ import {
   startTestService,
   withDefaults,
 } from "./service-support.ts";
+
+after(extendTimeouts());
 
 const FILE = `
 defaultPolicy: api

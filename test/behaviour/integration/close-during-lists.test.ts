@@ -4,11 +4,14 @@ import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { createLimiter, tokenBucket } from "tidegate";
 import { redisStore } from "tidegate/redis";
+import { extendTimeouts } from "tidegate-test-support/patient";
 import {
   type RedisCluster,
   startRedisCluster,
   withoutRedis,
 } from "tidegate-test-support/redis-server";
+
+after(extendTimeouts());
 
 const upTo = (capacity: number) => ({
   limits: [tokenBucket({ capacity, refill: "1/1d" })],

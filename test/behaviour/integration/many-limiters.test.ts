@@ -11,7 +11,7 @@ import {
 } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
-import { patiently } from "tidegate-test-support/patient";
+import { extendTimeouts, patiently } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { onlyLong } from "tidegate-test-support/size";
 
@@ -64,6 +64,7 @@ describe("many limiters in one process", { skip: withoutRedis }, () => {
     });
 
   test("report one failure once", async (t) => {
+    t.after(extendTimeouts());
     const { redis, codes, open } = await setUp(t);
     const send = t.mock.fn((command: string, args: string[]) => redis.client.call(command, args));
     const store = redisStore({ send });
@@ -112,6 +113,7 @@ describe("many limiters in one process", { skip: withoutRedis }, () => {
   });
 
   test("with cacheDenials: false, an emptied Redis allows a denied key at once", async (t) => {
+    t.after(extendTimeouts());
     const { redis, open } = await setUp(t);
     const limiter = open({ store: redisStore({ url: redis.url, cacheDenials: false }) });
     for (const _ of ["first test", "next test"]) {

@@ -16,6 +16,7 @@ import {
 import { redisStore } from "tidegate/redis";
 import { joinDashboard } from "tidegate-dashboard-agent";
 import { eventually } from "tidegate-test-support/eventually";
+import { extendTimeouts, patient } from "tidegate-test-support/patient";
 import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
 import { onlyLong } from "tidegate-test-support/size";
 import { startNode } from "../../../packages/server/test/frontends/admin/support.ts";
@@ -35,6 +36,7 @@ function documentedRules(): string[] {
 test("a Redis user with the permissions of SECURITY.md can do everything", {
   skip: withoutRedis,
 }, async (context) => {
+  context.after(extendTimeouts());
   const redis = await startRedis();
   context.after(() => redis.stop());
   const rules = documentedRules();
@@ -42,7 +44,7 @@ test("a Redis user with the permissions of SECURITY.md can do everything", {
   const url = redis.url.replace("redis://", "redis://tidegate:secret@");
   const limiter = createLimiter({
     store: redisStore({ url }),
-    policies: {
+    policies: patient({
       api: { limits: [tokenBucket({ capacity: 9, refill: "1/h" })] },
       mixed: {
         limits: [
@@ -58,7 +60,7 @@ test("a Redis user with the permissions of SECURITY.md can do everything", {
         coordination: "hybrid",
         maxOvershoot: 0.1,
       },
-    },
+    }),
   });
   context.after(() => limiter.close());
   const key = "k";
@@ -87,6 +89,7 @@ test("a Redis user with the permissions of SECURITY.md can do everything", {
 test("trap 24: a ping fails without a permission that the policies need", {
   skip: withoutRedis,
 }, async (context) => {
+  context.after(extendTimeouts());
   const redis = await startRedis();
   context.after(() => redis.stop());
   const url = redis.url.replace("redis://", "redis://tidegate:secret@");

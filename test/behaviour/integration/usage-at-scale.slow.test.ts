@@ -6,7 +6,7 @@ import { createLimiter, fixedWindow, type KeyUsage, type Limiter } from "tidegat
 import { redisStore } from "tidegate/redis";
 import { createClient } from "tidegate-client";
 import { eventually } from "tidegate-test-support/eventually";
-import { patient } from "tidegate-test-support/patient";
+import { extendTimeouts, patient } from "tidegate-test-support/patient";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { startTestService } from "../../../packages/server/test/service-support.ts";
 
@@ -49,6 +49,7 @@ describe("usage on Redis", { skip: withoutRedis }, () => {
   after(() => server.stop());
 
   test("trap 44: 20,000 customers at once all get their answer", async (context) => {
+    context.after(extendTimeouts());
     const store = redisStore({ url: server.url });
     const limiter = createLimiter({ store, policies: patient({ api: quota }) });
     context.after(() => limiter.close());

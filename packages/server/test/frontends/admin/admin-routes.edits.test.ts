@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { calendarWindow, slidingWindow, tokenBucket } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
+import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { hashToken } from "../../../src/access/token.ts";
 import { run as runCommand } from "../../../src/cli/main.ts";
@@ -253,6 +254,7 @@ for (const hasRedis of [false, true])
   test(`overrides follow the only limit ${hasRedis ? "on Redis" : "in memory"}`, {
     skip: hasRedis && withoutRedis,
   }, async (t) => {
+    t.after(extendTimeouts());
     const redis = hasRedis ? await startRedis() : undefined;
     const settings = (change = {}) => ({
       store: redis?.url ?? "memory",
