@@ -45,9 +45,16 @@ export function extendTimeouts(): () => void {
   };
 }
 
+/** Extends the timeouts during `work`. For a call that must succeed, in a test whose other calls time out. */
+export function unhurried<T>(work: () => Promise<T>): Promise<T> {
+  const restore = extendTimeouts();
+  return Promise.resolve().then(work).finally(restore);
+}
+
 /**
  * A Redis store pings again after its process has stood still, which a busy machine can cause at any moment. This
- * switches those pings off, for tests that count the commands or keys in Redis. Returns a function that undoes it.
+ * switches those pings off, for tests that count the commands or keys in Redis, or freeze one master. Returns a
+ * function that undoes it.
  */
 export function ignorePauses(): () => void {
   const { begin } = Connecting.prototype;

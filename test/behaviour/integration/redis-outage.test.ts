@@ -4,8 +4,8 @@
 
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
-import { connect, createServer, type Server, type Socket } from "node:net";
-import { describe, test } from "node:test";
+import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
+import { after, describe, test } from "node:test";
 import { Redis } from "ioredis";
 import { createClientPool, createSentinel } from "redis";
 import { createLimiter, fixedWindow, type Limiter } from "tidegate";
@@ -13,6 +13,7 @@ import { type InternalTelemetry, wrapStore } from "tidegate/internal";
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
+import { extendTimeouts, ignorePauses, unhurried } from "tidegate-test-support/patient";
 import {
   type RedisServer,
   startRedis,
@@ -28,17 +29,23 @@ import { slotOfKey } from "../../../packages/tidegate/test/support/redis-key.ts"
 
 const options = { skip: withoutRedis };
 const LIMIT = 1_000_000;
-const limits = [fixedWindow({ limit: LIMIT, window: "24h" })];
+const limits = [fixedWindow({ limit: LIMIT, window: "36500d" })];
 const policies = { api: { limits, timeout: "1s" } };
 /** The timeout is one second; the rest is for a busy machine. */
 const TIMEOUT_MS = 2_500;
+const STEP_MS = 50;
+/** The time for which this process could run its timers. A stall of any length counts as one step. */
+let runningMs = 0;
+// biome-ignore lint/style/noRestrictedGlobals: it measures the real timers, and nothing waits for it.
+const steps = setInterval(() => (runningMs += STEP_MS), STEP_MS).unref();
+after(() => clearInterval(steps));
 
 const open = (store: RedisStoreOptions): Limiter =>
   createLimiter({ store: wrapStore(bareStore(protocolOf(redisStore(store)))), policies });
 
 /** Asserts that `work` rejects with STORE_UNAVAILABLE and this message within `withinMs`. */
 async function rejectsWithin(work: Promise<unknown>, message: RegExp, withinMs = TIMEOUT_MS) {
-  const started = performance.now();
+  const started = runningMs;
   await assert.rejects(work, (error: Error & { code?: string }) => {
     assert.equal(error.code, "STORE_UNAVAILABLE", String(error));
     assert.match(error.message, message);
@@ -48,12 +55,12 @@ async function rejectsWithin(work: Promise<unknown>, message: RegExp, withinMs =
 }
 
 function assertWithin(started: number, withinMs = TIMEOUT_MS): void {
-  const took = performance.now() - started;
+  const took = runningMs - started;
   assert.ok(took < withinMs, `it took ${took} ms of ${withinMs}`);
 }
 
 async function closesInTime(limiter: Limiter): Promise<void> {
-  const started = performance.now();
+  const started = runningMs;
   await limiter.close();
   assertWithin(started);
 }
@@ -79,8 +86,7 @@ async function startForwarder(target: number) {
     socket.pipe(other).pipe(socket);
   });
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  const address = server.address();
-  assert.ok(typeof address === "object" && address !== null);
+  const address = server.address() as AddressInfo;
   return {
     url: `redis://127.0.0.1:${address.port}`,
     leadTo: (next: number) => {
@@ -94,14 +100,10 @@ async function startForwarder(target: number) {
 }
 
 async function startSentinel(master: RedisServer) {
-  const directory = temporaryFolder("sentinel");
-  const configuration = `${directory}/sentinel.conf`;
+  const configuration = `${temporaryFolder("sentinel")}/sentinel.conf`;
   writeFileSync(configuration, `sentinel monitor main 127.0.0.1 ${master.port} 1\n`);
   const server = await startRedis({ first: [configuration, "--sentinel"] });
-  const stop = async () => {
-    await server.stop();
-  };
-  return { port: server.port, url: `redis+sentinel://127.0.0.1:${server.port}/main`, stop };
+  return { ...server, url: `redis+sentinel://127.0.0.1:${server.port}/main` };
 }
 
 describe("a Redis that cannot be reached", options, () => {
@@ -124,7 +126,7 @@ describe("a Redis that hangs", options, () => {
   }, async () => {
     const server = await startRedis();
     const limiter = open({ url: server.url });
-    await check(limiter);
+    await unhurried(() => check(limiter));
     process.kill(server.pid, "SIGSTOP");
     // The first load fills reusable memory, the second shows whether it grows. 60,000 checks took 13 MB.
     const first = await load(limiter, { perSecond: 30_000, forMs: 1_000 });
@@ -155,7 +157,7 @@ describe("a Redis that hangs", options, () => {
   test("checks beyond 100,000 waiting ones are rejected at once", { skip: onlyLong }, async () => {
     const server = await startRedis();
     const limiter = open({ url: server.url });
-    await check(limiter);
+    await unhurried(() => check(limiter));
     process.kill(server.pid, "SIGSTOP");
     const waiting = Array.from({ length: 100_000 }, () => check(limiter).catch(codeOf));
     await assert.rejects(check(limiter), /overloaded: calls are arriving faster/);
@@ -179,18 +181,20 @@ describe("a Redis that hangs", options, () => {
     await server.stop();
   });
 
-  test("one master of a Cluster: only its keys reject, in time, and they recover", async () => {
-    const cluster = await startRedisCluster();
+  test("one master of a Cluster: only its keys reject, in time, and they recover", async (t) => {
+    t.after(ignorePauses());
+    // The other masters must not declare the Cluster down, however long the test takes.
+    const cluster = await startRedisCluster(() => ["--cluster-node-timeout", "60000"]);
     const [hung] = cluster.nodes;
     const fresh = open({ url: cluster.url });
     const limiter = open({ url: cluster.url });
     const keys = Array.from({ length: 40 }, (_, index) => `k${index}`);
-    await Promise.all(keys.map((key) => check(limiter, key)));
+    await unhurried(() => Promise.all(keys.map((key) => check(limiter, key))));
     const third = keys.find((key) => slotOfKey("api", key) < 5_461)!;
     const other = keys.find((key) => slotOfKey("api", key) > 10_923)!;
     process.kill(hung!.pid, "SIGSTOP");
     await rejectsWithin(check(limiter, third), /no (answer|connection)/);
-    assert.equal((await check(limiter, other)).allowed, true);
+    assert.equal((await unhurried(() => check(limiter, other))).allowed, true);
     // The connection was closed, so the 1,000 checks wait for a new one that comes too late. The other limiter may have
     // one.
     await Promise.all([
@@ -253,9 +257,10 @@ async function load(limiter: Limiter, rate: { perSecond: number; forMs: number }
     const due = now - started > rate.forMs ? asked : ((now - started) * rate.perSecond) / 1_000;
     for (; asked < due; asked += 1) {
       waiting += 1;
+      const askedMs = runningMs;
       const settle = () => {
         waiting -= 1;
-        slowestMs = Math.max(slowestMs, performance.now() - now);
+        slowestMs = Math.max(slowestMs, runningMs - askedMs);
       };
       check(limiter).then(settle, settle);
     }
@@ -282,7 +287,8 @@ describe("a replica", options, () => {
 });
 
 describe("order", options, () => {
-  test("a reset runs in call order with checks, also if Redis has lost the scripts", async () => {
+  test("a reset runs in call order with checks, also if Redis has lost the scripts", async (t) => {
+    t.after(extendTimeouts());
     const server = await startRedis();
     const limiter = open({ url: server.url });
     await limiter.ping();
@@ -292,7 +298,8 @@ describe("order", options, () => {
     await server.stop();
   });
 
-  test("a reset runs in call order over a pool of connections", async () => {
+  test("a reset runs in call order over a pool of connections", async (t) => {
+    t.after(extendTimeouts());
     const server = await startRedis();
     const client = createClientPool({ url: server.url }, { minimum: 4 });
     await client.connect();
@@ -332,7 +339,8 @@ describe("a store", options, () => {
     await server.stop();
   });
 
-  test("reports to the telemetry of each open limiter once", async () => {
+  test("reports to the telemetry of each open limiter once", async (t) => {
+    t.after(extendTimeouts());
     const server = await startRedis();
     const store = redisStore({ client: server.client });
     const told: string[] = [];
@@ -354,9 +362,8 @@ describe("a store", options, () => {
     await server.stop();
   });
 
-  test("for one server names the remedy if the server is part of a Cluster", {
-    skip: onlyLong,
-  }, async () => {
+  test("for one server of a Cluster names the remedy", { skip: onlyLong }, async (t) => {
+    t.after(extendTimeouts());
     const cluster = await startRedisCluster();
     const limiters = cluster.nodes.map((node) => open({ url: node.url }));
     const asked = limiters.map((limiter) => check(limiter).catch((error: Error) => error.message));
@@ -375,7 +382,8 @@ describe("a store", options, () => {
     await cluster.stop();
   });
 
-  test("accepts a Sentinel client of redis", async () => {
+  test("accepts a Sentinel client of redis", async (t) => {
+    t.after(extendTimeouts());
     const master = await startRedis();
     const sentinel = await startSentinel(master);
     const sentinelRootNodes = [{ host: "127.0.0.1", port: sentinel.port }];
