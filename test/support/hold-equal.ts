@@ -1,6 +1,7 @@
 // Runs random histories through the memory store and a real Redis or a database, and compares every result.
 
 import assert from "node:assert/strict";
+import { isDeepStrictEqual } from "node:util";
 import { type Decision, tokenBucket } from "tidegate";
 import { InMemory } from "tidegate/internal";
 import { createPolicy } from "../../packages/tidegate/src/policy/policy.ts";
@@ -23,8 +24,8 @@ export type Ask = (side: Side) => Promise<unknown>;
 /** A store that is compared with the memory store. */
 export interface ComparedStore {
   open(): StoreProtocol;
-  /** Passes the time of the clock on, before the calls that follow. */
-  setClock?(): Promise<unknown>;
+  /** Passes the time of the clock on, before the calls that follow. Deletes the keys that expire by `expiredUs`. */
+  setClock?(expiredUs?: number): Promise<unknown>;
   clear(): Promise<unknown>;
 }
 
@@ -48,47 +49,76 @@ async function onRedis(server: RedisServer, clock: ManualClock): Promise<Compare
   await loadScripts(server, clock);
   return {
     open: () => openManualRedis(server, clock, "differential"),
-    setClock() {
+    setClock(expiredUs) {
       // The clock and the calls of this tick share one packet, because sending takes half of the test's time.
       const { stream } = server.client;
       stream.cork();
       queueMicrotask(() => setImmediate(() => stream.uncork()));
-      return setRedisClock(server, clock.now());
+      return setRedisClock(server, clock.now(), expiredUs);
     },
     clear: () => server.client.flushdb(),
   };
 }
 
-async function compareHistory(store: ComparedStore, history: History, clock: ManualClock) {
+/** Runs a history in a memory store that deletes no key. Returns the operations of each tick, with their results. */
+async function runInMemory(history: History, clock: ManualClock) {
   const kept = new InMemory({ clock, sweepSlots: 0 });
   const memory = new Side(history, clock, () => kept);
-  const other = new Side(history, clock, store.open);
-  let answers = 0;
-  async function compare(asks: readonly Ask[], label: string): Promise<void> {
-    // The connection keeps the order, so the script reads this time.
-    const [, ...actual] = await Promise.all([
-      store.setClock?.(),
-      ...asks.map((ask) => answerOf(ask, other)),
-    ]);
-    for (const [at, ask] of asks.entries()) {
-      const expected = await answerOf(ask, memory);
-      assert.deepEqual(actual[at], expected, `${label}, at ${clock.now()} us`);
-    }
-    answers += asks.length;
+  const ticks: { asks: readonly Ask[]; expected: unknown[]; us: number; label: string }[] = [];
+  async function run(asks: readonly Ask[], label: string): Promise<void> {
+    const expected = [];
+    for (const ask of asks) expected.push(await answerOf(ask, memory));
+    ticks.push({ asks, expected, us: clock.now(), label });
   }
   clock.setUs(START_US);
-  await store.clear();
   const edges = new EdgeFinder(history, kept, clock);
   for (const [index, drawn] of history.steps.entries()) {
     const step = edges.goTo(drawn);
-    if (step.act === "restart") await Promise.all([other.restart(), memory.restart()]);
-    else await compare(asksOf(step, index), `step ${index}, ${step.act}`);
+    const asks = step.act === "restart" ? [(side: Side) => side.restart()] : asksOf(step, index);
+    await run(asks, `step ${index}, ${step.act}`);
     // A wrong write may change no answer of its own step.
     if (step.aims?.peeks || index === history.steps.length - 1)
-      await compare(peeksAfter(step), `the peeks after step ${index}`);
+      await run(peeksAfter(step), `the peeks after step ${index}`);
   }
-  await Promise.all([other.close(), memory.close()]);
-  return answers;
+  await memory.close();
+  return ticks;
+}
+
+async function compareHistory(store: ComparedStore, history: History, clock: ManualClock) {
+  const ticks = await runInMemory(history, clock);
+  /** Returns whether the leftovers were equal too. They must be if no key expires. */
+  async function replay({ expires }: { expires: boolean }): Promise<boolean> {
+    clock.setUs(START_US);
+    const other = new Side(history, clock, store.open);
+    const shown = expires ? withoutLeftovers : (results: unknown) => results;
+    let isEqual = true;
+    await store.clear();
+    for (const [index, { asks, expected, us, label }] of ticks.entries()) {
+      clock.setUs(us);
+      // A key stays if the clock will step back to before its expiry, because memory would count it again.
+      const expiredUs = expires ? Math.min(...ticks.slice(index).map((later) => later.us)) : 0;
+      // The connection keeps the order, so the script reads this time.
+      const [, ...actual] = await Promise.all([
+        store.setClock?.(expiredUs),
+        ...asks.map((ask) => answerOf(ask, other)),
+      ]);
+      if (isDeepStrictEqual(actual, expected)) continue;
+      isEqual = false;
+      assert.deepEqual(shown(actual), shown(expected), `${label}, at ${us} us`);
+    }
+    await other.close();
+    return isEqual;
+  }
+  if (!(await replay({ expires: true }))) await replay({ expires: false });
+  return ticks.flatMap(({ asks }) => asks).length;
+}
+
+/** An unused key still shows its last choice, and old instants in receipts and leases, until it is deleted. */
+function withoutLeftovers(results: unknown): unknown {
+  const isLeftover = (name: string) => ["chosen", "marks", "numbers"].includes(name);
+  return JSON.parse(
+    JSON.stringify(results, (name, value) => (isLeftover(name) ? undefined : value)),
+  );
 }
 
 export const START_US = Date.UTC(2026, 6, 1, 12, 34, 56, 789) * 1_000;

@@ -9,10 +9,20 @@ import { SCRIPT, type Script } from "../../packages/tidegate/src/stores/redis/sc
 import type { RedisServer } from "./redis-server.ts";
 
 const CLOCK_KEY = "test:clock";
+/** A sorted set of keys, by the millisecond of the manual clock at which they expire. */
+const EXPIRIES_KEY = "test:expiries";
+/** The script adds a second to each expiry. No answer may depend on it, so tests leave only enough for rounding. */
+const SLACK_MS = 998;
 
-/** Sets the clock of the scripts, in microseconds. */
-export function setRedisClock(server: RedisServer, us: number): Promise<unknown> {
-  return server.client.set(CLOCK_KEY, String(us));
+const SET_CLOCK = `redis.call('SET', '${CLOCK_KEY}', ARGV[1])
+for _, key in ipairs(redis.call('ZRANGEBYSCORE', '${EXPIRIES_KEY}', '-inf', ARGV[2])) do
+  redis.call('ZREM', '${EXPIRIES_KEY}', key)
+  if redis.call('PTTL', key) > 0 then redis.call('DEL', key) end
+end`;
+
+/** Sets the clock of the scripts, in microseconds, and deletes the keys that have expired by `expiredUs`. */
+export function setRedisClock(server: RedisServer, us: number, expiredUs = us): Promise<unknown> {
+  return server.client.eval(SET_CLOCK, 0, us, expiredUs / 1_000 + SLACK_MS);
 }
 
 /** Opens a store whose scripts use the clock of setRedisClock. */
@@ -32,14 +42,18 @@ export function openManualRedis(
   });
 }
 
+/** Returns Lua that records an expiry. The real one is later than any test ends, and only shows that there is one. */
+const expireAt = (key: string, ms: string) =>
+  `call('PEXPIRE', ${key}, '3600000') call('ZADD', '${EXPIRIES_KEY}', ${ms}, ${key})`;
+
 const MANUAL_CLOCK = [
   [/time\[1\] \* 1000000 \+ time\[2\]/g, `tonumber(redis.call('GET', '${CLOCK_KEY}'))`],
-  [/call\('PEXPIREAT', key, \w+\)/g, "call('PEXPIRE', key, '3600000')"],
-  [/'PX', string\.format.*/g, "'PX', '3600000')"],
+  [/call\('PEXPIREAT', key, (\w+)\)/g, expireAt("key", "$1")],
+  [/(call\('SET', ([^,]+), .*), 'PX', (.*)\)/g, `$1) ${expireAt("$2", "now / 1000 + $3")}`],
 ] as const;
 const MANUAL_SCRIPT = onManualClock(SCRIPT.text);
 
-/** Returns the script with the manual clock. Its keys expire by the real clock, but later than any test ends. */
+/** Returns the script with the manual clock. Its keys expire by that clock too. */
 export function onManualClock(script: string): Script {
   let text = script;
   for (const [pattern, replacement] of MANUAL_CLOCK) {

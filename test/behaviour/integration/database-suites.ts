@@ -34,20 +34,29 @@ const HISTORIES = {
   waiters: withSomeEdges(withWaiters(CHANGING_LIMITS)),
 };
 
-/** Returns a database that decides by another clock. It deletes no expired rows, like the store it is compared with. */
-function withoutSweep(database: () => RowDatabase, clock: Clock): RowDatabase {
-  return {
+/** Lets a database decide by another clock. Its sweep would use the real one, so expired rows are hidden instead. */
+function onClock(database: () => RowDatabase, clock: Clock) {
+  const expiries = new Map<string, number>();
+  let expiredUs = 0;
+  const isLive = (name: string) => 1_000_000 * expiries.get(name)! >= expiredUs;
+  const clocked: RowDatabase = {
     name: "the database",
     timeoutMs: 1_000,
     transact(transaction) {
       const { work } = transaction;
-      transaction.work = (texts, _now, skipped) => ({
-        ...work(texts, clock.now(), skipped),
-        sweep: 0,
-      });
+      transaction.work = (texts, _now, skipped) => {
+        const live = new Map([...texts].filter(([name]) => isLive(name)));
+        const { changes } = work(live, clock.now(), skipped);
+        for (const { name, expires } of changes) expiries.set(name, expires);
+        return { changes, sweep: 0 };
+      };
       return database().transact(transaction);
     },
   };
+  async function setClock(us = clock.now()) {
+    expiredUs = us;
+  }
+  return { open: () => new InRows(clocked), setClock };
 }
 
 /** @param openEmpty returns a database without rows. */
@@ -55,7 +64,7 @@ export function onDatabase(openEmpty: () => Promise<RowDatabase>) {
   // Each history closes the database of the one before, or a server would run out of connections.
   let database: RowDatabase | undefined;
   return (clock: Clock): ComparedStore => ({
-    open: () => new InRows(withoutSweep(() => database!, clock)),
+    ...onClock(() => database!, clock),
     async clear() {
       database?.close?.();
       database = await openEmpty();
