@@ -1,0 +1,113 @@
+// No store deletes a key while it still counts. Each store expires its keys by a manual clock, and must answer like a
+// memory store that deletes nothing, up to the last millisecond of each count.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { Limit } from "tidegate";
+import { InMemory } from "tidegate/internal";
+import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
+import { createObjectStorage } from "tidegate-test-support/object-storage";
+import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import type { StoreProtocol } from "tidegate-test-support/stores";
+import type { Command, Part } from "../../../packages/tidegate/src/ports/store.ts";
+import { answerCalls } from "../../../packages/tidegate/src/stores/cloudflare/counts-object.ts";
+import { InObjects } from "../../../packages/tidegate/src/stores/cloudflare/in-objects.ts";
+import { InSqlite } from "../../../packages/tidegate/src/stores/sql/in-sqlite.ts";
+import { InRows } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
+import { createServerClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
+import { policyOf } from "./every-store.ts";
+
+const DAY_US = 86_400_000_000;
+const START_US = Date.UTC(2026, 2, 1) * 1_000;
+const clock = createServerClock(START_US);
+
+const LIMITS: Limit[] = [
+  { algorithm: "token-bucket", capacity: 2, refill: "1/d" },
+  { algorithm: "leaky-bucket", queue: 1, rate: "1/d" },
+  { algorithm: "fixed-window", limit: 2, window: "2d" },
+  { algorithm: "sliding-window", limit: 1_000, window: "1d" },
+  { algorithm: "sliding-log", limit: 2, window: "2d" },
+  { algorithm: "calendar-window", limit: 2, per: "day" },
+  { algorithm: "calendar-window", limit: 2, per: "day", keepPrevious: true },
+  { algorithm: "concurrency", limit: 2, ttl: "2d" },
+];
+const brief = policyOf([{ algorithm: "fixed-window", limit: 9, window: "1s" }]);
+const slow = policyOf([{ algorithm: "calendar-window", limit: 9, per: "month" }]);
+const record = { id: "a", ttlUs: 2 * DAY_US };
+
+type Call = (store: StoreProtocol, part: Part) => Promise<unknown>;
+
+function run(commandOf: (part: Part) => Command): Call {
+  return async (store, part) => {
+    const { decision, done, usage } = await store.run(commandOf(part));
+    return [{ ...decision, source: undefined }, done, usage?.limits];
+  };
+}
+
+function both(first: Call, second: Call): Call {
+  return async (...given) => [await first(...given), await second(...given)];
+}
+
+const check: Call = async (store, { policy, key }) =>
+  (await store.decide(policy, key, 1, true)).remaining;
+const checkOther: Call = (store, part) => check(store, { ...part, policy: brief });
+const read = run((part) => ({ kind: "usage", part: { ...part, cost: 0 } }));
+const take = run((part) => ({ kind: "take", parts: [part] }));
+const acquire = run((part) => ({ kind: "take", parts: [part], permit: `${clock.now()}` }));
+const repeat = run((part) => ({ kind: "take", parts: [part], record }));
+const hold = { record: { ...record, holds: true }, receiptUs: record.ttlUs };
+const reserve = run((part) => ({ kind: "take", parts: [part], ...hold }));
+const extend = run((part) => ({ kind: "extend", parts: [part], id: "a" }));
+const settle = run((part) => ({ kind: "settle", parts: [{ ...part, used: 3 }], id: "a" }));
+const cancel = run((part) => ({ kind: "settle", parts: [{ ...part, used: 0 }], id: "a" }));
+const reset = run((part) => ({ kind: "reset", part }));
+const block = run((part) => ({ kind: "block", part, forUs: 2 * DAY_US }));
+
+/** A key and its policy. Then its call at the start, and those in the last millisecond of each day. */
+const STORIES: (readonly [string, Part["policy"], ...Call[]])[] = [
+  ...LIMITS.flatMap((limit, index) => {
+    const [name, policy] = [`${limit.algorithm} ${index}`, policyOf([limit])];
+    const [first, second] = policy.hasPermits ? [acquire, acquire] : [check, take];
+    return [
+      [name, policy, first, second, read, read],
+      [`absent ${name}`, policy, second, checkOther, read],
+    ] as const;
+  }),
+  ["id", slow, repeat, read, repeat],
+  ["reservation", slow, reserve, read, settle],
+  ["extended reservation", slow, reserve, extend, read, settle],
+  // The key must remember its reset, or the old reservation would return the new unit.
+  ["reset", slow, both(reserve, reset), both(check, cancel)],
+  ["reset beside a count", slow, both(reserve, both(reset, checkOther)), both(check, cancel)],
+  ["block", brief, block, check, check],
+];
+
+async function tellStories(store: StoreProtocol, setClock?: () => Promise<unknown>) {
+  const memory = new InMemory({ clock, sweepSlots: 0 });
+  for (const day of [0, 1, 2, 3]) {
+    clock.setUs(START_US + day * (DAY_US - 100));
+    await setClock?.();
+    // Databases sweep after a write.
+    await store.decide(brief, "sweep", 1, true);
+    for (const [key, policy, ...calls] of STORIES) {
+      const callOn = (side: StoreProtocol) => calls[day]?.(side, { policy, key, cost: 1 });
+      assert.deepEqual(await callOn(store), await callOn(memory), `${key}, day ${day}`);
+    }
+  }
+}
+
+test("no key expires early in Redis", { skip: withoutRedis }, async (context) => {
+  const server = await startRedis();
+  context.after(() => server.stop());
+  await tellStories(openManualRedis(server, clock, "expiry"), () =>
+    setRedisClock(server, clock.now()),
+  );
+});
+
+test("no row expires early in SQLite", () =>
+  tellStories(new InRows(new InSqlite(":memory:", clock))));
+
+test("no row expires early in a Durable Object", async () => {
+  const storage = createObjectStorage();
+  await tellStories(new InObjects(1, async (_, body) => answerCalls(storage, body, clock.now())));
+});
