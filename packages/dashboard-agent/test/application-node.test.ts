@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { describe, test } from "node:test";
 import { promisify } from "node:util";
-import { createLimiter, tokenBucket } from "tidegate";
+import { calendarWindow, createLimiter, type Limiter, tokenBucket } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { unpack } from "tidegate-control";
 import { systemTimers } from "tidegate-control/base";
@@ -37,6 +37,27 @@ describe("a process", { skip: withoutRedis }, () => {
       await eventually(async () => assert.equal(await redis.client.exists(keys), 2));
       await redis.client.del(keys);
     }
+  });
+
+  test("applies each kind of edit that its code makes after it has joined", async (t) => {
+    const redis = await startRedis();
+    const limiter: Limiter = createLimiter({ policies, store: redisStore({ url: redis.url }) });
+    t.after(() => limiter.close().then(redis.stop));
+    await joinDashboard(limiter);
+    const request = { policy: "paid", key: "ada" };
+    const yearly = (limit: number) => ({ limits: [calendarWindow({ limit, per: "year" })] });
+    for (const [edit, limit] of [
+      [() => limiter.setPolicy("paid", { ...yearly(10), coordination: "local" }), 10],
+      [() => limiter.addGrant(request, { id: "a", units: 5 }), 15],
+      [() => limiter.setOverride("paid", "ada", yearly(20)), 25],
+      [() => limiter.deleteGrant(request, "a"), 20],
+      [() => limiter.setOverride("paid", "ada", undefined), 10],
+    ] as const) {
+      edit();
+      assert.equal((await limiter.check(request)).limit, limit, `${edit}`);
+    }
+    limiter.deletePolicy("paid");
+    await assert.rejects(limiter.check(request), { code: "UNKNOWN_POLICY" });
   });
 
   test("that simply ends records its denials and leaves, without a signal handler", {

@@ -174,13 +174,38 @@ test("the export is a valid file with the same policies", async (context) => {
   assert.equal(plain(await other.policies()), plain(await node.policies()));
 });
 
-test("changes survive a restart, and a damaged file stops the start", async (context) => {
+const quota = (limit: number, per = "year") => [
+  { algorithm: "calendar-window", name: per, limit, per },
+];
+const PAID = { limits: quota(10), plans: { pro: quota(100, "month") } };
+
+test("a grant and an explanation use the plan of the key's last charge", async (context) => {
+  const { service, http } = await startNode(context, {
+    access: {
+      anonymous: { permissions: ["check", "choose"] },
+      callers: { support: { tokenHash: [hashToken("support")], permissions: ["read", "admin"] } },
+    },
+  });
+  const admin = adminOf(service.addresses.admin.port, "support");
+  await admin.call("PUT", "/policies/paid", { definition: PAID });
+  await http("POST", "/v1/check", { policy: "paid", key: "a", plan: "pro" });
+  await admin.call("POST", "/policies/paid/grants", { key: "a", units: 5 });
+  const { limits } = await admin.explain({ policy: "paid", key: "a" });
+  assert.partialDeepStrictEqual(limits, [{ limit: 105 }]);
+});
+
+test("each kind of change survives a restart, and a damaged file stops the start", async (context) => {
   const data = { directory: temporaryFolder("admin"), counts: false };
   const first = await startNode(context, { data });
   await first.override({ key: "a", blocked: true });
+  await first.call("PUT", "/policies/paid", { definition: PAID });
+  await first.override({ key: "a", plan: "pro" }, "paid");
+  await first.call("POST", "/policies/paid/grants", { key: "a", units: 5 });
+  await first.undo(await first.call("POST", "/policies/paid/grants", { key: "a", units: 2 }));
   await first.service.drain();
   const second = await startNode(context, { data });
   assert.equal((await second.check("a")).allowed, false);
+  assert.equal((await second.check("a", 1, "paid")).limit, 105);
   await second.service.drain();
   writeFileSync(join(data.directory, "port-0/tidegate.db"), "no database");
   await assert.rejects(startNode(context, { data }), /tidegate\.db cannot be read.* Restore it/);
