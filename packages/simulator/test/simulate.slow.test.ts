@@ -9,7 +9,7 @@ import {
   type Scenario,
   simulate,
 } from "tidegate-simulator";
-import { onlyLong } from "tidegate-test-support/size";
+import { onlyLong, onlyRelease } from "tidegate-test-support/size";
 
 const limits = [tokenBucket({ capacity: 50, refill: "50/s" })];
 
@@ -326,7 +326,9 @@ test("each side of a partition has the limit or its share of it", { skip: onlyLo
   }
 });
 
-test("convergence is checked only for limits that guarantee it", { skip: onlyLong }, async () => {
+test("convergence is checked only for limits that guarantee it", {
+  skip: onlyRelease,
+}, async () => {
   const cut = [{ fault: "partition", at: "1s", for: "1s", sides: [[1], [2, 3]] }] as const;
   const isJudged = async (limit: Limit, interval = "100ms") => {
     const gossip = { limits: [limit], coordination: "gossip", gossip: { interval } } as const;

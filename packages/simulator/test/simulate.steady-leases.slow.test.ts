@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { tokenBucket } from "tidegate";
 import { type ConfigurationReport, simulate, type TrafficOptions } from "tidegate-simulator";
-import { onlyLong } from "tidegate-test-support/size";
+import { onlyRelease } from "tidegate-test-support/size";
 
 interface Load {
   readonly name: string;
@@ -120,7 +120,7 @@ function fairnessOf({ traffic, verdicts, units, allowedUnits }: ConfigurationRep
 
 /** A simulation takes time for each request and for each node. */
 function skipOf({ rate, seconds = 20, nodes = 5 }: Load) {
-  return (rate * seconds > 10_000 || nodes > 5) && onlyLong;
+  return (rate * seconds > 10_000 || nodes > 5) && onlyRelease;
 }
 
 for (const load of ABOVE) {

@@ -13,6 +13,7 @@ import { redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts, patient } from "tidegate-test-support/patient";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { onlyLong } from "tidegate-test-support/size";
 
 after(extendTimeouts());
 
@@ -86,7 +87,9 @@ describe("Express on Redis", { skip: withoutRedis }, () => {
       );
   });
 
-  test("permits are shared and extended, and released when the client disconnects", async () => {
+  test("permits are shared and extended, and released when the client disconnects", {
+    skip: onlyLong,
+  }, async () => {
     let handled = 0;
     const { urls, peek } = await serveTwice({ policy: "exports" }, (_req, res) => {
       handled += 1;

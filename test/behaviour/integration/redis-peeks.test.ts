@@ -5,6 +5,7 @@ import { after, before, describe, test } from "node:test";
 import { concurrency, slidingLog, tokenBucket } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
+import { extendTimeouts } from "tidegate-test-support/patient";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { protocolOf, type StoreProtocol } from "tidegate-test-support/stores";
 import { createServerClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
@@ -18,6 +19,8 @@ const POLICIES = [
   jobs,
   { ...jobs, name: "jobs" },
 ].map((limit) => policyOf([limit]));
+
+after(extendTimeouts());
 
 describe("peeks in Redis", { skip: withoutRedis }, () => {
   let server: RedisServer;

@@ -8,6 +8,7 @@ import { createClient } from "tidegate-client";
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts, patient } from "tidegate-test-support/patient";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { onlyRelease } from "tidegate-test-support/size";
 import { startTestService } from "../../../packages/server/test/service-support.ts";
 
 const quota = { limits: [fixedWindow({ limit: 10_000, window: "36500d" })] };
@@ -76,7 +77,9 @@ describe("usage on Redis", { skip: withoutRedis }, () => {
   });
 });
 
-test("trap 44: a client reads 20,000 customers at once, and rejects without the service", async (context) => {
+test("trap 44: a client reads 20,000 customers at once, and rejects without the service", {
+  skip: onlyRelease,
+}, async (context) => {
   const { service } = await startTestService(context, { policies: { api: quota } });
   const url = `http://127.0.0.1:${service.addresses.http.port}`;
   const client = createClient({ url, timeout: "5s", telemetry: { onWarning() {} } });

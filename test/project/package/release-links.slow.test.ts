@@ -45,7 +45,7 @@ describe("a packed README", { skip: onlyRelease }, () => {
     run("git", ["add", "--all"]);
   });
 
-  /** Returns the targets of the links in the packed README, and the packed files. Fails if packing changes the clone. */
+  /** Returns the links of the packed README, and the packed files. Fails if packing changes the clone. */
   function pack(name: string, environment: object) {
     const status = run("git", ["status", "--porcelain"]);
     const tarball = run("npm", ["pack", "--silent", `./packages/${name}`], environment).trim();

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { globSync } from "node:fs";
 import { test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
-import { onlyLong } from "tidegate-test-support/size";
+import { onlyLong, onlyRelease } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { query } from "../counts/support.ts";
 import { type ClusterNode, withCluster } from "./cluster.ts";
@@ -118,7 +118,9 @@ test("a killed node is logged once, and receives the counts after its restart", 
   });
 });
 
-test("nodes that are all killed get their counts back from their files, once", async (context) => {
+test("nodes that are all killed get their counts back from their files, once", {
+  skip: onlyRelease,
+}, async (context) => {
   const directory = temporaryFolder("admin");
   await withCluster(context, `${FILE}data: { directory: ${directory} }`, async (nodes) => {
     const takeOnEach = async (total: number) => {

@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { freeAddresses } from "tidegate-test-support/gossip-node";
-import { onlyLong } from "tidegate-test-support/size";
+import { onlyLong, onlyRelease } from "tidegate-test-support/size";
 import { inDirectory } from "../../config/support.ts";
 import { ClusterNode, withCluster } from "./cluster.ts";
 
@@ -59,7 +59,7 @@ test("a node of staging at a dead node's address does not merge the clusters", a
 });
 
 test("a new node waits until a member lists it, and a rolling change of the list loses no count", {
-  skip: onlyLong,
+  skip: onlyRelease,
 }, async (context) => {
   await withCluster(context, FILE, async (nodes, add) => {
     const [a, b, removed] = nodes as [ClusterNode, ClusterNode, ClusterNode];

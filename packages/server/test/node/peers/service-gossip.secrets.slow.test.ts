@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
-import { onlyLong } from "tidegate-test-support/size";
+import { onlyRelease } from "tidegate-test-support/size";
 import { SECRET as OLD, withCluster } from "./cluster.ts";
 
 const NEW = "the next secret of this cluster";
@@ -17,7 +17,7 @@ policies: { api: ${POLICY}, step0: ${POLICY}, step1: ${POLICY}, step2: ${POLICY}
 `;
 
 test("services share counts and blocks throughout a rolling change of the secret", {
-  skip: onlyLong,
+  skip: onlyRelease,
 }, async (context) => {
   await withCluster(context, FILE, async (nodes) => {
     let used = 0;

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import { onlyLong } from "tidegate-test-support/size";
+import { onlyRelease } from "tidegate-test-support/size";
 import { askAll, createCluster, expectLeft, remaining } from "./quota-cluster.ts";
 
 setFlagsFromString("--expose-gc");
@@ -17,7 +17,7 @@ function bytes(): number {
 }
 
 test("keys with one request on each of three nodes take less than 500 bytes on average", {
-  skip: onlyLong,
+  skip: onlyRelease,
 }, async () => {
   const cluster = await createCluster({ interval: "100ms" });
   const before = bytes();

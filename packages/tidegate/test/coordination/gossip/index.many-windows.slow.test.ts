@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { onlyLong } from "tidegate-test-support/size";
+import { onlyRelease } from "tidegate-test-support/size";
 import { slidingWindow } from "../../../src/index.ts";
 import { heapUsed } from "../../support/heap-used.ts";
 import { askAll, createCluster } from "./quota-cluster.ts";
@@ -10,7 +10,7 @@ import { askAll, createCluster } from "./quota-cluster.ts";
 const bytes = () => heapUsed() + process.memoryUsage().arrayBuffers;
 
 test("keys that stay in use beyond the end of their windows keep the bound in real bytes", {
-  skip: onlyLong,
+  skip: onlyRelease,
 }, async () => {
   const maxBytes = 12_000_000;
   const limits = (["2s", "3s"] as const).map((window) => slidingWindow({ limit: 1_000, window }));
