@@ -19,7 +19,7 @@ import { buildCommand } from "./testing/bundled-command.mjs";
 import { findChangedFiles } from "./testing/changed-files.mjs";
 import { chooseOutsideTests } from "./testing/outside-tests.mjs";
 import { findTests } from "./testing/test-arguments.mjs";
-import { endWithNpm, PARALLEL, runTests } from "./testing/test-runner.mjs";
+import { endWithNpm, PARALLEL_SLOW, runTests } from "./testing/test-runner.mjs";
 
 const isRelease = process.env.TIDEGATE_TEST_RELEASE === "1";
 
@@ -142,7 +142,9 @@ const env = {
 };
 const all = [...SLOWEST.split(" "), "*"].map((name) => `test/outside/**/${name}.test.ts`);
 const exclude = isRelease || given.length > 0 ? [] : findUnaffected();
-process.exit(await runTests({ parallel: PARALLEL, given, all, exclude, timeoutMinutes: 30, env }));
+process.exit(
+  await runTests({ parallel: PARALLEL_SLOW, given, all, exclude, timeoutMinutes: 30, env }),
+);
 
 function findUnaffected() {
   const changed = findChangedFiles();

@@ -10,7 +10,14 @@ import { ensureRedisServer } from "./programs/redis-server.mjs";
 import { ensurePackages, root } from "./setup/packages.mjs";
 import { buildCommand } from "./testing/bundled-command.mjs";
 import { checkAll, checkChanges } from "./testing/checks.mjs";
-import { endWithNpm, PARALLEL, runTests, TESTS, watchTests } from "./testing/test-runner.mjs";
+import {
+  endWithNpm,
+  PARALLEL,
+  PARALLEL_SLOW,
+  runTests,
+  TESTS,
+  watchTests,
+} from "./testing/test-runner.mjs";
 
 /** Only `--long` runs these, unless they are named. Each of the five systems keeps tests on real servers without it. */
 const SLOW = ["test/!(outside)/**/*.slow.test.ts", "packages/*/test/**/*.slow.test.ts"];
@@ -32,11 +39,11 @@ if (given.length === 0 && folder === "") {
 }
 // The slow files start first, so that no core idles at the end.
 const size = isLong
-  ? { all: [...SLOW, ...TESTS], timeoutMinutes: 20 }
-  : { all: TESTS, exclude: SLOW, timeoutMinutes: 5 };
+  ? { all: [...SLOW, ...TESTS], parallel: PARALLEL_SLOW, timeoutMinutes: 30 }
+  : { all: TESTS, exclude: SLOW, parallel: PARALLEL, timeoutMinutes: 15 };
 const all = folder === "" ? size.all : [`${folder}/test/**/*.test.ts`];
 const run = isWatching ? watchTests : runTests;
-const status = await run({ parallel: PARALLEL, alone: SLOW, ...size, given, all, folder, env });
+const status = await run({ alone: SLOW, ...size, given, all, folder, env });
 const seconds = Math.round(performance.now() / 1_000);
 console.log(`The run took ${Math.floor(seconds / 60)} min ${seconds % 60} s.`);
 if (!isLong) console.log("`npm test -- --long` also runs the slow tests, as CI does.");

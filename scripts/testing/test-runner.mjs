@@ -18,6 +18,8 @@ const COMPILED = join(root, "node_modules", ".cache", "compiled");
 export const TESTS = ["test/!(outside)/**/*.test.ts", "packages/*/test/**/*.test.ts"];
 /** One process more than there are cores, because some tests wait for servers. More would only slow each other. */
 export const PARALLEL = Math.min(availableParallelism() + 1, 8);
+/** The slow tests, and those of other programs, also wait for real timeouts. */
+export const PARALLEL_SLOW = PARALLEL + 1;
 
 const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"];
 
@@ -37,7 +39,7 @@ export function endWithNpm() {
  * @param exclude patterns of files that such a run leaves out.
  * @param alone patterns of files that get a process of their own in such a run; the others share some. Default: all.
  * @param folder where the paths of `given` start, if not at the root of the repository.
- * @param timeoutMinutes ends a test that hangs. At least 30 times what the slowest test takes on a quiet machine.
+ * @param timeoutMinutes ends a process that hangs. It must be enough for a whole batch on a very busy machine.
  */
 export function runTests({
   parallel,

@@ -261,9 +261,11 @@ describe("store outage", { skip: withoutRedis }, () => {
 
 /** Asks until the answer is that one. */
 function eventuallyLike<T>(ask: () => Promise<T>, expected: T): Promise<T> {
-  return eventually(async () => {
+  const attempt = async () => {
     const answer = await ask();
     assert.deepEqual(answer, expected);
     return answer;
-  });
+  };
+  // An attempt may send many requests.
+  return eventually(attempt, undefined, 250);
 }

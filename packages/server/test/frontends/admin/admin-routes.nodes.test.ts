@@ -59,6 +59,7 @@ for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
   const options = {
     skip: (kind !== "Redis" && onlyLong) || (kind !== "gossip" && withoutRedis),
   };
+  const slow = { skip: onlyLong || options.skip };
 
   test(
     `${kind}: grants add up, count once for an id, and outlast the nodes`,
@@ -140,7 +141,7 @@ for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
 
   test(
     `${kind}: traffic adds up over the nodes, and a reset clears the counts of each`,
-    options,
+    slow,
     async (context) => {
       const nodes = await (await prepare(context, kind))();
       for (const node of nodes) for (const key of ["a", "a", "b"]) await node.check(key, 60, "own");
