@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { ensureRedisServer } from "./programs/redis-server.mjs";
 import { ensurePackages, root } from "./setup/packages.mjs";
 import { runSource } from "./setup/run-source.mjs";
+import { ensureService } from "./setup/service-packages.mjs";
 
 const WITH_OWN_REDIS = ["notifications", "distant-regions", "noisy-neighbour", "demo"];
 
@@ -24,7 +25,9 @@ if (example === undefined) {
   );
   process.exit(isUnknown ? 2 : 0);
 }
-ensurePackages();
+// The README names the demo, so it must start soon. The packages of the service include all that it needs.
+if (wanted === "demo") ensureService();
+else ensurePackages();
 const hasRedisUrl = process.argv.some((argument) => /rediss?:\/\//.test(argument));
 const variables =
   WITH_OWN_REDIS.includes(wanted) && !hasRedisUrl

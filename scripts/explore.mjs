@@ -22,10 +22,12 @@ const SEARCHES = {
 const [first = "10"] = process.argv.splice(2, 1);
 const isNamed = Object.hasOwn(SEARCHES, first);
 if (!isNamed && !(Number(first) > 0)) {
-  console.error(`${JSON.stringify(first)} is neither a search nor a number of minutes above 0.`);
+  const wantsHelp = ["--help", "-h"].includes(first);
+  if (!wantsHelp)
+    console.error(`${JSON.stringify(first)} is neither a search nor a number of minutes above 0.`);
   console.error("Usage: npm run explore -- [MINUTES [FILE…]]");
   console.error(`       npm run explore -- ${Object.keys(SEARCHES).join("|")} [ARGS]`);
-  process.exit(2);
+  process.exit(wantsHelp ? 0 : 2);
 }
 ensurePackages();
 await (isNamed ? SEARCHES[first]() : drawSeeds(Number(first), process.argv.slice(2)));

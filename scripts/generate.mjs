@@ -6,6 +6,10 @@ import { findHelm, renderManifests } from "./generate/manifests.mjs";
 import { ensurePackages, root } from "./setup/packages.mjs";
 import { runSource } from "./setup/run-source.mjs";
 
+if (process.argv.length > 2) {
+  console.error("npm run generate takes no arguments. npm test reports stale files.");
+  process.exit(2);
+}
 ensurePackages();
 // The Redis script comes first, because the other generators load the library.
 await import("./generate/lua.mjs");

@@ -24,7 +24,7 @@ export const BY_CHANGE = {
   "deploy/": ["deploy/"],
   Dockerfile: ["deploy/image"],
   "docs/": ["project/site"],
-  "examples/": ["models/gateway", "project/chat", "runtimes/durable-objects"],
+  "examples/": ["clients/languages", "models/gateway", "project/chat", "runtimes/durable-objects"],
   "package-lock.json": ["project/first-start", "deploy/image", "runtimes/runtimes"],
   "packages/client/": ["clients/fields", "hosts/javascript", "runtimes/runtimes"],
   "packages/control/": ["dashboard/"],
@@ -33,14 +33,18 @@ export const BY_CHANGE = {
   "packages/server/dashboard/": ["dashboard/"],
   "packages/server/proto/": ["clients/"],
   "packages/server/src/calls/": ["clients/fields"],
-  "packages/server/src/cli/": ["project/data-steps", "proxies/envoy", "coming-from/envoy"],
+  "packages/server/src/cli/": ["project/data-steps", "proxies/envoy", "deploy/image"],
+  "packages/server/src/config": ["deploy/compose", "deploy/kubernetes.test"],
   "packages/server/src/frontends/": ["clients/", "proxies/", "coming-from/envoy"],
+  "packages/server/src/frontends/admin/": ["dashboard/"],
   "packages/server/src/net/": ["clients/grpc", "proxies/"],
+  "packages/server/src/node/": ["dashboard/", "project/data-steps"],
   "packages/server/src/telemetry/": ["deploy/monitoring"],
   "packages/tidegate/redis-script.lua": ["project/lua"],
   "packages/tidegate/src/drop-in/": ["versions/"],
   "packages/tidegate/src/middleware/": ["frameworks/", "hosts/javascript"],
   "packages/tidegate/src/outgoing/": ["models/"],
+  "packages/tidegate/src/platform/": ["runtimes/"],
   "packages/tidegate/src/runtime/": ["runtimes/"],
   "packages/tidegate/src/stores/": ["runtimes/"],
   "scripts/": ["project/", "deploy/image", "deploy/kubernetes.test"],
@@ -64,7 +68,7 @@ function namesFor(path) {
       path.startsWith(start) ? names : [],
     );
   const name = posix.relative(OUTSIDE, path);
-  // Any test of its folder may use a helper.
+  // A helper stands for the tests of its folder.
   return name.endsWith(".test.ts") ? name : name.slice(0, name.indexOf("/") + 1);
 }
 

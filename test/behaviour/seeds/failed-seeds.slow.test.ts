@@ -5,7 +5,6 @@ import { execFile } from "node:child_process";
 import { test } from "node:test";
 import { promisify } from "node:util";
 import { withoutRedis } from "tidegate-test-support/redis-server";
-import { onlyRelease } from "tidegate-test-support/size";
 import { ROOT, read } from "../../tidy/repository-files.ts";
 
 interface FailedSeed {
@@ -19,7 +18,7 @@ interface FailedSeed {
 const FAILED: FailedSeed[] = JSON.parse(read("test/fixtures/failed-seeds.json"));
 
 for (const { file, test: name, seed, full } of FAILED) {
-  test(`seed ${seed}: ${name}`, { skip: (full && onlyRelease) || withoutRedis }, async () => {
+  test(`seed ${seed}: ${name}`, { skip: withoutRedis }, async () => {
     const escaped = name.replace(/[^\w ]/g, "\\$&");
     const options = ["--long", `--seed=${seed}`, `--test-name-pattern=^${escaped}$`];
     const args = ["scripts/test.mjs", ...options, file];

@@ -115,29 +115,31 @@ for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
     },
   );
 
-  test(`${kind}: admins on three nodes lose no change, and overwrite none unnoticed`, {
-    skip: onlyLong || options.skip,
-  }, async (context) => {
-    const nodes = await (await prepare(context, kind))();
-    await Promise.all(
-      Array.from({ length: 15 }, (_, index) =>
-        nodes[index % 3]!.override({ key: `k${index}`, blocked: true }),
-      ),
-    );
-    const race = await Promise.allSettled(
-      nodes.map((node) => node.override({ key: "a", blocked: true })),
-    );
-    const accepted = race.filter(({ status }) => status === "fulfilled").length;
-    // On a busy machine, peers may lose each other as in a partition.
-    if (kind !== "gossip") assert.equal(accepted, 1);
-    await onAll(nodes, async (node) => {
-      const changes = await node.changes();
-      assert.deepEqual(
-        [changes.length, changes.filter(({ conflict }) => conflict).length],
-        [15 + accepted, accepted - 1],
+  test(
+    `${kind}: admins on three nodes lose no change, and overwrite none unnoticed`,
+    slow,
+    async (context) => {
+      const nodes = await (await prepare(context, kind))();
+      await Promise.all(
+        Array.from({ length: 15 }, (_, index) =>
+          nodes[index % 3]!.override({ key: `k${index}`, blocked: true }),
+        ),
       );
-    });
-  });
+      const race = await Promise.allSettled(
+        nodes.map((node) => node.override({ key: "a", blocked: true })),
+      );
+      const accepted = race.filter(({ status }) => status === "fulfilled").length;
+      // On a busy machine, peers may lose each other as in a partition.
+      if (kind !== "gossip") assert.equal(accepted, 1);
+      await onAll(nodes, async (node) => {
+        const changes = await node.changes();
+        assert.deepEqual(
+          [changes.length, changes.filter(({ conflict }) => conflict).length],
+          [15 + accepted, accepted - 1],
+        );
+      });
+    },
+  );
 
   test(
     `${kind}: traffic adds up over the nodes, and a reset clears the counts of each`,
