@@ -284,6 +284,15 @@ inEveryWorld("held units", (world) => {
     });
   }
 
+  test("an expired reservation holds nothing, although a longer one is still open", async () => {
+    const limiter = open(world, month(100));
+    await limiter.reserve({ ...key, cost: 10 }, { ttl: "1h" });
+    await limiter.reserve({ ...key, cost: 60 }, { ttl: "1s" });
+    await world.pass(5_000);
+    assert.equal((await limiter.peek({ ...key, cost: 40 })).onlyHeld, true);
+    assert.equal((await limiter.peek({ ...key, cost: 41 })).onlyHeld, undefined);
+  });
+
   test("a cost that would not fit without the held units gets the exact wait", async () => {
     const limiter = open(world, month(100));
     await limiter.check({ ...key, cost: 60 });

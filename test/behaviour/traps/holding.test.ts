@@ -239,3 +239,15 @@ inEveryWorld("holding over a stepped clock", (world) => {
     }
   });
 });
+
+inEveryWorld("more permits than the script reads at once", (world) => {
+  test("a large cost waits until enough of them have ended", async () => {
+    const limiter = world.open({ job: { limits: [concurrency({ limit: 40, ttl: "1s" })] } });
+    for (let count = 0; count < 40; count += 1) {
+      await limiter.reserve(job);
+      await world.pass(10);
+    }
+    // The 35th permit was taken 60 ms ago.
+    assert.equal((await limiter.reserve({ ...job, cost: 35 })).retryAfterMs, 940);
+  });
+});

@@ -26,6 +26,12 @@ test("CL.THROTTLE gives the recorded replies of redis-cell", async (context) => 
   assert.deepEqual(wrong, []);
 });
 
+test("CL.THROTTLE does not reuse the period of the call before", async (context) => {
+  const call = (await startResp(context, { resp: { throttlePolicy: "api" } })).open();
+  assert.equal(await call("cl.throttle a 4 1 60"), "0,5,4,-1,60");
+  assert.equal(await call("cl.throttle b 4 1 90"), "0,5,4,-1,90");
+});
+
 test("each command calls the limiter, or explains its mistake", async (context) => {
   const { open, service } = await startResp(context);
   const call = open();

@@ -62,6 +62,20 @@ test("answers wait for the window of the client, up to a limit", async (context)
   assert.ok(server.received * 100_000 < MAX_CONNECTION_BYTES * 1.1);
 });
 
+test("small answers use up the window of the connection", async (context) => {
+  const server = await startTestServer(context);
+  const client = await connectRaw(context, server.port);
+  client.call(1, "/test/Echo");
+  await until(() => answerOf(client, 1).status === STATUS.ok);
+  client.call(3, "/test/Big");
+  const received = () =>
+    client.frames
+      .filter(({ type }) => type === FRAME.data)
+      .reduce((sum, { payload }) => sum + payload.length, 0);
+  await until(() => received() >= 65_535);
+  assert.equal(received(), 65_535);
+});
+
 test("unfinished messages are kept up to a limit", async (context) => {
   const server = await startTestServer(context);
   const client = await connectRaw(context, server.port);
