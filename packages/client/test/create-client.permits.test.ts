@@ -4,7 +4,6 @@ import assert from "node:assert/strict";
 import { createServer, request } from "node:http";
 import { test } from "node:test";
 import { concurrency } from "tidegate";
-import { onlyLong } from "tidegate-test-support/size";
 import { listen } from "../../tidegate/test/middleware/adapter.ts";
 import { connect, serve } from "./support.ts";
 
@@ -36,9 +35,7 @@ test("extends and settles at the endpoint that granted the permit", async (t) =>
   assert.equal((await connect(t, { url: second.url }).peek(job)).remaining, 8);
 });
 
-test("an extension and a release go before the checks that queue", {
-  skip: onlyLong,
-}, async (t) => {
+test("an extension and a release go before the checks that queue", async (t) => {
   const { url } = await serve(t, { policies });
   const sent: string[] = [];
   const client = connect(t, {

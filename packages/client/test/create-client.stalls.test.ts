@@ -5,7 +5,6 @@ import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { systemTimer } from "tidegate/internal";
 import { eventually } from "tidegate-test-support/eventually";
-import { onlyLong } from "tidegate-test-support/size";
 import { createManualTimers } from "../../server/test/service-support.ts";
 import { connect, decide, serve } from "./support.ts";
 
@@ -52,9 +51,7 @@ async function startBatch(t: TestContext, hasStandby = false) {
   return { client, advance, recover, sources: Promise.all(all).then(() => counts) };
 }
 
-test("a batch waits through a stall, and a single check does not", {
-  skip: onlyLong,
-}, async (t) => {
+test("a batch waits through a stall, and a single check does not", async (t) => {
   const { client, advance, recover, sources } = await startBatch(t);
   await advance(100);
   const single = decide(client);

@@ -125,9 +125,7 @@ test("a full disk fails calls with its reason, and counts only those that were a
   assert.equal(remaining, 99 - allowed);
 });
 
-test("a write-ahead log that other connections have kept from restarting returns to its size", {
-  skip: onlyLong,
-}, async (context) => {
+test("a write-ahead log that other connections have kept from restarting returns to its size", async (context) => {
   const file = createFile();
   const store = new InRows(new InSqlite(dirname(file), manualClock()));
   context.after(() => store.detach());

@@ -13,7 +13,7 @@ import { redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts, patiently } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
-import { onlyLong } from "tidegate-test-support/size";
+import { sized } from "tidegate-test-support/size";
 
 const limits = [tokenBucket({ capacity: 100, refill: "1/1d" })];
 
@@ -49,16 +49,14 @@ async function countAllowed(limiters: Limiter[], key: string) {
 
 describe("many limiters in one process", { skip: withoutRedis }, () => {
   for (const stores of ["one store", "a store each"])
-    test(`are one node, and allow the whole limit once in an outage: ${stores}`, {
-      skip: onlyLong,
-    }, async (t) => {
+    test(`are one node, and allow the whole limit once in an outage: ${stores}`, async (t) => {
       const { redis, codes, open, nodesOf } = await setUp(t);
       const store = stores === "one store" ? redisStore({ url: redis.url }) : undefined;
-      const limiters = Array.from({ length: 8 }, () => open({ store }));
+      const limiters = Array.from({ length: sized(8, 2) }, () => open({ store }));
       assert.equal(await nodesOf(limiters), 1);
       await redis.stop();
       assert.equal(await countAllowed(limiters, "through all"), 100);
-      assert.equal(await countAllowed(limiters.slice(7), "through one"), 100);
+      assert.equal(await countAllowed(limiters.slice(-1), "through one"), 100);
       assert.equal(await countAllowed([open({ store })], "through all"), 0);
       if (store) assert.ok(codes.filter((code) => code.endsWith("UNAVAILABLE")).length <= 1);
     });

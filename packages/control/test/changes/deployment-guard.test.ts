@@ -4,7 +4,6 @@ import assert from "node:assert/strict";
 import { describe, type TestContext, test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
-import { onlyLong } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { SavedChanges } from "../../../server/src/node/changes/saved-changes.ts";
 import { Database } from "../../../server/src/node/database/database.ts";
@@ -147,9 +146,7 @@ describe("one log, one deployment", { skip: withoutRedis }, () => {
     assert.deepEqual(await keysIn(staging), []);
   });
 
-  test("a saved log returns only to the address that it came from", {
-    skip: onlyLong,
-  }, async (t) => {
+  test("a saved log returns only to the address that it came from", async (t) => {
     const [staging, production] = await startBoth(t);
     const path = temporaryFolder("admin");
     await (await open(staging, { path, store: "staging" })).block("eve");

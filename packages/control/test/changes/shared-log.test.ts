@@ -6,7 +6,7 @@ import { type TestContext, test } from "node:test";
 import { connectRedis } from "tidegate/internal/redis";
 import { fc } from "tidegate-test-support/fast-check";
 import { startRedis } from "tidegate-test-support/redis-server";
-import { onlyLong, sized } from "tidegate-test-support/size";
+import { sized } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { showChange } from "../../../server/src/node/changes/edits.ts";
 import { SavedChanges } from "../../../server/src/node/changes/saved-changes.ts";
@@ -335,9 +335,7 @@ async function openLog(folder: string) {
   return Object.assign(replica, { database });
 }
 
-test("the database gets a row for a change, ignores an unfinished one, and survives its deletion", {
-  skip: onlyLong,
-}, async () => {
+test("the database gets a row for a change, ignores an unfinished one, and survives its deletion", async () => {
   const folder = temporaryFolder("admin");
   const first = await openLog(folder);
   for (const keys of ["ab", "c"]) await first.update(edit(keys));
@@ -365,9 +363,7 @@ for (const [fault, sql] of Object.entries({
     await assert.rejects(openLog(folder), /damaged.* Restore it/);
   });
 
-test("writers that share a folder lose no change, and bring no dropped one back", {
-  skip: onlyLong,
-}, async () => {
+test("writers that share a folder lose no change, and bring no dropped one back", async () => {
   const folder = temporaryFolder("admin");
   const first = await openLog(folder);
   await first.update(edit("e"));

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { gzipSync } from "node:zlib";
 import { parse } from "tidegate-schema";
-import { onlyLong } from "tidegate-test-support/size";
+import { onlyLong, sized } from "tidegate-test-support/size";
 import { streamWithLog } from "../../src/files/replayed-logs.ts";
 import type { LogFields } from "../../src/logs/choose-fields.ts";
 import { readLog, streamLog } from "../../src/logs/read-log.ts";
@@ -284,8 +284,9 @@ const PREFIXES = [
   "[pod/web-5d8/nginx] ",
 ];
 
-test("the prefix of a runtime or of syslog never becomes the caller", { skip: onlyLong }, () => {
-  for (const [name, line] of servers.filter(([, text]) => !text.includes("\n"))) {
+test("the prefix of a runtime or of syslog never becomes the caller", () => {
+  const lines = servers.filter(([, text]) => !text.includes("\n"));
+  for (const [name, line] of lines.slice(0, sized(lines.length))) {
     const divided = `2026-01-31T12:00:00.1Z stdout P ${line.slice(0, 9)}\n${PREFIXES[5]}${line.slice(9)}`;
     for (const text of [
       ...PREFIXES.map((prefix) => prefix + line),

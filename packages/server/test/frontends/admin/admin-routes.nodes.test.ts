@@ -59,7 +59,6 @@ for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
   const options = {
     skip: (kind !== "Redis" && onlyLong) || (kind !== "gossip" && withoutRedis),
   };
-  const slow = { skip: onlyLong || options.skip };
 
   test(
     `${kind}: grants add up, count once for an id, and outlast the nodes`,
@@ -117,7 +116,7 @@ for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
 
   test(
     `${kind}: admins on three nodes lose no change, and overwrite none unnoticed`,
-    slow,
+    options,
     async (context) => {
       const nodes = await (await prepare(context, kind))();
       await Promise.all(
@@ -143,7 +142,7 @@ for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
 
   test(
     `${kind}: traffic adds up over the nodes, and a reset clears the counts of each`,
-    slow,
+    options,
     async (context) => {
       const nodes = await (await prepare(context, kind))();
       for (const node of nodes) for (const key of ["a", "a", "b"]) await node.check(key, 60, "own");

@@ -123,9 +123,7 @@ test("users who share the site's key with a batch do not wait for it", async () 
 });
 
 for (const [name, keyOf] of Object.entries({ "new keys": String, "one key": () => "pool" })) {
-  test(`no worker of a pool starves on a saturated store: ${name}`, {
-    skip: onlyLong,
-  }, async () => {
+  test(`no worker of a pool starves on a saturated store: ${name}`, async () => {
     const { check, advanceMs, events } = createPacedLimiter({}, { maxQueueMs: 600 });
     let jobs = 0;
     const workers = range(2_000).map(async () => {

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { createLimiter, fixedWindow, type PolicyOptions } from "tidegate";
 import { wrapStore } from "tidegate/internal";
-import { onlyLong } from "tidegate-test-support/size";
+import { sized } from "tidegate-test-support/size";
 import { asShared } from "tidegate-test-support/stores";
 import { InRows } from "../../../src/stores/sql/sql-store.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
@@ -77,16 +77,16 @@ test("a check that gets no lock in five seconds is denied, and never charged", a
   assert.equal(await used(), 0);
 });
 
-test("a batch on a locked key is served in the end, and other keys pass meanwhile", {
-  skip: onlyLong,
-}, async (t) => {
+test("a batch on a locked key is served in the end, and other keys pass meanwhile", async (t) => {
   const { limiter, database, used } = await open(t, { limits: limitOf(10_000) });
-  database.locksLeft = 40;
-  const flood = Array.from({ length: 3_000 }, () => limiter.check(busy));
+  database.locksLeft = sized(40, 10);
+  // More than the 1,024 calls of a transaction.
+  const length = sized(3_000, 1_100);
+  const flood = Array.from({ length }, () => limiter.check(busy));
   assert.equal((await limiter.check({ ...busy, key: "other" })).source, "store");
   assert.ok(database.locksLeft > 0);
   const allowed = (await Promise.all(flood)).filter((decision) => decision.allowed);
-  assert.deepEqual([allowed.length, await used()], [3_000, 3_000]);
+  assert.deepEqual([allowed.length, await used()], [length, length]);
 });
 
 test("a transaction that stays open is an outage for its key, and only the first check waits for it", async (t) => {

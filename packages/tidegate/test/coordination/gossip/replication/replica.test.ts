@@ -3,7 +3,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { onlyLong } from "tidegate-test-support/size";
+import { sized } from "tidegate-test-support/size";
 import { CountedKeys } from "../../../../src/coordination/gossip/counts/counted-keys.ts";
 import type { NodeState } from "../../../../src/coordination/gossip/counts/register.ts";
 import {
@@ -244,9 +244,9 @@ test("the age of the state is never less than its writer can prove", () => {
   assert.equal(copy().asOf, 8_500_000, "nor does a message that is no answer");
 });
 
-test("the number of instances is bounded: stopped ones make room", { skip: onlyLong }, () => {
+test("the number of instances is bounded: stopped ones make room", () => {
   const { replica, receive } = createReplica();
-  const lives = Array.from({ length: 3_000 }, (_, life) => {
+  const lives = Array.from({ length: sized(3_000, 2_400) }, (_, life) => {
     return nodeStateOf(life.toString(16).padStart(16, "1"));
   });
   for (const node of lives) {

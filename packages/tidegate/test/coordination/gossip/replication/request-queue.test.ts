@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { onlyLong } from "tidegate-test-support/size";
+import { onlyLong, sized } from "tidegate-test-support/size";
 import { createSeededRandom } from "../../../../../simulator/src/world/seeded-random.ts";
 import { RequestQueue } from "../../../../src/coordination/gossip/replication/request-queue.ts";
 import { ByteWriter } from "../../../../src/coordination/gossip/wire/bytes.ts";
@@ -192,8 +192,8 @@ async function createAnswering() {
     interval: "1s",
   });
   await cluster.pass(10_000);
-  // More than fits into one message.
-  for (let key = 0; key < 6_000; key += 1) await cluster.ask(1, "day", `key:${key}`);
+  // Enough for a large message. At the full size, more than fits into one.
+  for (let key = 0; key < sized(6_000, 1_500); key += 1) await cluster.ask(1, "day", `key:${key}`);
   await cluster.pass(1_150);
   let sent: Uint8Array[] = [];
   cluster.sent = (from, _to, message) => {
@@ -220,9 +220,7 @@ async function createAnswering() {
   return { cluster, askFrom };
 }
 
-test("while a better informed peer is expected to answer, others are asked not to send the same state", {
-  skip: onlyLong,
-}, async () => {
+test("while a better informed peer is expected to answer, others are asked not to send the same state", async () => {
   const { cluster, askFrom } = await createAnswering();
   assert.deepEqual(askFrom(1, 1), ["ack"]);
   assert.deepEqual(
@@ -236,9 +234,7 @@ test("while a better informed peer is expected to answer, others are asked not t
   assert.deepEqual(askFrom(2, 1), ["ack"], "nodes of other regions may still push");
 });
 
-test("a new peer is queried, and does not need to send the same state again", {
-  skip: onlyLong,
-}, async () => {
+test("a new peer is queried, and does not need to send the same state again", async () => {
   const { askFrom } = await createAnswering();
   assert.deepEqual(askFrom(1, 1, "00000000000000ff"), ["syn", "ack, no push"]);
 });

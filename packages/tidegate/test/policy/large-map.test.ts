@@ -18,3 +18,16 @@ test("a large map has each key once, across its parts", { skip: onlyLong }, () =
   assert.deepEqual(stepsOf(large.values()), stepsOf(usual.values()));
   for (const [key, { step }] of usual) assert.equal(large.get(key)?.step, step);
 });
+
+test("a key stays in its shard when the first part has room again", () => {
+  const map = new LargeMap<string, number>();
+  const last = 132_000;
+  for (let key = 0; key <= last; key += 1) map.set(key, "old");
+  for (const key of [0, last - 1]) map.delete(key);
+  for (const key of [1, last]) map.set(key, "new");
+  assert.deepEqual(
+    [0, 1, last - 1, last].map((key) => map.get(key)),
+    [undefined, "new", undefined, "new"],
+  );
+  assert.deepEqual([map.size, [...map.values()].length], [last - 1, last - 1]);
+});

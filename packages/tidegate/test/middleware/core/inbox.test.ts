@@ -1,0 +1,14 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Inbox } from "../../../src/middleware/core/inbox.ts";
+
+const UNDECIDED = { decide: () => new Promise<never>(() => {}), deliver() {}, deny() {} };
+
+test("an inbox has room for 10,000 undecided messages", () => {
+  const inbox = new Inbox({ sent: false });
+  for (let count = 0; count < 10_000; count += 1) {
+    assert.ok(inbox.accepts());
+    void inbox.receive("x", UNDECIDED);
+  }
+  assert.equal(inbox.accepts(), false);
+});
