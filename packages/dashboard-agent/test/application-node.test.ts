@@ -11,7 +11,6 @@ import { systemTimers } from "tidegate-control/base";
 import { joinDashboard } from "tidegate-dashboard-agent";
 import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
-import { onlyLong } from "tidegate-test-support/size";
 import { WatchedRedis } from "../src/watched-redis.ts";
 
 const limits = [tokenBucket({ capacity: 5, refill: "1/d" })];
@@ -60,9 +59,7 @@ describe("a process", { skip: withoutRedis }, () => {
     await assert.rejects(limiter.check(request), { code: "UNKNOWN_POLICY" });
   });
 
-  test("that simply ends records its denials and leaves, without a signal handler", {
-    skip: onlyLong,
-  }, async (t) => {
+  test("that simply ends records its denials and leaves, without a signal handler", async (t) => {
     const { url, client, stop } = await startRedis();
     t.after(stop);
     const script = `import { createLimiter } from "tidegate";

@@ -11,7 +11,6 @@ import {
   type Usage,
 } from "tidegate-envoy-quota";
 import { createLoop, VirtualTime } from "tidegate-simulator";
-import { sized } from "tidegate-test-support/size";
 
 function createWorld() {
   const time = new VirtualTime(0);
@@ -220,14 +219,13 @@ test("a node that starts later reads all pages of the log before it assigns", as
   assert.equal(newcomer.rate(), 13);
 });
 
-test("many keys with changing demand need at most one message a second", async () => {
-  const tenth = sized(300);
-  const ids = Array.from({ length: 10 * tenth }, (_, index) => `${index}`);
+test("3,000 keys with changing demand need at most one message a second", async () => {
+  const ids = Array.from({ length: 3_000 }, (_, index) => `${index}`);
   const { world, busy, quiet } = await createPair(ids);
   const before = busy.messages;
   for (let step = 0; step < 20; step += 1) {
     if (step % 10 === 0) busy.wants(180, ids);
-    quiet.wants(step < 10 ? 500 : 20, ids.slice(tenth * (step % 10), tenth * (1 + (step % 10))));
+    quiet.wants(step < 10 ? 500 : 20, ids.slice(300 * (step % 10), 300 * (1 + (step % 10))));
     await world.pass(0.5);
   }
   assert.ok(busy.messages - before + 2 <= 10, String(busy.messages - before));

@@ -11,7 +11,6 @@ import { createLimiter, fixedWindow, manualClock, type Store, slidingLog } from 
 import { sqliteStore } from "tidegate/sqlite";
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts, patient } from "tidegate-test-support/patient";
-import { onlyLong } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { createPolicy } from "../src/policy/policy.ts";
 import { InSqlite } from "../src/stores/sql/in-sqlite.ts";
@@ -166,9 +165,7 @@ test("expired rows are deleted in small steps, faster than new ones arrive", asy
   assert.equal((await store.decide(lasting, "k", 1, true)).remaining, 97);
 });
 
-test("a long log stays whole, and limiters count each other", {
-  skip: onlyLong,
-}, async (context) => {
+test("a long log stays whole, and limiters count each other", async (context) => {
   const clock = manualClock(Date.UTC(2026, 0, 1));
   const store = new InRows(new InSqlite(temporaryFolder("sqlite"), clock));
   context.after(() => store.detach());

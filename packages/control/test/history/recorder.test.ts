@@ -4,7 +4,6 @@ import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
-import { onlyLong } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { hashToken } from "../../../server/src/access/token.ts";
 import { writeTop } from "../../../server/src/cli/admin/top-report.ts";
@@ -112,9 +111,7 @@ test("the history can be without keys, shorter, or off", async (context) => {
   assert.deepEqual(off.steps(), []);
 });
 
-test("a start deletes the steps that are too old now, or all if the history is off", {
-  skip: onlyLong,
-}, async (context) => {
+test("a start deletes the steps that are too old now, or all if the history is off", async (context) => {
   const { node, start, jump, steps } = await withFile(context);
   jump(at("06:00"));
   await node.check("bob");
@@ -289,9 +286,7 @@ test("distinct keys are estimated, and names of limits are bounded", async () =>
   );
 });
 
-test("a step keeps its size with many policies and long random keys", {
-  skip: onlyLong,
-}, async () => {
+test("a step keeps its size with many policies and long random keys", async () => {
   const keyOf = () => {
     const key = randomBytes(100).toString("hex");
     return { key, units: 1, allowed: 1, denied: 1, useScore: 1, denialScore: 1 };

@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { onlyLong } from "tidegate-test-support/size";
 import { showTraffic } from "../../../server/src/node/insight/show-traffic.ts";
 import { trafficMetrics } from "../../../server/src/node/traffic/metrics.ts";
 import { MetricRegistry } from "../../../server/src/telemetry/metric-registry.ts";
@@ -72,9 +71,7 @@ test("a policy keeps its series against one that is a little busier", async () =
   assert.equal((await node.scrape()).has(hitsOf(LAST)), false);
 });
 
-test("while the busiest change, series are bounded, no counter falls, and increases add up", {
-  skip: onlyLong,
-}, async () => {
+test("while the busiest change, series are bounded, no counter falls, and increases add up", async () => {
   const node = createNode();
   const highest = new Map<string, number>();
   let before = await node.scrape();

@@ -244,9 +244,7 @@ test("unused keys are eventually dropped on all nodes", { skip: onlyLong }, asyn
   }
 });
 
-test("a key that becomes active again is sent alone, without the node's full state", {
-  skip: onlyLong,
-}, async () => {
+test("a key that becomes active again is sent alone, without the node's full state", async () => {
   const slow = { limits: [tokenBucket({ capacity: 100, refill: "1/m" })] };
   const cluster = await createCluster({ policies: { api: bucket, day, slow }, nodes: 3 });
   for (let key = 0; key < 400; key += 1) await cluster.ask(0, "slow", `key:${key}`, 2);
@@ -287,9 +285,7 @@ test("a count reaches a hundred nodes in slightly more rounds than their logarit
   assert.ok(rounds <= 9, `${rounds} rounds`);
 });
 
-test("if the transport cannot open, ping() reports the reason and the node decides alone", {
-  skip: onlyLong,
-}, async () => {
+test("if the transport cannot open, ping() reports the reason and the node decides alone", async () => {
   const cluster = await createCluster({ nodes: 2 });
   cluster.openError = new Error("the address is in use");
   const { limiter, status } = cluster.start(1);

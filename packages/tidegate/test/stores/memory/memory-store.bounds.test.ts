@@ -239,9 +239,7 @@ test("records of reset keys and of reservations are bounded", { skip: onlyLong }
   assert.ok(grown < 10_000_000, `${grown} bytes, where the keys alone are 50 MB`);
 });
 
-test("trap 8: request ids of long keys stay within the room of maxBytes", {
-  skip: onlyLong,
-}, async () => {
+test("trap 8: request ids of long keys stay within the room of maxBytes", async () => {
   const limits = [tokenBucket({ capacity: 10, refill: "1/h" })];
   const { limiter } = create({ api: { limits } }, 1_000_000);
   const before = heapUsed();

@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { onlyLong } from "tidegate-test-support/size";
 import { fixedWindow, type Limiter, tokenBucket } from "../../../../src/index.ts";
 import type { Cluster, ClusterOptions } from "../cluster.ts";
 import { createCluster, remaining, stop } from "../quota-cluster.ts";
@@ -35,9 +34,7 @@ async function expectRecovery(cluster: Cluster, call: Parameters<typeof send>[2]
   assert.equal(await send(cluster, 50, call), 50);
 }
 
-test("a bot that its own limit stops does not thin out the other users of a shared limit", {
-  skip: onlyLong,
-}, async () => {
+test("a bot that its own limit stops does not thin out the other users of a shared limit", async () => {
   const cluster = await createFive({ api: bucket(100, "100/s"), user: bucket(10, "10/s") });
   await expectRecovery(cluster, async (limiter) => {
     for (let time = 0; time < 10; time += 1)
