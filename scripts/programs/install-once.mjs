@@ -2,7 +2,7 @@
 
 import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
-import { join } from "node:path";
+import { isAbsolute, join } from "node:path";
 import { root } from "../setup/packages.mjs";
 import { findOnPath } from "./debian-programs.mjs";
 
@@ -19,7 +19,7 @@ export function cacheDirectory(...names) {
  */
 export function installOnce({ directory, name, command: [installer, ...args], remedy, env = {} }) {
   if (existsSync(directory)) return undefined;
-  if (findOnPath(installer) === undefined)
+  if (!isAbsolute(installer) && findOnPath(installer) === undefined)
     return `this machine has no ${installer}; install it from ${remedy}`;
   console.error(`Installing ${name}: once per clone; it takes up to some minutes ...`);
   const options = { env: { ...process.env, ...env }, stdio: ["ignore", 2, 2] };
