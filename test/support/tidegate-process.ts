@@ -8,10 +8,12 @@ import { fileURLToPath } from "node:url";
 import { eventually } from "./eventually.ts";
 import { freePort } from "./free-port.ts";
 
-/** File of the `tidegate` command, for Node. Runs that build the packages name its bundle. */
-export const TIDEGATE_COMMAND =
-  process.env.TIDEGATE_TEST_COMMAND ??
-  fileURLToPath(new URL("../../packages/server/bin/tidegate.js", import.meta.url));
+/** File of the `tidegate` command that runs the sources, for Node. */
+export const SOURCE_COMMAND = fileURLToPath(
+  new URL("../../packages/server/bin/tidegate.js", import.meta.url),
+);
+/** The command that tests start. Runs that build the packages name its bundle. */
+export const TIDEGATE_COMMAND = process.env.TIDEGATE_TEST_COMMAND ?? SOURCE_COMMAND;
 
 /** A running service process that is ready. */
 export interface TidegateProcess {

@@ -9,7 +9,7 @@ import { type TestContext, test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { onlyLong } from "tidegate-test-support/size";
-import { TIDEGATE_COMMAND } from "tidegate-test-support/tidegate-process";
+import { SOURCE_COMMAND, TIDEGATE_COMMAND } from "tidegate-test-support/tidegate-process";
 import { inDirectory } from "../../config/support.ts";
 import { AS_TERMINAL, execute, type Outcome, type Running, runHere, start } from "../support.ts";
 
@@ -26,10 +26,15 @@ interface Served extends Running {
 }
 
 /** Starts the service on free ports and waits for its banner. */
-async function serve(t: TestContext, environment: Record<string, string> = {}): Promise<Served> {
+async function serve(
+  t: TestContext,
+  environment: Record<string, string> = {},
+  file = TIDEGATE_COMMAND,
+): Promise<Served> {
   const running = start(["serve"], {
     environment: { ...ANY_PORTS, ...environment },
     nodeOptions: AS_TERMINAL,
+    file,
   });
   t.after(async () => {
     running.child.kill("SIGKILL");
@@ -49,9 +54,9 @@ test("a service in memory loads neither the Redis store nor gossip", async (t) =
     load: (url, context, next) => (console.error(url), next(url, context)),
   })`;
   const NODE_OPTIONS = `--import=data:text/javascript,${encodeURIComponent(hook)}`;
-  const { stderr } = await serve(t, { NODE_OPTIONS });
+  const { stderr } = await serve(t, { NODE_OPTIONS }, SOURCE_COMMAND);
   await eventually(() => assert.match(stderr(), /memory-store\.ts.*"started"/s));
-  assert.doesNotMatch(stderr(), /src\/stores\/(redis|leasing|guarded|gossip)\//);
+  assert.doesNotMatch(stderr(), /src\/(stores\/redis|coordination\/(central|hybrid|gossip))\//);
   assert.doesNotMatch(stderr(), /^node:http$/m, "its import loads the WebSocket client");
 });
 
