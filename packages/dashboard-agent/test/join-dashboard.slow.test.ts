@@ -143,10 +143,11 @@ describe("changes of an operator", together, () => {
     await assert.rejects(limiter.ping());
     const empty = await startRedis({ port: redis.port });
     t.after(() => empty.stop());
+    // If a busy machine makes one inspection time out, the next comes a minute later.
     await eventually(async () => {
       await limiter.ping();
       assert.match(warnings.join(), /Redis has lost data/);
-    });
+    }, 150_000);
     await limiter.close();
     const steps = await empty.client.mget(await empty.client.keys("*:history:60-*"));
     assert.match(JSON.stringify(await Promise.all(steps.map(unpack))), /"kind":"loss"/);
