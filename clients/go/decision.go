@@ -95,6 +95,7 @@ type Decision struct {
 	Limits        []LimitStatus     // only from Peek
 	Plan          string            // only from Peek
 	Override      string            // only from Peek, with the permission read: its key or pattern
+	Estimated     bool              // only from Peek: the numbers lack units that nodes have allowed on credit
 }
 
 // A Crossing is a threshold that a key has reached.

@@ -11,7 +11,7 @@ policies:
     onStoreFailure: deny
     limits:
       - { algorithm: token-bucket, capacity: 5, refill: 5/m }
-  # Each node decides from leases, with a few calls to Valkey per second. Without Valkey, the nodes divide the limit.
+  # Each node decides on credit, and pays Valkey in the background. Without Valkey, the nodes divide the limit.
   search:
     coordination: hybrid
     onStoreFailure: share

@@ -10,7 +10,6 @@ import { startRedis } from "../nodes/start-redis.ts";
 const ROUND_TRIPS_MS = { Virginia: 2, "São Paulo": 120, Tokyo: 250 };
 const policy = {
   coordination: "hybrid",
-  maxOvershoot: 0.25,
   onStoreFailure: "local",
   limits: [tokenBucket({ capacity: 100, refill: "10/s" })],
 } as const;
@@ -32,7 +31,7 @@ async function delay(url: string, roundTripMs: number): Promise<string> {
 }
 
 console.log(
-  'Each user may send a burst of 100, and then 10 a second. "lease" and "fallback" are answers from memory.',
+  'Each user may send a burst of 100, and then 10 a second. "credit" and "fallback" are answers from memory.',
 );
 const redis = await startRedis();
 const regions = await Promise.all(

@@ -16,11 +16,10 @@ import { startRedis } from "../nodes/start-redis.ts";
 
 const policy = {
   coordination: "hybrid",
-  maxOvershoot: 0.25,
   limits: [tokenBucket({ capacity: 100, refill: "10/s" })],
 } as const;
-/** The burst and ten seconds of refill, with the overshoot. */
-const MAX_RUNAWAY = (100 + 10 * 10) * (1 + policy.maxOvershoot);
+/** The burst and ten seconds of refill, with the default overshoot of a quarter. */
+const MAX_RUNAWAY = (100 + 10 * 10) * 1.25;
 
 console.log(
   "Five nodes send notifications for ten seconds. Each user may get a burst of 100, and then 10 a second.",

@@ -19,14 +19,14 @@ const { configurations } = await simulate({
     deny: { ...central, onStoreFailure: "deny" },
     local: { ...central, onStoreFailure: "local" },
     share: { ...central, onStoreFailure: "share" },
-    hybrid: { limits, coordination: "hybrid", maxOvershoot: 0.25, onStoreFailure: "share" },
+    hybrid: { limits, coordination: "hybrid", onStoreFailure: "share" },
   },
   faults: [{ fault: "store-hangs", at: "12s", for: "3s", loses: "1s" }],
 });
 
 process.stdout.write(
   "Ten users flood four nodes for 30 s. Redis hangs for 3 s, and loses the counts of its last second.\n" +
-    "Four rows show central with each onStoreFailure. The last shows hybrid with an overshoot.\n\n",
+    "Four rows show central with each onStoreFailure. The last shows hybrid.\n\n",
 );
 for (const { name, allowedOverIdeal, storeCalls, requests, latencyMs } of configurations) {
   const calls = (storeCalls / requests).toFixed(2);

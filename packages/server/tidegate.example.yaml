@@ -23,7 +23,7 @@ store: memory
 # How nodes share a count:
 #   local     each node counts alone; the default with store: memory
 #   central   every decision is made in Redis, exactly; the default with Redis
-#   hybrid    each node decides in its memory, with units that it leases from Redis in advance
+#   hybrid    each node allows a few units on credit, and pays Redis in the background; a key can exceed its limit
 #   gossip    each node decides in its memory and sends its counts to the other nodes; needs no Redis
 coordination: local
 
@@ -62,13 +62,11 @@ policies:
   #   timeout: 50ms
   #   onStoreFailure: local
   #
-  # A policy with coordination hybrid has four more settings, shown with their defaults. It needs a Redis.
+  # A policy with coordination hybrid has two more settings, shown with their defaults. It needs a Redis.
   #
   # search:
   #   coordination: hybrid
-  #   syncInterval: 100ms
-  #   leaseFraction: 0.25
-  #   maxOvershoot: 0
+  #   maxOvershoot: 0.25
   #   minCredit: 0
   #   limits:
   #     - { algorithm: token-bucket, capacity: 100, refill: 10/s }

@@ -9,7 +9,6 @@ local lastExpiry, lastExpiryText
 local mayPack, endHour = given[1], given[2]
 local leftUs = endHour and endHour * 3600000000 - now
 if leftUs and (leftUs <= 0 or leftUs > 10800000000) then return { now } end
-local requests
 local nextKey, nextCommand = nil, 2
 do
   local starts, from, index = list and list[2] == 'T' and {}, 3, 3 + given[3] - 1
@@ -21,767 +20,7 @@ do
       costs = given[index]
     end
     if starts then starts[position] = from end
-    if costs ~= true and costs and type(costs) == 'string' then
-      local isDone
-      repeat
-        local value, start = values[position], filled
-        local request
-        repeat
-          requests = requests or {}
-          local request2 = requests[costs]
-          if not request2 then
-            local node, want, minUnits, maxUnits, spare, keepUs, held, waiting, smallest = string.match(costs, '^l(........)(%d+),(%d+),(-?%d+),([^,]+),(%d+),(%d+),(%d+),(%d+)$')
-            if not node then
-              request = nil
-              break
-            end
-            request2 = { node = node, want = tonumber(want), minUnits = tonumber(minUnits), maxUnits = tonumber(maxUnits), spare = tonumber(spare), keepUs = tonumber(keepUs), held = tonumber(held), waiting = tonumber(waiting), smallest = tonumber(smallest) }
-            requests[costs] = request2
-          end
-          request = request2
-        until true
-        filled, reply[start + 1], reply[start + 2] = start + 2, 0, 0
-        local new, at, last = given[from + 1], from + 2, from + given[from] - 1
-        local size, offset, old, later = value and #value, #new + 1, 0, now
-        local room, kept1, kept2
-        room = 2 ^ 1024
-        if value and find(value, new, 1, true) ~= 1 then new = nil end
-        while new do
-          local kind = given[at]
-          if kind == 'tb' or kind == 'lb' then
-            local capacity = given[at + 1]
-            local period = given[at + 2]
-            local units = given[at + 3]
-            local part, whole = 0, period
-            if units then
-              part, whole = period % units, (period - period % units) / units
-            else
-              units = 1
-            end
-            local s_1, s_2 = 0, 0
-            if value then
-              if size < offset + 15 then
-                new = nil
-                break
-              end
-              s_1, s_2 = unpackNumbers('<dd', value, offset)
-              offset = offset + 16
-              if not (s_1 >= 0 and s_1 < 2 ^ 53 and s_2 >= 0 and s_2 < 2 ^ 53) then
-                new = nil
-                break
-              end
-              local ends = s_2 % units > 0 and s_1 + 1 or s_1
-              if ends > old then old = ends end
-            end
-            repeat
-              local untilFullUs = s_1 - now
-              if untilFullUs < (s_2 / units - 2) * whole or untilFullUs < 0 then break end
-              local rest = s_2 % units
-              local ceiling = (s_2 - rest) / units
-              local product = ceiling * part
-              local part2 = product % units
-              local maxUs = ceiling * whole + (product - part2) / units
-              if untilFullUs > maxUs or untilFullUs == maxUs and rest > part2 then s_1, s_2 = now + maxUs, ceiling * units + part2 end
-            until true
-            do
-              local used
-              repeat
-                local untilFullUs, rest = s_1 - now, s_2 % units
-                if untilFullUs < 0 then
-                  used = 0
-                  break
-                end
-                if part == 0 then
-                  used = math.ceil(untilFullUs / whole)
-                  break
-                end
-                local used2 = math.max(math.ceil((untilFullUs + rest / units) / (period / units)) - 4, -1)
-                repeat
-                  used2 = used2 + 1
-                  local product = used2 * part
-                  local usedPart = product % units
-                  local usedUs = used2 * whole + (product - usedPart) / units
-                until usedUs > untilFullUs or usedUs == untilFullUs and usedPart >= rest
-                used = used2
-              until true
-              if capacity - used < room then room = capacity - used end
-            end
-            local us
-            repeat
-              local spare, untilFullUs = capacity - 0, s_1 - now
-              if spare < 0 then
-                us = 2 ^ 1024
-                break
-              end
-              if untilFullUs < spare * whole or true then
-                us = 0
-                break
-              end
-              local product = spare * part
-              local sparePart = product % units
-              local spareUs = spare * whole + (product - sparePart) / units
-              local more = 0
-              if s_2 % units > sparePart then more = 1 end
-              local wait = untilFullUs - spareUs + more
-              us = wait > 0 and wait or 0
-            until true
-            if us > 0 then  end
-            local ends = s_2 % units > 0 and s_1 + 1 or s_1
-            if ends > later then later = ends end
-            filled, at = filled + 1, at + 4
-            reply[filled] = s_1 - now or s_1
-            reply[filled + 1], filled = s_2, filled + 1
-            if kept1 then
-              new, kept1 = pack('<c0dddd', new, kept1, kept2, s_1, s_2), nil
-            elseif at < last then
-              kept1, kept2 = s_1, s_2
-            else
-              new = pack('<c0dd', new, s_1, s_2)
-            end
-            if at >= last then break end
-          elseif kind == 'sw' then
-            local capacity = given[at + 1]
-            local window = given[at + 2]
-            local s_1, s_2, s_3 = 0, 0, 0
-            if value then
-              if size < offset + 23 then
-                new = nil
-                break
-              end
-              s_1, s_2, s_3 = unpackNumbers('<ddd', value, offset)
-              offset = offset + 24
-              if not (s_1 >= 0 and s_1 < 2 ^ 53 and s_2 >= 0 and s_2 < 2 ^ 53) then
-                new = nil
-                break
-              end
-              if not (s_3 >= 0 and s_3 < 2 ^ 53) then
-                new = nil
-                break
-              end
-              local ends
-              repeat
-                if s_2 > 0 then
-                  ends = s_1 + 2 * window
-                  break
-                end
-                ends = s_3 > 0 and s_1 + window or 0
-              until true
-              if ends > old then old = ends end
-            end
-            do
-              local passed = now - s_1
-              if passed >= window then
-                if passed < 2 * window then
-                  s_3 = s_2
-                else
-                  s_3 = 0
-                end
-                s_2 = 0
-                s_1 = now - now % window
-              elseif -passed > window or passed < 0 and s_2 == 0 and s_3 == 0 then s_1 = now - now % window end
-            end
-            do
-              local used = s_2 + math.min(math.ceil(s_3 * (s_1 + window - now) / window), s_3)
-              if capacity - used < room then room = capacity - used end
-            end
-            local us
-            repeat
-              if 0 > capacity then
-                us = 2 ^ 1024
-                break
-              end
-              us = 0
-              break
-            until true
-            if us > 0 then  end
-            local ends
-            repeat
-              if s_2 > 0 then
-                ends = s_1 + 2 * window
-                break
-              end
-              ends = s_3 > 0 and s_1 + window or 0
-            until true
-            if ends > later then later = ends end
-            filled, at = filled + 1, at + 3
-            reply[filled] = s_1 - now or s_1
-            reply[filled + 1], filled = s_2, filled + 2
-            reply[filled] = s_3
-            if kept1 then
-              new, kept1 = pack('<c0ddddd', new, kept1, kept2, s_1, s_2, s_3), nil
-            else
-              new = pack('<c0ddd', new, s_1, s_2, s_3)
-            end
-            if at >= last then break end
-          elseif kind == 'fw' then
-            local capacity = given[at + 1]
-            local window = given[at + 2]
-            local grid = given[at + 3]
-            if not grid then grid = window end
-            local s_1, s_2 = 0, 0
-            if value then
-              if size < offset + 15 then
-                new = nil
-                break
-              end
-              s_1, s_2 = unpackNumbers('<dd', value, offset)
-              offset = offset + 16
-              if not (s_1 >= 0 and s_1 < 2 ^ 53 and s_2 >= 0 and s_2 < 2 ^ 53) then
-                new = nil
-                break
-              end
-              local ends = s_2 > 0 and s_1 + window or 0
-              if ends > old then old = ends end
-            end
-            do
-              local start2 = s_1
-              if now - start2 >= window then s_2 = 0 end
-              if s_2 == 0 or start2 - now > window then s_1 = now - now % grid end
-            end
-            if capacity - s_2 < room then room = capacity - s_2 end
-            local us
-            repeat
-              if 0 > capacity then
-                us = 2 ^ 1024
-                break
-              end
-              us = 0
-              break
-            until true
-            if us > 0 then  end
-            local ends = s_2 > 0 and s_1 + window or 0
-            if ends > later then later = ends end
-            filled, at = filled + 1, at + 4
-            reply[filled] = s_1 - now or s_1
-            reply[filled + 1], filled = s_2, filled + 1
-            if kept1 then
-              new, kept1 = pack('<c0dddd', new, kept1, kept2, s_1, s_2), nil
-            elseif at < last then
-              kept1, kept2 = s_1, s_2
-            else
-              new = pack('<c0dd', new, s_1, s_2)
-            end
-            if at >= last then break end
-          elseif kind == 'cw' then
-            local capacity = given[at + 1]
-            local start2 = given[at + 2]
-            local finish = given[at + 3]
-            local following = given[at + 4]
-            local keepsPrevious = given[at + 5]
-            if following and now >= finish then start2, finish = finish, following end
-            local s_1, s_2, s_3, s_4, s_5, s_6 = 0, 0, 0, 0, 0, 0
-            if value then
-              if size < offset + 47 then
-                new = nil
-                break
-              end
-              s_1, s_2, s_3, s_4, s_5, s_6 = unpackNumbers('<dddddd', value, offset)
-              offset = offset + 48
-              if not (s_1 >= 0 and s_1 < 2 ^ 53 and s_2 >= 0 and s_2 < 2 ^ 53) then
-                new = nil
-                break
-              end
-              if not (s_3 >= 0 and s_3 < 2 ^ 53) then
-                new = nil
-                break
-              end
-              if not (s_4 >= 0 and s_4 < 2 ^ 53 and s_5 >= 0 and s_5 < 2 ^ 53 and s_6 >= 0 and s_6 < 2 ^ 53) then
-                new = nil
-                break
-              end
-              local ends
-              repeat
-                local latest = s_2 > s_5 and s_3 > s_6 and s_3 or s_6
-                if keepsPrevious and latest > 0 then
-                  ends = latest + 1.25 * (s_3 - s_1)
-                  break
-                end
-                ends = s_4 > 0 and s_3 > latest and s_3 or latest
-              until true
-              if ends > old then old = ends end
-            end
-            repeat
-              if s_3 <= now then
-                s_4 = keepsPrevious and s_3 >= start2 and s_2 - s_5 or 0
-                s_2 = s_5
-              end
-              if s_2 <= s_5 or s_1 > now and s_1 ~= finish then s_1, s_3 = start2, finish end
-              if s_5 == 0 then break end
-              if s_6 <= now then
-                if keepsPrevious and s_6 > s_1 then s_4 = s_5 end
-                s_2 = s_2 - s_5
-              end
-              if s_6 <= now or s_6 > s_3 + 1.25 * (s_3 - s_1) then s_5, s_6 = 0, 0 end
-            until true
-            if capacity - s_2 < room then room = capacity - s_2 end
-            local us
-            repeat
-              if 0 > capacity then
-                us = 2 ^ 1024
-                break
-              end
-              local missing = s_2 + 0 - capacity
-              us = 0
-              break
-            until true
-            if us > 0 then  end
-            local ends
-            repeat
-              local latest = s_2 > s_5 and s_3 > s_6 and s_3 or s_6
-              if keepsPrevious and latest > 0 then
-                ends = latest + 1.25 * (s_3 - s_1)
-                break
-              end
-              ends = s_4 > 0 and s_3 > latest and s_3 or latest
-            until true
-            if ends > later then later = ends end
-            filled, at = filled + 1, at + 6
-            reply[filled] = s_1 - now or s_1
-            reply[filled + 1], filled = s_2, filled + 5
-            reply[filled - 3], reply[filled - 2], reply[filled - 1], reply[filled] = s_3, s_4, s_5, s_6
-            if kept1 then
-              new, kept1 = pack('<c0dddddddd', new, kept1, kept2, s_1, s_2, s_3, s_4, s_5, s_6), nil
-            else
-              new = pack('<c0dddddd', new, s_1, s_2, s_3, s_4, s_5, s_6)
-            end
-            if at >= last then break end
-          else
-            error(kind)
-          end
-        end
-        local new2, before, unused = new, old, later
-        local ends, resetAt, first, last2
-        repeat
-          if not value or #value < offset then
-            ends, resetAt, first, last2 = 0, 0, 1, 0
-            break
-          end
-          if #value < offset + 23 then
-            ends, resetAt, first, last2 = nil
-            break
-          end
-          local ends2, resetAt2, nodes = unpackNumbers('<ddd', value, offset)
-          local isRead = nodes >= 0 and nodes % 1 == 0 and ends2 >= 0 and ends2 < 2 ^ 53 and resetAt2 >= 0 and resetAt2 < 2 ^ 53
-          if not (isRead and offset + 23 + 40 * nodes == #value) then
-            ends, resetAt, first, last2 = nil
-            break
-          end
-          if ends2 <= now then
-            ends, resetAt, first, last2 = ends2, 0, 1, 0
-            break
-          end
-          ends, resetAt, first, last2 = ends2, resetAt2, offset + 24, #value
-        until true
-        if not (new2 and ends) then
-          filled = start
-          isDone = false
-          break
-        end
-        if ends > before then before = ends end
-        local total, others, count, kept, from2 = request.want, 0, 0, '', first
-        for at2 = first, last2, 40 do
-          local instant, units, own, ends2, name = unpackNumbers('<ddddc8', value, at2)
-          local isKept = name ~= request.node and ends2 > now and units >= 0 and units < 2 ^ 53 and own >= 0 and own < 2 ^ 53
-          if isKept and count < 127 then
-            others, count = others + own, count + 1
-            if instant <= now and now - instant < 1000000 then total = total + units end
-          else
-            if from2 < at2 then kept = kept .. string.sub(value, from2, at2 - 1) end
-            from2 = at2 + 40
-          end
-        end
-        if from2 < last2 then kept = kept .. string.sub(value, from2, last2) end
-        local holds = kept
-        reply[start + 2] = others
-        local granted
-        repeat
-          local want, minUnits, maxUnits = request.want, request.minUnits, request.maxUnits
-          if want == 0 or room <= 0 or room < request.smallest then
-            granted = 0
-            break
-          end
-          local unclaimed = room > total + others and room - total - others or 0
-          local granted2 = room > total and want + math.floor(request.spare * unclaimed) or math.floor(room * want / total)
-          if maxUnits >= 0 and granted2 > maxUnits and granted2 > want then granted2 = maxUnits > want and maxUnits or want end
-          local awaited = request.waiting - request.held
-          if awaited > want then awaited = want end
-          if granted2 < awaited then granted2 = awaited < room and awaited or room end
-          if granted2 < minUnits and room >= minUnits then granted2 = minUnits end
-          granted = granted2 < request.smallest and request.smallest or granted2
-        until true
-        if granted > 0 then
-          filled = start + 2
-          local new3, at2, last3 = given[from + 1], from + 2, from + given[from] - 1
-          local size2, offset2, isAllowed, old2, later2 = value and #value, #new3 + 1, true, 0, now
-          local kept12, kept22
-          if value and find(value, new3, 1, true) ~= 1 then new3 = nil end
-          while new3 do
-            local kind = given[at2]
-            if kind == 'tb' or kind == 'lb' then
-              local capacity = given[at2 + 1]
-              local period = given[at2 + 2]
-              local units = given[at2 + 3]
-              local part, whole = 0, period
-              if units then
-                part, whole = period % units, (period - period % units) / units
-              else
-                units = 1
-              end
-              local s_1, s_2 = 0, 0
-              if value then
-                if size2 < offset2 + 15 then
-                  new3 = nil
-                  break
-                end
-                s_1, s_2 = unpackNumbers('<dd', value, offset2)
-                offset2 = offset2 + 16
-                if not (s_1 >= 0 and s_1 < 2 ^ 53 and s_2 >= 0 and s_2 < 2 ^ 53) then
-                  new3 = nil
-                  break
-                end
-                local ends2 = s_2 % units > 0 and s_1 + 1 or s_1
-                if ends2 > old2 then old2 = ends2 end
-              end
-              repeat
-                local untilFullUs = s_1 - now
-                if untilFullUs < (s_2 / units - 2) * whole or untilFullUs < 0 then break end
-                local rest = s_2 % units
-                local ceiling = (s_2 - rest) / units
-                local product = ceiling * part
-                local part2 = product % units
-                local maxUs = ceiling * whole + (product - part2) / units
-                if untilFullUs > maxUs or untilFullUs == maxUs and rest > part2 then s_1, s_2 = now + maxUs, ceiling * units + part2 end
-              until true
-              local us
-              repeat
-                local spare, untilFullUs = capacity - granted, s_1 - now
-                if spare < 0 then
-                  us = 2 ^ 1024
-                  break
-                end
-                if untilFullUs < spare * whole or granted == 0 then
-                  us = 0
-                  break
-                end
-                local product = spare * part
-                local sparePart = product % units
-                local spareUs = spare * whole + (product - sparePart) / units
-                local more = 0
-                if s_2 % units > sparePart then more = 1 end
-                local wait = untilFullUs - spareUs + more
-                us = wait > 0 and wait or 0
-              until true
-              if us > 0 then
-                isAllowed = false
-              else
-                do
-                  if s_1 < now then s_1, s_2 = now, 0 end
-                  local product = granted * part + s_2 % units
-                  local part2 = product % units
-                  s_1 = s_1 + granted * whole + (product - part2) / units
-                  s_2 = capacity * units + part2
-                end
-              end
-              local ends2 = s_2 % units > 0 and s_1 + 1 or s_1
-              if ends2 > later2 then later2 = ends2 end
-              filled, at2 = filled + 1, at2 + 4
-              reply[filled] = s_1 - now or s_1
-              reply[filled + 1], filled = s_2, filled + 1
-              if kept12 then
-                new3, kept12 = pack('<c0dddd', new3, kept12, kept22, s_1, s_2), nil
-              elseif at2 < last3 then
-                kept12, kept22 = s_1, s_2
-              else
-                new3 = pack('<c0dd', new3, s_1, s_2)
-              end
-              if at2 >= last3 then break end
-            elseif kind == 'sw' then
-              local capacity = given[at2 + 1]
-              local window = given[at2 + 2]
-              local s_1, s_2, s_3 = 0, 0, 0
-              if value then
-                if size2 < offset2 + 23 then
-                  new3 = nil
-                  break
-                end
-                s_1, s_2, s_3 = unpackNumbers('<ddd', value, offset2)
-                offset2 = offset2 + 24
-                if not (s_1 >= 0 and s_1 < 2 ^ 53 and s_2 >= 0 and s_2 < 2 ^ 53) then
-                  new3 = nil
-                  break
-                end
-                if not (s_3 >= 0 and s_3 < 2 ^ 53) then
-                  new3 = nil
-                  break
-                end
-                local ends2
-                repeat
-                  if s_2 > 0 then
-                    ends2 = s_1 + 2 * window
-                    break
-                  end
-                  ends2 = s_3 > 0 and s_1 + window or 0
-                until true
-                if ends2 > old2 then old2 = ends2 end
-              end
-              do
-                local passed = now - s_1
-                if passed >= window then
-                  if passed < 2 * window then
-                    s_3 = s_2
-                  else
-                    s_3 = 0
-                  end
-                  s_2 = 0
-                  s_1 = now - now % window
-                elseif -passed > window or passed < 0 and s_2 == 0 and s_3 == 0 then s_1 = now - now % window end
-              end
-              local us
-              repeat
-                if granted > capacity then
-                  us = 2 ^ 1024
-                  break
-                end
-                if granted == 0 then
-                  us = 0
-                  break
-                end
-                local finish, before2, spare = s_1 + window, s_3, capacity - granted - s_2
-                if spare < 0 then
-                  finish, before2, spare = finish + window, s_2, capacity - granted
-                elseif before2 <= spare or before2 * (finish - now) / window <= spare then
-                  us = 0
-                  break
-                end
-                local left = math.floor(spare / before2 * window)
-                while before2 * left / window > spare do
-                  left = left - 1
-                end
-                while before2 * (left + 1) / window <= spare do
-                  left = left + 1
-                end
-                us = finish - left - now
-              until true
-              if us > 0 then
-                isAllowed = false
-              else
-                s_2 = s_2 + granted
-              end
-              local ends2
-              repeat
-                if s_2 > 0 then
-                  ends2 = s_1 + 2 * window
-                  break
-                end
-                ends2 = s_3 > 0 and s_1 + window or 0
-              until true
-              if ends2 > later2 then later2 = ends2 end
-              filled, at2 = filled + 1, at2 + 3
-              reply[filled] = s_1 - now or s_1
-              reply[filled + 1], filled = s_2, filled + 2
-              reply[filled] = s_3
-              if kept12 then
-                new3, kept12 = pack('<c0ddddd', new3, kept12, kept22, s_1, s_2, s_3), nil
-              else
-                new3 = pack('<c0ddd', new3, s_1, s_2, s_3)
-              end
-              if at2 >= last3 then break end
-            elseif kind == 'fw' then
-              local capacity = given[at2 + 1]
-              local window = given[at2 + 2]
-              local grid = given[at2 + 3]
-              if not grid then grid = window end
-              local s_1, s_2 = 0, 0
-              if value then
-                if size2 < offset2 + 15 then
-                  new3 = nil
-                  break
-                end
-                s_1, s_2 = unpackNumbers('<dd', value, offset2)
-                offset2 = offset2 + 16
-                if not (s_1 >= 0 and s_1 < 2 ^ 53 and s_2 >= 0 and s_2 < 2 ^ 53) then
-                  new3 = nil
-                  break
-                end
-                local ends2 = s_2 > 0 and s_1 + window or 0
-                if ends2 > old2 then old2 = ends2 end
-              end
-              do
-                local start2 = s_1
-                if now - start2 >= window then s_2 = 0 end
-                if s_2 == 0 or start2 - now > window then s_1 = now - now % grid end
-              end
-              local us
-              repeat
-                if granted > capacity then
-                  us = 2 ^ 1024
-                  break
-                end
-                if granted == 0 or s_2 + granted <= capacity then
-                  us = 0
-                  break
-                end
-                us = s_1 + window - now
-              until true
-              if us > 0 then
-                isAllowed = false
-              else
-                s_2 = s_2 + granted
-              end
-              local ends2 = s_2 > 0 and s_1 + window or 0
-              if ends2 > later2 then later2 = ends2 end
-              filled, at2 = filled + 1, at2 + 4
-              reply[filled] = s_1 - now or s_1
-              reply[filled + 1], filled = s_2, filled + 1
-              if kept12 then
-                new3, kept12 = pack('<c0dddd', new3, kept12, kept22, s_1, s_2), nil
-              elseif at2 < last3 then
-                kept12, kept22 = s_1, s_2
-              else
-                new3 = pack('<c0dd', new3, s_1, s_2)
-              end
-              if at2 >= last3 then break end
-            elseif kind == 'cw' then
-              local capacity = given[at2 + 1]
-              local start2 = given[at2 + 2]
-              local finish = given[at2 + 3]
-              local following = given[at2 + 4]
-              local keepsPrevious = given[at2 + 5]
-              if following and now >= finish then start2, finish = finish, following end
-              local s_1, s_2, s_3, s_4, s_5, s_6 = 0, 0, 0, 0, 0, 0
-              if value then
-                if size2 < offset2 + 47 then
-                  new3 = nil
-                  break
-                end
-                s_1, s_2, s_3, s_4, s_5, s_6 = unpackNumbers('<dddddd', value, offset2)
-                offset2 = offset2 + 48
-                if not (s_1 >= 0 and s_1 < 2 ^ 53 and s_2 >= 0 and s_2 < 2 ^ 53) then
-                  new3 = nil
-                  break
-                end
-                if not (s_3 >= 0 and s_3 < 2 ^ 53) then
-                  new3 = nil
-                  break
-                end
-                if not (s_4 >= 0 and s_4 < 2 ^ 53 and s_5 >= 0 and s_5 < 2 ^ 53 and s_6 >= 0 and s_6 < 2 ^ 53) then
-                  new3 = nil
-                  break
-                end
-                local ends2
-                repeat
-                  local latest = s_2 > s_5 and s_3 > s_6 and s_3 or s_6
-                  if keepsPrevious and latest > 0 then
-                    ends2 = latest + 1.25 * (s_3 - s_1)
-                    break
-                  end
-                  ends2 = s_4 > 0 and s_3 > latest and s_3 or latest
-                until true
-                if ends2 > old2 then old2 = ends2 end
-              end
-              repeat
-                if s_3 <= now then
-                  s_4 = keepsPrevious and s_3 >= start2 and s_2 - s_5 or 0
-                  s_2 = s_5
-                end
-                if s_2 <= s_5 or s_1 > now and s_1 ~= finish then s_1, s_3 = start2, finish end
-                if s_5 == 0 then break end
-                if s_6 <= now then
-                  if keepsPrevious and s_6 > s_1 then s_4 = s_5 end
-                  s_2 = s_2 - s_5
-                end
-                if s_6 <= now or s_6 > s_3 + 1.25 * (s_3 - s_1) then s_5, s_6 = 0, 0 end
-              until true
-              local us
-              repeat
-                if granted > capacity then
-                  us = 2 ^ 1024
-                  break
-                end
-                local missing = s_2 + granted - capacity
-                if granted == 0 or missing <= 0 then
-                  us = 0
-                  break
-                end
-                if s_6 < s_3 then
-                  us = (missing <= s_5 and s_6 or s_3) - now
-                  break
-                end
-                us = (missing <= s_2 - s_5 and s_3 or s_6) - now
-              until true
-              if us > 0 then
-                isAllowed = false
-              else
-                s_2 = s_2 + granted
-              end
-              local ends2
-              repeat
-                local latest = s_2 > s_5 and s_3 > s_6 and s_3 or s_6
-                if keepsPrevious and latest > 0 then
-                  ends2 = latest + 1.25 * (s_3 - s_1)
-                  break
-                end
-                ends2 = s_4 > 0 and s_3 > latest and s_3 or latest
-              until true
-              if ends2 > later2 then later2 = ends2 end
-              filled, at2 = filled + 1, at2 + 6
-              reply[filled] = s_1 - now or s_1
-              reply[filled + 1], filled = s_2, filled + 5
-              reply[filled - 3], reply[filled - 2], reply[filled - 1], reply[filled] = s_3, s_4, s_5, s_6
-              if kept12 then
-                new3, kept12 = pack('<c0dddddddd', new3, kept12, kept22, s_1, s_2, s_3, s_4, s_5, s_6), nil
-              else
-                new3 = pack('<c0dddddd', new3, s_1, s_2, s_3, s_4, s_5, s_6)
-              end
-              if at2 >= last3 then break end
-            else
-              error(kind)
-            end
-          end
-          if not isAllowed then
-            filled = start
-            isDone = false
-            break
-          end
-          new2, unused, reply[start + 1] = new3, later2, 2 * granted
-        end
-        local hold, lasts
-        repeat
-          local units = request.held + granted
-          if units == 0 and request.want == 0 then
-            hold, lasts = '', 0
-            break
-          end
-          local last3 = now + (units > 0 and request.keepUs > 1000000 and request.keepUs or 1000000)
-          if units >= request.waiting then units = units - request.waiting end
-          hold, lasts = pack('<ddddc8', now, request.want, units, last3, request.node), last3
-        until true
-        holds = holds .. hold
-        if ends > lasts then lasts = ends end
-        if now < lasts then new2 = new2 .. pack('<ddd', lasts, resetAt, #holds / 40) .. holds end
-        if lasts > unused then unused = lasts end
-        if new2 ~= value and (value or unused > now) then
-          repeat
-            local key = KEYS[position]
-            if value and #value == #new2 then
-              call('SETRANGE', key, '0', new2)
-            elseif new2 then call('SET', key, new2, 'KEEPTTL') end
-            local expiry = unused + -unused % 1000000
-            if before <= expiry and before > expiry - 1000000 then break end
-            if expiry ~= lastExpiry then
-              local seconds = expiry / 1000000 + 1
-              lastExpiry, lastExpiryText = expiry, string.format(seconds < 2 ^ 31 and '%d000' or '%.0f000', seconds)
-            end
-            call('PEXPIREAT', key, lastExpiryText)
-          until true
-        end
-        isDone = true
-      until true
-      if not isDone then
-        nextKey = position
-        break
-      end
-    elseif costs then
+    if costs then
       local stored, cost, n = values[position], 1, 1
       if costs ~= true then cost = type(costs) == 'table' and costs[1] or costs end
       local value, isTaking, begin, before, unused = stored, cost > 0, filled, nil, nil
@@ -1513,9 +752,9 @@ do
             ends, resetAt, begin, finish = nil
             break
           end
-          local ends2, resetAt2, nodes = unpackNumbers('<ddd', value, offset)
-          local isRead = nodes >= 0 and nodes % 1 == 0 and ends2 >= 0 and ends2 < 2 ^ 53 and resetAt2 >= 0 and resetAt2 < 2 ^ 53
-          if not (isRead and offset + 23 + 40 * nodes == #value) then
+          local ends2, resetAt2, count = unpackNumbers('<ddd', value, offset)
+          local isRead = count >= 0 and count % 1 == 0 and ends2 >= 0 and ends2 < 2 ^ 53 and resetAt2 >= 0 and resetAt2 < 2 ^ 53
+          if not (isRead and offset + 23 + 40 * count == #value) then
             ends, resetAt, begin, finish = nil
             break
           end
@@ -1530,25 +769,29 @@ do
           break
         end
         local ttlUs, head = list[last + 7], value and string.sub(new2, 1, offset - 1) or new2
-        local holds, isAdded
+        local entries, isAdded
         repeat
           local ends2 = now + ttlUs
-          local kept, total, spanEnd = '', cost, ends2 + -ends2 % ttlUs
+          local kept, others, total, holdEnd = '', 0, cost, ends2 + -ends2 % ttlUs
           for position = begin, finish, 40 do
-            local at2, _, held, own, node = unpackNumbers('<ddddc8', value, position)
-            if own == spanEnd and at2 == since and node == '        ' then
+            local at2, _, held, entryEnd, name = unpackNumbers('<ddddc8', value, position)
+            local isHold = name == '        '
+            if isHold and entryEnd == holdEnd and at2 == since then
               total = total + held
-            elseif own > now then kept = kept .. string.sub(value, position, position + 40 - 1) end
+            elseif not isHold or entryEnd > now then
+              kept = kept .. string.sub(value, position, position + 40 - 1)
+              if isHold then others = others + 1 end
+            end
           end
-          if total <= 0 or #kept >= 5120 then
-            holds, isAdded = kept, false
+          if total <= 0 or others >= 128 then
+            entries, isAdded = kept, false
             break
           end
-          holds, isAdded = kept .. pack('<ddddc8', since, 0, total, spanEnd, '        '), true
+          entries, isAdded = kept .. pack('<ddddc8', since, 0, total, holdEnd, '        '), true
         until true
         if ends < now + ttlUs then ends = now + ttlUs end
         if ends > later2 then later2 = ends end
-        new2 = isAdded and head .. pack('<ddd', ends, resetAt, #holds / 40) .. holds
+        new2 = isAdded and head .. pack('<ddd', ends, resetAt, #entries / 40) .. entries
         reply[flags], reply[filled + 1], filled = 9, since, filled + 1
         local rules = string.sub(given[from2 + 1], (find(given[from2 + 1], '@', 1, true) or 0) + 1, -2)
         local key = KEYS[list[i]]
@@ -1605,8 +848,8 @@ if nextKey or list and list[nextCommand] then
   local states, peeked = { nil }, {}
   local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
   setmetatable(F, { __index = function(_, n)
-    if n <= 84 then
-      if n <= 56 then
+    if n <= 81 then
+      if n <= 55 then
         if n <= 42 then
           if n <= 34 then
             if n <= 19 then
@@ -1619,16 +862,14 @@ if nextKey or list and list[nextCommand] then
                     from = #policyOf + policy.shift + 2
                   end
                   for position = nextKey or 1, nextKey and #policyOf or 0 do
-                    local own = given[position + policyOf[position].shift]
-                    if type(own) == 'string' then
-                      F[108](F[4](position), own) -- lease, stateOf
-                    elseif own then F[106](position, own) end -- checkAny
+                    local costs = given[position + policyOf[position].shift]
+                    if costs then F[102](position, costs) end -- checkAny
                   end
                   local at = nextCommand
                   while list and list[at] do
                     local letter, first, last = list[at], at + 3, at + 3 * list[at + 1]
                     at = last + 3 + list[at + 2]
-                    local run = (letter == 't' or letter == 'T') and F[13] or letter == 's' and F[24] or letter == 'c' and F[80] or letter == 'e' and F[131] or letter == 'g' and F[107] or letter == 'l' and F[109] or letter == 'z' and F[134] or letter == 'b' and F[110] or letter == 'u' and F[112] or F[111] -- take, settle, takeOrCharge, extend, give, leaseListed, reset, blockKey, readUsage, peekKey
+                    local run = (letter == 't' or letter == 'T') and F[13] or letter == 's' and F[24] or letter == 'c' and F[80] or letter == 'e' and F[125] or letter == 'g' and F[103] or letter == 'z' and F[128] or letter == 'b' and F[104] or letter == 'u' and F[106] or F[105] -- take, settle, takeOrCharge, extend, give, reset, blockKey, readUsage, peekKey
                     local levels
                     for i = first, isWatched and last or 0, 3 do
                       levels = F[72](levels, list[i]) -- addLevels
@@ -1736,11 +977,11 @@ if nextKey or list and list[nextCommand] then
                 F[8] = function(state) -- writeState
                   local policy, s, old, ledger = state.policy, state.s, state.value, state.ledger
                   local head, ends, tail, unused = policy.header, now, not ledger and state.ended or '', F[7](policy, s) -- unusedFrom
-                  if state.extras ~= policy.extras then head, ends = F[117](state) end -- buildHead
+                  if state.extras ~= policy.extras then head, ends = F[111](state) end -- buildHead
                   if ledger and now < ledger.ends then
-                    local holds, refunds = ledger.holds, ledger.refunds or ''
-                    if refunds ~= '' and type(refunds) ~= 'string' then refunds = F[128](refunds, policy) end -- refundsText
-                    tail = pack('<ddd', ledger.ends, ledger.resetAt, #holds / 40) .. holds .. refunds
+                    local entries, refunds = ledger.entries, ledger.refunds or ''
+                    if refunds ~= '' and type(refunds) ~= 'string' then refunds = F[122](refunds, policy) end -- refundsText
+                    tail = pack('<ddd', ledger.ends, ledger.resetAt, #entries / 40) .. entries .. refunds
                     if ends < ledger.ends then ends = ledger.ends end
                   end
                   if unused < now then unused = now end
@@ -1767,7 +1008,7 @@ if nextKey or list and list[nextCommand] then
                   call('PEXPIREAT', key, lastExpiryText)
                 end
                 F[10] = function(state, cost, isWaiter) -- peek
-                  local longest, waits, policy = state.extras.isShared and 0 or F[118](state), nil, state.policy -- blockedFor
+                  local longest, waits, policy = state.extras.isShared and 0 or F[112](state), nil, state.policy -- blockedFor
                   local limits, s, kinds, ats = state.limits, state.s, policy.kinds, policy.ats
                   for i = 1, #limits do
                     local limit, kind, at = limits[i], kinds[i], ats[i]
@@ -1796,11 +1037,11 @@ if nextKey or list and list[nextCommand] then
                   filled = n2 + width
                   if not hasDetails then return end
                   local held = wait > 0 and state.ledger and F[37](state) or 0 -- heldOf
-                  reply[filled + 1], reply[filled + 2] = F[71](wait), blockedUs or F[118](state) -- waitNumber, blockedFor
+                  reply[filled + 1], reply[filled + 2] = F[71](wait), blockedUs or F[112](state) -- waitNumber, blockedFor
                   filled = filled + 2
                   for i, limit in ipairs(policy.limits) do
                     local mark = units and s[policy.marks[i]] or 0
-                    if refunds and limit.isBucket then mark = F[122](refunds[i], mark) end -- positionTaken
+                    if refunds and limit.isBucket then mark = F[116](refunds[i], mark) end -- positionTaken
                     reply[filled + 1] = F[71](waits and waits[i] or 0) -- waitNumber
                     reply[filled + 2] = units and units[i] or 0
                     reply[filled + 3] = mark
@@ -1811,9 +1052,9 @@ if nextKey or list and list[nextCommand] then
                 end
               elseif n <= 15 then
                 F[13] = function(first, last, permit, isFresh, receiptUs, number, ttlUs, asked, hash, isReserved, waiter) -- take
-                  if number and values[number] and F[86](number, first, last, permit, asked, hash) then return end -- repeatAnswer
+                  if number and values[number] and F[82](number, first, last, permit, asked, hash) then return end -- repeatAnswer
                   permit = permit ~= '' and permit
-                  if permit and not isFresh and F[87](first, last, permit) then return end -- answerHeld
+                  if permit and not isFresh and F[83](first, last, permit) then return end -- answerHeld
                   local longest, delays = F[14](first, last, waiter) -- peekAll
                   if waiter then F[77](waiter, longest == 0) end -- recordWaiter
                   local parts, denialUs = number and { nil }, 10000000
@@ -1872,7 +1113,7 @@ if nextKey or list and list[nextCommand] then
                     if units > 0 then take(limit, s, ats[i], units, permit) end
                     if taken then taken[i] = units end
                   end
-                  if state.extras ~= policy.extras and cost > 0 and (permit or policy.hasCounts) then F[120](state) end -- choose
+                  if state.extras ~= policy.extras and cost > 0 and (permit or policy.hasCounts) then F[114](state) end -- choose
                 end
               else
                 F[16] = function(key, rules, cost, first) -- partText
@@ -1903,40 +1144,44 @@ if nextKey or list and list[nextCommand] then
               F[20] = function(state, position) -- loadLedger
                 local value, from = state.value, position + 24
                 if from > #value + 1 or (#value - position) % 8 ~= 7 then return 0 end
-                local ends, resetAt, nodes = unpackNumbers('<ddd', value, position)
-                local to = from + 40 * nodes
+                local ends, resetAt, count = unpackNumbers('<ddd', value, position)
+                local to = from + 40 * count
                 if not (ends >= 0 and ends < 2 ^ 53 and resetAt >= 0 and resetAt < 2 ^ 53) then return 0 end
-                if not (nodes >= 0 and nodes % 1 == 0 and to <= #value + 1) then return 0 end
+                if not (count >= 0 and count % 1 == 0 and to <= #value + 1) then return 0 end
                 if ends <= now then
                   state.ended = string.sub(value, position)
                   return ends
                 end
-                local holds = from < to and string.sub(value, from, to - 1) or ''
-                state.ledger = { ends = ends, resetAt = resetAt, holds = holds, refunds = to <= #value and string.sub(value, to) }
+                local entries = from < to and string.sub(value, from, to - 1) or ''
+                state.ledger = { ends = ends, resetAt = resetAt, entries = entries, refunds = to <= #value and string.sub(value, to) }
                 return ends
               end
               F[21] = function(state) -- openLedger
-                local ledger = state.ledger or { ends = 0, resetAt = 0, holds = '', refunds = false }
-                if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[127](state, ledger.refunds) end -- readRefunds
+                local ledger = state.ledger or { ends = 0, resetAt = 0, entries = '', refunds = false }
+                if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[121](state, ledger.refunds) end -- readRefunds
                 state.ledger = ledger
                 return ledger
               end
               F[22] = function(state, since, ends, ttlUs, units) -- changeHold
                 local ledger = state.ledger or F[21](state) -- openLedger
-                local holds, isAdded = F[23](ledger.holds, 1, #ledger.holds, since, ends, ttlUs, units) -- withHold
-                ledger.holds = holds
+                local entries, isAdded = F[23](ledger.entries, 1, #ledger.entries, since, ends, ttlUs, units) -- withHold
+                ledger.entries = entries
                 if isAdded and ends > ledger.ends then ledger.ends = ends end
               end
               F[23] = function(value, first, last, since, ends, ttlUs, units) -- withHold
-                local kept, total, spanEnd = '', units, ends + -ends % ttlUs
+                local kept, others, total, holdEnd = '', 0, units, ends + -ends % ttlUs
                 for position = first, last, 40 do
-                  local at, _2, held, own, node = unpackNumbers('<ddddc8', value, position)
-                  if own == spanEnd and at == since and node == '        ' then
+                  local at, _2, held, entryEnd, name = unpackNumbers('<ddddc8', value, position)
+                  local isHold = name == '        '
+                  if isHold and entryEnd == holdEnd and at == since then
                     total = total + held
-                  elseif own > now then kept = kept .. string.sub(value, position, position + 40 - 1) end
+                  elseif not isHold or entryEnd > now then
+                    kept = kept .. string.sub(value, position, position + 40 - 1)
+                    if isHold then others = others + 1 end
+                  end
                 end
-                if total <= 0 or #kept >= 5120 then return kept, false end
-                return kept .. pack('<ddddc8', since, 0, total, spanEnd, '        '), true
+                if total <= 0 or others >= 128 then return kept, false end
+                return kept .. pack('<ddddc8', since, 0, total, holdEnd, '        '), true
               end
             elseif n <= 31 then
               F[24] = function(first, last, permit) -- settle
@@ -1985,16 +1230,16 @@ if nextKey or list and list[nextCommand] then
                 if not actual or actual == cost then return end
                 local state = F[4](list[i]) -- stateOf
                 if actual > cost then return F[68](state, actual - cost) end -- charge
-                local layout = rules == state.policy.rules and state.policy or F[102](rules) -- parseLayout
+                local layout = rules == state.policy.rules and state.policy or F[98](rules) -- parseLayout
                 if not layout then return end
                 local marks, lacking = F[30](layout, cost, number, flags, from) -- readReceipt
-                if layout ~= state.policy then marks, lacking = F[104](layout, state.policy, cost, marks, lacking) end -- carryReceipt
+                if layout ~= state.policy then marks, lacking = F[100](layout, state.policy, cost, marks, lacking) end -- carryReceipt
                 F[69](state, cost - actual, at, marks, lacking) -- giveBack
               end
               F[27] = function(position, permit) -- release
                 local state = F[36](position) -- peekState
                 if not state.policy.hasPermits and state.extras.isShared then return false end
-                if state.policy.hasPermits and F[130](state) then -- isCurrent
+                if state.policy.hasPermits and F[124](state) then -- isCurrent
                   if not F[70](state, 'release', permit) then return false end -- onPermit
                   for i = 1, #state.limits do
                     if state.limits[i].entries then state.limits[i].skip = false end
@@ -2002,7 +1247,7 @@ if nextKey or list and list[nextCommand] then
                   states[position] = state
                   return true
                 end
-                return F[129](state, 'find', permit) and F[129](F[4](position), 'release', permit) -- onAnyPermit, onAnyPermit, stateOf
+                return F[123](state, 'find', permit) and F[123](F[4](position), 'release', permit) -- onAnyPermit, onAnyPermit, stateOf
               end
               F[28] = function(number, position) -- readPart
                 local key, rules, cost, count, flags, after = unpackNumbers('<Hc0sdHd', values[number], position)
@@ -2132,12 +1377,12 @@ if nextKey or list and list[nextCommand] then
               end
             elseif n <= 37 then
               F[37] = function(state, each) -- heldOf
-                local holds, total = state.ledger and state.ledger.holds or '', 0
-                for position = 1, #holds, 40 do
-                  local at, _2, held, ends, node = unpackNumbers('<ddddc8', holds, position)
-                  if ends > now and held > 0 and held < 2 ^ 53 then
+                local entries, total = state.ledger and state.ledger.entries or '', 0
+                for position = 1, #entries, 40 do
+                  local at, _2, held, ends, name = unpackNumbers('<ddddc8', entries, position)
+                  if name == '        ' and ends > now and held > 0 and held < 2 ^ 53 then
                     total = total + held
-                    if each then each(at, held, node) end
+                    if each then each(at, held) end
                   end
                 end
                 return total
@@ -2233,7 +1478,7 @@ if nextKey or list and list[nextCommand] then
               end
             end
           end
-        elseif n <= 49 then
+        elseif n <= 48 then
           if n <= 45 then
             if n <= 43 then
               F[43] = function(limit, s, at, units, id) -- putPermit
@@ -2337,35 +1582,33 @@ if nextKey or list and list[nextCommand] then
                 end }
               end
             end
-          elseif n <= 47 then
-            if n <= 46 then
-              F[46] = function(limit, work) -- eachOldest
-                local key, from = limit.entries, limit.skip or 0
-                while true do
-                  local list2 = call('LRANGE', key, from, from + 32 - 1)
-                  for i = 1, #list2 do
-                    local instant, units = unpackNumbers('<dd', list2[i])
-                    if work(instant, units) then return end
-                  end
-                  if #list2 < 32 then return end
-                  from = from + 32
+          elseif n <= 46 then
+            F[46] = function(limit, work) -- eachOldest
+              local key, from = limit.entries, limit.skip or 0
+              while true do
+                local list2 = call('LRANGE', key, from, from + 32 - 1)
+                for i = 1, #list2 do
+                  local instant, units = unpackNumbers('<dd', list2[i])
+                  if work(instant, units) then return end
                 end
-              end
-            else
-              F[47] = function(key, instant) -- indexAt
-                local low, high = -call('LLEN', key), -1
-                while low < high do
-                  local middle = math.ceil((low + high) / 2)
-                  if unpackNumbers('<dd', call('LINDEX', key, middle)) <= instant then
-                    low = middle
-                  else
-                    high = middle - 1
-                  end
-                end
-                return high
+                if #list2 < 32 then return end
+                from = from + 32
               end
             end
-          elseif n <= 48 then
+          elseif n <= 47 then
+            F[47] = function(key, instant) -- indexAt
+              local low, high = -call('LLEN', key), -1
+              while low < high do
+                local middle = math.ceil((low + high) / 2)
+                if unpackNumbers('<dd', call('LINDEX', key, middle)) <= instant then
+                  low = middle
+                else
+                  high = middle - 1
+                end
+              end
+              return high
+            end
+          else
             F[48] = function(limit, s, at) -- clearLog
               s[at], s[at + 1], s[at + 2] = 0, 0, 0
               if limit.skip then
@@ -2374,7 +1617,9 @@ if nextKey or list and list[nextCommand] then
                 F[66](limit.entries) -- drop
               end
             end
-          else
+          end
+        elseif n <= 51 then
+          if n <= 49 then
             F[49] = function(limit, s, at, units, from, isJoined) -- pushEntry
               local instant, key = math.max(from, s[at + 1]), limit.entries
               local newest = s[at] > 0 and (isJoined or s[at + 1] == instant) and call('LINDEX', key, -1)
@@ -2389,9 +1634,7 @@ if nextKey or list and list[nextCommand] then
                 limit.renewed = true
               end
             end
-          end
-        elseif n <= 52 then
-          if n <= 50 then
+          elseif n <= 50 then
             F[50] = function() -- slidingLog
               return { width = 3, arity = 3, create = function(capacity, window, suffix)
                 return { kind = 'sl', capacity = capacity, window = window, suffix = suffix }
@@ -2475,7 +1718,7 @@ if nextKey or list and list[nextCommand] then
                 return s[at] > 0 and s[at + 1] + limit.window or 0
               end }
             end
-          elseif n <= 51 then
+          else
             F[51] = function(limit, s) -- entriesOf
               local entries = {}
               for i, entry in ipairs(redis.pcall('LRANGE', limit.entries, 0, -1)) do
@@ -2483,134 +1726,134 @@ if nextKey or list and list[nextCommand] then
               end
               return entries[1] and entries or { { s[2], s[1] } }
             end
-          else
+          end
+        elseif n <= 53 then
+          if n <= 52 then
             F[52] = function(limit, s, at, time2, units) -- fillLog
               if units > 0 and now - time2 < limit.window then F[49](limit, s, at, units, time2) end -- pushEntry
             end
-          end
-        elseif n <= 54 then
-          if n <= 53 then
+          else
             F[53] = function(limit, s, at) -- consumedOfWindow
               return s[at + 1] + math.min(math.ceil(s[at + 2] * (s[at] + limit.window - now) / limit.window), s[at + 2])
             end
-          else
-            F[54] = function() -- slidingWindow
-              return { width = 3, arity = 2, create = function(capacity, window)
-                return { kind = 'sw', capacity = capacity, window = window }
-              end, decode = function(rule, numbersIn)
-                return numbersIn(rule, '^sw,(%d+)$')
-              end, advance = function(limit, s, at)
-                local window = limit.window
-                local passed = now - s[at]
-                if passed >= window then
-                  if passed < 2 * window then
-                    s[at + 2] = s[at + 1]
-                  else
-                    s[at + 2] = 0
-                  end
-                  s[at + 1] = 0
-                  s[at] = now - now % window
-                elseif -passed > window or passed < 0 and s[at + 1] == 0 and s[at + 2] == 0 then s[at] = now - now % window end
-              end, wait = function(limit, s, at, cost)
-                local capacity = limit.capacity
-                if cost > capacity then return 2 ^ 1024 end
-                if cost == 0 then return 0 end
-                local window = limit.window
-                local finish, before, spare = s[at] + window, s[at + 2], capacity - cost - s[at + 1]
-                if spare < 0 then
-                  finish, before, spare = finish + window, s[at + 1], capacity - cost
-                elseif before <= spare or before * (finish - now) / window <= spare then return 0 end
-                local left = math.floor(spare / before * window)
-                while before * left / window > spare do
-                  left = left - 1
-                end
-                while before * (left + 1) / window <= spare do
-                  left = left + 1
-                end
-                return finish - left - now
-              end, take = F[64], charge = function(limit, s, at, units) -- takeCount
-                local maxUnits = 4000000000000000 - F[53](limit, s, at) -- consumedOfWindow
-                s[at + 1] = s[at + 1] + math.max(math.min(units, maxUnits), 0)
-              end, give = function(limit, s, at, units, takenAt)
-                local left = units
-                if takenAt >= s[at] then
-                  local given2 = math.min(left, s[at + 1])
-                  s[at + 1] = s[at + 1] - given2
-                  if takenAt == 2 ^ 1024 then
-                    left = left - given2
-                  else
-                    left = 0
-                  end
-                elseif takenAt < s[at] - limit.window then left = 0 end
-                s[at + 2] = math.max(s[at + 2] - left, 0)
-              end, consumed = F[53], unusedFrom = function(limit, s, at) -- consumedOfWindow
-                if s[at + 1] > 0 then return s[at] + 2 * limit.window end
-                return s[at + 2] > 0 and s[at] + limit.window or 0
-              end }
-            end
           end
-        elseif n <= 55 then
+        elseif n <= 54 then
+          F[54] = function() -- slidingWindow
+            return { width = 3, arity = 2, create = function(capacity, window)
+              return { kind = 'sw', capacity = capacity, window = window }
+            end, decode = function(rule, numbersIn)
+              return numbersIn(rule, '^sw,(%d+)$')
+            end, advance = function(limit, s, at)
+              local window = limit.window
+              local passed = now - s[at]
+              if passed >= window then
+                if passed < 2 * window then
+                  s[at + 2] = s[at + 1]
+                else
+                  s[at + 2] = 0
+                end
+                s[at + 1] = 0
+                s[at] = now - now % window
+              elseif -passed > window or passed < 0 and s[at + 1] == 0 and s[at + 2] == 0 then s[at] = now - now % window end
+            end, wait = function(limit, s, at, cost)
+              local capacity = limit.capacity
+              if cost > capacity then return 2 ^ 1024 end
+              if cost == 0 then return 0 end
+              local window = limit.window
+              local finish, before, spare = s[at] + window, s[at + 2], capacity - cost - s[at + 1]
+              if spare < 0 then
+                finish, before, spare = finish + window, s[at + 1], capacity - cost
+              elseif before <= spare or before * (finish - now) / window <= spare then return 0 end
+              local left = math.floor(spare / before * window)
+              while before * left / window > spare do
+                left = left - 1
+              end
+              while before * (left + 1) / window <= spare do
+                left = left + 1
+              end
+              return finish - left - now
+            end, take = F[64], charge = function(limit, s, at, units) -- takeCount
+              local maxUnits = 4000000000000000 - F[53](limit, s, at) -- consumedOfWindow
+              s[at + 1] = s[at + 1] + math.max(math.min(units, maxUnits), 0)
+            end, give = function(limit, s, at, units, takenAt)
+              local left = units
+              if takenAt >= s[at] then
+                local given2 = math.min(left, s[at + 1])
+                s[at + 1] = s[at + 1] - given2
+                if takenAt == 2 ^ 1024 then
+                  left = left - given2
+                else
+                  left = 0
+                end
+              elseif takenAt < s[at] - limit.window then left = 0 end
+              s[at + 2] = math.max(s[at + 2] - left, 0)
+            end, consumed = F[53], unusedFrom = function(limit, s, at) -- consumedOfWindow
+              if s[at + 1] > 0 then return s[at] + 2 * limit.window end
+              return s[at + 2] > 0 and s[at] + limit.window or 0
+            end }
+          end
+        else
           F[55] = function(s) -- newestWindow
             return s[1], s[2]
           end
-        else
-          F[56] = function(limit, s, at, entries) -- fillWindow
-            local start, current, previous = now - now % limit.window, 0, 0
-            for _2, entry in ipairs(entries) do
-              local time2, units = unpack(entry)
-              if time2 >= start then
-                current = current + units
-              elseif now - time2 < limit.window then previous = previous + units end
-            end
-            s[at], s[at + 1], s[at + 2] = start, current, previous
-          end
         end
-      elseif n <= 70 then
-        if n <= 63 then
-          if n <= 59 then
-            if n <= 57 then
+      elseif n <= 68 then
+        if n <= 61 then
+          if n <= 58 then
+            if n <= 56 then
+              F[56] = function(limit, s, at, entries) -- fillWindow
+                local start, current, previous = now - now % limit.window, 0, 0
+                for _2, entry in ipairs(entries) do
+                  local time2, units = unpack(entry)
+                  if time2 >= start then
+                    current = current + units
+                  elseif now - time2 < limit.window then previous = previous + units end
+                end
+                s[at], s[at + 1], s[at + 2] = start, current, previous
+              end
+            elseif n <= 57 then
               F[57] = function(limit) -- unitsMax
                 return math.max(limit.capacity, math.min(math.floor(2 ^ 52 / limit.units), math.floor(3153600000000000 / (limit.period / limit.units))))
               end
-            elseif n <= 58 then
+            else
               F[58] = function(limit, s, at, units, used) -- overdraw
                 F[33](limit, s, at, units) -- takeBucket
                 s[at + 1] = s[at + 1] + math.max(used - limit.capacity, 0) * limit.units
               end
-            else
-              F[59] = function(limit, s) -- levelOf
-                local tat, ceilingAndRest, units = s[1], s[2], limit.units
-                return math.min(((tat - now) * units + ceilingAndRest % units) / limit.period, math.floor(ceilingAndRest / units))
-              end
             end
-          elseif n <= 61 then
-            if n <= 60 then
-              F[60] = function(limit, s, at, level) -- setLevel
-                local units = math.min(math.ceil(level), limit.capacity)
-                F[33](limit, s, at, units) -- takeBucket
-                s[at] = s[at] - math.floor(math.max(units - level, 0) * limit.period / limit.units + 0.5)
-              end
-            else
-              F[61] = function(limit, s, at, cost) -- waitForSlot
-                local delay = s[at] - now + (s[at + 1] % limit.units > 0 and 1 or 0)
-                return math.max(delay - (cost * limit.whole < 100000 and 5000 or 0), 0)
-              end
+          elseif n <= 59 then
+            F[59] = function(limit, s) -- levelOf
+              local tat, ceilingAndRest, units = s[1], s[2], limit.units
+              return math.min(((tat - now) * units + ceilingAndRest % units) / limit.period, math.floor(ceilingAndRest / units))
             end
-          elseif n <= 62 then
+          elseif n <= 60 then
+            F[60] = function(limit, s, at, level) -- setLevel
+              local units = math.min(math.ceil(level), limit.capacity)
+              F[33](limit, s, at, units) -- takeBucket
+              s[at] = s[at] - math.floor(math.max(units - level, 0) * limit.period / limit.units + 0.5)
+            end
+          else
+            F[61] = function(limit, s, at, cost) -- waitForSlot
+              local delay = s[at] - now + (s[at + 1] % limit.units > 0 and 1 or 0)
+              return math.max(delay - (cost * limit.whole < 100000 and 5000 or 0), 0)
+            end
+          end
+        elseif n <= 64 then
+          if n <= 62 then
             F[62] = function(_2, s, at, units) -- chargeCount
               s[at + 1] = math.max(s[at + 1], math.min(s[at + 1] + units, 4000000000000000))
             end
-          else
+          elseif n <= 63 then
             F[63] = function(_2, s, at, units, takenAt) -- giveCount
               if takenAt >= s[at] then s[at + 1] = math.max(s[at + 1] - units, 0) end
             end
-          end
-        elseif n <= 66 then
-          if n <= 64 then
+          else
             F[64] = function(_2, s, at, units) -- takeCount
               s[at + 1] = s[at + 1] + units
             end
-          elseif n <= 65 then
+          end
+        elseif n <= 66 then
+          if n <= 65 then
             F[65] = function(_2, s, at) -- countOf
               return s[at + 1]
             end
@@ -2619,101 +1862,99 @@ if nextKey or list and list[nextCommand] then
               if call('EXISTS', key) == 1 then call('DEL', key) end
             end
           end
-        elseif n <= 68 then
-          if n <= 67 then
-            F[67] = function(limit, kind, s, at, units) -- ownUnits
-              if not (limit.soft and limit.isBucket) then return units end
-              return math.min(units, math.max(limit.capacity - kind.consumed(limit, s, at), 0))
-            end
-          else
-            F[68] = function(state, units, storesChoice) -- charge
-              if storesChoice and state.policy.hasCounts then F[120](state) end -- choose
-              local s, kinds, ats = state.s, state.policy.kinds, state.policy.ats
-              for i, limit in ipairs(state.limits) do
-                kinds[i].advance(limit, s, ats[i])
-                kinds[i].charge(limit, s, ats[i], F[67](limit, kinds[i], s, ats[i], units)) -- ownUnits
-              end
-            end
-          end
-        elseif n <= 69 then
-          F[69] = function(state, units, takenAt, marks, lacking, isUndone) -- giveBack
-            local ledger = state.ledger and F[21](state) -- openLedger
-            if ledger and takenAt <= ledger.resetAt then return false end
-            local limits, s, kinds, ats = state.limits, state.s, state.policy.kinds, state.policy.ats
-            for i = 1, #limits do
-              local limit, kind, at = limits[i], kinds[i], ats[i]
-              local own, mark = lacking and units - lacking[i] or units, marks and marks[i]
-              kind.advance(limit, s, at)
-              if own > 0 and ledger and limit.isBucket then
-                local refunds, full = ledger.refunds and ledger.refunds[i], s[at] > now and s[at] or now
-                local last = refunds and F[121](refunds, full) or full -- positionOf
-                local size = kind.give(limit, s, at, own, mark and (refunds and F[123](refunds, mark) or mark) or takenAt) -- instantOf
-                local isLast = mark == last and limit.whole > 0 and not (refunds and refunds.list[1])
-                if size > 0 and not isLast then
-                  ledger.refunds = ledger.refunds or F[127](state, '') -- readRefunds
-                  F[125](ledger.refunds[i], mark ~= 2 ^ 1024 and mark or last - size, size) -- addRefund
-                end
-              elseif own > 0 then kind.give(limit, s, at, own, mark or takenAt, isUndone) end
-            end
-            return true
+        elseif n <= 67 then
+          F[67] = function(limit, kind, s, at, units) -- ownUnits
+            if not (limit.soft and limit.isBucket) then return units end
+            return math.min(units, math.max(limit.capacity - kind.consumed(limit, s, at), 0))
           end
         else
-          F[70] = function(state, action, permit) -- onPermit
-            local units, ends, limits, kinds, ats = nil, 2 ^ 1024, state.limits, state.policy.kinds, state.policy.ats
-            for i = 1, #limits do
-              kinds[i].advance(limits[i], state.s, ats[i])
-              if kinds[i][action] then
-                local own, its = kinds[i][action](limits[i], state.s, ats[i], permit)
-                if own and its < ends then units, ends = own, its end
-              end
+          F[68] = function(state, units, storesChoice) -- charge
+            if storesChoice and state.policy.hasCounts then F[114](state) end -- choose
+            local s, kinds, ats = state.s, state.policy.kinds, state.policy.ats
+            for i, limit in ipairs(state.limits) do
+              kinds[i].advance(limit, s, ats[i])
+              kinds[i].charge(limit, s, ats[i], F[67](limit, kinds[i], s, ats[i], units)) -- ownUnits
             end
-            return units, ends
           end
         end
-      elseif n <= 77 then
-        if n <= 73 then
-          if n <= 71 then
+      elseif n <= 74 then
+        if n <= 71 then
+          if n <= 69 then
+            F[69] = function(state, units, takenAt, marks, lacking, isUndone) -- giveBack
+              local ledger = state.ledger and F[21](state) -- openLedger
+              if ledger and takenAt <= ledger.resetAt then return false end
+              local limits, s, kinds, ats = state.limits, state.s, state.policy.kinds, state.policy.ats
+              for i = 1, #limits do
+                local limit, kind, at = limits[i], kinds[i], ats[i]
+                local own, mark = lacking and units - lacking[i] or units, marks and marks[i]
+                kind.advance(limit, s, at)
+                if own > 0 and ledger and limit.isBucket then
+                  local refunds, full = ledger.refunds and ledger.refunds[i], s[at] > now and s[at] or now
+                  local last = refunds and F[115](refunds, full) or full -- positionOf
+                  local size = kind.give(limit, s, at, own, mark and (refunds and F[117](refunds, mark) or mark) or takenAt) -- instantOf
+                  local isLast = mark == last and limit.whole > 0 and not (refunds and refunds.list[1])
+                  if size > 0 and not isLast then
+                    ledger.refunds = ledger.refunds or F[121](state, '') -- readRefunds
+                    F[119](ledger.refunds[i], mark ~= 2 ^ 1024 and mark or last - size, size) -- addRefund
+                  end
+                elseif own > 0 then kind.give(limit, s, at, own, mark or takenAt, isUndone) end
+              end
+              return true
+            end
+          elseif n <= 70 then
+            F[70] = function(state, action, permit) -- onPermit
+              local units, ends, limits, kinds, ats = nil, 2 ^ 1024, state.limits, state.policy.kinds, state.policy.ats
+              for i = 1, #limits do
+                kinds[i].advance(limits[i], state.s, ats[i])
+                if kinds[i][action] then
+                  local own, its = kinds[i][action](limits[i], state.s, ats[i], permit)
+                  if own and its < ends then units, ends = own, its end
+                end
+              end
+              return units, ends
+            end
+          else
             F[71] = function(wait) -- waitNumber
               return wait == 2 ^ 1024 and -1 or wait
             end
-          elseif n <= 72 then
-            F[72] = function(levels, position) -- addLevels
-              if not policyOf[position].isWatched then return levels end
-              local state = F[36](position) -- peekState
-              F[10](state, 0) -- peek
-              levels = levels or {}
-              for i, limit in ipairs(state.limits) do
-                local at, kind = state.policy.ats[i], state.policy.kinds[i]
-                local since, used = kind.period and state.s[at] or 0, kind.consumed(limit, state.s, at)
-                F[37](state, function(instant, held, node) -- heldOf
-                  if node == '        ' and instant >= since then used = used - held end
-                end)
-                levels[#levels + 1] = math.max(used, 0)
-              end
-              return levels
+          end
+        elseif n <= 72 then
+          F[72] = function(levels, position) -- addLevels
+            if not policyOf[position].isWatched then return levels end
+            local state = F[36](position) -- peekState
+            F[10](state, 0) -- peek
+            levels = levels or {}
+            for i, limit in ipairs(state.limits) do
+              local at, kind = state.policy.ats[i], state.policy.kinds[i]
+              local since, used = kind.period and state.s[at] or 0, kind.consumed(limit, state.s, at)
+              F[37](state, function(instant, held) -- heldOf
+                if instant >= since then used = used - held end
+              end)
+              levels[#levels + 1] = math.max(used, 0)
             end
-          else
-            F[73] = function(levels) -- pushLevels
-              F[11]('!') -- push
-              for _2, level in ipairs(levels) do
-                F[11](level) -- push
-              end
+            return levels
+          end
+        elseif n <= 73 then
+          F[73] = function(levels) -- pushLevels
+            F[11]('!') -- push
+            for _2, level in ipairs(levels) do
+              F[11](level) -- push
             end
           end
-        elseif n <= 75 then
-          if n <= 74 then
-            F[74] = function(number) -- readOldest
-              local value = number and values[number]
-              if not value or #value < 24 then return nil end
-              local since, headStart, ends = unpackNumbers('<ddd', value)
-              if ends > now and ends <= now + 10000000 + 250000 then return string.sub(value, 25), since, headStart, ends end
-            end
-          else
-            F[75] = function(waiter, part) -- yieldFor
-              local id, since, headStart, ends = F[74](waiter[2 * part + 2]) -- readOldest
-              if not id or id == waiter[1] or since + headStart >= now - waiter[2] then return 0 end
-              return math.min(math.max(ends - 250000 - now, 5000), 100000)
-            end
+        else
+          F[74] = function(number) -- readOldest
+            local value = number and values[number]
+            if not value or #value < 24 then return nil end
+            local since, headStart, ends = unpackNumbers('<ddd', value)
+            if ends > now and ends <= now + 10000000 + 250000 then return string.sub(value, 25), since, headStart, ends end
+          end
+        end
+      elseif n <= 77 then
+        if n <= 75 then
+          F[75] = function(waiter, part) -- yieldFor
+            local id, since, headStart, ends = F[74](waiter[2 * part + 2]) -- readOldest
+            if not id or id == waiter[1] or since + headStart >= now - waiter[2] then return 0 end
+            return math.min(math.max(ends - 250000 - now, 5000), 100000)
           end
         elseif n <= 76 then
           F[76] = function(waiter, part) -- isBehind
@@ -2735,22 +1976,22 @@ if nextKey or list and list[nextCommand] then
             end
           end
         end
-      elseif n <= 80 then
+      elseif n <= 79 then
         if n <= 78 then
           F[78] = function(state) -- readUnusual
-            local policy, value, position = state.policy, state.value, F[114](state) -- readExtras
+            local policy, value, position = state.policy, state.value, F[108](state) -- readExtras
             if not position then return nil end
             local offset = position + #policy.rules + 1
             local after = offset + 8 * policy.width
             if #value < after - 1 or string.sub(value, position, offset - 1) ~= policy.rules .. '|' then
-              state.s, after = F[101](state, position) -- carryOver
+              state.s, after = F[97](state, position) -- carryOver
             else
               state.s = F[6](policy.width, value, offset) -- readNumbers
             end
             if state.s and after <= #value then F[20](state, after) end -- loadLedger
             return state.s
           end
-        elseif n <= 79 then
+        else
           F[79] = function(first, last, delays) -- joinUnits
             local waits, blocks, isCertain = {}, {}, {}
             local nameAt = function(i)
@@ -2760,107 +2001,55 @@ if nextKey or list and list[nextCommand] then
               local name = nameAt(i)
               delays[i] = delays[i] or { wait = 0 }
               waits[name] = math.max(waits[name] or 0, delays[i].wait)
-              blocks[name] = math.max(blocks[name] or 0, F[118](F[4](list[i]))) -- blockedFor, stateOf
+              blocks[name] = math.max(blocks[name] or 0, F[112](F[4](list[i]))) -- blockedFor, stateOf
             end
             for i = first, last, 3 do
               local state, name = F[4](list[i]), nameAt(i) -- stateOf
               local mayBlock = state.policy.blockUs > 0 and blocks[name] == 0 and waits[name] < 2 ^ 1024 and delays[i].waits
-              if mayBlock and F[90](state, list[i + 1], delays[i].waits) then isCertain[name] = true end -- recordDenial
+              if mayBlock and F[86](state, list[i + 1], delays[i].waits) then isCertain[name] = true end -- recordDenial
             end
             for i = first, last, 3 do
               local state, delay, isShadow = F[4](list[i]), delays[i], list[i + 2] -- stateOf
               local wait, blockedUs, blockUs = waits[nameAt(i)], blocks[nameAt(i)], state.policy.blockUs
               if wait > 0 and (isShadow or blockUs > 0) then
                 if blockUs > 0 and isCertain[nameAt(i)] then
-                  F[119](state, blockUs) -- block
+                  F[113](state, blockUs) -- block
                   blockedUs = blockUs
                 end
                 delay.wait, delay.blockedUs = math.max(isShadow and wait or delay.wait, blockedUs), blockedUs
               end
             end
           end
-        else
-          F[80] = function(first, last) -- takeOrCharge
-            local start = filled
-            local longest, delays = F[13](first, last) -- take
-            for i = first, delays and last or 0, 3 do
-              local isLeft = longest > 0 or delays[i] and delays[i].wait > 0
-              if isLeft and list[i + 1] > 0 then F[68](F[4](list[i]), list[i + 1], true) end -- charge, stateOf
-            end
-            if longest == 0 then return end
-            for n2 = start + 1, filled do
-              reply[n2] = nil
-            end
-            filled = start
-            F[35](0, first, last, true) -- answerStanding
-          end
         end
-      elseif n <= 82 then
-        if n <= 81 then
-          F[81] = function(text) -- readLeaseRequest
-            requests = requests or {}
-            local request = requests[text]
-            if not request then
-              local node, want, minUnits, maxUnits, spare, keepUs, held, waiting, smallest = string.match(text, '^l(........)(%d+),(%d+),(-?%d+),([^,]+),(%d+),(%d+),(%d+),(%d+)$')
-              if not node then return nil end
-              request = { node = node, want = tonumber(want), minUnits = tonumber(minUnits), maxUnits = tonumber(maxUnits), spare = tonumber(spare), keepUs = tonumber(keepUs), held = tonumber(held), waiting = tonumber(waiting), smallest = tonumber(smallest) }
-              requests[text] = request
-            end
-            return request
+      elseif n <= 80 then
+        F[80] = function(first, last) -- takeOrCharge
+          local start = filled
+          local longest, delays = F[13](first, last) -- take
+          for i = first, delays and last or 0, 3 do
+            local isLeft = longest > 0 or delays[i] and delays[i].wait > 0
+            if isLeft and list[i + 1] > 0 then F[68](F[4](list[i]), list[i + 1], true) end -- charge, stateOf
           end
-        else
-          F[82] = function(value, first, last, request) -- otherHolds
-            local total, others, count, kept, from = request.want, 0, 0, '', first
-            for at = first, last, 40 do
-              local instant, units, own, ends, name = unpackNumbers('<ddddc8', value, at)
-              local isKept = name ~= request.node and ends > now and units >= 0 and units < 2 ^ 53 and own >= 0 and own < 2 ^ 53
-              if isKept and count < 127 then
-                others, count = others + own, count + 1
-                if instant <= now and now - instant < 1000000 then total = total + units end
-              else
-                if from < at then kept = kept .. string.sub(value, from, at - 1) end
-                from = at + 40
-              end
-            end
-            if from < last then kept = kept .. string.sub(value, from, last) end
-            return total, others, kept
+          if longest == 0 then return end
+          for n2 = start + 1, filled do
+            reply[n2] = nil
           end
-        end
-      elseif n <= 83 then
-        F[83] = function(room, request, demand, heldByOthers) -- computeGrant
-          local want, minUnits, maxUnits = request.want, request.minUnits, request.maxUnits
-          if want == 0 or room <= 0 or room < request.smallest then return 0 end
-          local unclaimed = room > demand + heldByOthers and room - demand - heldByOthers or 0
-          local granted = room > demand and want + math.floor(request.spare * unclaimed) or math.floor(room * want / demand)
-          if maxUnits >= 0 and granted > maxUnits and granted > want then granted = maxUnits > want and maxUnits or want end
-          local awaited = request.waiting - request.held
-          if awaited > want then awaited = want end
-          if granted < awaited then granted = awaited < room and awaited or room end
-          if granted < minUnits and room >= minUnits then granted = minUnits end
-          return granted < request.smallest and request.smallest or granted
+          filled = start
+          F[35](0, first, last, true) -- answerStanding
         end
       else
-        F[84] = function(request, granted) -- packHold
-          local units = request.held + granted
-          if units == 0 and request.want == 0 then return '', 0 end
-          local last = now + (units > 0 and request.keepUs > 1000000 and request.keepUs or 1000000)
-          if units >= request.waiting then units = units - request.waiting end
-          return pack('<ddddc8', now, request.want, units, last, request.node), last
+        F[81] = function(status, instant, units, ends) -- pushLongStatus
+          F[11](status) -- push
+          F[11](instant) -- push
+          F[11](units or 0) -- push
+          F[11](units and ends - now or 0) -- push
         end
       end
-    elseif n <= 111 then
-      if n <= 97 then
-        if n <= 90 then
-          if n <= 87 then
-            if n <= 85 then
-              F[85] = function(status, instant, units, ends) -- pushLongStatus
-                F[11](status) -- push
-                F[11](instant) -- push
-                F[11](units or 0) -- push
-                F[11](units and ends - now or 0) -- push
-              end
-            elseif n <= 86 then
-              F[86] = function(number, first, last, permit, asked, hash) -- repeatAnswer
+    elseif n <= 107 then
+      if n <= 94 then
+        if n <= 87 then
+          if n <= 84 then
+            if n <= 82 then
+              F[82] = function(number, first, last, permit, asked, hash) -- repeatAnswer
                 local status, recordEnds, _2, at, from, to, ownAsked, ownHash = F[31](number) -- readRecord
                 if not status then return false end
                 if ownAsked ~= asked then
@@ -2881,11 +2070,11 @@ if nextKey or list and list[nextCommand] then
                 end
                 local isAllowed = not isOver and status ~= 'D'
                 if isOver or ownHash ~= hash then
-                  F[85](isAllowed and 4 or 3, isAllowed and at or recordEnds, isAllowed and units, ends) -- pushLongStatus
+                  F[81](isAllowed and 4 or 3, isAllowed and at or recordEnds, isAllowed and units, ends) -- pushLongStatus
                   F[35](nil, first, last, string.sub(asked, 1, 1) ~= '-') -- answerStanding
                   return true
                 end
-                F[85](isAllowed and 7 or 6, at, units, ends) -- pushLongStatus
+                F[81](isAllowed and 7 or 6, at, units, ends) -- pushLongStatus
                 while from < to do
                   local after, _3, _4, _5, _6, numbers = F[28](number, from) -- readPart
                   for offset = numbers, after - 8, 8 do
@@ -2895,8 +2084,8 @@ if nextKey or list and list[nextCommand] then
                 end
                 return true
               end
-            else
-              F[87] = function(first, last, permit) -- answerHeld
+            elseif n <= 83 then
+              F[83] = function(first, last, permit) -- answerHeld
                 local units, ends = nil, 2 ^ 1024
                 for i = first, last, 3 do
                   local own, its = nil, nil
@@ -2904,54 +2093,56 @@ if nextKey or list and list[nextCommand] then
                   if own and its < ends then units, ends = own, its end
                 end
                 if not units then return false end
-                F[85](5, now, units, ends) -- pushLongStatus
+                F[81](5, now, units, ends) -- pushLongStatus
                 F[35](nil, first, last) -- answerStanding
                 return true
               end
-            end
-          elseif n <= 88 then
-            F[88] = function(state, name, window, minTotal, amount) -- addToTally
-              local ledger, start, id, kept, total = F[21](state), now - now % window, string.sub(name .. '        ', 1, 8), '', minTotal -- openLedger
-              for position = 1, #ledger.holds, 40 do
-                local at, want, _2, ends, node = unpackNumbers('<ddddc8', ledger.holds, position)
-                if node == id and at == start and ends == start + window then total = math.max(total, want) end
-                if node ~= id and ends > now then kept = kept .. string.sub(ledger.holds, position, position + 40 - 1) end
+            else
+              F[84] = function(state, name, window, minTotal, amount) -- addToTally
+                local ledger, paddedName = F[21](state), string.sub(name .. '        ', 1, #'        ') -- openLedger
+                local start, kept, total = now - now % window, '', minTotal
+                for position = 1, #ledger.entries, 40 do
+                  local at, earlier, _2, ends, entryName = unpackNumbers('<ddddc8', ledger.entries, position)
+                  if entryName == paddedName then
+                    if at == start and ends == start + window then total = math.max(total, earlier) end
+                  elseif entryName == '        ' or ends > now then kept = kept .. string.sub(ledger.entries, position, position + 40 - 1) end
+                end
+                ledger.entries = kept .. pack('<ddddc8', start, total + amount, 0, start + window, paddedName)
+                ledger.ends = math.max(ledger.ends, start + window)
+                return total + amount
               end
-              if #kept < 5120 then kept = kept .. pack('<ddddc8', start, total + amount, 0, start + window, id) end
-              ledger.holds, ledger.ends = kept, math.max(ledger.ends, start + window)
-              return total + amount
             end
-          elseif n <= 89 then
-            F[89] = function(state, i, cost) -- recordAtLimit
+          elseif n <= 85 then
+            F[85] = function(state, i, cost) -- recordAtLimit
               local limit, kind, s, at = state.limits[i], state.policy.kinds[i], state.s, state.policy.ats[i]
               if limit.kind == 'cc' or limit.kind == 'tb' and not limit.isBucket then return true end
               local held = 0
               F[37](state, function(instant, units) -- heldOf
                 if not kind.period or instant >= s[at] then held = held + units end
               end)
-              if held > 0 and kind.consumed(limit, s, at) - held + cost <= limit.capacity then return F[88](state, 'held' .. i - 1, 1000000, 0, 1) > limit.capacity end -- addToTally
+              if held > 0 and kind.consumed(limit, s, at) - held + cost <= limit.capacity then return F[84](state, 'held' .. i - 1, 1000000, 0, 1) > limit.capacity end -- addToTally
               if limit.kind ~= 'sw' then return true end
               local spent = math.max(s[at + 1] - held, 0)
               if spent + cost > limit.capacity then return true end
-              return F[88](state, 'sent' .. i - 1, limit.window, spent, cost) > limit.capacity -- addToTally
+              return F[84](state, 'sent' .. i - 1, limit.window, spent, cost) > limit.capacity -- addToTally
             end
-          else
-            F[90] = function(state, cost, waits) -- recordDenial
+          elseif n <= 86 then
+            F[86] = function(state, cost, waits) -- recordDenial
               local isCertain = false
               for i, limit in ipairs(state.limits) do
-                if waits[i] and not limit.soft and F[89](state, i, cost) then isCertain = true end -- recordAtLimit
+                if waits[i] and not limit.soft and F[85](state, i, cost) then isCertain = true end -- recordAtLimit
               end
               return isCertain
             end
-          end
-        elseif n <= 93 then
-          if n <= 91 then
-            F[91] = function(count) -- endOf
+          else
+            F[87] = function(count) -- endOf
               local limit = count.limit
               return limit.kind and math.max(F[3](limit.kind).unusedFrom(limit, count.s, 1), now) or now -- kindOf
             end
-          elseif n <= 92 then
-            F[92] = function(count) -- usedOf
+          end
+        elseif n <= 90 then
+          if n <= 88 then
+            F[88] = function(count) -- usedOf
               local limit, s = count.limit, { unpack(count.s) }
               if limit.kind == 'sl' then return now - s[2] < limit.window and s[1] or 0 end
               if limit.kind == 'cc' or not limit.kind then return 0 end
@@ -2959,48 +2150,48 @@ if nextKey or list and list[nextCommand] then
               F[3](limit.kind).advance(limit, s, 1) -- kindOf
               return F[3](limit.kind).consumed(limit, s, 1) -- kindOf
             end
-          else
-            F[93] = function(merged) -- mergedUnits
+          elseif n <= 89 then
+            F[89] = function(merged) -- mergedUnits
               local units, from, ends = unpack(merged)
               if now >= ends then return 0 end
               return now <= from and units or math.ceil(units * ((ends - now) / (ends - from)))
             end
-          end
-        elseif n <= 95 then
-          if n <= 94 then
-            F[94] = function(limit) -- familyOf
+          else
+            F[90] = function(limit) -- familyOf
               if limit.kind == 'tb' then return 'bucket' end
               if limit.kind == 'sw' or limit.kind == 'sl' then return limit.window end
               return limit.kind == 'cw' and F[3]('cw').impliedId(limit.rule) or limit.rule -- kindOf
             end
-          else
-            F[95] = function(a, b) -- hasSamePace
-              return F[94](a) == F[94](b) and a.period == b.period and a.units == b.units -- familyOf, familyOf
-            end
           end
-        elseif n <= 96 then
-          F[96] = function(present, limits) -- keptCounts
-            local isSingle, from, stays = #present == 1 and #limits == 1, {}, {}
-            for i, limit in ipairs(limits) do
-              stays[limit.id] = true
-              for _2, count in ipairs(present) do
-                from[i] = from[i] or count.limit.id == limit.id and count or nil
-              end
+        elseif n <= 92 then
+          if n <= 91 then
+            F[91] = function(a, b) -- hasSamePace
+              return F[90](a) == F[90](b) and a.period == b.period and a.units == b.units -- familyOf, familyOf
             end
-            for i, limit in ipairs(limits) do
-              for _2, count in ipairs(present) do
-                local old = count.limit
-                if not (from[i] or limit.isOwnRule or old.isOwnRule or stays[old.id]) then
-                  local _3, unnamed = string.gsub(old.id .. limit.id, '/', '')
-                  if isSingle and unnamed > 0 or unnamed == 1 and F[95](old, limit) then from[i] = count end -- hasSamePace
+          else
+            F[92] = function(present, limits) -- keptCounts
+              local isSingle, from, stays = #present == 1 and #limits == 1, {}, {}
+              for i, limit in ipairs(limits) do
+                stays[limit.id] = true
+                for _2, count in ipairs(present) do
+                  from[i] = from[i] or count.limit.id == limit.id and count or nil
                 end
               end
-              if from[i] and F[94](from[i].limit) ~= F[94](limit) then from[i] = nil end -- familyOf, familyOf
+              for i, limit in ipairs(limits) do
+                for _2, count in ipairs(present) do
+                  local old = count.limit
+                  if not (from[i] or limit.isOwnRule or old.isOwnRule or stays[old.id]) then
+                    local _3, unnamed = string.gsub(old.id .. limit.id, '/', '')
+                    if isSingle and unnamed > 0 or unnamed == 1 and F[91](old, limit) then from[i] = count end -- hasSamePace
+                  end
+                end
+                if from[i] and F[90](from[i].limit) ~= F[90](limit) then from[i] = nil end -- familyOf, familyOf
+              end
+              return from
             end
-            return from
           end
-        else
-          F[97] = function(limit, from) -- copyEntries
+        elseif n <= 93 then
+          F[93] = function(limit, from) -- copyEntries
             if from == limit.entries then return end
             if limit.skip then
               limit.entries, limit.skip = from or limit.entries, from and 0 or 2 ^ 31
@@ -3019,50 +2210,50 @@ if nextKey or list and list[nextCommand] then
               end
             end
           end
-        end
-      elseif n <= 104 then
-        if n <= 100 then
-          if n <= 98 then
-            F[98] = function(count, limit, s, at) -- continueCount
-              local old = count.limit
-              if old.rule == limit.rule or limit.kind == 'cw' then
-                for n2 = 1, #count.s do
-                  s[at + n2 - 1] = count.s[n2]
-                end
-              end
-              if old.rule == limit.rule then return end
-              if limit.kind == 'tb' then
-                F[60](limit, s, at, F[59](old, count.s)) -- setLevel, levelOf
-              elseif limit.kind == 'sw' then
-                F[56](limit, s, at, F[51](old, count.s)) -- fillWindow, entriesOf
-              elseif limit.kind == 'sl' then
-                F[52](limit, s, at, F[55](count.s)) -- fillLog, newestWindow
-              elseif limit.kind == 'cw' then
-                F[3]('cw').advance(limit, s, at) -- kindOf
-                F[3]('cw').move(limit, s, at) -- kindOf
+        else
+          F[94] = function(count, limit, s, at) -- continueCount
+            local old = count.limit
+            if old.rule == limit.rule or limit.kind == 'cw' then
+              for n2 = 1, #count.s do
+                s[at + n2 - 1] = count.s[n2]
               end
             end
-          elseif n <= 99 then
-            F[99] = function(counts, previous, limit) -- claimCount
+            if old.rule == limit.rule then return end
+            if limit.kind == 'tb' then
+              F[60](limit, s, at, F[59](old, count.s)) -- setLevel, levelOf
+            elseif limit.kind == 'sw' then
+              F[56](limit, s, at, F[51](old, count.s)) -- fillWindow, entriesOf
+            elseif limit.kind == 'sl' then
+              F[52](limit, s, at, F[55](count.s)) -- fillLog, newestWindow
+            elseif limit.kind == 'cw' then
+              F[3]('cw').advance(limit, s, at) -- kindOf
+              F[3]('cw').move(limit, s, at) -- kindOf
+            end
+          end
+        end
+      elseif n <= 100 then
+        if n <= 97 then
+          if n <= 95 then
+            F[95] = function(counts, previous, limit) -- claimCount
               if previous and previous.id == limit.countId then
                 previous.isClaimed = true
                 return previous
               end
               local fullest
               for _2, count in ipairs(counts) do
-                local isOwn = count == previous or count.limit.id == limit.id and F[94](count.limit) == F[94](limit) -- familyOf, familyOf
-                if isOwn and F[91](count) > now then -- endOf
+                local isOwn = count == previous or count.limit.id == limit.id and F[90](count.limit) == F[90](limit) -- familyOf, familyOf
+                if isOwn and F[87](count) > now then -- endOf
                   count.isClaimed = count.limit.id == limit.id
-                  if not fullest or F[92](count) > F[92](fullest) then fullest = count end -- usedOf, usedOf
+                  if not fullest or F[88](count) > F[88](fullest) then fullest = count end -- usedOf, usedOf
                 end
               end
-              if fullest and limit.kind == 'tb' and fullest.limit.rule ~= limit.rule and F[92](fullest) > limit.capacity then fullest.isClaimed = false end -- usedOf
+              if fullest and limit.kind == 'tb' and fullest.limit.rule ~= limit.rule and F[88](fullest) > limit.capacity then fullest.isClaimed = false end -- usedOf
               return fullest
             end
-          else
-            F[100] = function(extras, absent, merged) -- setAbsent
+          elseif n <= 96 then
+            F[96] = function(extras, absent, merged) -- setAbsent
               local rankOf = function(count)
-                return count.limit.kind == 'cc' and 2 ^ 53 or F[91](count) -- endOf
+                return count.limit.kind == 'cc' and 2 ^ 53 or F[87](count) -- endOf
               end
               while #absent > 16 do
                 local first = 1
@@ -3070,91 +2261,89 @@ if nextKey or list and list[nextCommand] then
                   if rankOf(absent[i]) < rankOf(absent[first]) then first = i end
                 end
                 local count = table.remove(absent, first)
-                local from = count.limit.kind == 'tb' and now or F[91](count) -- endOf
-                merged = { math.max(F[93](merged), F[92](count)), math.max(merged[2], from), math.max(merged[3], F[91](count)) } -- mergedUnits, usedOf, endOf
+                local from = count.limit.kind == 'tb' and now or F[87](count) -- endOf
+                merged = { math.max(F[89](merged), F[88](count)), math.max(merged[2], from), math.max(merged[3], F[87](count)) } -- mergedUnits, usedOf, endOf
               end
               extras.absent, extras.merged, extras.absentUntil = absent, merged, merged[3]
               for _2, count in ipairs(absent) do
-                extras.absentUntil = math.max(extras.absentUntil, F[91](count)) -- endOf
+                extras.absentUntil = math.max(extras.absentUntil, F[87](count)) -- endOf
               end
             end
-          end
-        elseif n <= 102 then
-          if n <= 101 then
-            F[101] = function(state, position) -- carryOver
-              local counts, after = F[115](state.value, position, state.key) -- readCounts
+          else
+            F[97] = function(state, position) -- carryOver
+              local counts, after = F[109](state.value, position, state.key) -- readCounts
               if not counts or #counts == 0 then return nil end
-              F[139](state.policy) -- nameLimits
-              local s, kept = {}, F[96](counts, state.limits) -- keptCounts
-              local absent, merged = F[116](state) -- loadAbsent
+              F[133](state.policy) -- nameLimits
+              local s, kept = {}, F[92](counts, state.limits) -- keptCounts
+              local absent, merged = F[110](state) -- loadAbsent
               for _2, count in ipairs(absent) do
                 counts[#counts + 1] = count
               end
               for i, limit in ipairs(state.limits) do
-                local kind, at, count = state.policy.kinds[i], #s + 1, F[99](counts, kept[i], limit) -- claimCount
+                local kind, at, count = state.policy.kinds[i], #s + 1, F[95](counts, kept[i], limit) -- claimCount
                 for n2 = 1, kind.width do
                   s[at + n2 - 1] = 0
                 end
-                if limit.entries then F[97](limit, count and count.limit.entries) end -- copyEntries
+                if limit.entries then F[93](limit, count and count.limit.entries) end -- copyEntries
                 if count then
-                  F[98](count, limit, s, at) -- continueCount
-                elseif F[93](merged) > 0 and limit.kind ~= 'cc' then -- mergedUnits
+                  F[94](count, limit, s, at) -- continueCount
+                elseif F[89](merged) > 0 and limit.kind ~= 'cc' then -- mergedUnits
                   kind.advance(limit, s, at)
-                  kind.take(limit, s, at, math.min(F[93](merged), limit.capacity)) -- mergedUnits
+                  kind.take(limit, s, at, math.min(F[89](merged), limit.capacity)) -- mergedUnits
                 end
               end
               absent = {}
               for _2, count in ipairs(counts) do
-                if not count.isClaimed and F[91](count) > now then absent[#absent + 1] = count end -- endOf
+                if not count.isClaimed and F[87](count) > now then absent[#absent + 1] = count end -- endOf
               end
-              F[100](state.extras, absent, merged) -- setAbsent
+              F[96](state.extras, absent, merged) -- setAbsent
               return s, after
             end
-          else
-            F[102] = function(rules) -- parseLayout
-              local counts = F[115](rules .. '|' .. string.rep('\000', 512), 1, '') -- readCounts
-              local layout = { counts = counts, limits = {}, marks = {}, width = 0 }
-              for i, count in ipairs(counts or {}) do
-                local limit = count.limit
-                layout.limits[i] = limit
-                layout.marks[i] = layout.width + 1 + (limit.kind and F[3](limit.kind).mark or 0) -- kindOf
-                layout.width = layout.width + limit.width
-              end
-              return counts and layout
-            end
           end
-        elseif n <= 103 then
-          F[103] = function(old, mark, limit) -- carryMark
-            if not F[95](old, limit) then return 2 ^ 1024 end -- hasSamePace
+        elseif n <= 98 then
+          F[98] = function(rules) -- parseLayout
+            local counts = F[109](rules .. '|' .. string.rep('\000', 512), 1, '') -- readCounts
+            local layout = { counts = counts, limits = {}, marks = {}, width = 0 }
+            for i, count in ipairs(counts or {}) do
+              local limit = count.limit
+              layout.limits[i] = limit
+              layout.marks[i] = layout.width + 1 + (limit.kind and F[3](limit.kind).mark or 0) -- kindOf
+              layout.width = layout.width + limit.width
+            end
+            return counts and layout
+          end
+        elseif n <= 99 then
+          F[99] = function(old, mark, limit) -- carryMark
+            if not F[91](old, limit) then return 2 ^ 1024 end -- hasSamePace
             return limit.kind == 'cw' and old.rule ~= limit.rule and -mark or mark
           end
         else
-          F[104] = function(layout, policy, cost, marks, lacking) -- carryReceipt
-            F[139](policy) -- nameLimits
+          F[100] = function(layout, policy, cost, marks, lacking) -- carryReceipt
+            F[133](policy) -- nameLimits
             local limits = policy.limits
-            local kept, newMarks, newLacking = F[96](layout.counts, limits), {}, {} -- keptCounts
+            local kept, newMarks, newLacking = F[92](layout.counts, limits), {}, {} -- keptCounts
             for i, limit in ipairs(limits) do
               local from = kept[i]
-              newMarks[i] = from and F[103](from.limit, marks[from.index], limit) or 0 -- carryMark
+              newMarks[i] = from and F[99](from.limit, marks[from.index], limit) or 0 -- carryMark
               newLacking[i] = not from and cost or lacking and lacking[from.index] or 0
             end
             return newMarks, newLacking
           end
         end
-      elseif n <= 107 then
-        if n <= 105 then
-          F[105] = function(state, held, withChoice) -- pushReplyPrefix
+      elseif n <= 103 then
+        if n <= 101 then
+          F[101] = function(state, held, withChoice) -- pushReplyPrefix
             local chosen = withChoice and state.policy.choice == '' and state.extras.choice or ''
-            if chosen == '' and held == 0 and F[118](state) == 0 then return end -- blockedFor
-            F[11](string.format('!%.0f %.0f ', F[118](state), held) .. chosen) -- push, blockedFor
+            if chosen == '' and held == 0 and F[112](state) == 0 then return end -- blockedFor
+            F[11](string.format('!%.0f %.0f ', F[112](state), held) .. chosen) -- push, blockedFor
           end
-        elseif n <= 106 then
-          F[106] = function(position, costs) -- checkAny
+        elseif n <= 102 then
+          F[102] = function(position, costs) -- checkAny
             for _2, cost in ipairs(type(costs) == 'table' and costs or { costs == true and 1 or costs }) do
               local state = (cost > 0 and F[4] or F[36])(position) -- stateOf, peekState
               local s, ats, levels = state.s, state.policy.ats, state.policy.isWatched and F[72](nil, position) -- addLevels
               local isTaken = F[10](state, cost) == 0 and cost >= 0 -- peek
-              F[105](state, not isTaken and state.ledger and F[37](state) or 0) -- pushReplyPrefix, heldOf
+              F[101](state, not isTaken and state.ledger and F[37](state) or 0) -- pushReplyPrefix, heldOf
               if isTaken then F[15](state, cost) end -- takeFrom
               for i, limit in ipairs(state.limits) do
                 F[11](2 * (s[ats[i]] - now) + (isTaken and i == 1 and 1 or 0)) -- push
@@ -3166,10 +2355,10 @@ if nextKey or list and list[nextCommand] then
             end
           end
         else
-          F[107] = function(i, _2, takenAt, marks, lacking, undone, deniedUs, hold, number, ttlUs, asked, hash) -- give
+          F[103] = function(i, _2, takenAt, marks, lacking, undone, deniedUs, hold, number, ttlUs, asked, hash) -- give
             local status, ends = F[31](undone) -- readRecord
             if status then F[29](undone, 'U', math.min(ends, now + deniedUs)) end -- changeRecord
-            if number and F[86](number, i, i, '', asked, hash) then return end -- repeatAnswer
+            if number and F[82](number, i, i, '', asked, hash) then return end -- repeatAnswer
             local state, from = F[4](list[i]), filled + 2 -- stateOf
             local done = F[69](state, list[i + 1], takenAt < 0 and 2 ^ 1024 or takenAt, marks, lacking, undone) -- giveBack
             if done and hold then F[22](state, hold[1], takenAt + hold[2], hold[2], -list[i + 1]) end -- changeHold
@@ -3178,102 +2367,64 @@ if nextKey or list and list[nextCommand] then
             if number then F[17](number, done and 'A' or 'D', ttlUs, asked, hash, parts) end -- writeRecord
           end
         end
-      elseif n <= 109 then
-        if n <= 108 then
-          F[108] = function(state, text, returned) -- lease
-            local request, limits = F[81](text), state.limits -- readLeaseRequest
-            for _2, back in ipairs(returned or {}) do
-              if now - back[2] <= request.keepUs or not state.policy.hasBucket then F[69](state, unpack(back)) end -- giveBack
-            end
-            local room, kinds, ats = F[118](state) > 0 and 0 or 2 ^ 1024, state.policy.kinds, state.policy.ats -- blockedFor
-            for i = 1, #limits do
-              kinds[i].advance(limits[i], state.s, ats[i])
-              room = math.min(room, limits[i].capacity - kinds[i].consumed(limits[i], state.s, ats[i]))
-            end
-            local ledger = F[21](state) -- openLedger
-            local demand, held, holds = F[82](ledger.holds, 1, #ledger.holds, request) -- otherHolds
-            local granted = F[83](room, request, demand, held) -- computeGrant
-            local hold, ends = F[84](request, granted) -- packHold
-            ledger.holds, ledger.ends = holds .. hold, math.max(ledger.ends, ends)
-            local refunds = granted > 0 and ledger.refunds
-            if granted > 0 then F[15](state, granted) end -- takeFrom
-            F[105](state, 0) -- pushReplyPrefix
-            F[11](2 * granted + (refunds and 1 or 0)) -- push
-            F[11](held) -- push
-            for i = 1, #limits do
-              F[11](state.s[ats[i]] - now) -- push
-              for at = ats[i] + 1, ats[i] + kinds[i].width - 1 do
-                F[11](state.s[at]) -- push
-              end
-            end
-            for i = 1, refunds and #limits or 0 do
-              local first = state.s[ats[i]]
-              F[11](limits[i].isBucket and F[122](refunds[i], first) - first or 0) -- push, positionTaken
-            end
+      elseif n <= 105 then
+        if n <= 104 then
+          F[104] = function(i, _2, us) -- blockKey
+            F[113](F[4](list[i]), us) -- block, stateOf
+            F[35](1, i, i) -- answerStanding
           end
         else
-          F[109] = function(i, _2, ...) -- leaseListed
-            F[108](F[4](list[i]), ...) -- lease, stateOf
+          F[105] = function(i) -- peekKey
+            F[35](0, i, i, true) -- answerStanding
           end
         end
-      elseif n <= 110 then
-        F[110] = function(i, _2, us) -- blockKey
-          F[119](F[4](list[i]), us) -- block, stateOf
+      elseif n <= 106 then
+        F[106] = function(i) -- readUsage
+          F[101](F[36](list[i]), 0, true) -- pushReplyPrefix, peekState
           F[35](1, i, i) -- answerStanding
+          F[11](0) -- push
+          local count = filled
+          F[37](F[36](list[i]), function(at, held) -- heldOf, peekState
+            F[11](at) -- push
+            F[11](held) -- push
+          end)
+          reply[count] = (filled - count) / 2
+          local _2, waits = F[10](F[36](list[i]), 1) -- peek, peekState
+          for n2 = 1, #policyOf[list[i]].limits do
+            F[11](waits and waits[n2] ~= 2 ^ 1024 and waits[n2] or 0) -- push
+          end
         end
       else
-        F[111] = function(i) -- peekKey
-          F[35](0, i, i, true) -- answerStanding
+        F[107] = function(state) -- ownExtras
+          if state.extras.isShared then state.extras = { choice = state.extras.choice, blockedUntil = 0, blockUs = 0, absentUntil = 0, text = '' } end
+          return state.extras
         end
       end
-    elseif n <= 125 then
-      if n <= 118 then
-        if n <= 114 then
-          if n <= 112 then
-            F[112] = function(i) -- readUsage
-              F[105](F[36](list[i]), 0, true) -- pushReplyPrefix, peekState
-              F[35](1, i, i) -- answerStanding
-              F[11](0) -- push
-              local count = filled
-              F[37](F[36](list[i]), function(at, held) -- heldOf, peekState
-                F[11](at) -- push
-                F[11](held) -- push
-              end)
-              reply[count] = (filled - count) / 2
-              local _2, waits = F[10](F[36](list[i]), 1) -- peek, peekState
-              for n2 = 1, #policyOf[list[i]].limits do
-                F[11](waits and waits[n2] ~= 2 ^ 1024 and waits[n2] or 0) -- push
-              end
-            end
-          elseif n <= 113 then
-            F[113] = function(state) -- ownExtras
-              if state.extras.isShared then state.extras = { choice = state.extras.choice, blockedUntil = 0, blockUs = 0, absentUntil = 0, text = '' } end
-              return state.extras
-            end
-          else
-            F[114] = function(state) -- readExtras
+    elseif n <= 120 then
+      if n <= 113 then
+        if n <= 110 then
+          if n <= 108 then
+            F[108] = function(state) -- readExtras
               local value, position = state.value, 1
               if string.sub(value, 1, 1) == '!' then
                 local head = #value > 33 and F[6](4, value, 2) -- readNumbers
                 if not head or head[4] % 1 ~= 0 or head[4] > #value then return nil end
-                local extras = F[113](state) -- ownExtras
+                local extras = F[107](state) -- ownExtras
                 position = 34 + head[4]
                 if head[1] > now then extras.blockedUntil, extras.blockUs = math.min(head[1], now + head[2]), head[2] end
                 if head[3] > now then extras.absentUntil, extras.text = head[3], string.sub(value, 34, position - 1) end
               end
               local choice, after = string.match(value, '^([^@|]+)@()', position)
-              if choice then F[113](state).choice = choice end -- ownExtras
+              if choice then F[107](state).choice = choice end -- ownExtras
               return after or position
             end
-          end
-        elseif n <= 116 then
-          if n <= 115 then
-            F[115] = function(text, position, key) -- readCounts
+          elseif n <= 109 then
+            F[109] = function(text, position, key) -- readCounts
               local ids, at = string.match(text, '^([%w,;/_+.=~-]*)|()', position)
               if not ids then return nil end
               local counts = {}
               for id in string.gmatch(ids, '[^;]+') do
-                local limit, i = F[138](id), #counts + 1 -- parseLimit
+                local limit, i = F[132](id), #counts + 1 -- parseLimit
                 local s = limit and i <= 64 and #text >= at - 1 + 8 * limit.width and F[6](limit.width, text, at) -- readNumbers
                 if not s then return nil end
                 at = at + 8 * limit.width
@@ -3283,17 +2434,17 @@ if nextKey or list and list[nextCommand] then
               return counts, at
             end
           else
-            F[116] = function(state) -- loadAbsent
-              local extras = F[113](state) -- ownExtras
+            F[110] = function(state) -- loadAbsent
+              local extras = F[107](state) -- ownExtras
               if not extras.absent then
                 extras.merged = #extras.text > 24 and F[6](3, extras.text, 1) or { 0, 0, 0 } -- readNumbers
-                extras.absent = F[115](extras.text, 25, state.key) or {} -- readCounts
+                extras.absent = F[109](extras.text, 25, state.key) or {} -- readCounts
               end
               return extras.absent, extras.merged
             end
           end
-        elseif n <= 117 then
-          F[117] = function(state) -- buildHead
+        elseif n <= 111 then
+          F[111] = function(state) -- buildHead
             local extras, policy = state.extras, state.policy
             local ends = extras.blockedUntil > extras.absentUntil and extras.blockedUntil or extras.absentUntil
             if ends == 0 and extras.choice == policy.choice then return policy.header, 0 end
@@ -3308,46 +2459,46 @@ if nextKey or list and list[nextCommand] then
             if ends > 0 then head = '!' .. pack('<dddd', extras.blockedUntil, extras.blockUs, extras.absentUntil, #text) .. text .. head end
             return head, ends
           end
-        else
-          F[118] = function(state) -- blockedFor
+        elseif n <= 112 then
+          F[112] = function(state) -- blockedFor
             local left = state.extras.blockedUntil - now
             return left > 0 and left or 0
           end
-        end
-      elseif n <= 121 then
-        if n <= 119 then
-          F[119] = function(state, us) -- block
-            local extras = F[113](state) -- ownExtras
+        else
+          F[113] = function(state, us) -- block
+            local extras = F[107](state) -- ownExtras
             if not us then
               extras.blockedUntil, extras.blockUs = 0, 0
             elseif now + us > extras.blockedUntil then extras.blockedUntil, extras.blockUs = now + us, us end
           end
-        elseif n <= 120 then
-          F[120] = function(state) -- choose
+        end
+      elseif n <= 116 then
+        if n <= 114 then
+          F[114] = function(state) -- choose
             if state.extras.isShared then
               state.extras = state.policy.extras
             else
               state.extras.choice = state.policy.choice
             end
           end
-        else
-          F[121] = function(refunds, instant) -- positionOf
+        elseif n <= 115 then
+          F[115] = function(refunds, instant) -- positionOf
             local total = refunds.passed
             for i = 2, #refunds.list, 2 do
               total = total + refunds.list[i]
             end
             return instant + total
           end
-        end
-      elseif n <= 123 then
-        if n <= 122 then
-          F[122] = function(refunds, instant) -- positionTaken
-            local position, last = F[121](refunds, instant), refunds.list[#refunds.list - 1] -- positionOf
-            if last and last > position then refunds.passed, refunds.list = F[121](refunds, 0), {} end -- positionOf
+        else
+          F[116] = function(refunds, instant) -- positionTaken
+            local position, last = F[115](refunds, instant), refunds.list[#refunds.list - 1] -- positionOf
+            if last and last > position then refunds.passed, refunds.list = F[115](refunds, 0), {} end -- positionOf
             return position
           end
-        else
-          F[123] = function(refunds, position) -- instantOf
+        end
+      elseif n <= 118 then
+        if n <= 117 then
+          F[117] = function(refunds, position) -- instantOf
             local instant, list2 = position - refunds.passed, refunds.list
             for i = 1, #list2, 2 do
               if list2[i] > position then break end
@@ -3355,14 +2506,14 @@ if nextKey or list and list[nextCommand] then
             end
             return instant
           end
+        else
+          F[118] = function(list2, index) -- removeRefund
+            table.remove(list2, index)
+            return table.remove(list2, index)
+          end
         end
-      elseif n <= 124 then
-        F[124] = function(list2, index) -- removeRefund
-          table.remove(list2, index)
-          return table.remove(list2, index)
-        end
-      else
-        F[125] = function(refunds, position, size) -- addRefund
+      elseif n <= 119 then
+        F[119] = function(refunds, position, size) -- addRefund
           local list2, index = refunds.list, 1
           while list2[index] and list2[index] <= position do
             index = index + 2
@@ -3370,55 +2521,53 @@ if nextKey or list and list[nextCommand] then
           table.insert(list2, index, position)
           table.insert(list2, index + 1, size)
           while list2[1] and list2[1] - refunds.passed - list2[2] <= now do
-            refunds.passed = refunds.passed + F[124](list2, 1) -- removeRefund
+            refunds.passed = refunds.passed + F[118](list2, 1) -- removeRefund
           end
           if #list2 <= 128 then return end
           local nearest = 3
           for i = 5, #list2, 2 do
             if list2[i] - list2[i - 2] < list2[nearest] - list2[nearest - 2] then nearest = i end
           end
-          list2[nearest - 1] = list2[nearest - 1] + F[124](list2, nearest) -- removeRefund
+          list2[nearest - 1] = list2[nearest - 1] + F[118](list2, nearest) -- removeRefund
+        end
+      else
+        F[120] = function(policy) -- idOf
+          policy.id = policy.id or string.sub(redis.sha1hex(policy.rules), 1, 8)
+          return policy.id
         end
       end
-    elseif n <= 132 then
-      if n <= 128 then
-        if n <= 126 then
-          F[126] = function(policy) -- idOf
-            policy.id = policy.id or string.sub(redis.sha1hex(policy.rules), 1, 8)
-            return policy.id
-          end
-        elseif n <= 127 then
-          F[127] = function(state, value) -- readRefunds
+    elseif n <= 126 then
+      if n <= 123 then
+        if n <= 121 then
+          F[121] = function(state, value) -- readRefunds
             local width = (#value - 8) / 8
             local numbers, all, n2, maxPassed = width > 0 and F[6](width, value, 9) or {}, {}, 1, 0 -- readNumbers
             while numbers[n2 + 1] and numbers[n2 + 1] % 1 == 0 and n2 + 1 + 2 * numbers[n2 + 1] <= width do
               local last = n2 + 1 + 2 * numbers[n2 + 1]
               local refunds = { passed = numbers[n2], list = { unpack(numbers, n2 + 2, last) } }
-              all[#all + 1], n2, maxPassed = refunds, last + 1, math.max(maxPassed, F[121](refunds, 0)) -- positionOf
+              all[#all + 1], n2, maxPassed = refunds, last + 1, math.max(maxPassed, F[115](refunds, 0)) -- positionOf
             end
-            if #all == #state.limits and string.sub(value, 1, 8) == F[126](state.policy) then return all end -- idOf
+            if #all == #state.limits and string.sub(value, 1, 8) == F[120](state.policy) then return all end -- idOf
             all = {}
             for i = 1, #state.limits do
               all[i] = { passed = maxPassed, list = {} }
             end
             return all
           end
-        else
-          F[128] = function(all, policy) -- refundsText
+        elseif n <= 122 then
+          F[122] = function(all, policy) -- refundsText
             local text, isAny = '', false
             for i = 1, #all do
               local passed, list2 = all[i].passed, all[i].list
               isAny = isAny or passed > 0 or #list2 > 0
               text = text .. pack('<dd' .. string.rep('d', #list2), passed, #list2 / 2, unpack(list2))
             end
-            return isAny and F[126](policy) .. text or '' -- idOf
+            return isAny and F[120](policy) .. text or '' -- idOf
           end
-        end
-      elseif n <= 130 then
-        if n <= 129 then
-          F[129] = function(state, action, permit) -- onAnyPermit
+        else
+          F[123] = function(state, action, permit) -- onAnyPermit
             local isHeld = state.policy.hasPermits and F[70](state, action, permit) ~= nil -- onPermit
-            for _2, count in ipairs(state.extras.absentUntil > now and F[116](state) or {}) do -- loadAbsent
+            for _2, count in ipairs(state.extras.absentUntil > now and F[110](state) or {}) do -- loadAbsent
               local isDone, units = pcall(function()
                 if count.limit.kind ~= 'cc' then return nil end
                 if action ~= 'find' then F[3]('cc').advance(count.limit, count.s, 1) end -- kindOf
@@ -3428,22 +2577,22 @@ if nextKey or list and list[nextCommand] then
             end
             return isHeld
           end
-        else
-          F[130] = function(state) -- isCurrent
-            if state.extras ~= state.policy.extras then return false end
-            local limits, s, ats = state.policy.limits, state.s, state.policy.ats
-            for i = 1, #limits do
-              local limit, at = limits[i], ats[i]
-              if limit.suffix and (limit.kind ~= 'cc' or now >= s[at + 1] or s[at + 2] > now + s[at + 3]) then return false end
-            end
-            return true
-          end
         end
-      elseif n <= 131 then
-        F[131] = function(first, last, permit, hasOnlyPermits) -- extend
+      elseif n <= 124 then
+        F[124] = function(state) -- isCurrent
+          if state.extras ~= state.policy.extras then return false end
+          local limits, s, ats = state.policy.limits, state.s, state.policy.ats
+          for i = 1, #limits do
+            local limit, at = limits[i], ats[i]
+            if limit.suffix and (limit.kind ~= 'cc' or now >= s[at + 1] or s[at + 2] > now + s[at + 3]) then return false end
+          end
+          return true
+        end
+      elseif n <= 125 then
+        F[125] = function(first, last, permit, hasOnlyPermits) -- extend
           local held, isFound, isLost, isWhole = {}, false, false, hasOnlyPermits
           for i = first, last, 3 do
-            held[i] = F[129](F[36](list[i]), 'find', permit) and F[70](F[4](list[i]), 'extend', permit) or nil -- onAnyPermit, peekState, onPermit, stateOf
+            held[i] = F[123](F[36](list[i]), 'find', permit) and F[70](F[4](list[i]), 'extend', permit) or nil -- onAnyPermit, peekState, onPermit, stateOf
             if not held[i] and list[i + 1] > 0 then isWhole = false end
           end
           local extendPart = function(i, _2, _3, ttlUs, _4, _5, flags)
@@ -3461,7 +2610,7 @@ if nextKey or list and list[nextCommand] then
           F[35](done and 1 or 0, first, last) -- answerStanding
         end
       else
-        F[132] = function(limit, s, at, previous) -- clearLimit
+        F[126] = function(limit, s, at, previous) -- clearLimit
           local kind = F[3](limit.kind) -- kindOf
           if limit.keepsPrevious and not previous then
             kind.clear(s, at)
@@ -3474,37 +2623,37 @@ if nextKey or list and list[nextCommand] then
           return nil
         end
       end
-    elseif n <= 135 then
-      if n <= 133 then
-        F[133] = function(old, state) -- keepPrevious
-          local absent, hasTotal = F[116](state), false -- loadAbsent
-          for _2, count in ipairs((F[116](old))) do -- loadAbsent
-            local ends = count.limit.keepsPrevious and F[132](count.limit, count.s, 1) -- clearLimit
+    elseif n <= 129 then
+      if n <= 127 then
+        F[127] = function(old, state) -- keepPrevious
+          local absent, hasTotal = F[110](state), false -- loadAbsent
+          for _2, count in ipairs((F[110](old))) do -- loadAbsent
+            local ends = count.limit.keepsPrevious and F[126](count.limit, count.s, 1) -- clearLimit
             if ends then absent[#absent + 1], state.extras.absentUntil = count, math.max(state.extras.absentUntil, ends) end
           end
           for n2, limit in ipairs(old.limits) do
-            if F[132](limit, old.s, old.policy.ats[n2]) then hasTotal = true end -- clearLimit
+            if F[126](limit, old.s, old.policy.ats[n2]) then hasTotal = true end -- clearLimit
           end
           if hasTotal or absent[1] then state.s, state.extras.choice = old.s, old.extras.choice end
         end
-      elseif n <= 134 then
-        F[134] = function(i, _2, only, previous) -- reset
+      elseif n <= 128 then
+        F[128] = function(i, _2, only, previous) -- reset
           local old = F[4](list[i]) -- stateOf
           if only then
-            F[132](old.limits[only], old.s, old.policy.ats[only], previous) -- clearLimit
+            F[126](old.limits[only], old.s, old.policy.ats[only], previous) -- clearLimit
             if old.limits[only].entries then F[66](old.limits[only].entries) end -- drop
             return F[35](1, i, i) -- answerStanding
           end
           local ledger = F[21](old) -- openLedger
-          ledger.resetAt, ledger.holds, ledger.ends = now, '', math.max(ledger.ends, now + 86400000000)
+          ledger.resetAt, ledger.entries, ledger.ends = now, '', math.max(ledger.ends, now + 86400000000)
           values[list[i]], states[list[i]] = false, nil
           F[4](list[i]).ledger = ledger -- stateOf
-          if not previous then F[133](old, F[4](list[i])) end -- keepPrevious, stateOf
+          if not previous then F[127](old, F[4](list[i])) end -- keepPrevious, stateOf
           call('DEL', KEYS[list[i]])
           F[35](1, i, i) -- answerStanding
         end
       else
-        F[135] = function(rule, pattern) -- numbersIn
+        F[129] = function(rule, pattern) -- numbersIn
           local numbers = { string.match(rule, pattern) }
           for i = 1, #numbers do
             numbers[i] = tonumber(numbers[i])
@@ -3513,9 +2662,9 @@ if nextKey or list and list[nextCommand] then
           return numbers[1] and numbers
         end
       end
-    elseif n <= 137 then
-      if n <= 136 then
-        F[136] = function(limit) -- impliedId
+    elseif n <= 131 then
+      if n <= 130 then
+        F[130] = function(limit) -- impliedId
           if limit.kind == 'cw' then return F[3]('cw').impliedId(limit.rule) end -- kindOf
           if limit.kind == 'tb' then return '/1s' end
           if limit.kind == 'cc' then return '/concurrency' end
@@ -3525,29 +2674,29 @@ if nextKey or list and list[nextCommand] then
           return '/' .. limit.rule
         end
       else
-        F[137] = function(limit, text) -- named
+        F[131] = function(limit, text) -- named
           limit.text, limit.isOwnRule, limit.countId = text, string.sub(text, 1, 1) == '~', string.match(text, '^~?(.*)')
           limit.rule = string.match(limit.countId, '[^=]*$')
-          limit.id = string.match(limit.countId, '^(.*)=') or F[136](limit) -- impliedId
+          limit.id = string.match(limit.countId, '^(.*)=') or F[130](limit) -- impliedId
           return limit
         end
       end
-    elseif n <= 138 then
-      F[138] = function(text) -- parseLimit
+    elseif n <= 132 then
+      F[132] = function(text) -- parseLimit
         local rule = string.match(text, '[^=~]*$')
         local kind = F[3](find(rule, '^6c') and 'cw' or string.sub(rule, 1, 2)) -- kindOf
-        local arguments = kind and kind.decode(rule, F[135]) -- numbersIn
+        local arguments = kind and kind.decode(rule, F[129]) -- numbersIn
         local limit = arguments and kind.create(0, unpack(arguments)) or nil
         if limit then
           limit.width = kind.width
         elseif find(rule, '^%d%d?%l') then limit, reply.hasSkipped = { width = tonumber(string.match(rule, '^%d+')) }, true end
-        return limit and F[137](limit, text) -- named
+        return limit and F[131](limit, text) -- named
       end
     else
-      F[139] = function(policy) -- nameLimits
+      F[133] = function(policy) -- nameLimits
         local nextText = not policy.limits[1].rule and string.gmatch(policy.rules, '[^;]+')
         for i = 1, nextText and #policy.limits or 0 do
-          F[137](policy.limits[i], nextText()) -- named
+          F[131](policy.limits[i], nextText()) -- named
         end
       end
     end
@@ -3559,4 +2708,4 @@ elseif mayPack and filled < 7000 then return pack(string.rep('<d', filled), unpa
 return reply
 
 -- Written by `npm run generate`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script cec5287a8a0f3acb3234dc9d69452322c6bde309 and "user_script:12", see line 12.
+-- If an error of Redis names the script c5cba7d158c20d810a4670e122f574bb28899191 and "user_script:12", see line 12.

@@ -20,7 +20,7 @@ export const USAGE = {
   ].map((names) => names.split(" ")),
   /** Room for a function costs every call 50 instructions. Those of these files get it only if a call needs one. */
   rareFiles:
-    "changed-limits rules extras refunds leases commands reservations answers certain-excess reset-key".split(
+    "changed-limits rules extras refunds commands reservations answers certain-excess reset-key".split(
       " ",
     ),
 };

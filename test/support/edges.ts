@@ -10,7 +10,7 @@ import { fc } from "./fast-check.ts";
 import type { Act, History, Step } from "./histories.ts";
 import type { StoreProtocol } from "./stores.ts";
 
-/** The times for which the steps keep leases, ids and reservations, and the times of their blocks. */
+/** The times for which the steps keep receipts, ids and reservations, and the times of their blocks. */
 const RECORD_SPANS_US = [4e6, 5e6, 10e6, 10e6, 60e6, 1e3, 1e4, 1e5, 1e6];
 /** The ttl of the record that an act leaves. */
 const RECORD_US: Partial<Record<Act, number>> = { named: 5e6, reserve: 10e6, hold: 10e6 };

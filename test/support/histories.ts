@@ -1,5 +1,5 @@
 // Random histories of store operations, for tests that compare two stores: mixed policies of all algorithms, changed
-// limits, clock steps, batches, reservations, permits, ids, leases, blocks after denials, and restarted limiters.
+// limits, clock steps, batches, reservations, permits, ids, refunds, blocks after denials, and restarted limiters.
 
 import {
   type AlgorithmName,
@@ -306,8 +306,8 @@ export function historyArbitrary(
   });
 }
 
-/** Many leases and refunds of one key, on the short path of the script. Other histories rarely have enough of them. */
-export const BUSY_LEASES: fc.Arbitrary<History> = fc
+/** Many takes and refunds of one key, out of order. Other histories rarely have enough of them. */
+export const BUSY_REFUNDS: fc.Arbitrary<History> = fc
   .tuple(
     fc.constantFrom<Limit>(
       tokenBucket({ capacity: 60, refill: "10/s" }),

@@ -3,8 +3,9 @@
 
 import { type CheckRequest, createLimiter, type Decision, type Limiter } from "tidegate";
 import { wrapStore } from "tidegate/internal";
+import type { Receipt } from "../../packages/tidegate/src/algorithms/key-state.ts";
 import { createPolicy, type Policy } from "../../packages/tidegate/src/policy/policy.ts";
-import type { Command, LeaseBack, Outcome, Part } from "../../packages/tidegate/src/ports/store.ts";
+import type { Command, Outcome, Part } from "../../packages/tidegate/src/ports/store.ts";
 import { bareStore } from "../../packages/tidegate/test/support/bare-store.ts";
 import type { ManualClock } from "../../packages/tidegate/test/support/manual-clock.ts";
 import { withChoice } from "../../packages/tidegate/test/support/with-choice.ts";
@@ -19,12 +20,11 @@ interface Whole {
   readonly inSlots: boolean;
 }
 
-/** The unspent rest of a lease. */
-interface Lent {
-  /** Key and number of limits of the lease. It may be returned under another policy of the history. */
+/** A take whose units can be given back, also under another policy of the history. */
+interface Borrowed {
   readonly key: string;
-  readonly limits: number;
-  readonly back: LeaseBack;
+  readonly takenAt: number;
+  readonly receipt: Receipt;
 }
 
 export class Side {
@@ -34,11 +34,9 @@ export class Side {
   /** The last group that took units, to be given back. */
   #taken: { readonly parts: Part[]; readonly outcome: Outcome } | undefined;
   #whole: Whole | undefined;
-  /** Granted leases that were not returned yet, the oldest first. */
-  #lent: Lent[] = [];
+  /** The oldest comes first. */
+  readonly #borrowed = new Set<Borrowed>();
   #node: Node;
-  /** A node has a new name in each run. */
-  #restarts = 0;
 
   /** @param openStore opens the store, opens another one on the same data, or returns the existing one. */
   constructor(history: History, clock: ManualClock, openStore: () => StoreProtocol) {
@@ -63,7 +61,6 @@ export class Side {
   /** Restarts the limiters. Only the data in the store and the callers' ids survive. */
   async restart(): Promise<void> {
     await this.close();
-    this.#restarts += 1;
     this.#node = openNode(this.#history, this.#openStore());
   }
 
@@ -88,37 +85,24 @@ export class Side {
     return this.store.run({ kind: "give", part: parts[index]!, takenAt: outcome.at, receipt });
   }
 
-  /** Borrows as one of three nodes, and sometimes returns earlier leases of the key. */
-  async borrow(
-    { key, cost, policy, id, others }: Step,
-    index: number,
-  ): Promise<Outcome | undefined> {
-    const own = this.policies[policy]!;
-    if (!own.leasable) return undefined;
-    const mine = this.#lent.filter((one) => one.key === key && one.limits === own.limits.length);
-    const given = index % 2 === 0 ? mine.slice(0, 2) : [];
-    this.#lent = this.#lent.filter((one) => !given.includes(one));
-    const want = id === 3 ? 0 : cost;
-    const outcome = await this.store.run({
-      kind: "lease",
-      part: { policy: own, key, cost: Math.min(others[0]?.cost ?? 1, want) },
-      ask: {
-        node: `node-${id % 3}-${this.#restarts}`,
-        want,
-        held: id,
-        waiting: index % 4,
-        spare: [0, 0.25, 1][others.length]!,
-        ...(index % 3 === 0 ? { max: want * 2 } : {}),
-        smallest: index % 5 < 2 ? 0 : 1 + (index % 7),
-        keepUs: 4_000_000,
-        backs: given.map(({ back }) => back),
-      },
-    });
+  /** Takes units with a receipt, or gives back a share of the key's oldest such take. */
+  async borrow(step: Step, index: number): Promise<Outcome | undefined> {
+    const { key, cost } = step;
+    const policy = this.policies[step.policy]!;
+    if (!policy.plain) return undefined;
+    const oldest = [...this.#borrowed].find(
+      (taken) => taken.key === key && taken.receipt.marks.length === policy.limits.length,
+    );
+    if (oldest !== undefined && index % 2 === 0) {
+      this.#borrowed.delete(oldest);
+      const { takenAt, receipt } = oldest;
+      const part = { policy, key, cost: Math.ceil((receipt.cost * (1 + (index % 3))) / 3) };
+      return this.store.run({ kind: "give", part, takenAt, receipt });
+    }
+    const parts = [{ policy, key, cost }];
+    const outcome = await this.store.run({ kind: "take", parts, receiptUs: 4_000_000 });
     const [receipt] = outcome.receipts;
-    if (receipt === undefined) return outcome;
-    const units = Math.ceil((receipt.cost * (1 + (index % 3))) / 3);
-    const back = { units, takenAt: outcome.at, receipt };
-    this.#lent.push({ key, limits: own.limits.length, back });
+    if (receipt !== undefined) this.#borrowed.add({ key, takenAt: outcome.at, receipt });
     return outcome;
   }
 
@@ -191,8 +175,7 @@ export function listCommand(side: Side, step: Step, index: number): Command {
   const { shadow, blockUs } = side.policies[step.policy]!;
   const identity = `${side.other.identity}/tokens ${shadow} ${blockUs}`;
   const plain = side.other.plain && blockUs === 0;
-  const leasable = side.other.leasable && plain;
-  const unit = { ...side.other, name: "api/tokens", identity, shadow, blockUs, plain, leasable };
+  const unit = { ...side.other, name: "api/tokens", identity, shadow, blockUs, plain };
   const parts = [...partsOf(side, step), { policy: unit, key, cost: others.length }];
   if (act === "debt") return { kind: "take", parts, chargeDenied: index % 2 === 0 };
   if (act === "hold" || act === "wait") {

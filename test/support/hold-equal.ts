@@ -113,9 +113,9 @@ async function compareHistory(store: ComparedStore, history: History, clock: Man
   return ticks.flatMap(({ asks }) => asks).length;
 }
 
-/** An unused key still shows its last choice, and old instants in receipts and leases, until it is deleted. */
+/** An unused key still shows its last choice, and old instants in receipts, until it is deleted. */
 function withoutLeftovers(results: unknown): unknown {
-  const isLeftover = (name: string) => ["chosen", "marks", "numbers"].includes(name);
+  const isLeftover = (name: string) => ["chosen", "marks"].includes(name);
   return JSON.parse(
     JSON.stringify(results, (name, value) => (isLeftover(name) ? undefined : value)),
   );
@@ -130,9 +130,7 @@ async function loadScripts(server: RedisServer, clock: ManualClock): Promise<voi
   const store = openManualRedis(server, clock, "differential");
   const policy = createPolicy("load", { limits: [tokenBucket({ capacity: 1, refill: "1/s" })] });
   const part = { policy, key: "load", cost: 1 };
-  const ask = { node: "load", want: 1, spare: 0, keepUs: 0, backs: [] };
   await store.decide(policy, "load", 1, true);
-  await store.run({ kind: "lease", part, ask });
   await store.run({ kind: "take", parts: [part] });
 }
 
@@ -146,11 +144,11 @@ export async function answerOf(ask: Ask, side: Side): Promise<unknown> {
     const answer = await ask(side);
     if (answer === undefined) return undefined;
     if (!("decision" in (answer as object))) return withoutSource(answer as Decision);
-    const { decision, done, receipts, held, lease, levels, usage } = answer as Outcome;
+    const { decision, done, receipts, held, levels, usage } = answer as Outcome;
     // A denial was done at no instant.
     const at = done ? (answer as Outcome).at : undefined;
     const decisions = (answer as Outcome).decisions.map(withoutSource);
-    const more = { held, lease, levels, at, usage: usage && { ...usage, source: undefined } };
+    const more = { held, levels, at, usage: usage && { ...usage, source: undefined } };
     return { ...decision, source: undefined, decisions, done, receipts, ...more };
   } catch (error) {
     return (error as Error).message;

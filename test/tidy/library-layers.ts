@@ -154,7 +154,7 @@ export const LAYERS: readonly Layer[] = [
   },
   {
     files: ["outgoing/"],
-    may: [...BELOW_MIDDLEWARE, "middleware/core/", "calls/abort.ts"],
+    may: [...BELOW_MIDDLEWARE, "middleware/core/", "calls/abort.ts", "calls/call-context.ts"],
     packages: [],
   },
   { files: ["middleware/"], may: BELOW_MIDDLEWARE, packages: [] },

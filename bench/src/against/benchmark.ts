@@ -210,7 +210,7 @@ async function runServiceStart(path: string, names: Names, { rounds }: Effort): 
 }
 
 /**
- * Compares the processor time for leases. The load is light, so the checkouts run at once, and a slow moment of the
+ * Compares the processor time of "hybrid". The load is light, so the checkouts run at once, and a slow moment of the
  * machine affects all of them. One after another, the same code differed from itself by 5 %.
  */
 async function runHybrid(path: string, names: Names, effort: Effort): Promise<Section> {

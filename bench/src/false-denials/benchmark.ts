@@ -12,7 +12,6 @@ const CONTENDERS: Record<string, Omit<ConfigurationOptions, "limits">> = {
   local: { coordination: "local" },
   central: {},
   hybrid: { coordination: "hybrid" },
-  "hybrid, maxOvershoot 0.25": { coordination: "hybrid", maxOvershoot: 0.25 },
   gossip: { coordination: "gossip" },
   "Redis is down: allow": { onStoreFailure: "allow" },
   "Redis is down: local": { onStoreFailure: "local" },

@@ -1,4 +1,4 @@
-// Compares leases with one Redis call per tick and with the usual recipe: five nodes, one Redis, busy keys.
+// Compares credit with one Redis call per tick and with the usual recipe: five nodes, one Redis, busy keys.
 
 import type { Answer, Benchmark, Effort } from "../benchmark.ts";
 import { count, show } from "../report/figures.ts";
@@ -9,8 +9,8 @@ import { CONTENDERS, type ContenderName, WORKLOADS, type Workload } from "./work
 
 const NODES = 5;
 const PER_SECOND = 15_000;
-/** Longer than a lease, so that all leases of the warm-up have ended. */
-const SETTLE_MS = 2_500;
+/** Long enough for the nodes to count each other, and to pay the debts of the warm-up. */
+const SETTLE_MS = 3_500;
 const FULL = { durationMs: 10_000, warmUpMs: 1_500, settleMs: SETTLE_MS, seed: 1 };
 const QUICK = { durationMs: 2_000, warmUpMs: 300, settleMs: SETTLE_MS, seed: 1 };
 
@@ -23,7 +23,7 @@ const OVER = "units over the limit";
 const COMMANDS = "Redis commands per request";
 const REDIS_TIME = "Redis CPU per request";
 const UPDATES = "key updates per request";
-/** Leases must save nine of ten commands, compared with one for each request. */
+/** Credit must save nine of ten commands, compared with one for each request. */
 const COMMANDS_AT_MOST = 0.1;
 
 export const hybridBenchmark: Benchmark = {
@@ -53,20 +53,26 @@ async function runContenders(workload: Workload, { quick }: Effort): Promise<Sec
     how: describe(workload, [...results.values()]),
     valuesTitle: "allowed ÷ ideal",
     measurements: [...results].map(([name, result]) => row(NAMES[name], result)),
-    bounds: [promise(NAMES.hybrid, OVER, 0), promise(NAMES.hybrid, COMMANDS, COMMANDS_AT_MOST)],
+    bounds: [
+      {
+        title: `${workload.title}, hybrid: allowed ÷ ideal`,
+        contender: NAMES.hybrid,
+        atMost: 1.25,
+      },
+      promise(NAMES.hybrid, COMMANDS, COMMANDS_AT_MOST),
+    ],
     remarks: [deciders.join("\n")],
   };
 }
 
 function answerOf(sections: readonly Section[]): Answer {
-  const all = (column?: string) => sections.map((one) => figure(one, NAMES.hybrid, column).value);
+  const allowed = sections.map((one) => figure(one, NAMES.hybrid).value);
   const formatTime = (section: Section) => {
     const [hybrid, central] = [NAMES.hybrid, NAMES.central].map(
       (name) => figure(section, name, REDIS_TIME).value,
     );
     return `${section.title}: **${show(hybrid! / central!, "ratio")}**.`;
   };
-  const over = all(OVER).reduce((sum, units) => sum + units);
   const bar = (section: Section, contender: string) => {
     const { value, unit } = figure(section, contender, REDIS_TIME);
     const tone = contender === NAMES.hybrid ? ("ours" as const) : ("other" as const);
@@ -76,10 +82,9 @@ function answerOf(sections: readonly Section[]): Answer {
     question: "How much work does hybrid save Redis?",
     text:
       `At ${count(PER_SECOND)} requests a second on ${NODES} nodes, Redis needs this part of the processor time ` +
-      `that it needs with \`central\`. ${sections.map(formatTime).join(" ")} Leases pay only for busy keys. ` +
-      "For [a million users](measurements/hybrid.md#a-million-users), set `maxOvershoot`. Without it, the " +
-      `nodes allow **${count(over)} units over the limit**, and at least ${show(Math.min(...all()), "of ideal")} ` +
-      "as much as one ideal limiter.",
+      `that it needs with \`central\`. ${sections.map(formatTime).join(" ")} The nodes allow ` +
+      `${show(Math.min(...allowed), "of ideal")} to ${show(Math.max(...allowed), "of ideal")} as much as one ideal ` +
+      "limiter. See also [a million users](measurements/hybrid.md#a-million-users).",
     name: "hybrid",
     chart: {
       title: REDIS_TIME,

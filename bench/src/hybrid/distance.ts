@@ -131,7 +131,7 @@ async function send(
   const check = async (planned: PlannedRequest): Promise<Answer> => {
     const atOnce = nodes[planned.node]!.checkNow(planned.request);
     const decision = atOnce ?? (await nodes[planned.node]!.check(planned.request));
-    return { ...planned, decision, isInMemory: atOnce?.source === "lease" };
+    return { ...planned, decision, isInMemory: atOnce?.source === "credit" };
   };
   const answers: Promise<Answer>[] = [];
   for (const planned of requests) {

@@ -23,7 +23,7 @@ function contenders(perMinute: number): Record<string, PolicyOptions> {
     timeout: "1s",
   };
   const hybrid = { ...central, coordination: "hybrid" } as const;
-  return { central, hybrid, "hybrid, maxOvershoot 0.25": { ...hybrid, maxOvershoot: 0.25 } };
+  return { central, hybrid };
 }
 
 export const longTailBenchmark: Benchmark = {
@@ -54,6 +54,6 @@ async function keyUpdates(seconds: number): Promise<Section> {
   }
   const how =
     `Simulated: ${seconds} s from the start of ${NODES} nodes behind round robin. Users and tenants send 200 ` +
-    "requests a second, with a Zipf spread. With maxOvershoot, each node also announces itself once a second.";
+    "requests a second, with a Zipf spread. Under hybrid, each node also announces itself once a second.";
   return { title: "Key updates for a request", how, measurements };
 }

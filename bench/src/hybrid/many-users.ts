@@ -28,19 +28,18 @@ const QUICK = { warmUpMs: 4_000, measuredMs: 1_000 };
 
 export const BUCKET = [tokenBucket({ capacity: 100, refill: "10/s" })];
 const WINDOW = { limit: 100, window: "10s" };
-export const CREDIT = { coordination: "hybrid", maxOvershoot: 0.25 } as const;
+export const CREDIT = { coordination: "hybrid" } as const;
 export const INCR = "a Lua INCR for each request";
-const OVERSHOOT = "hybrid, maxOvershoot 0.25";
+const HYBRID = "hybrid";
 const WINDOWS = {
-  [`${OVERSHOOT}, sliding window`]: { ...CREDIT, limits: [slidingWindow(WINDOW)] },
-  [`${OVERSHOOT}, fixed window`]: { ...CREDIT, limits: [fixedWindow(WINDOW)] },
+  [`${HYBRID}, sliding window`]: { ...CREDIT, limits: [slidingWindow(WINDOW)] },
+  [`${HYBRID}, fixed window`]: { ...CREDIT, limits: [fixedWindow(WINDOW)] },
 };
 const POLICIES: Readonly<Record<string, PolicyOptions>> = {
   [INCR]: { limits: [fixedWindow(WINDOW)] },
-  [OVERSHOOT]: { ...CREDIT, limits: BUCKET },
+  [HYBRID]: { ...CREDIT, limits: BUCKET },
   ...WINDOWS,
   central: { limits: BUCKET },
-  hybrid: { coordination: "hybrid", limits: BUCKET },
 };
 const IN_MEMORY = "decided in memory";
 
@@ -48,16 +47,15 @@ const redisTime = (contender: string, against: string, atMost: number): Bound =>
   return { title: `${contender}: Redis CPU ÷ ${against}`, contender, against, atMost };
 };
 const BOUNDS: readonly Bound[] = [
-  ...[OVERSHOOT, ...Object.keys(WINDOWS)].map((contender) => redisTime(contender, INCR, 0.12)),
-  { title: `${OVERSHOOT}: ${IN_MEMORY}`, contender: OVERSHOOT, column: IN_MEMORY, atLeast: 99 },
+  ...[HYBRID, ...Object.keys(WINDOWS)].map((contender) => redisTime(contender, INCR, 0.12)),
+  { title: `${HYBRID}: ${IN_MEMORY}`, contender: HYBRID, column: IN_MEMORY, atLeast: 99 },
   {
-    title: `${OVERSHOOT}: p99 ÷ ${INCR}`,
-    contender: OVERSHOOT,
+    title: `${HYBRID}: p99 ÷ ${INCR}`,
+    contender: HYBRID,
     column: "p99",
     against: INCR,
     atMost: 0.5,
   },
-  redisTime("hybrid", "central", 1.3),
 ];
 
 export const manyUsersBenchmark: Benchmark = {

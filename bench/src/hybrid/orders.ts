@@ -27,7 +27,7 @@ export interface Order {
 
 /** The sources of decisions. Reports contain their indexes. */
 export const SOURCES: readonly Decision["source"][] = [
-  ...(["local", "store", "lease", "cache", "fail-open", "fail-closed", "fallback"] as const),
+  ...(["local", "store", "credit", "cache", "fail-open", "fail-closed", "fallback"] as const),
   "overload",
 ];
 

@@ -18,7 +18,7 @@ export interface RunOptions {
   /** Requests per second over all nodes, as scheduled. */
   readonly perSecond: number;
   readonly durationMs: number;
-  /** Duration of the warm-up, which uses another policy. Afterwards the nodes wait until its leases have ended. */
+  /** Duration of the warm-up, which uses another policy. Afterwards the nodes wait until its debts are paid. */
   readonly warmUpMs: number;
   readonly settleMs: number;
   readonly seed: number;

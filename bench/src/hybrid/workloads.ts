@@ -1,6 +1,6 @@
 // The workloads: number of keys, their distribution, and their limit.
 
-/** The contenders: all decisions in Redis, the usual recipe, and leases. */
+/** The contenders: all decisions in Redis, the usual recipe, and credit. */
 export const CONTENDERS = ["central", "recipe", "hybrid"] as const;
 export type ContenderName = (typeof CONTENDERS)[number];
 

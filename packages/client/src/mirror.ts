@@ -218,6 +218,12 @@ function nameOf({ policy, key, plan, limits }: CheckRequest): string {
 }
 
 /** Returns the decision of a peek if it is a denial. */
-export function denialOf({ limits, plan, override, ...decision }: KeyStatus): Decision | undefined {
+export function denialOf({
+  limits,
+  plan,
+  override,
+  estimated,
+  ...decision
+}: KeyStatus): Decision | undefined {
   return decision.allowed ? undefined : decision;
 }

@@ -1,6 +1,6 @@
 // The report of a node for the dashboard.
 
-import { calculateInSlices, inSlices, type Timers } from "./base/timers.ts";
+import { inSlices, type Timers } from "./base/timers.ts";
 import type { Follower } from "./changes/follow-changes.ts";
 import type { ServiceTelemetry } from "./traffic/service-telemetry.ts";
 
@@ -18,13 +18,11 @@ export async function writeReport<Status extends object>(
   isOverloaded: boolean,
 ) {
   const tallies = await inSlices(telemetry.tallies("lastMinute"), timers);
-  const held = [...((await calculateInSlices(telemetry.heldUnits(), timers)) ?? [])];
   const { policies, problems } = control;
   return {
     format: REPORT_FORMAT,
     status: {
       ...status,
-      leases: Object.fromEntries(held.filter(([policy]) => telemetry.policies.has(policy))),
       revision: policies.revision,
       fileHash: policies.fileHash,
       problems: problems.all(),

@@ -236,5 +236,4 @@ function countTraffic({ context, events }: Parts, counts: ServiceTelemetry): voi
     },
   };
   events.listener = counts;
-  counts.heldUnits = () => events.heldUnits();
 }

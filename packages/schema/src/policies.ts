@@ -27,7 +27,6 @@ import { checked, checkedText, flag, text, whole, withUnit, word } from "./value
 
 const SOME_LIMITS = [fixedWindow({ limit: 1, window: "1s" })];
 const OVERRIDE_EXAMPLE = '{ key: "user:vip-*", unlimited: true }';
-const FRACTION = { type: "number", minimum: 0, maximum: 1 };
 
 /** Returns the library's check of one option of a policy. */
 function option<Name extends keyof PolicyOptions>(name: Name) {
@@ -110,8 +109,9 @@ export const policyName: Schema<string> = checkedText(validateName, {
 });
 
 const share = checked(asWritten<number | string>(readShare), {
-  ...FRACTION,
   type: ["number", "string"],
+  minimum: 0,
+  maximum: 1,
 });
 
 /** The entries of a policy. Their values stay as they are written, and the library fills in the defaults. */
@@ -157,32 +157,25 @@ export const policyEntries = {
   }),
   timeout: optional(withUnit(option("timeout")), {
     description: "[how long a check waits for the store](failures.md): `1ms` to `1s`",
-    otherwise: "`50ms`; for Envoy, [80 % of its timeout](gateways.md)",
+    otherwise: "`50ms`, or `500ms` with `hybrid`; for Envoy, [80 % of its timeout](gateways.md)",
   }),
   onStoreFailure: optional(word(FAILURE_ANSWERS), {
     description:
       "the answer if the store times out: [`allow`, `deny`, `local` or `share`](failures.md)",
     otherwise: "`allow`",
   }),
-  syncInterval: optional(withUnit(option("syncInterval")), {
-    description:
-      "with `hybrid`: [how long a node waits before it asks Redis again](coordination.md), if it got fewer units " +
-      "than it wanted: `10ms` to `10s`",
-    otherwise: "`100ms`",
-  }),
-  leaseFraction: optional(checked(option("leaseFraction"), FRACTION), {
-    description:
-      "with `hybrid`: [extra part of the free units](coordination.md) that a node gets: 0 to 1",
-    otherwise: "`0.25`",
-  }),
-  maxOvershoot: optional(checked(option("maxOvershoot"), FRACTION), {
-    description:
-      "with `hybrid`: [part of a limit](coordination.md) that nodes allow without Redis, beyond the limit: 0 to 1",
-    otherwise: "`0`",
-  }),
+  maxOvershoot: optional(
+    checked(option("maxOvershoot"), { type: "number", exclusiveMinimum: 0, maximum: 1 }),
+    {
+      description:
+        "with `hybrid`: [part of a limit](coordination.md) that nodes allow on credit, beyond the limit: " +
+        "above 0, up to 1",
+      otherwise: "`0.25`",
+    },
+  ),
   minCredit: optional(checked(option("minCredit"), { type: "integer", minimum: 0, maximum: 1e9 }), {
     description:
-      "with `maxOvershoot`: [units that a key may owe on each node](coordination.md#many-nodes-or-a-distant-redis), " +
+      "with `hybrid`: [units that a key may owe on each node](coordination.md#many-nodes-or-a-distant-redis), " +
       "however many nodes there are",
     otherwise: "`0`",
   }),

@@ -149,11 +149,11 @@ function KeyHistory({ explanation: { policy, key, limits, definitions } }) {
 }
 
 /** @param {{ outlook: Explanation }} props */
-function Usage({ outlook: { limits, allowed, limitName } }) {
+function Usage({ outlook: { limits, allowed, limitName, estimated } }) {
   if (limits.length === 0) return html`<p class="empty">No counts are available for this key.</p>`;
   const rows = limits.map(({ name, summary, limit, remaining, resetAfterMs }) => {
     const denies = !allowed && name === limitName;
-    const amount = `${exact(limit - remaining)} of ${exact(limit)} used`;
+    const amount = `${estimated ? "about " : ""}${exact(limit - remaining)} of ${exact(limit)} used`;
     return html`<li key=${name}>
       <div class="line">
         <strong>${name}</strong>

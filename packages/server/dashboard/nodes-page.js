@@ -1,4 +1,4 @@
-// The nodes, in a table for each application: their versions, store, leases and gossip.
+// The nodes, in a table for each application: their versions, store and gossip.
 
 import { Card, PageHead, withCode } from "./components.js";
 import { duration, exact, localTime, plural } from "./format.js";
@@ -60,9 +60,6 @@ function Cells({ node, reference = node, filesDiffer }) {
         ({ node: address, state, since }) =>
           `Circuit ${address} ${state} since ${localTime(since)}`,
       ),
-    ...Object.entries(node.leases).map(
-      ([policy, units]) => `${policy}: ${plural(units, "unit")} leased`,
-    ),
     gossip &&
       `Gossip: ${exact(gossip.reachable)} of ${exact(gossip.nodes)} reachable, lag ${duration(gossip.lagMs)}`,
     gossip?.region && `Region ${gossip.region}`,

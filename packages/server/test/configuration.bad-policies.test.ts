@@ -67,7 +67,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
     policy(`{ priority: 1, limits: [${LIMIT}] }`),
     '1:20: unknown key "priority" of policies.api; expected one of limits, plans, coordination, nearLimit, ' +
       "thresholds, shadow, " +
-      "blockFor, idTtl, overrides, timeout, onStoreFailure, syncInterval, leaseFraction, maxOvershoot, minCredit, " +
+      "blockFor, idTtl, overrides, timeout, onStoreFailure, maxOvershoot, minCredit, " +
       "partition, regions, overridesFile",
   ],
   [
@@ -139,33 +139,17 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
     "4:21: policies.api.onStoreFailure must be allow, deny, local or share, got true",
   ],
   [
-    "syncInterval without unit",
-    setting("syncInterval: 100"),
-    "4:19: policies.api.syncInterval must be a duration with its unit, " +
-      'such as "500ms", "10s", "1m", "2h" or "1d", got 100',
-  ],
-  [
-    "syncInterval too short",
-    setting("syncInterval: 5ms"),
-    '4:19: policies.api.syncInterval must be a duration from 10ms to 10s, got "5ms"',
-  ],
-  [
-    "leaseFraction above 1",
-    setting("leaseFraction: 1.5"),
-    "4:20: policies.api.leaseFraction must be a number from 0 to 1, got 1.5",
-  ],
-  [
     "maxOvershoot in percent",
     setting("maxOvershoot: 5%"),
-    '4:19: policies.api.maxOvershoot must be a number from 0 to 1, got "5%"',
+    '4:19: policies.api.maxOvershoot must be a number above 0, and at most 1, got "5%"',
   ],
   [
-    "lease options without leases",
-    setting("syncInterval: 50ms\n    maxOvershoot: 0.1"),
-    '4:19: policies.api.syncInterval must be left out: it applies to coordination "hybrid", not to "local", ' +
-      'got "50ms"',
-    '5:19: policies.api.maxOvershoot must be left out: it applies to coordination "hybrid", not to "local", ' +
+    "options of hybrid without hybrid",
+    setting("maxOvershoot: 0.1\n    minCredit: 5"),
+    '4:19: policies.api.maxOvershoot must be left out: it applies to coordination "hybrid", not to "local", ' +
       "got 0.1",
+    '5:16: policies.api.minCredit must be left out: it applies to coordination "hybrid", not to "local", ' +
+      "got 5",
   ],
   [
     "a setting misspelt",

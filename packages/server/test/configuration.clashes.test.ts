@@ -1,4 +1,4 @@
-// Valid settings that exclude each other: coordinations and stores, lease options, ports, the default policy.
+// Valid settings that exclude each other: coordinations and stores, credit options, ports, the default policy.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -59,18 +59,18 @@ const clashes: readonly (readonly [string, string, Environment, ...string[]])[] 
     `tidegate.yaml:1:34: policies.api.${IN_MEMORY}, got "hybrid"; ${HYBRID}`,
   ],
   [
-    "lease options of a central policy",
-    `store: redis://h\n${policyOf("local, leaseFraction: 0.5").replace("coordination: local, ", "")}`,
+    "credit options of a central policy",
+    `store: redis://h\n${policyOf("local, maxOvershoot: 0.5").replace("coordination: local, ", "")}`,
     {},
-    'tidegate.yaml:2:35: policies.api.leaseFraction must be left out: it applies to coordination "hybrid", ' +
+    'tidegate.yaml:2:34: policies.api.maxOvershoot must be left out: it applies to coordination "hybrid", ' +
       'not to "central", got 0.5',
   ],
   [
-    "lease options of a central policy, by variable",
-    `store: redis://h\ncoordination: hybrid\n${POLICIES.replace("{ limits", "{ syncInterval: 1s, limits")}`,
+    "credit options of a central policy, by variable",
+    `store: redis://h\ncoordination: hybrid\n${POLICIES.replace("{ limits", "{ minCredit: 5, limits")}`,
     { TIDEGATE_COORDINATION: "central" },
-    'tidegate.yaml:3:34: policies.api.syncInterval must be left out: it applies to coordination "hybrid", ' +
-      'not to "central", got "1s"',
+    'tidegate.yaml:3:31: policies.api.minCredit must be left out: it applies to coordination "hybrid", ' +
+      'not to "central", got 5',
   ],
   [
     "Redis that no policy uses",

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
+import { DEFAULT_OVERSHOOT } from "tidegate/internal/options";
 import { EXAMPLE_POLICIES, loadConfiguration, VARIABLES } from "../src/configuration.ts";
 import { accepted, inDirectory, load, POLICIES } from "./config/support.ts";
 
@@ -43,7 +44,7 @@ test("the commented lines of tidegate.example.yaml are valid", async () => {
   assert.match(example, /^# defaultPolicy: api$/m);
 });
 
-test("the commented lease options of tidegate.example.yaml are the defaults", async () => {
+test("the commented credit options of tidegate.example.yaml are the defaults", async () => {
   const commented = /^ {2}# search:\n(?: {2}# {3}.*\n)+/m
     .exec(example)![0]
     .replaceAll("  # ", "  ");
@@ -51,9 +52,7 @@ test("the commented lease options of tidegate.example.yaml are the defaults", as
   const { limits, coordination, ...settings } = policies.search!;
   assert.equal(coordination, "hybrid");
   assert.deepEqual(settings, {
-    syncInterval: "100ms",
-    leaseFraction: 0.25,
-    maxOvershoot: 0,
+    maxOvershoot: DEFAULT_OVERSHOOT,
     minCredit: 0,
   });
   for (const [setting, value] of Object.entries(settings)) {

@@ -201,7 +201,7 @@ const document = fc.record(
               coordination: mostly(fc.constantFrom("local", "central", "hybrid")),
               nearLimit: mostly(fc.constantFrom("80%", 0.5)),
               overrides: mostly(overridesOf(limits)),
-              leaseFraction: seldom(mostly(fc.constantFrom(0, 0.5, 1))),
+              maxOvershoot: seldom(mostly(fc.constantFrom(0, 0.5, 1))),
             },
             { requiredKeys: ["limits"] },
           ),

@@ -34,8 +34,6 @@ export interface LogQuestion extends SimulateOptions {
   readonly onStart: (description: readonly string[]) => void;
 }
 
-/** For a policy without one. */
-const USUAL_OVERSHOOT = 0.25;
 /** A smaller uncertainty of the denials gets no note. */
 const NOTABLE_SHARE = 0.02;
 
@@ -212,22 +210,18 @@ function optionsFor(coordination: CoordinationName, policy: PolicyOptions): Poli
 }
 
 function listCoordinations(
-  { maxOvershoot, minCredit, ...policy }: PolicyOptions,
+  policy: PolicyOptions,
   coordinations: readonly CoordinationName[] = COORDINATIONS,
   notes: string[],
 ): Record<string, PolicyOptions> {
-  const credit = { maxOvershoot: maxOvershoot || USUAL_OVERSHOOT, ...(minCredit && { minCredit }) };
   const list: Record<string, PolicyOptions> = {};
   for (const coordination of coordinations) {
-    for (const more of coordination === "hybrid" ? [{}, credit] : [{}]) {
-      const label = more === credit ? `overshoot ${credit.maxOvershoot}` : coordination;
-      const options = { ...optionsFor(coordination, policy), ...more };
-      try {
-        compilePolicy("log", options, { coordination, region: "" });
-        list[label] = options;
-      } catch (error) {
-        notes.push(`"${label}" is left out: ${messageOf(error).replace("policies.log.", "")}`);
-      }
+    const options = optionsFor(coordination, policy);
+    try {
+      compilePolicy("log", options, { coordination, region: "" });
+      list[coordination] = options;
+    } catch (error) {
+      notes.push(`"${coordination}" is left out: ${messageOf(error).replace("policies.log.", "")}`);
     }
   }
   return list;

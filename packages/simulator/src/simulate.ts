@@ -43,7 +43,7 @@ export interface SimulateOptions {
  * @example
  * const limits = [tokenBucket({ capacity: 20, refill: "20/s" })];
  * const report = await simulate({
- *   name: "leases",
+ *   name: "credit",
  *   duration: "10s",
  *   nodes: { count: 5 },
  *   traffic: [{ rate: 2_000, keys: { count: 50 } }],
@@ -225,23 +225,14 @@ class Run {
     for (const [key, units] of stores.flatMap((store) => [...store.lostUnits]))
       addTo(lostUnits, key, units);
     const movedShares = Math.max(...stores.map((store) => store.movedShares));
-    const totals = {
-      ...measured,
-      lostUnits,
-      movedShares,
-      leases: stores.flatMap(({ leases }) => leases),
-      returns: stores.flatMap(({ returns }) => returns),
-    };
+    const totals = { ...measured, lostUnits, movedShares };
     return {
       ...measured,
       unansweredRequests,
       storeCalls,
       keyUpdates,
       messages: messagesInTraffic,
-      verdicts:
-        this.#checkers?.verdicts(this.#nodes, totals, (policy, key) => {
-          return stores[0]!.remaining(policy, key);
-        }) ?? [],
+      verdicts: this.#checkers?.verdicts(this.#nodes, totals) ?? [],
     };
   }
 

@@ -138,6 +138,14 @@ test("with minCredit, a flood on one of many nodes still gets its limit", async 
   assert.ok(allowedUnits > 0.9 * idealUnits, `${allowedUnits} of ${idealUnits}`);
 });
 
+test("a payment without an answer frees no credit", async () => {
+  const slow = tokenBucket({ capacity: 100, refill: "100/m" });
+  const traffic = [streams(NODES, 1_000, [30, 30.005]), streams(NODES, 1_000, [35, 35.05])];
+  const fault: FaultOptions = { fault: "store-refuses", at: 30_050, for: 100 };
+  const { allowedUnits } = await run(slow, traffic, [fault]);
+  assert.ok(allowedUnits >= 145 && allowedUnits <= 155, `${allowedUnits}`);
+});
+
 test("a restart adds no more than the new credit", async () => {
   const restart: FaultOptions = { fault: "restart", at: "25s", nodes: NODES.slice(1) };
   const { allowedUnits } = await run(BUCKET, aim(50, 1), [restart]);

@@ -100,7 +100,7 @@ test("a single node in memory matches the ideal", async () => {
   assert.ok(local.idealUnits < local.units, "it is over its limits");
 });
 
-test("three nodes in memory allow up to three times the limit, central and hybrid the limit", async () => {
+test("three nodes in memory allow up to three times the limit, central the limit, hybrid a little more", async () => {
   const { configurations } = await simulate(
     scenarioOf({
       local: { limits, coordination: "local" },
@@ -111,12 +111,11 @@ test("three nodes in memory allow up to three times the limit, central and hybri
   const [local, central, hybrid] = configurations;
   assert.ok(local!.allowedOverIdeal! > 1.4, `local: ${local!.allowedOverIdeal}`);
   assert.ok(Math.abs(central!.allowedOverIdeal! - 1) < 0.01, `${central!.allowedOverIdeal}`);
-  // Units in hand at the end are not allowed yet.
-  const leased = hybrid!.allowedOverIdeal!;
-  assert.ok(leased > 0.95 && leased <= 1.01, `hybrid: ${leased}`);
+  const ofHybrid = hybrid!.allowedOverIdeal!;
+  assert.ok(ofHybrid >= 1 && ofHybrid <= 1.25, `hybrid: ${ofHybrid}`);
   assert.deepEqual(Object.keys(local!.sources), ["local"]);
   assert.deepEqual(Object.keys(central!.sources), ["cache", "store"]);
-  assert.deepEqual(Object.keys(hybrid!.sources), ["lease", "store"]);
+  assert.deepEqual(Object.keys(hybrid!.sources), ["cache", "credit", "store"]);
   assert.ok(hybrid!.storeCalls < central!.storeCalls);
 });
 

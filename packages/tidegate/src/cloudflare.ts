@@ -9,7 +9,6 @@ import type { StoreContext } from "./ports/store.ts";
 import { microtaskScheduler } from "./runtime/system.ts";
 import { type ObjectStorage, TidegateCounts } from "./stores/cloudflare/counts-object.ts";
 import { InObjects } from "./stores/cloudflare/in-objects.ts";
-import { WorkerTimer } from "./stores/cloudflare/worker-timer.ts";
 
 export { type ObjectStorage, TidegateCounts };
 
@@ -26,7 +25,7 @@ export interface ObjectBinding {
 export interface DurableObjectStoreOptions extends SharedStoreOptions {
   /** The binding of the class TidegateCounts, such as `env.COUNTS`. */
   readonly binding: ObjectBinding;
-  /** `waitUntil` of "cloudflare:workers". It lets calls and leases finish after the response. */
+  /** `waitUntil` of "cloudflare:workers". It lets calls finish after the response. */
   readonly waitUntil: (work: Promise<unknown>) => void;
   /**
    * Number of objects over which the keys are spread, 1 to 10,000; default 16. An object answers about 1,000 calls a
@@ -79,13 +78,9 @@ export function durableObjectStore(options: DurableObjectStoreOptions): Store {
     defaults: DEFAULTS,
     messages: MESSAGES,
     cacheDenials: options.cacheDenials,
-    createLeaseHolder: () => remote.nextLeaseHolder(),
   });
-  function open(context: StoreContext) {
-    const timer = new WorkerTimer(context.timer, context.clock, waitUntil);
-    const storeOf = shared.open({ ...context, timer, scheduler: microtaskScheduler });
-    return (name: "central" | "hybrid") => timer.drive(storeOf(name), name === "hybrid");
-  }
+  const open = (context: StoreContext) =>
+    shared.open({ ...context, scheduler: microtaskScheduler });
   return wrapStore({ ...shared, open }, options);
 }
 

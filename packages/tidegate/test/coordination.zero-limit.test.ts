@@ -33,7 +33,7 @@ for (const onStoreFailure of ["allow", "local", "share"] as const) {
   });
 }
 
-for (const maxOvershoot of [0, 0.5]) {
+for (const maxOvershoot of [0.25, 0.5]) {
   test(`hybrid decides other units in memory after a change to 0: maxOvershoot ${maxOvershoot}`, async () => {
     const { limiter, timer, warnings } = createGuardedLimiter({
       api: {
@@ -54,7 +54,7 @@ for (const maxOvershoot of [0, 0.5]) {
       for (let time = 0; time < 200; time += 1) {
         const text = await check({ ...request(0), key });
         assert.partialDeepStrictEqual(text, TEXT);
-        if (text.source === "lease") inMemory += 1;
+        if (text.source === "credit") inMemory += 1;
       }
       assert.ok(inMemory > 150, `${key}: ${inMemory}`);
       assert.partialDeepStrictEqual(await check({ ...request(1), key }), NEVER);

@@ -76,7 +76,6 @@ export function drawHistory(seed: number, coordination: CoordinationName): Histo
     random,
     coordination,
     changesRules,
-    prefersLeases: coordination === "hybrid" && seed % 3 !== 1,
     hasUnits,
     hasBlockFor,
     // The model cannot tell if `schedule` has started a block before it met a queue.
@@ -99,9 +98,12 @@ export function drawHistory(seed: number, coordination: CoordinationName): Histo
 }
 
 /** Checks and lists of plain policies, which histories with features hardly ever have. */
-export function drawPlainHistory(seed: number): History {
+export function drawPlainHistory(seed: number, coordination: CoordinationName): History {
   const random = createSeededRandom(seed);
-  const policies = { api: drawPlainPolicy({ random }), web: drawPlainPolicy({ random }) };
+  const policies = {
+    api: drawPlainPolicy({ random, coordination }),
+    web: drawPlainPolicy({ random, coordination }),
+  };
   const steps = Array.from({ length: STEPS }, () => drawPlainAction(random));
   return {
     policies,
@@ -154,7 +156,10 @@ class Drawer {
       [1, () => ({ kind: "check nothing", request: { ...this.#request(), cost: 0 } })],
       [1, () => ({ kind: "refund", request: this.#request() })],
       [1, () => ({ kind: "reset", request: this.#key() })],
-      [coordination === "gossip" ? 0 : 1, () => ({ kind: "block", request: this.#key() })],
+      [
+        ["hybrid", "gossip"].includes(coordination) ? 0 : 1,
+        () => ({ kind: "block", request: this.#key() }),
+      ],
       [5, () => this.#change()],
       [4, () => this.#pause()],
     ];

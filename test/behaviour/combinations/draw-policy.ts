@@ -12,8 +12,6 @@ export interface Features {
   readonly coordination: CoordinationName;
   /** Whether a name has several rules, or a limit has no name. The model then knows only the least use. */
   readonly changesRules: boolean;
-  /** Whether the own limits of each policy can be leased. Otherwise few requests of "hybrid" would use a lease. */
-  readonly prefersLeases: boolean;
   readonly hasUnits: boolean;
   readonly hasBlockFor: boolean;
   readonly hasShadow: boolean;
@@ -55,20 +53,19 @@ const OTHER_RULES: Partial<Record<Name, (size: number) => Limit>> = {
 export const oneIn = ({ random }: Pick<Features, "random">, count: number) =>
   random.below(count) === 0;
 
-/** @param isOwn whether they are the policy's own limits. */
-export function drawLimits(features: Features, policy: string, isOwn = false): Limit[] {
+export function drawLimits(features: Features, policy: string): Limit[] {
   const { random, coordination, changesRules } = features;
-  const isLeased = coordination === "gossip" || (features.prefersLeases && isOwn);
+  const isGossip = coordination === "gossip";
   const names: Name[] = ["burst", "daily"];
-  if (!isLeased) names.push("log");
+  if (!isGossip) names.push("log");
   // A proxy cannot use a policy with permits or a queue.
-  if (!isLeased && policy !== "web") names.push("jobs");
-  if (!isLeased && policy !== "web" && features.hasQueue) names.push("queue");
+  if (!isGossip && policy !== "web") names.push("jobs");
+  if (!isGossip && policy !== "web" && features.hasQueue) names.push("queue");
   if (features.hasUnits) names.push("tokens", "month", "money");
   const drawn = Array.from({ length: random.between(1, 3) }, () => random.pick(names));
   return Array.from(new Set(drawn), (name) => {
     const create = (changesRules && oneIn(features, 3) && OTHER_RULES[name]) || LIMITS[name];
-    const isSoft = !isLeased && name !== "jobs" && name !== "queue" && oneIn(features, 8);
+    const isSoft = !isGossip && name !== "jobs" && name !== "queue" && oneIn(features, 8);
     return { ...create(random.between(2, 6)), name, ...(isSoft && { soft: true }) } as Limit;
   });
 }
@@ -113,7 +110,7 @@ export function drawPolicy(features: Features, name: string, nowMs: number): Pol
   const { random, hasUnits } = features;
   const all: Name[] = hasUnits ? ["daily", "month", "money"] : ["daily"];
   const keys = ["ann", "b*", "*"].filter(() => oneIn(features, 7));
-  const limits = drawLimits(features, name, true);
+  const limits = drawLimits(features, name);
   // They draw no number, so the kept seeds stay valid.
   const quotas = limits.filter(({ algorithm }) => /window|log/.test(algorithm));
   const policy = {
@@ -128,16 +125,25 @@ export function drawPolicy(features: Features, name: string, nowMs: number): Pol
     overrides: keys.map((key) => drawOverride(features, name, key, nowMs)),
   };
   // This draw has no other effect than that the seeds of failed-seeds.json keep their histories.
-  if (name === "api" && oneIn(features, 3)) drawLimits(features, name, true);
+  if (name === "api" && oneIn(features, 3)) drawLimits(features, name);
   return {
     ...policy,
+    ...withoutCredit(features),
     ...(features.hasShadow && oneIn(features, 2) && { shadow: true }),
     ...(features.hasBlockFor && !oneIn(features, 4) && { blockFor: random.pick(["3s", "12s"]) }),
   };
 }
 
 /** One bucket or one window, and no feature. Redis has paths of their own for such policies. */
-export function drawPlainPolicy({ random }: Pick<Features, "random">): PolicyOptions {
+export function drawPlainPolicy(
+  features: Pick<Features, "random" | "coordination">,
+): PolicyOptions {
+  const { random } = features;
   const name = random.pick(["burst", "daily"] as const);
-  return { limits: [{ ...LIMITS[name](random.between(2, 6)), name }] };
+  return { limits: [{ ...LIMITS[name](random.between(2, 6)), name }], ...withoutCredit(features) };
+}
+
+/** The model is exact: it tests that "hybrid" without credit is like "central". Simulations test credit. */
+function withoutCredit({ coordination }: Pick<Features, "coordination">) {
+  return coordination === "hybrid" && { maxOvershoot: 0.001 };
 }

@@ -17,6 +17,11 @@ const REASONS: readonly (readonly [features: string[], circumstances: string[], 
       ["`gossip`"],
       "The time or the order of their units matters, so nodes cannot divide them",
     ],
+    [
+      ["the call `usage`"],
+      ["`hybrid`"],
+      "The store lacks the units on credit. It works for limits without credit; otherwise use `peek`",
+    ],
     [["a soft limit"], ["`gossip`"], "Only one count can tell which request exceeds it"],
     [
       ["an override with a log", "an override with permits"],
@@ -26,14 +31,18 @@ const REASONS: readonly (readonly [features: string[], circumstances: string[], 
     [
       ["`blockFor`"],
       ["`hybrid`", "`gossip`"],
-      "A node may deny a caller who keeps the limit, because other nodes hold the units",
+      "A node may deny a caller who keeps the limit, because its count is an estimate",
     ],
     [
       ["a request's `plan`", "a request's `limits`"],
       ["`gossip`"],
       "Peers receive only counts, and find the limits of a key by themselves. Use an override",
     ],
-    [["the call `block`"], ["`gossip`"], "It would hold on one node only. Use an override"],
+    [
+      ["the call `block`"],
+      ["`hybrid`", "`gossip`"],
+      "Other nodes would still allow the key. Use an override",
+    ],
     [
       ["`leaky-bucket`", "`concurrency`", "an override with permits"],
       ["forward auth", "Envoy"],

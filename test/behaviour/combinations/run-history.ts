@@ -19,8 +19,8 @@ const RESERVE_MS = 20_000;
 const ID_MS = 60_000;
 const BLOCK_MS = 4_000;
 const MAX_WAIT_MS = 30_000;
-/** After this time, no node has an older cached denial or lease, and gossip has reached all. */
-const CALM_MS = { local: 0, central: 1_000, hybrid: 3_000, gossip: 1_000 };
+/** After this time, no node has an older cached denial, and gossip has reached all. */
+const CALM_MS = { local: 0, central: 1_000, hybrid: 1_000, gossip: 1_000 };
 /** How long a caller whose waits are estimates may be denied while the limits have room. */
 const MAX_LATE_MS = 5_000;
 
@@ -41,7 +41,10 @@ export async function findFault(replay: string, kind: WorldKind, seed: number) {
   // A service needs the plans of the other histories for its forward auth endpoints.
   const hasPlain = kind.canWait && seed % 4 === 1;
   const lines =
-    fault ?? (hasPlain ? await runHistory(drawPlainHistory(seed), kind, seed) : undefined);
+    fault ??
+    (hasPlain
+      ? await runHistory(drawPlainHistory(seed, kind.coordination), kind, seed)
+      : undefined);
   return lines && [...lines, `Replay: ${replay} ${seed}`].join("\n");
 }
 
@@ -63,7 +66,7 @@ async function runHistory(history: History, kind: WorldKind, seed: number) {
     const { answers, isExact, skipped } = await run(history.steps);
     // An exact model notices a peek that writes. Otherwise, the same history without its peeks does.
     // With gossip, a peek draws the node's share for the round, which changes no count.
-    if (isExact || kind.coordination === "gossip" || kind.isRandom) return undefined;
+    if (isExact || kind.coordination === "gossip") return undefined;
     lines.push("Again, without the peeks:");
     const unseen = await run(
       history.steps.filter((step) => !isPeek(step)),
@@ -97,7 +100,7 @@ class Runner {
     this.#world = world;
     this.#kind = kind;
     this.#lines = lines;
-    this.isExact = history.isExact && ["local", "central"].includes(kind.coordination);
+    this.isExact = history.isExact && kind.coordination !== "gossip";
     this.#model = new Model(history.policies, world.nowMs, { isExact: this.isExact });
   }
 
@@ -184,7 +187,7 @@ class Runner {
       lateMs += Math.min(Math.max(waitMs, 10), 1_000);
       // A cached denial may know only one of the limits. Without a source, it may be one.
       const { coordination } = this.#kind;
-      isDue = coordination === "local" || (coordination === "central" && answer.source === "store");
+      isDue = coordination === "local" || (coordination !== "gossip" && answer.source === "store");
       await this.#world.pass(waitMs);
     }
   }
@@ -195,7 +198,7 @@ class Runner {
     const answer = await this.#call("charge", ask, (charge) => charge(oneOrList(requests)));
     this.answers.push(JSON.stringify([ask, answer.allowed, answer.remaining]));
     this.#judgeCrossed(ask, answer, () => this.#model.charge(requests, answer));
-    // Until then, other nodes may hold leases from before the debt.
+    // Until then, other nodes may have cached a shorter denial from before the debt.
     await this.#world.pass(CALM_MS[this.#kind.coordination]);
   }
 
@@ -305,7 +308,6 @@ class Runner {
     } else if (kind === "block") {
       await this.#call(kind, call, (block) => block(request, BLOCK_MS));
       this.#model.block(request, BLOCK_MS);
-      // A refund of more than was taken would return the units of leases.
     } else if (this.isExact || (this.#model.hasUsed(request) && !this.skipped.has(step))) {
       await this.#call("refund", call, (refund) => refund(request));
       this.#model.refund(request);

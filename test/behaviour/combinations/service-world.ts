@@ -2,7 +2,6 @@
 
 import { hash } from "node:crypto";
 import { type CoordinationName, manualClock } from "tidegate";
-import type { Timer } from "tidegate/internal";
 import { createClient } from "tidegate-client";
 import { createConfiguration } from "../../../packages/server/src/configuration.ts";
 import { startService } from "../../../packages/server/src/service.ts";
@@ -59,17 +58,6 @@ const isShared = (name: CoordinationName) => name === "central" || name === "hyb
 
 const PATIENT = { timeout: "1s" };
 
-/** A call may wait 5 ms for the next batch of leases. The clock stands still during a call, so that wait is skipped. */
-function withoutGaps(timer: Timer): Timer {
-  return {
-    after(delayMs, work) {
-      if (delayMs > 5) return timer.after(delayMs, work);
-      const immediate = setImmediate(work);
-      return () => clearImmediate(immediate);
-    },
-  };
-}
-
 export function serviceWorld(coordination: CoordinationName): WorldKind {
   async function open(first: Policies): Promise<World> {
     const clock = manualClock(START_MS);
@@ -78,7 +66,7 @@ export function serviceWorld(coordination: CoordinationName): WorldKind {
     const ports = {
       logger: createLogLines(),
       clock,
-      timer: withoutGaps(timer),
+      timer,
       ...(store && { store }),
     };
     const service = await startService(await configurationOf(first, coordination), ports);
@@ -120,5 +108,5 @@ export function serviceWorld(coordination: CoordinationName): WorldKind {
       },
     };
   }
-  return { coordination, canWait: false, isRandom: coordination === "hybrid", open };
+  return { coordination, canWait: false, open };
 }

@@ -45,7 +45,5 @@ export interface WorldKind {
   readonly coordination: CoordinationName;
   /** Whether `schedule` can wait on the world's clock. */
   readonly canWait: boolean;
-  /** Whether the same history may get other answers, because the nodes draw real random numbers. */
-  readonly isRandom?: boolean;
   open(policies: Policies, seed: number): Promise<World>;
 }

@@ -72,7 +72,7 @@ export async function redisWith(context: TestContext, dump: RedisDump = {}): Pro
   return redis;
 }
 
-async function limiterOnRedis(redis: RedisServer) {
+export async function limiterOnRedis(redis: RedisServer) {
   await setRedisClock(redis, NOW_US);
   return limiterOn(openManualRedis(redis, { now: () => NOW_US }, "tidegate"));
 }

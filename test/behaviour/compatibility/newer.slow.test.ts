@@ -75,7 +75,7 @@ for (const [name, edit, message] of NEWER_PAGES) {
 }
 
 test("a Worker and a Durable Object of different versions reject each other", async () => {
-  const newer: Edit = (text) => text.replace(/^\[3,/, "[4,");
+  const newer: Edit = (text) => text.replace(/^\[4,/, "[5,");
   const objects = openObjects();
   const stores = [
     new InObjects(1, async (_, body) => objects.answer(0, newer(body))),

@@ -41,7 +41,7 @@ export interface Fault {
   readonly losses?: number;
   /** Whether the fault begins before the nodes start. */
   readonly fromTheStart?: true;
-  /** Whether the store answers too late for checks, but in time to renew leases. */
+  /** Whether the store answers too late for checks, but in time for payments and the count of nodes. */
   readonly isOnlySlow?: true;
   /** Duration; by default that of the other faults. */
   readonly lastsMs?: number;

@@ -31,8 +31,8 @@ const TELLING = [
   "clock-back",
 ];
 
-/** Those of them for which leases in hand make a difference. */
-const TELLING_OF_LEASES = ["killed-empty", "killed-with-data", "frozen", "blocked-loop"];
+/** Those of them for which credit makes a difference. */
+const TELLING_OF_CREDIT = ["killed-empty", "killed-with-data", "frozen", "blocked-loop"];
 
 /** `npm test` runs these, with `central`. */
 const COMMONEST = ["killed-empty", "frozen", "cut-mid-reply"];
@@ -53,7 +53,7 @@ describe("under load from three nodes", { skip: withoutRedis }, () => {
 
   const runs = [
     ...TELLING.map((name) => ({ name, coordination: "central" as const })),
-    ...TELLING_OF_LEASES.map((name) => ({ name, coordination: "hybrid" as const })),
+    ...TELLING_OF_CREDIT.map((name) => ({ name, coordination: "hybrid" as const })),
   ];
   for (const { name, coordination } of runs) {
     const fault = FAULTS.find((one) => one.name === name);

@@ -74,17 +74,13 @@ export class Load {
   async stop(): Promise<void> {
     this.#cancel?.();
     this.#cancel = undefined;
+    // End with a check that has an id, because it pays the debt of SUM_KEY first.
+    if (this.#turn % 2 === 1) this.#askAll();
     await Promise.all(this.#pending);
     for (const [mode, times] of Object.entries(this.#times)) {
       this.modes[mode]!.durationsMs = times.durationsMs();
       this.modes[mode]!.waitsMs = times.waitsMs();
     }
-  }
-
-  allowedByLeases(): number {
-    const tallies = Object.values(this.modes).flatMap(({ tally }) => Object.entries(tally));
-    const own = tallies.filter(([name]) => name.endsWith(" lease"));
-    return own.reduce((sum, [, { allowed }]) => sum + allowed, 0);
   }
 
   /** Blocks the event loop for a while, with checks in flight. */
@@ -179,16 +175,15 @@ function note(report: ModeReport, phase: Phase, key: string, decision: Decision,
     report.outageKeys[key].all += 1;
     if (!BY_STORE.has(source)) report.outageKeys[key].degraded += 1;
   }
-  if (phase === "down" && source === "lease" && allowed) report.lastLeaseAtMs = atMs;
-  // HOT_KEY may be denied from the cache, and a lease of SUM_KEY may be older than the fault.
-  const isAnswered = source === "store" || (source === "lease" && key !== SUM_KEY);
-  if (phase === "after" && isAnswered && !isCold && key !== HOT_KEY) {
+  if (phase === "down" && source === "credit" && allowed) report.lastCreditAtMs = atMs;
+  // HOT_KEY may be denied from the cache.
+  if (phase === "after" && source === "store" && !isCold && key !== HOT_KEY) {
     report.recoveredAtMs[key] ??= atMs;
   }
 }
 
 /** Sources of decisions that come from the store. */
-const BY_STORE = new Set(["store", "cache", "lease"]);
+const BY_STORE = new Set(["store", "cache", "credit"]);
 
 /** The keys of an outage stay the same until it ends. */
 function poolOf(phase: Phase): string {
@@ -206,7 +201,7 @@ function emptyReport(): ModeReport {
     allowed: {},
     sumRemaining: Number.NaN,
     late: 0,
-    lastLeaseAtMs: Number.NaN,
+    lastCreditAtMs: Number.NaN,
     outageKeys: {},
     recoveredAtMs: {},
   };

@@ -1,7 +1,7 @@
 // `npm run explore -- faults`: runs every fault under every coordination and failure policy on real servers, and
 // writes the tables of docs/measurements/faults.md.
-// `--only NAME` or `--coordination hybrid` runs some of them and writes nothing. `--outage 3m` runs one long outage and
-// prints the heap use.
+// `--coordination hybrid` writes only that table. `--only NAME` runs some faults and writes nothing. `--outage 3m` runs
+// one long outage and prints the heap use.
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { cpus } from "node:os";
@@ -16,7 +16,6 @@ import { type RunOptions, runFault } from "./run-fault.ts";
 
 const NODES = 3;
 const PAGE = fileURLToPath(new URL("../../../docs/measurements/faults.md", import.meta.url));
-const BEGIN = "<!-- table: npm run explore -- faults -->";
 const END = "<!-- end of the table -->";
 
 const { values } = parse();
@@ -67,18 +66,18 @@ function fail(message: string): never {
 
 /** Runs the faults, and writes the table if all of them ran. Returns whether there was a problem. */
 async function all(): Promise<boolean> {
-  const tables = new Map<string, Row[]>();
+  let failed = false;
   for (const coordination of coordinations) {
     const rows: Row[] = [];
-    tables.set(coordination, rows);
     for (const fault of faults) {
       const own = rowsOf(await runFault(fault, nodes, { ...OPTIONS, coordination }));
       for (const row of own) console.log(lineOf(row, startedMs));
       rows.push(...own);
     }
+    if (values.only === undefined) writeTable(coordination, rows);
+    failed ||= rows.some(({ wrong }) => wrong.length > 0);
   }
-  if (values.only === undefined && values.coordination === undefined) writeTables(tables);
-  return [...tables.values()].flat().some(({ wrong }) => wrong.length > 0);
+  return failed;
 }
 
 function faultOf(name: string) {
@@ -115,20 +114,17 @@ async function long(lastsMs: number): Promise<boolean> {
   return rows.some(({ wrong }) => wrong.length > 0);
 }
 
-function writeTables(tables: ReadonlyMap<string, readonly Row[]>): void {
+function writeTable(coordination: string, rows: readonly Row[]): void {
   const page = readFileSync(PAGE, "utf8");
-  const [before, rest] = page.split(BEGIN);
-  const after = rest?.split(END)[1];
-  if (before === undefined || after === undefined) throw new Error(`${PAGE} has no ${BEGIN}`);
-  const [cpu] = cpus();
-  const sections = [...tables].map(([coordination, rows]) => {
-    const asked = rows.reduce((sum, row) => sum + row.asked, 0).toLocaleString("en");
-    return `### ${coordination}\n\n${NODES} nodes, ${asked} checks.\n\n${tableOf(rows)}\n`;
-  });
-  const where =
-    `Timeout ${OPTIONS.timeoutMs} ms, Node ${process.versions.node}, ` +
-    `${cpus().length} × ${cpu?.model.trim() ?? "CPU"}.`;
-  writeFileSync(PAGE, `${before}${BEGIN}\n\n${where}\n\n${sections.join("\n")}\n${END}${after}`);
+  const begin = `<!-- table: npm run explore -- faults --coordination ${coordination} -->`;
+  const [before, rest] = page.split(begin);
+  if (!rest?.includes(END)) throw new Error(`${PAGE} has no ${begin}`);
+  const asked = rows.reduce((sum, row) => sum + row.asked, 0).toLocaleString("en");
+  const setup =
+    `${NODES} nodes, ${asked} checks. Timeout ${OPTIONS.timeoutMs} ms, Node ${process.versions.node}, ` +
+    `${cpus().length} × ${cpus()[0]?.model.trim() ?? "CPU"}.`;
+  const after = rest.slice(rest.indexOf(END));
+  writeFileSync(PAGE, `${before}${begin}\n\n${setup}\n\n${tableOf(rows)}\n\n${after}`);
 }
 
 function seconds(): string {

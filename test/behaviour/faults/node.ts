@@ -43,8 +43,6 @@ interface Opened {
   readonly circuits: CircuitEvent[];
   readonly calls: Record<string, number>;
   readonly newcomers: string[];
-  /** Units of granted leases that were neither returned nor expired. */
-  unitsLeased: number;
   unsettled: number;
   readonly disconnect: () => void;
 }
@@ -89,7 +87,8 @@ function createNode(setup: Setup, telemetry: InternalTelemetry) {
     store,
     policies: policiesOf(setup),
     expectedNodes: setup.nodes,
-    telemetry,
+    // The faults and the small limit cause warnings on purpose.
+    telemetry: { ...telemetry, onWarning() {} },
   });
   return { limiter, disconnect };
 }
@@ -101,9 +100,6 @@ function open(setup: Setup): void {
   const circuits: CircuitEvent[] = [];
   const calls: Record<string, number> = {};
   const telemetry: InternalTelemetry = {
-    leased({ kind, units }) {
-      opened!.unitsLeased += kind === "granted" ? units : -units;
-    },
     onCircuitChange({ node, timeoutMs, state }) {
       circuits.push({ atMs: monotonicMs(), circuit: `${node} ${timeoutMs}`, state });
     },
@@ -119,7 +115,7 @@ function open(setup: Setup): void {
   const { limiter, disconnect } = createNode(setup, telemetry);
   const load = new Load(limiter, setup.modes, String(process.pid));
   const newcomers: string[] = [];
-  const seen = { circuits, calls, newcomers, unitsLeased: 0, unsettled: 0 };
+  const seen = { circuits, calls, newcomers, unsettled: 0 };
   opened = { setup, limiter, load, disconnect, ...seen };
 }
 
@@ -166,6 +162,12 @@ async function report(one: Opened): Promise<NodeReport> {
   return { modes, circuits, calls, newcomers, stallMs, unsettled: one.unsettled };
 }
 
+function unready({ setup, load }: Opened): string[] {
+  const lacksCredit = (mode: string) =>
+    setup.coordination === "hybrid" && !load.modes[mode]!.tally["before credit"];
+  return setup.modes.filter((mode) => !load.spent.has(mode) || lacksCredit(mode));
+}
+
 function recovered({ load }: Opened): number {
   const all = Object.values(load.modes);
   return all.reduce((sum, { recoveredAtMs }) => sum + Object.keys(recoveredAtMs).length, 0);
@@ -207,17 +209,12 @@ async function obey(order: Order): Promise<unknown> {
     case "resolve":
       namesResolve = order.works;
       return;
-    case "unspent":
-      return opened!.setup.modes.filter((mode) => !opened!.load.spent.has(mode));
+    case "unready":
+      return unready(opened!);
     case "recovered":
       return recovered(opened!);
     case "stop":
-      await opened!.load.stop();
-      return eventually(() => {
-        // Each spent unit allowed one request.
-        const units = opened!.unitsLeased - opened!.load.allowedByLeases();
-        if (units !== 0) throw new Error(`${units} leased units are missing`);
-      });
+      return opened!.load.stop();
     case "report":
       return report(opened!);
     case "heap":

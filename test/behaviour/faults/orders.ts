@@ -9,8 +9,8 @@ export const MODES: readonly OnStoreFailure[] = ["allow", "deny", "local", "shar
 export const COORDINATIONS = ["central", "hybrid"] as const;
 export type FaultCoordination = (typeof COORDINATIONS)[number];
 
-/** Duration of a lease from its request on, if the policy has no `syncInterval`. */
-export const LEASE_MS = 1_000;
+/** A node gives credit for this long at most after the store went down. */
+export const CREDIT_MS = 2_000;
 
 /** Connection of a node to Redis: by a URL, or with the client of an application. */
 export type Connection =
@@ -61,11 +61,11 @@ export type Order =
   | { readonly do: "step"; readonly ms: number }
   /** Resolves host names in the top-level domain "test" to the loopback, or lets their lookup fail. */
   | { readonly do: "resolve"; readonly works: boolean }
-  /** Returns the failure policies under which the store has not denied the last check of HOT_KEY. */
-  | { readonly do: "unspent" }
+  /** Returns the failure policies under which the store still allows HOT_KEY, or `hybrid` has given no credit yet. */
+  | { readonly do: "unready" }
   /** Returns the number of keys that the store has decided since the fault ended. */
   | { readonly do: "recovered" }
-  /** Ends the load. Waits for checks in flight, and until all leases are spent, returned or expired. */
+  /** Ends the load. Waits for checks in flight. */
   | { readonly do: "stop" }
   /** Reads the sums, closes the limiter, and returns the report. */
   | { readonly do: "report" }
@@ -93,8 +93,8 @@ export interface ModeReport {
   sumRemaining: number;
   /** Units allowed by the store after the timeout, as reported to telemetry. */
   late: number;
-  /** Time of the last check allowed by a lease while the store was down; NaN if there was none. */
-  lastLeaseAtMs: number;
+  /** Time of the last check allowed on credit while the store was down; NaN if there was none. */
+  lastCreditAtMs: number;
   /** While the store was down, by key: all decisions, and those not made by the store. */
   outageKeys: Record<string, { all: number; degraded: number }>;
   /** Time of each key's first decision by the store after the fault. */

@@ -56,7 +56,7 @@ export async function runFault(fault: Fault, nodes: Nodes, options: RunOptions):
     if (fault.fromTheStart !== true) {
       await nodes.phase("before");
       await pass(options.beforeMs);
-      await hotKeySpent(nodes);
+      await ready(nodes);
       await nodes.phase("failing");
       await scene.begin(nodes);
     }
@@ -113,11 +113,12 @@ async function outage(
   };
 }
 
-/** Waits until each node is denied HOT_KEY, so that neither the store nor a lease has a unit of it left. */
-function hotKeySpent(nodes: Nodes): Promise<void> {
+/** Waits until each node is denied HOT_KEY, and gives credit under `hybrid`. */
+function ready(nodes: Nodes): Promise<void> {
   return eventually(async () => {
-    const modes = (await nodes.tell({ do: "unspent" })).flat();
-    if (modes.length > 0) throw new Error(`the hot key is not used up under ${modes}`);
+    const modes = (await nodes.tell({ do: "unready" })).flat();
+    if (modes.length > 0)
+      throw new Error(`the hot key is not used up, or credit is missing, under ${modes}`);
   });
 }
 

@@ -23,7 +23,7 @@ function reportOf(changes: Partial<ModeReport> = {}): ModeReport {
     allowed: { "sum before store": 50, "outage-1 down fallback": 6, "after-1 after store": 20 },
     sumRemaining: 500_000 - 50,
     late: 0,
-    lastLeaseAtMs: Number.NaN,
+    lastCreditAtMs: Number.NaN,
     outageKeys: { hot: { all: 10, degraded: 10 } },
     recoveredAtMs: Object.fromEntries(KEYS.map((key) => [key, 1])),
     ...changes,
@@ -90,20 +90,18 @@ describe("the judge of a fault", () => {
     assert.deepEqual(judged({ fault: { losses: 1 }, report: { sumRemaining: 500_000 } }), []);
   });
 
-  test("accepts a correct run with leases", () => {
+  test("accepts a correct run with credit", () => {
     const tally = {
       "down fallback": { allowed: 1, denied: 1 },
-      "down lease": { allowed: 1, denied: 1 },
+      "down credit": { allowed: 1, denied: 1 },
     };
     const allowed = {
-      "sum down lease": 50,
-      "outage-1 down lease": 12,
+      "sum down credit": 62,
+      "outage-1 down credit": 17,
       "outage-1 failing store": 8,
     };
-    const report = { tally, allowed, lastLeaseAtMs: 1_000 };
+    const report = { tally, allowed, lastCreditAtMs: 2_000 };
     assert.deepEqual(judged({ coordination: "hybrid", report }), []);
-    const stranded = { ...report, sumRemaining: 500_000 - 101 };
-    assert.deepEqual(judged({ coordination: "hybrid", report: stranded }), []);
   });
 
   const down = (name: string, allowed: number, denied: number) => ({
@@ -132,22 +130,27 @@ describe("the judge of a fault", () => {
     ["a lost late charge", { report: { late: 1 } }, /50 units charged, and 51 allowed/],
     ["no recovery", { report: { recoveredAtMs: { sum: 1 } } }, /only 1 of 7 keys recovered/],
     ["degraded neighbours", { isDown: () => false }, /10 of 10 answers degraded/],
-    ["a lease without leases", { report: down("lease", 0, 1) }, /answers from lease under local/],
+    ["credit under central", { report: down("credit", 0, 1) }, /answers from credit under local/],
     [
-      "a lease that lasts too long",
-      { coordination: "hybrid", report: { lastLeaseAtMs: 1_003 } },
-      /a lease spent 1003 ms after/,
+      "credit that lasts too long",
+      { coordination: "hybrid", report: { lastCreditAtMs: 2_003 } },
+      /credit given 2003 ms after/,
     ],
     [
-      "too many units from leases and the store",
-      { report: { allowed: { "after-1 after store": 11, "after-1 after lease": 10 } } },
-      /21 of 20/,
+      "too many units from credit and the store",
+      { report: { allowed: { "after-1 after store": 11, "after-1 after credit": 15 } } },
+      /26 of 25/,
     ],
-    ["a lease for a used-up key", { report: { allowed: { "hot down lease": 1 } } }, /was used up/],
+    ["credit for a used-up key", { report: { allowed: { "hot down credit": 1 } } }, /was used up/],
     [
-      "an uncharged lease",
-      { coordination: "hybrid", report: { allowed: { "sum down lease": 51 } } },
+      "unpaid credit although the store always answered",
+      { fault: { leaves: "all" }, report: { tally: {}, allowed: { "sum down credit": 51 } } },
       /50 units charged, and 51/,
+    ],
+    [
+      "too much unpaid credit",
+      { coordination: "hybrid", report: { allowed: { "sum down credit": 63 } } },
+      /50 units charged, and 63/,
     ],
     ["an unhandled rejection", { unhandled: ["Error: x"] }, /not handled: Error: x/],
     ["an early probe", { node: { circuits: [opened(0), probed(40)] } }, /after 40 ms, and not 48/],

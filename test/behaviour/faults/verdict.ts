@@ -1,11 +1,12 @@
 // Compares the decisions of a run with the documented failure policies. Nothing here depends on the speed of the
 // machine.
 
+import { DEFAULT_OVERSHOOT } from "tidegate/internal/options";
 import type { OnStoreFailure } from "../../../packages/tidegate/src/policy/policy-options.ts";
 import {
   type CircuitEvent,
+  CREDIT_MS,
   HOT_KEY,
-  LEASE_MS,
   type ModeReport,
   type NodeReport,
   POOL_LIMIT,
@@ -37,7 +38,7 @@ export function wrongAnswers(run: Run, mode: OnStoreFailure): string[] {
     ...reports.flatMap(wrongBooks),
     ...wrongSources(run, sumOfTallies(reports), mode),
     ...wrongWhileDown(run, sumOfTallies(reports), mode),
-    ...wrongLeases(run, reports),
+    ...wrongCredit(run, reports),
     ...wronglyAllowed(run, mode, reports),
     ...wrongCharges(run, reports),
     ...wrongRecovery(reports),
@@ -71,8 +72,8 @@ function wrongBooks({ asked, answered, rejected }: ModeReport): string[] {
 }
 
 function wrongSources({ options }: Run, tally: Tally, mode: OnStoreFailure): string[] {
-  const leases = options.coordination === "hybrid" ? ["lease"] : [];
-  const fine = new Set(["store", "cache", DEGRADED[mode], ...leases]);
+  const credit = options.coordination === "hybrid" ? ["credit"] : [];
+  const fine = new Set(["store", "cache", DEGRADED[mode], ...credit]);
   return Object.entries(tally).flatMap(([name, { allowed, denied }]) => {
     const source = name.split(" ")[1]!;
     const wrong = [];
@@ -97,25 +98,26 @@ function wrongWhileDown({ fault }: Run, tally: Tally, mode: OnStoreFailure): str
   ];
 }
 
-/** Leases in hand may be spent until they end, and not later. */
-function wrongLeases({ fault, reports: nodes, downAtMs }: Run, reports: readonly ModeReport[]) {
+/** Credit must end soon after the store went down. */
+function wrongCredit({ fault, reports: nodes, downAtMs }: Run, reports: readonly ModeReport[]) {
   if (fault.leaves !== "down" || fault.fromTheStart || fault.isOnlySlow) return [];
-  return reports.flatMap(({ lastLeaseAtMs }, index) => {
-    const spentMs = lastLeaseAtMs - downAtMs;
+  return reports.flatMap(({ lastCreditAtMs }, index) => {
+    const afterMs = lastCreditAtMs - downAtMs;
     // A blocked node records the time late.
-    const max = LEASE_MS + nodes[index]!.stallMs + EARLY_MS;
-    return spentMs > max ? [`a lease spent ${spentMs.toFixed(0)} ms after the store went`] : [];
+    const max = CREDIT_MS + nodes[index]!.stallMs + EARLY_MS;
+    return afterMs > max ? [`credit given ${afterMs.toFixed(0)} ms after the store went`] : [];
   });
 }
 
 /**
- * The store and its leases must not allow more than the limit. Shares may exceed it by one unit for each node, and
- * "local" allows it on each node.
+ * The store must not allow more than the limit, and credit adds the overshoot at most. Shares may exceed the limit by
+ * one unit for each node, and "local" allows it on each node.
  */
 function wronglyAllowed(run: Run, mode: OnStoreFailure, reports: readonly ModeReport[]): string[] {
   const lives = 1 + (run.fault.losses ?? 0);
   const nodes = run.reports.length;
   const byStore = new Map<string, number>();
+  const withCredit = new Map<string, number>();
   const byFallback = new Map<string, number>();
   const wrong: string[] = [];
   let hotLate = 0;
@@ -123,15 +125,20 @@ function wronglyAllowed(run: Run, mode: OnStoreFailure, reports: readonly ModeRe
     for (const [name, units] of Object.entries(allowed)) {
       const [key, phase, source] = name.split(" ") as [string, string, string];
       if (key === SUM_KEY) continue;
-      const isStored = source === "store" || source === "lease";
-      const sums = isStored ? byStore : source === "fallback" ? byFallback : undefined;
+      const isStored = source === "store" || source === "credit";
+      const sums = source === "store" ? byStore : source === "fallback" ? byFallback : undefined;
       sums?.set(key, (sums.get(key) ?? 0) + units);
+      if (isStored) withCredit.set(key, (withCredit.get(key) ?? 0) + units);
       if (key === HOT_KEY && isStored && phase !== "before") hotLate += units;
     }
   }
   for (const [key, units] of byStore) {
     const bound = lives * POOL_LIMIT;
     if (units > bound) wrong.push(`${units} of ${bound} units of ${key} allowed by the store`);
+  }
+  for (const [key, units] of withCredit) {
+    const bound = (lives + DEFAULT_OVERSHOOT) * POOL_LIMIT;
+    if (units > bound) wrong.push(`${units} of ${bound} units of ${key} allowed with credit`);
   }
   for (const [key, units] of byFallback) {
     const bound = mode === "local" ? POOL_LIMIT * nodes : POOL_LIMIT + nodes;
@@ -144,15 +151,20 @@ function wronglyAllowed(run: Run, mode: OnStoreFailure, reports: readonly ModeRe
 }
 
 /** Redis must hold all units of SUM_KEY that were allowed in time, and none of them twice. */
-function wrongCharges({ fault, options }: Run, reports: readonly ModeReport[]): string[] {
+function wrongCharges({ fault }: Run, reports: readonly ModeReport[]): string[] {
   const charged = chargedOf(reports);
   const asked = reports.reduce((sum, report) => sum + askedForSum(report), 0);
   const inTime = inTimeOf(reports);
   const late = reports.reduce((sum, report) => sum + report.late, 0);
-  // With leases the charges may exceed the requests: units that were in hand when the store went down are lost.
-  if (charged > asked && options.coordination !== "hybrid")
-    return [`${charged} units charged for ${asked} asked for`];
-  if ((fault.losses ?? 0) === 0 && charged < inTime + late) {
+  if (charged > asked) return [`${charged} units charged for ${asked} asked for`];
+  // A payment without an answer is not sent again.
+  const isCalm = Object.keys(sumOfTallies(reports)).every((name) =>
+    / (store|cache|credit)$/.test(name),
+  );
+  const onCredit = inTimeOf(reports, / credit$/);
+  const unpaid =
+    fault.leaves === "all" && isCalm ? 0 : Math.min(onCredit, DEFAULT_OVERSHOOT * charged);
+  if ((fault.losses ?? 0) === 0 && charged + unpaid < inTime + late) {
     return [`${charged} units charged, and ${inTime + late} allowed`];
   }
   return [];
@@ -163,11 +175,11 @@ export function chargedOf(reports: readonly ModeReport[]): number {
   return SUM_LIMIT - Math.min(...reports.map(({ sumRemaining }) => sumRemaining));
 }
 
-/** Returns the units of SUM_KEY that the store or a lease allowed in time. */
-export function inTimeOf(reports: readonly ModeReport[]): number {
+/** Returns the units of SUM_KEY that were allowed in time, by the store or on credit. */
+export function inTimeOf(reports: readonly ModeReport[], sources = / (store|credit)$/): number {
   return reports.reduce((sum, { allowed }) => {
     const own = Object.entries(allowed).filter(([name]) => {
-      return name.startsWith(`${SUM_KEY} `) && / (store|lease)$/.test(name);
+      return name.startsWith(`${SUM_KEY} `) && sources.test(name);
     });
     return own.reduce((units, [, one]) => units + one, sum);
   }, 0);

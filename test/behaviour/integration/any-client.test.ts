@@ -245,7 +245,7 @@ describe("any client", { skip: withoutRedis }, () => {
   test("a serverless limiter rejects hybrid", (t) => {
     assert.throws(
       () => open(t, { client: upstashOver(send) }, { coordination: "hybrid" }),
-      /"hybrid" needs timers between requests.*set it to "central"/,
+      /"hybrid" needs nodes that last.*set it to "central"/,
     );
   });
 });

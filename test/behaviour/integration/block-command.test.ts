@@ -89,19 +89,6 @@ inEveryStore("block", ({ check, peek, run, pass }) => {
     assert.equal((await run({ kind: "take", parts: [other] })).done, true);
   });
 
-  test("a blocked key gets no lease", async () => {
-    await block(4_000);
-    const ask = { node: "a", want: 2, spare: 0, keepUs: 0, backs: [] };
-    const { lease, decision } = await run({ kind: "lease", part: partOf(api, 1), ask });
-    assert.equal(lease!.units, 0);
-    assert.deepEqual(brief(decision), {
-      allowed: false,
-      limitName: "blocked",
-      limit: 0,
-      retryAfterMs: 4_000,
-    });
-  });
-
   test("a refund under an id is made once, even if its block ends in between", async () => {
     await check(api, 5);
     await block(10);

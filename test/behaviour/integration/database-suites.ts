@@ -8,7 +8,7 @@ import { withEdges, withSomeEdges } from "tidegate-test-support/edges";
 import { FLEET_SIZE, type FleetDatabase, insist, startFleet } from "tidegate-test-support/fleet";
 import {
   ALGORITHMS,
-  BUSY_LEASES,
+  BUSY_REFUNDS,
   CHANGING_LIMITS,
   historyArbitrary,
 } from "tidegate-test-support/histories";
@@ -29,7 +29,7 @@ const HISTORIES = {
   ...Object.fromEntries(
     ALGORITHMS.map((name) => [name, withEdges(withLists(historyArbitrary(name, true)))]),
   ),
-  leases: withSomeEdges(withPlainLists(BUSY_LEASES)),
+  refunds: withSomeEdges(withPlainLists(BUSY_REFUNDS)),
   "changing limits": withSomeEdges(withLists(CHANGING_LIMITS)),
   waiters: withSomeEdges(withWaiters(CHANGING_LIMITS)),
 };

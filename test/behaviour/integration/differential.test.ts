@@ -10,7 +10,7 @@ import type { AlgorithmName } from "tidegate";
 import { withEdges, withSomeEdges } from "tidegate-test-support/edges";
 import {
   ALGORITHMS,
-  BUSY_LEASES,
+  BUSY_REFUNDS,
   CHANGING_LIMITS,
   historyArbitrary,
 } from "tidegate-test-support/histories";
@@ -40,10 +40,10 @@ test("histories that differed in the past", { skip: onlyLong || withoutRedis }, 
   }
 });
 
-test("memory and Redis grant the same leases after many refunds", {
+test("memory and Redis decide alike after many refunds", {
   skip: onlyLong || withoutRedis,
 }, async (context) => {
-  await holdEqual(await startOwnRedis(context), withSomeEdges(BUSY_LEASES), {
+  await holdEqual(await startOwnRedis(context), withSomeEdges(BUSY_REFUNDS), {
     numRuns: sized(300),
   });
 });
@@ -51,7 +51,7 @@ test("memory and Redis grant the same leases after many refunds", {
 test("memory and Redis decide lists of plain policies alike", {
   skip: withoutRedis,
 }, async (context) => {
-  await holdEqual(await startOwnRedis(context), withEdges(withPlainLists(BUSY_LEASES)), {
+  await holdEqual(await startOwnRedis(context), withEdges(withPlainLists(BUSY_REFUNDS)), {
     numRuns: sized(100, 6),
   });
 });

@@ -6,7 +6,6 @@ import { after, before, beforeEach, describe, test } from "node:test";
 import {
   calendarWindow,
   concurrency,
-  type Decision,
   fixedWindow,
   type Limit,
   slidingLog,
@@ -115,15 +114,6 @@ describe("foreign values", { skip: withoutRedis }, () => {
     await setRedisClock(server, NOW_US);
   });
 
-  /** Borrows a cost, and returns the decision of a peek afterwards. */
-  async function borrow(policy: Policy, key: string, cost: number): Promise<Decision> {
-    const ask = { node: key, want: cost, spare: 0, keepUs: 4_000_000, backs: [] };
-    const part = { policy, key, cost };
-    const { decision, lease } = await store.run({ kind: "lease", part, ask });
-    assert.equal(lease!.units, cost);
-    return decision;
-  }
-
   /**
    * Puts a value under one key with `prepare`. Then checks that key and another one in the same tick, with each script.
    */
@@ -133,14 +123,12 @@ describe("foreign values", { skip: withoutRedis }, () => {
     prepare: (name: string) => Promise<unknown>,
   ): Promise<void> {
     const name = redisKey("tidegate", policy.name, "k");
-    const leases = policy.leasable ? (["leases"] as const) : [];
-    for (const script of ["checks", "works", ...leases] as const) {
+    for (const script of ["checks", "works"] as const) {
       await server.client.flushdb();
       await setRedisClock(server, NOW_US);
       await prepare(name);
       const ask = async (key: string, cost: number) => {
         if (script === "checks") return store.decide(policy, key, cost, true);
-        if (script === "leases") return borrow(policy, key, cost);
         return (await store.run({ kind: "take", parts: [{ policy, key, cost }] })).decision;
       };
       const [foreign, beside] = await Promise.all([ask("k", 4), ask("other", 4)]);
@@ -261,13 +249,13 @@ describe("foreign values", { skip: withoutRedis }, () => {
     const limits = [LIMITS[0]!, LIMITS[2]!, LIMITS[3]!, LIMITS[5]!];
     for (const policy of limits.map((own) => createPolicy("api", { limits: own }))) {
       const name = redisKey("tidegate", "api", "k");
-      const grant = async (node: string) => {
-        const ask = { node, want: 5, spare: 0, keepUs: 4_000_000, backs: [] };
-        const part = { policy, key: "k", cost: 1 };
-        return (await store.run({ kind: "lease", part, ask })).lease!.units;
+      const reserve = async (id: string, cost: number) => {
+        const record = { id, ttlUs: 4_000_000, holds: true };
+        const parts = [{ policy, key: "k", cost }];
+        return (await store.run({ kind: "take", parts, record, receiptUs: record.ttlUs })).done;
       };
-      const demand = (at: number, units: number, held = 0, until = SOON) => {
-        return Buffer.concat([doubles(at, units, held, until), Buffer.from("letters!")]);
+      const hold = (at: number, held: number, until = SOON) => {
+        return Buffer.concat([doubles(at, 0, held, until), Buffer.alloc(8, " ")]);
       };
       const ledger = (count: number, ...rest: Buffer[]) => {
         return Buffer.concat([doubles(SOON, 0, count), ...rest]);
@@ -277,7 +265,7 @@ describe("foreign values", { skip: withoutRedis }, () => {
       await store.decide(policy, "k", 2, true);
       const state = (await server.client.getBuffer(name))!;
       assert.equal(state.length, `${policy.rules}|`.length + 8 * policy.width);
-      await grant("a");
+      await reserve("a", 5);
       const written = (await server.client.getBuffer(name))!.subarray(state.length);
       assert.equal(written.length, 3 * 8 + 40);
       const id = Buffer.from("rules id");
@@ -285,17 +273,16 @@ describe("foreign values", { skip: withoutRedis }, () => {
         ...FOREIGN,
         doubles(Number.NaN, 0, 0),
         doubles(SOON, Number.NaN, 0),
-        ledger(Number.NaN, demand(NOW_US, 5)),
-        ledger(2, demand(NOW_US, 5)),
-        ledger(0.5, demand(NOW_US, 5)),
-        ledger(1, demand(1, 5)),
-        ledger(1, demand(SOON, 5)),
-        ledger(1, demand(Number.NaN, 5)),
-        ledger(1, demand(NOW_US, Number.NaN)),
-        ledger(1, demand(NOW_US, -5)),
-        ledger(1, demand(NOW_US, 1e300)),
-        ...[Number.NaN, -5, 1e300].map((held) => ledger(1, demand(1, 0, held))),
-        ledger(1, demand(NOW_US, 5, 5, Number.NaN)),
+        ledger(Number.NaN, hold(NOW_US, 5)),
+        ledger(2, hold(NOW_US, 5)),
+        ledger(0.5, hold(NOW_US, 5)),
+        ledger(1, hold(1, 5)),
+        ledger(1, hold(SOON, 5)),
+        ledger(1, hold(Number.NaN, 5)),
+        ledger(1, hold(NOW_US, Number.NaN)),
+        ledger(1, hold(NOW_US, -5)),
+        ledger(1, hold(NOW_US, 1e300)),
+        ledger(1, hold(NOW_US, 5, Number.NaN)),
         // Refunds that no version writes.
         ...[[], [Number.NaN, 0], [5, 1e9], [5, Number.NaN], [5, 2, SOON, 5], MANY].map(
           (numbers) => {
@@ -309,7 +296,7 @@ describe("foreign values", { skip: withoutRedis }, () => {
         await setRedisClock(server, NOW_US);
         await server.client.set(name, Buffer.concat([state, one]), "PX", 3_600_000);
         const said = `${policy.rules} ${JSON.stringify(one.toString("latin1"))}`;
-        assert.deepEqual([await grant("c"), await grant("d")], [5, 1], said);
+        assert.deepEqual([await reserve("c", 5), await reserve("d", 1)], [true, true], said);
         const part = { policy, key: "k", cost: 1 };
         await store.run({ kind: "give", part, takenAt: Number.POSITIVE_INFINITY });
         assert.equal((await store.decide(policy, "k", 0, false)).remaining, 3, said);

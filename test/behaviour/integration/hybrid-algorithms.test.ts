@@ -1,4 +1,4 @@
-// Hybrid accepts every algorithm. On Redis, limits that memory cannot decide stay exact beside leases and credit.
+// Hybrid accepts every algorithm. On Redis, limits that memory cannot decide stay exact beside credit.
 
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
@@ -34,7 +34,7 @@ const LIMITS = {
 };
 
 /** Starts two nodes, and waits until both decide in memory. */
-async function setUp(t: TestContext, maxOvershoot: number) {
+async function setUp(t: TestContext) {
   const redis = await startRedis();
   const policies: Record<string, PolicyOptions> = {};
   for (const [name, limits] of Object.entries(LIMITS))
@@ -42,7 +42,6 @@ async function setUp(t: TestContext, maxOvershoot: number) {
       limits,
       plans: { pro: [bucket] },
       overrides: [{ key: "vip-*", limits: [log(9)], only: true }],
-      maxOvershoot,
       timeout: "1s",
       onStoreFailure: "local",
     };
@@ -69,58 +68,53 @@ async function setUp(t: TestContext, maxOvershoot: number) {
       await eventually(async () => {
         const check = () => node.check({ policy, key: "ada", plan: "pro" });
         const decisions = await Promise.all([check(), check(), check()]);
-        assert.equal(decisions[2].source, "lease");
+        assert.equal(decisions[2].source, "credit");
       });
   return { redis, nodes, flood };
 }
 
-for (const maxOvershoot of [0, 0.25])
-  test(`every algorithm is exact with a maxOvershoot of ${maxOvershoot}`, {
-    skip: withoutRedis,
-  }, async (t) => {
-    const { redis, nodes, flood } = await setUp(t, maxOvershoot);
+test("limits that take no credit are exact", {
+  skip: withoutRedis,
+}, async (t) => {
+  const { redis, nodes, flood } = await setUp(t);
 
-    await t.test("after a plan that memory decided, and under an override", async () => {
-      for (const policy of Object.keys(FIVE))
-        for (const [key, expected] of [
-          ["ada", 5],
-          ["vip-1", 9],
-        ] as const)
-          assert.equal(
-            (await flood((node) => node.check({ policy, key }))).length,
-            expected,
-            policy,
-          );
-    });
-
-    await t.test("a denied list takes nothing from its bucket", async () => {
-      const list = ["plain", "mixed"].map((policy) => ({ policy, key: "bob" }));
-      assert.equal((await flood((node) => node.check(list))).length, 5);
-      assert.equal((await nodes[0]!.peek({ ...list[0]!, cost: 0 })).remaining, 9_995);
-    });
-
-    await t.test("settled permits are free for all nodes", async () => {
-      const reserve = (node: Limiter) => node.reserve({ policy: "jobs", key: "ada" });
-      const held = await flood(reserve);
-      assert.equal(held.length, 5);
-      for (const reservation of held) await nodes[0]!.settle(reservation);
-      assert.equal((await flood(reserve)).length, 5);
-    });
-
-    await t.test("a soft limit marks the requests beyond it", async () => {
-      const allowed = await flood((node) => node.check({ policy: "soft", key: "ada" }));
-      assert.deepEqual([allowed.length, allowed.filter(({ soft }) => soft).length], [40, 35]);
-    });
-
-    await t.test("in an outage, each node counts alone", async () => {
-      await redis.stop();
-      for (const policy of Object.keys(FIVE)) {
-        const allowed = await flood((node) => node.check({ policy, key: "eve" }));
-        assert.deepEqual(
-          allowed.map(({ source }) => source),
-          Array(10).fill("fallback"),
-          policy,
-        );
-      }
-    });
+  await t.test("after a plan that memory decided, and under an override", async () => {
+    for (const policy of Object.keys(FIVE))
+      for (const [key, expected] of [
+        ["ada", 5],
+        ["vip-1", 9],
+      ] as const)
+        assert.equal((await flood((node) => node.check({ policy, key }))).length, expected, policy);
   });
+
+  await t.test("a denied list takes nothing from its bucket", async () => {
+    const list = ["plain", "mixed"].map((policy) => ({ policy, key: "bob" }));
+    assert.equal((await flood((node) => node.check(list))).length, 5);
+    assert.equal((await nodes[0]!.peek({ ...list[0]!, cost: 0 })).remaining, 9_995);
+  });
+
+  await t.test("settled permits are free for all nodes", async () => {
+    const reserve = (node: Limiter) => node.reserve({ policy: "jobs", key: "ada" });
+    const held = await flood(reserve);
+    assert.equal(held.length, 5);
+    for (const reservation of held) await nodes[0]!.settle(reservation);
+    assert.equal((await flood(reserve)).length, 5);
+  });
+
+  await t.test("a soft limit marks the requests beyond it", async () => {
+    const allowed = await flood((node) => node.check({ policy: "soft", key: "ada" }));
+    assert.deepEqual([allowed.length, allowed.filter(({ soft }) => soft).length], [40, 35]);
+  });
+
+  await t.test("in an outage, each node counts alone", async () => {
+    await redis.stop();
+    for (const policy of Object.keys(FIVE)) {
+      const allowed = await flood((node) => node.check({ policy, key: "eve" }));
+      assert.deepEqual(
+        allowed.map(({ source }) => source),
+        Array(10).fill("fallback"),
+        policy,
+      );
+    }
+  });
+});

@@ -7,7 +7,6 @@ import { describe, type TestContext, test } from "node:test";
 import { promisify } from "node:util";
 import { createLimiter, slidingWindow } from "tidegate";
 import { redisStore } from "tidegate/redis";
-import { sqliteStore } from "tidegate/sqlite";
 import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import { patient } from "tidegate-test-support/patient";
 import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
@@ -48,6 +47,8 @@ describe("on other stores, and in outages", {
     });
   }
 
+  test("SQLite, under hybrid", (t) => runToEnd(t, [temporaryFolder("idle"), "hybrid"]));
+
   for (const scheme of ["redis", "postgres", "http"]) {
     for (const kind of ["refuse", "mute"] as const) {
       test(`${scheme}: ${kind}`, async (t) => {
@@ -70,16 +71,5 @@ describe("on other stores, and in outages", {
     const program = ["--conditions=@tidegate/source", `${import.meta.dirname}/indebted-job.ts`];
     await promisify(execFile)(process.execPath, [...program, redis.url], { timeout: 60_000 });
     assert.equal((await limiter.peek({ policy: "api", key: "ann" })).remaining, 0);
-  });
-
-  test("leased units go back before the process ends", async (t) => {
-    const directory = temporaryFolder("idle");
-    await runToEnd(t, [directory, "hybrid"]);
-    const policies = patient({
-      api: { limits: [slidingWindow({ limit: 1_000, window: "36500d" })] },
-    });
-    const limiter = createLimiter({ store: sqliteStore({ directory }), policies });
-    t.after(() => limiter.close());
-    assert.equal((await limiter.peek({ policy: "api", key: "ann" })).remaining, 990);
   });
 });

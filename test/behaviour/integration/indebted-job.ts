@@ -10,13 +10,13 @@ const api = { limits: [slidingWindow({ limit: 1_000, window: "36500d" })], timeo
 const other = createLimiter({ store, policies: { api } });
 const job = createLimiter({
   store,
-  policies: { api: { ...api, coordination: "hybrid", maxOvershoot: 0.25 } },
+  policies: { api: { ...api, coordination: "hybrid" } },
 });
 const request = { policy: "api", key: "ann" } as const;
 // A node gives no credit in its first seconds.
 await eventually(async () => {
   await job.reset(request);
   await job.check({ ...request, cost: 500 });
-  assert.equal(job.checkNow({ ...request, cost: 20 })?.source, "lease");
+  assert.equal(job.checkNow({ ...request, cost: 20 })?.source, "credit");
 });
 await other.check({ ...request, cost: 490 }, { chargeDenied: true });

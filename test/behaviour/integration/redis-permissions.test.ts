@@ -55,7 +55,7 @@ test("a Redis user with the permissions of SECURITY.md can do everything", {
         ],
       },
       jobs: { limits: [concurrency({ limit: 3, ttl: "1m" })] },
-      leased: {
+      hybrid: {
         limits: [tokenBucket({ capacity: 20, refill: "1/h" })],
         coordination: "hybrid",
         maxOvershoot: 0.1,
@@ -77,7 +77,7 @@ test("a Redis user with the permissions of SECURITY.md can do everything", {
     const permit = await limiter.reserve({ policy: "jobs", key, cost: 1 + (turn % 2) });
     await limiter.extend(permit);
     if (turn !== 2) (await limiter.settle(permit)).settled;
-    await limiter.check({ policy: "leased", key, cost: 1 + turn });
+    await limiter.check({ policy: "hybrid", key, cost: 1 + turn });
   }
   await limiter.reset({ policy: "mixed", key });
   await limiter.ping();

@@ -193,12 +193,12 @@ describe("work in Redis", { skip: withoutRedis }, () => {
   });
 
   test("trap 12: every written key expires", async (context) => {
-    const borrowed = createLimiter({
+    const hybrid = createLimiter({
       store: redisStore({ url: server.url }),
       coordination: "hybrid",
       policies: patient({ bucket: policies.bucket }),
     });
-    context.after(() => borrowed.close());
+    context.after(() => hybrid.close());
     for (let round = 0; round < 6; round += 1) {
       for (const key of ["a", "b}%", "\0\n"]) {
         const held = await limiter.reserve({ policy: "job", key });
@@ -218,14 +218,14 @@ describe("work in Redis", { skip: withoutRedis }, () => {
         await limiter.settle(logged, 3 * round);
         await limiter.refund({ policy: "log", key, cost: round });
         if (round === 3) await limiter.reset({ policy: "mixed", key });
-        await borrowed.check({ policy: "bucket", key });
+        await hybrid.check({ policy: "bucket", key });
       }
     }
     const names = await server.client.keys("*");
     assert.ok(names.length > 20, names.join("\n"));
     // The limiter of the key "ping" checks the connection.
     const known =
-      /^tidegate:\{ping\}(:.+)?$|^tidegate:v3:\{(bucket|log|mixed|job):[^}]+\}(:sl,\d+|:cc|:id:.+)?$/s;
+      /^tidegate:(nodes|\{ping\}(:.+)?)$|^tidegate:v3:\{(bucket|log|mixed|job):[^}]+\}(:sl,\d+|:cc|:id:.+)?$/s;
     for (const name of names) {
       assert.match(name, known);
       const ttlMs = await server.client.pttl(name);

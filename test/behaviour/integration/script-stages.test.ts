@@ -27,33 +27,29 @@ const HOLDING = ["reserve", "reserve", "reserve", "settle", "settle"];
 const steps = fc.array(
   fc.record({
     passUs: fc.constantFrom(0, 1, 300_000, 999_999, 1_000_000, 3_000_000, 6_000_000),
-    call: fc.constantFrom("check", "check", "list", "lease", "lease", "lease", "reset", ...HOLDING),
+    call: fc.constantFrom("check", "check", "list", "reset", ...HOLDING),
     units: fc.integer({ min: 0, max: 21 }),
-    node: fc.constantFrom("a", "b"),
+    caller: fc.constantFrom("a", "b"),
   }),
   { minLength: 10, maxLength: 40 },
 );
 type Step = typeof steps extends fc.Arbitrary<(infer One)[]> ? One : never;
 
-function run(store: StoreProtocol, policy: Policy, key: string, { call, units, node }: Step) {
+function run(store: StoreProtocol, policy: Policy, key: string, { call, units, caller }: Step) {
   const part = { policy, key, cost: units };
   if (call === "check") return store.decide(policy, key, units, true);
   if (call === "list") return store.run({ kind: "take", parts: [part] });
   if (call === "reset") return store.run({ kind: "reset", part });
-  const id = `${node}${units % 2}`;
+  const id = `${caller}${units % 2}`;
   const partsOf = (used?: number) =>
-    (node === "a" ? [key] : [`${key}-2`, key]).map((own) => ({ ...part, key: own, used }));
+    (caller === "a" ? [key] : [`${key}-2`, key]).map((own) => ({ ...part, key: own, used }));
   if (call === "settle") return store.run({ kind: "settle", parts: partsOf(1), id });
-  if (call === "reserve") {
-    const parts = partsOf();
-    const record = { id, ttlUs: 2_000_000, fresh: false, holds: true };
-    // An id may have been used for another cost.
-    return Promise.resolve(
-      store.run({ kind: "take", parts, record, receiptUs: record.ttlUs }),
-    ).catch(({ code }) => code);
-  }
-  const ask = { node, want: units, spare: 0.25, keepUs: 4_000_000, backs: [] };
-  return store.run({ kind: "lease", part: { ...part, cost: 1 }, ask });
+  const parts = partsOf();
+  const record = { id, ttlUs: 2_000_000, fresh: false, holds: true };
+  // An id may have been used for another cost.
+  return Promise.resolve(store.run({ kind: "take", parts, record, receiptUs: record.ttlUs })).catch(
+    ({ code }) => code,
+  );
 }
 
 function replace(text: string, old: string, by: string): string {

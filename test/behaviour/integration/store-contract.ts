@@ -19,7 +19,6 @@ import { countedKey } from "../../../packages/tidegate/src/policy/counted-key.ts
 import { callsContract } from "./calls-contract.ts";
 import { AGES } from "./contract-policies.ts";
 import { grantsContract } from "./grants-contract.ts";
-import { leasesContract } from "./leases-contract.ts";
 import { overridesContract } from "./overrides-contract.ts";
 import { permitsContract } from "./permits-contract.ts";
 import { thresholdsContract } from "./thresholds-contract.ts";
@@ -60,7 +59,6 @@ export function storeContract(
   describe(`store contract: ${name}`, options, () => {
     let under: StoreUnderTest;
     let limiters: Limiter[] = [];
-    const stores: TestStore[] = [];
     let runs = 0;
     suites += 1;
     const suite = suites;
@@ -70,7 +68,6 @@ export function storeContract(
     after(async () => {
       await Promise.all(limiters.map((limiter) => limiter.close()));
       limiters = [];
-      await Promise.all(stores.map((store) => store.detach(undefined)));
       await under.close();
     });
     /** Creates a limiter with one policy, whose name no other test uses. */
@@ -272,13 +269,6 @@ export function storeContract(
       assert.ok(decisions.every(({ allowed }) => allowed));
       await assert.rejects(limiter.check(request(policy, "k")), { code: "LIMITER_CLOSED" });
     });
-
-    leasesContract(() => {
-      const store = under.createStore();
-      store.attach(undefined);
-      stores.push(store);
-      return store;
-    }, suite);
 
     for (const contract of [
       callsContract,

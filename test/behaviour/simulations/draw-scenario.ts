@@ -27,10 +27,9 @@ import {
 import { numbersOf } from "../../../packages/tidegate/test/support/numbers-of.ts";
 import { drawCallers, drawSmallLimits } from "./draw-callers.ts";
 import { drawChurn } from "./draw-churn.ts";
+import { drawCredit } from "./draw-credit.ts";
 import { drawFault, drawNetwork } from "./draw-fault.ts";
 import { withFeatures } from "./draw-features.ts";
-import { drawHandover } from "./draw-handover.ts";
-import { drawLeases } from "./draw-leases.ts";
 
 const MAX_RATE = 800;
 
@@ -40,10 +39,9 @@ const MAX_RATE = 800;
  */
 export function drawScenario(seed: number): Scenario {
   const random = createSeededRandom(seed);
-  if (seed % 10 === 6) return drawHandover(seed, random);
   if (seed % 10 === 7) return drawChurn(seed, random);
   if (seed % 10 === 3) return drawWithin(seed, random);
-  if (seed % 5 < 2) return drawLeases(seed, random);
+  if (seed % 5 < 2) return drawCredit(seed, random);
   if (chance(random) < 0.1) return drawSteady(seed, random);
   return seed % 5 === 4 ? withFeatures(drawAny(seed, random), random) : drawAny(seed, random);
 }
@@ -173,11 +171,7 @@ function drawConfigurations(
     hybrid: {
       ...store,
       coordination: "hybrid",
-      syncInterval: random.pick(["10ms", "100ms", "100ms", "1s"]),
-      leaseFraction: random.pick([0, 0.25, 1]),
-      maxOvershoot:
-        random.pick([0, 0, 0.1, 1]) *
-        Number(limits.every(({ algorithm }) => algorithm !== "calendar-window")),
+      maxOvershoot: random.pick([0.1, 0.25, 0.25, 1]),
     },
   };
   const gossip = {

@@ -74,8 +74,8 @@ function timeoutProblems(
     problems.push(`${name}: an answer took ${latencyMs.max} ms, with a timeout of ${timeout} ms`);
   }
   const isCalm = faults.every(({ fault }) => fault === "restart" || fault === "reload");
-  // A check may wait for a store call in flight, and for two of its own.
-  const isNear = nodes.regions === undefined && 8 * (travelMs + 10 * jitterMs) <= timeout;
+  // A round trip takes half of the timeout at most.
+  const isNear = nodes.regions === undefined && 4 * (travelMs + 10 * jitterMs) <= timeout;
   const isInTime = isCalm && isNear && loss === 0;
   const instead = (["fail-open", "fail-closed", "fallback"] as const).filter((one) => sources[one]);
   if (isInTime && instead.length > 0) problems.push(`${name}: not in time: ${instead.join(", ")}`);

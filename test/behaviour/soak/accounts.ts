@@ -1,7 +1,5 @@
 // The callers' own count of each key, and the bounds that the documentation states for it. No clock and no server.
 
-import { LEASE_MS } from "../faults/orders.ts";
-
 /** Units that one call has taken, or given back if negative. */
 export interface Booking {
   readonly units: number;
@@ -16,7 +14,8 @@ export interface Booking {
 
 /** One key, since its last audit. */
 export interface KeyAccount {
-  readonly coordination: "central" | "hybrid" | "gossip";
+  /** The audited limits get no credit, so "hybrid" must keep the bounds of "central". */
+  readonly coordination: "central" | "gossip";
   /** The count at the last audit. */
   readonly base: number;
   readonly bookings: readonly Booking[];
@@ -28,16 +27,12 @@ export interface Disturbance {
   readonly killed?: { readonly position: number; readonly atMs: number };
   /** From the last write that the replica has confirmed, until the old primary is gone. */
   readonly failover?: { readonly fromMs: number; readonly toMs: number };
-  /** Whether the store was paused or unreachable, without a loss of data. */
-  readonly interrupted?: boolean;
   /** The duration of the slowest call. A busy machine stretches the spans of the documentation by as much. */
   readonly slowestMs: number;
 }
 
 /** A crash loses the last second at most. */
 const CRASH_MS = 1_000;
-/** A call that takes this long shows a stall in which a lease may have timed out. */
-const STALL_MS = 500;
 
 const sumOf = (bookings: readonly Booking[]) => bookings.reduce((sum, { units }) => sum + units, 0);
 
@@ -51,34 +46,13 @@ function mayBeLost({ coordination }: KeyAccount, booking: Booking, round: Distur
       booking.endedMs >= killed.atMs - CRASH_MS - slowestMs
     );
   if (failover === undefined) return false;
-  const lastMs = failover.toMs + (coordination === "hybrid" ? LEASE_MS : 0);
-  return booking.endedMs >= failover.fromMs && booking.sentMs <= lastMs;
-}
-
-/** The units of leases that a node may lose: the demand of two seconds, measured over half a second, or ten. */
-function lostLeasesOf({ coordination, bookings }: KeyAccount, round: Disturbance): number {
-  if (coordination !== "hybrid") return 0;
-  const lostBy = (position: number) => {
-    const own = bookings.filter((one) => one.position === position && one.units > 0);
-    const demands = own.map(({ sentMs, endedMs }) =>
-      sumOf(own.filter((one) => one.endedMs >= sentMs - 500 && one.sentMs <= endedMs)),
-    );
-    return Math.max(10, 4 * Math.max(0, ...demands));
-  };
-  if (round.failover || round.interrupted || round.slowestMs >= STALL_MS)
-    return [...new Set(bookings.map(({ position }) => position))].reduce(
-      (sum, p) => sum + lostBy(p),
-      0,
-    );
-  return round.killed ? lostBy(round.killed.position) : 0;
+  return booking.endedMs >= failover.fromMs && booking.sentMs <= failover.toMs;
 }
 
 /** Returns the count that the callers saw, and the least and the most that `usage` may show. */
 export function rangeOf(account: KeyAccount, round: Disturbance) {
   const counted = account.base + sumOf(account.bookings.filter((one) => one.outcome === "done"));
-  const leases = lostLeasesOf(account, round);
-  // The new primary takes back a lease that only the old one has debited.
-  let [min, max] = [account.base - (round.failover ? leases : 0), account.base + leases];
+  let [min, max] = [account.base, account.base];
   for (const booking of account.bookings) {
     if (booking.outcome === "denied") continue;
     const isSure = booking.outcome === "done" && !mayBeLost(account, booking, round);
@@ -96,10 +70,10 @@ export function findExcess(account: KeyAccount, limit: number, round: Disturbanc
     account.coordination === "gossip" &&
     other.position !== by.position &&
     other.endedMs >= (by.knowsUntilMs ?? Number.NEGATIVE_INFINITY);
-  const max = limit + (round.failover ? lostLeasesOf(account, round) : 0);
   for (const booking of kept) {
     const known = kept.filter((one) => one.endedMs <= booking.endedMs && !isUnseen(one, booking));
-    if (sumOf(known) > max) return `${sumOf(known)} units were allowed, and the bound is ${max}`;
+    if (sumOf(known) > limit)
+      return `${sumOf(known)} units were allowed, and the bound is ${limit}`;
   }
   return undefined;
 }

@@ -124,7 +124,7 @@ export class Auditor {
     const name = `${policy} ${key}`;
     const isSmall = key === round.smallKey;
     const account: KeyAccount = {
-      coordination: !this.#nodes.store ? "gossip" : policy === "api" ? "central" : "hybrid",
+      coordination: this.#nodes.store ? "central" : "gossip",
       base: this.#bases.get(name) ?? 0,
       bookings: round.bookings.get(name) ?? [],
     };

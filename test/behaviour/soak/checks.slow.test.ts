@@ -19,17 +19,16 @@ function range(coordination: KeyAccount["coordination"], bookings: Booking[], mo
 test("without a fault, the count must be exact, except for calls without an answer", () => {
   const sure = [booking(5, 0), booking(-2, 10), booking(7, 20, { outcome: "denied" })];
   const unknown = [3, -1].map((units) => booking(units, 30, { outcome: "unknown" }));
-  for (const coordination of ["central", "hybrid", "gossip"] as const) {
+  for (const coordination of ["central", "gossip"] as const) {
     assert.deepEqual(range(coordination, sure), [103, 103]);
     assert.deepEqual(range(coordination, [...sure, ...unknown]), [102, 106]);
   }
 });
 
-test("a kill excuses the node's last second under gossip, its leases under hybrid, and nothing else", () => {
+test("a kill excuses the node's last second under gossip, and nothing else", () => {
   const bookings = [booking(1, 0), booking(4, 4_500), booking(8, 4_500, { position: 1 })];
   const killed = { position: 0, atMs: 5_000 };
   assert.deepEqual(range("gossip", bookings, { killed }), [109, 113]);
-  assert.deepEqual(range("hybrid", bookings, { killed }), [113, 129]);
   assert.deepEqual(range("central", bookings, { killed }), [113, 113]);
 });
 
@@ -45,7 +44,7 @@ test("one unit over the limit is a breach, unless gossip could not have delivere
     return findExcess({ coordination, base: 0, bookings }, 10, CALM);
   };
   const breach = "11 units were allowed, and the bound is 10";
-  assert.deepEqual([excess("central"), excess("hybrid")], [breach, breach]);
+  assert.equal(excess("central"), breach);
   assert.deepEqual([excess("gossip", 300), excess("gossip", 0)], [breach, undefined]);
 });
 

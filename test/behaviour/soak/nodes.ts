@@ -175,9 +175,13 @@ export class Nodes {
     ];
     return {
       api: audited("central"),
-      web: audited("hybrid"),
+      // With thresholds, the store counts every unit, so that `usage` can audit them.
+      web: { ...audited("hybrid"), thresholds: { total: ["100%"] } },
       // Each key of these two comes once, and must leave no trace.
-      visitors: { ...(this.store && { coordination: "hybrid", onStoreFailure: "share" }), limits },
+      visitors: {
+        ...(this.store && { coordination: "hybrid", maxOvershoot: 1, onStoreFailure: "share" }),
+        limits,
+      },
       jobs: { limits: this.store ? lists : limits },
     };
   }

@@ -16,17 +16,17 @@ export async function startFailingPostgres(random: SeededRandom) {
       server.signal("SIGSTOP");
       await pass(random.between(300, 3_000));
       server.signal("SIGCONT");
-      return { interrupted: true };
+      return undefined;
     },
     async crash() {
       await server.crash();
       await pass(random.below(2_000));
       await server.start();
-      return { interrupted: true };
+      return undefined;
     },
     async disconnect() {
       await server.query(`SELECT pg_terminate_backend(pid) FROM ${CLIENTS}`);
-      return { interrupted: true };
+      return undefined;
     },
   };
   return {

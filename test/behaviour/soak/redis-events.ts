@@ -24,7 +24,7 @@ export async function startFailingRedis(random: SeededRandom) {
     process.kill(master.pid, "SIGSTOP");
     await pass(random.between(300, 3_000));
     process.kill(master.pid, "SIGCONT");
-    return { interrupted: true };
+    return undefined;
   };
 
   /** The primary is killed before the promotion or after it, and returns as an empty replica. */

@@ -90,7 +90,6 @@ describe("a first check", { skip: withoutRedis }, () => {
           });
           context.after(() => limiter.close());
           const startedMs = performance.now();
-          // With hybrid, the third check waits for a lease.
           const first = Promise.all(
             [1, 2, 3].map(() => limiter.check({ ...request, key: `${gate.port}` })),
           );
@@ -98,7 +97,7 @@ describe("a first check", { skip: withoutRedis }, () => {
           gate.open();
           assert.deepEqual(
             (await first).map(({ source }) => source),
-            ["store", "store", coordination === "central" ? "store" : "lease"],
+            ["store", "store", "store"],
           );
         });
       });

@@ -131,7 +131,7 @@ test("every field arrives over the Redis protocol, in the order of its page", as
     return Object.fromEntries(names.map((name, index) => [name, reply[index]]));
   }
   const check = ["policy", "key", "parts", "crossed"];
-  const peek = ["policy", "key", "limits", "plan", "override"];
+  const peek = ["policy", "key", "limits", "plan", "override", "estimated"];
   await assertArrival(ask, { check, refund: check, peek }, ["check", "refund", "peek"]);
 });
 

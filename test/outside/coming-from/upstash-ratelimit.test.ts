@@ -235,7 +235,7 @@ row("`cachedFixedWindow`", async (t) => {
     if (success) allowed[0]! += 1;
     if ((await limiters[time % 2]!.check(ADA)).allowed) allowed[1]! += 1;
   }
-  assert.ok(allowed[0] === 19 && allowed[1]! > 0 && allowed[1]! <= 10, `${allowed}`);
+  assert.ok(allowed[0] === 19 && allowed[1]! > 0 && allowed[1]! <= 1.25 * 10, `${allowed}`);
 });
 
 row("`prefix`", async (t) => {

@@ -163,3 +163,26 @@ test("a grant on the page of a key reaches another service, and is undone there"
   await save(page);
   await answers(false);
 });
+
+test("under hybrid, the key page marks estimates, and shows a quota as exact", async (t) => {
+  const redis = await startRedis();
+  t.after(() => redis.stop());
+  const node = await startNode(
+    t,
+    `
+store: ${redis.url}
+coordination: hybrid
+policies:
+  api: { timeout: 1s, limits: [{ algorithm: token-bucket, capacity: 100, refill: 1/d }] }
+  quota: { timeout: 1s, limits: [{ algorithm: calendar-window, limit: 100, per: month }] }
+`,
+  );
+  for (const policy of ["api", "quota"]) await check(node, "ada", 30, policy);
+  const page = await openDashboard(t, node, "key?policy=api&key=ada");
+  await see(page, "about 30 of 100 used");
+  await see(page, "The numbers are estimates");
+  await assertUsable(page);
+  await visit(page, "key?policy=quota&key=ada");
+  await see(page, /^30 of 100 used/);
+  assert.equal(await page.getByText(/estimates|at most/).count(), 0);
+});

@@ -48,8 +48,6 @@ async function start(t: TestContext, { meter, url }: Application): Promise<() =>
   return async () => {
     for (const policy of ["central", "hybrid", "gossip"] as const)
       await limiter.check({ policy, key: "ada" });
-    // Only a busy key gets a lease, and on a slow machine these rounds are too far apart for that.
-    await limiter.checkEach(Array.from({ length: 5 }, () => ({ policy: "hybrid", key: "ada" })));
     await limiter.schedule({ policy: "local", key: "ada" }, async () => undefined);
     await client.check({ policy: "remote", key: "ada" });
   };

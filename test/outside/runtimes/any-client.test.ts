@@ -120,7 +120,7 @@ type Running = Awaited<ReturnType<typeof start>>;
 async function assertExact({ check }: Running, policy: string): Promise<void> {
   const keys = Array.from({ length: 120 }, (_, index) => `${120 + (index % 4)}`);
   const decisions = await Promise.all(keys.map((key) => check(key, policy)));
-  for (const { source } of decisions) assert.match(source, /^(store|cache|lease)$/);
+  for (const { source } of decisions) assert.match(source, /^(store|cache)$/);
   assert.equal(decisions.filter(({ allowed }) => allowed).length, 40);
 }
 
@@ -131,10 +131,20 @@ async function testCalls(t: TestContext, running: Running, { behind }: Setup): P
     await assertExact(running, "log");
     await assertExact(running, "local");
   });
-  await t.test(behind === "rest" ? "rejects hybrid" : "is exact with leases", async () => {
-    if (behind === "rest") return assert.rejects(call("addHybrid"), /needs timers between/);
+  await t.test(behind === "rest" ? "rejects hybrid" : "gives credit, and pays for it", async () => {
+    if (behind === "rest") return assert.rejects(call("addHybrid"), /needs nodes that last/);
+    // A node gives no credit in its first seconds.
+    await call("stretchTimers", 1);
     await call("addHybrid");
-    await assertExact(running, "leased");
+    const request = { policy: "hybrid", key: "k" };
+    await eventually(async () => {
+      await call("reset", request);
+      await call("check", { ...request, cost: 5 });
+      assert.equal((await call("check", request)).source, "credit");
+    });
+    await eventually(async () => assert.equal((await call("peek", request)).remaining, 4));
+    await call("deletePolicy", "hybrid");
+    await call("stretchTimers", 30);
   });
   await t.test("settles a reservation of several keys in a later request", async () => {
     const jobs = { policy: "jobs", key: "held", cost: 2 };

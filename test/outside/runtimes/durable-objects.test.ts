@@ -38,11 +38,6 @@ async function call<Answer = Decision>(isolate: number, name: string, ...args: u
   return (await fetch(`${urls[isolate % urls.length]}/call/${name}`, init)).json() as Answer;
 }
 
-async function countFetches(): Promise<number> {
-  const counts = await Promise.all(urls.map(async (url) => (await fetch(url)).text()));
-  return counts.reduce((sum, count) => sum + Number(count), 0);
-}
-
 /** Sends checks to all isolates, 16 at a time. Returns how many were allowed, and how many had no answer in time. */
 async function flood(policy: string, key: string, count: number) {
   let [sent, passed, failed] = [0, 0, 0];
@@ -75,21 +70,6 @@ test("central: four isolates allow exactly the limit", async () => {
   const { allowed, failed } = await flood("central", "k", 900);
   assert.ok(allowed <= 600 && allowed >= 600 - failed, `${allowed} allowed, ${failed} failed`);
   assert.ok(failed < 100, `${failed} failed`);
-});
-
-test("hybrid: few calls reach the object, the limit holds, and unspent units return", async (t) => {
-  const before = await countFetches();
-  const { allowed, failed } = await flood("hybrid", "k", 3_000);
-  const fetches = (await countFetches()) - before;
-  t.diagnostic(`${allowed} allowed, ${failed} failed, ${fetches} calls`);
-  assert.ok(allowed > 1_400 && allowed <= 1_500 && failed < 100, `${allowed}, ${failed} failed`);
-  // About 50 if the flood takes three seconds. A slower flood makes more.
-  assert.ok(fetches < 600, `${fetches} calls`);
-  const some = await flood("hybrid", "some", 200);
-  await eventually(async () => {
-    const { remaining } = await call(0, "peek", { policy: "hybrid", key: "some" });
-    assert.ok(some.failed > 0 || remaining === 1_500 - some.allowed, `${remaining} remain`);
-  }, 20_000);
 });
 
 test("a reservation and its permit outlast an eviction", async () => {
@@ -132,19 +112,23 @@ test("isolates race while the objects are killed, and nothing passes the limit",
   assert.ok(kills > 2 && unexplained >= 0 && unexplained <= total.failed, `${unexplained} units`);
 });
 
-test("an isolate stops calling an object that fails, and returns to it", async () => {
-  const request = { policy: "central", key: "outage" };
-  const own = async () => Number(await (await fetch(urls[1]!)).text());
-  await fetch(`${urls[0]}/fails/true`);
-  await eventually(async () => {
-    const before = await own();
-    assert.equal((await call(1, "check", request)).source, "fail-closed");
-    assert.equal(await own(), before);
+for (const fault of ["failing", "silent"])
+  test(`an isolate stops calling a ${fault} object, and returns to it`, async () => {
+    const request = { policy: "central", key: "outage" };
+    const own = async () => Number(await (await fetch(urls[1]!)).text());
+    await fetch(`${urls[0]}/fault/${fault}`);
+    assert.equal((await flood("central", request.key, 16)).failed, 16);
+    await eventually(async () => {
+      const before = await own();
+      assert.equal((await call(1, "check", request)).source, "fail-closed");
+      assert.equal(await own(), before);
+    });
+    await fetch(`${urls[0]}/fault/none`);
+    for (const at of urls.keys())
+      await eventually(async () =>
+        assert.equal((await call(at, "check", request)).source, "store"),
+      );
   });
-  await fetch(`${urls[0]}/fails/false`);
-  for (const at of urls.keys())
-    await eventually(async () => assert.equal((await call(at, "check", request)).source, "store"));
-});
 
 // The limiters run in this process. A stub keeps the order of its requests.
 const sent = new Map<string, Promise<unknown>>();
@@ -193,20 +177,18 @@ equalsMemory(HISTORIES, (clock) => {
   };
 });
 
-for (const coordination of ["central", "hybrid"] as const) {
-  test(`random histories match the model: ${coordination}`, async () => {
-    const world = libraryWorld(coordination, 2, async (clock) => {
-      const { post, idle } = openClocked(clock);
-      const binding: ObjectBinding = {
-        getByName: (name) => ({ fetch: (_url, init) => post(name, init) }),
-      };
-      return {
-        store: protocolOf(durableObjectStore({ binding, waitUntil() {}, objects: 4 })),
-        idle,
-      };
-    });
-    const replay = "npm run test:outside -- test/outside/runtimes/durable-objects.test.ts --seed";
-    for (let seed = SEED; seed < SEED + HISTORIES; seed += 1)
-      assert.equal(await findFault(replay, world, seed), undefined);
+test("random histories match the model", async () => {
+  const world = libraryWorld("central", 2, async (clock) => {
+    const { post, idle } = openClocked(clock);
+    const binding: ObjectBinding = {
+      getByName: (name) => ({ fetch: (_url, init) => post(name, init) }),
+    };
+    return {
+      store: protocolOf(durableObjectStore({ binding, waitUntil() {}, objects: 4 })),
+      idle,
+    };
   });
-}
+  const replay = "npm run test:outside -- test/outside/runtimes/durable-objects.test.ts --seed";
+  for (let seed = SEED; seed < SEED + HISTORIES; seed += 1)
+    assert.equal(await findFault(replay, world, seed), undefined);
+});

@@ -54,10 +54,10 @@ async function startObjects(context: TestContext) {
 faultSuite("Durable Objects", startObjects, {
   ...SERVERLESS_CAUSES,
   async down({ url }) {
-    await fetch(`${url}/fails/true`);
+    await fetch(`${url}/fault/failing`);
     return {
       reason: /Durable Object tidegate-0 .*the class TidegateCounts/,
-      repair: () => fetch(`${url}/fails/false`),
+      repair: () => fetch(`${url}/fault/none`),
     };
   },
   password: "no password",

@@ -26,7 +26,7 @@ async function startLibrary(url: string, settings: Partial<PolicyOptions> = {}, 
 /** By the start of a row. */
 const SET_UPS: Record<string, (url: string) => Promise<{ stop(): Promise<void> }>> = {
   "the library": startLibrary,
-  "with `maxOvershoot`": (url) => startLibrary(url, { coordination: "hybrid", maxOvershoot: 0.25 }),
+  "with `hybrid`": (url) => startLibrary(url, { coordination: "hybrid" }),
   "with `joinDashboard`": (url) => startLibrary(url, {}, true),
   "the service": (store) => startTidegate(JSON.stringify({ store, policies: { api: { limits } } })),
   "`tidegate dashboard`": (store) => startDashboard(JSON.stringify({ store }), []),

@@ -36,7 +36,7 @@ for (const coordination of ["central", "hybrid"] as const) {
     // More ticks than open a circuit, and more calls than fit into a batch.
     for (let tick = 0; tick < 8; tick += 1) {
       flood.push(...Array.from({ length: 150 }, () => take(limiter, key)));
-      assert.match(await take(limiter, `other-${tick}`), /^(store|lease)$/);
+      assert.match(await take(limiter, `other-${tick}`), /^(store|credit)$/);
     }
     // Beyond its limit, the backlog of the key is denied.
     const sources = (await Promise.all(flood)).filter((source) => source !== "overload");

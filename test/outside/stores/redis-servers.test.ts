@@ -31,7 +31,6 @@ const policies = patient({
   log: { limits: [slidingLog({ limit: 10, window: "1d" })] },
   window: { limits: [fixedWindow({ limit: 10, window: "36500d" })] },
   pair: { limits: [fixedWindow({ limit: 20, window: "36500d" })] },
-  leased: { limits: [tokenBucket({ capacity: 10, refill: "1/d" })], coordination: "hybrid" },
   jobs: { limits: [concurrency({ limit: 2, ttl: "1h" })] },
 });
 
@@ -60,24 +59,23 @@ function open(context: TestContext, options: RedisStoreOptions) {
 async function assertExact(context: TestContext, options: RedisStoreOptions): Promise<string[]> {
   prefixes += 1;
   const limiter = open(context, { ...options, prefix: `p${prefixes}` });
-  const passed = { bucket: 0, log: 0, leased: 0, window: 0 };
+  const passed = { bucket: 0, log: 0, window: 0 };
   for (let round = 0; round < 25; round += 1) {
     const keys = [...KEYS.slice(round), ...KEYS.slice(0, round)];
     const calls = keys.flatMap((key) => [
       limiter.check({ policy: "bucket", key }),
       limiter.check({ policy: "log", key }, { id: `${round}` }),
-      limiter.check({ policy: "leased", key }),
       limiter.check([
         { policy: "pair", key },
         { policy: "window", key },
       ]),
     ]);
     for (const { allowed, policy, source } of await Promise.all(calls)) {
-      assert.match(source, /^(store|cache|lease)$/);
+      assert.match(source, /^(store|cache)$/);
       if (allowed) passed[policy as "log"] += 1;
     }
   }
-  assert.deepEqual(passed, { bucket: 400, log: 400, leased: 400, window: 400 });
+  assert.deepEqual(passed, { bucket: 400, log: 400, window: 400 });
   assert.equal((await limiter.peek({ policy: "pair", key: KEYS[0]! })).remaining, 10);
 
   const reservation = await limiter.reserve({ policy: "log", key: "a", cost: 9 });
@@ -94,8 +92,24 @@ async function assertExact(context: TestContext, options: RedisStoreOptions): Pr
   return limiter.warnings.map(({ code }) => code);
 }
 
-/** The log of changes, the list of nodes, the claims of quotas, and the number of limiters. */
+/** A node gives credit, and pays for it. */
+async function assertCredit(context: TestContext, url: string): Promise<void> {
+  const limiter = open(context, { url, prefix: `credit${prefixes}` });
+  limiter.setPolicy("bucket", { ...policies.bucket, coordination: "hybrid" });
+  const request = { policy: "bucket", key: "a" } as const;
+  await eventually(async () => {
+    await limiter.reset(request);
+    await limiter.check({ ...request, cost: 5 });
+    assert.equal((await limiter.check(request)).source, "credit");
+  });
+  await limiter.close();
+  const other = open(context, { url, prefix: `credit${prefixes}` });
+  assert.equal((await other.peek(request)).remaining, 4);
+}
+
+/** The log of changes, the list of nodes, the claims of quotas, the number of limiters, and credit. */
 async function assertShared(context: TestContext, url: string): Promise<void> {
+  await assertCredit(context, url);
   // Without hash tags, the keys of some prefixes are on one server by chance.
   for (const prefix of ["a", "b", "c", "d", "e", "f"].map((one) => `${one}${prefixes}`)) {
     const node = { name: "node", report: async () => "" };

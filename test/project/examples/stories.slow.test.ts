@@ -88,7 +88,7 @@ test("distant-regions: memory serves the users and curbs a flood, with and witho
   );
   assert.deepEqual(
     sources,
-    ["lease", "fallback", "lease"].flatMap((source) => [source, source, source]),
+    ["credit", "fallback", "credit"].flatMap((source) => [source, source, source]),
     text,
   );
   assertBetween(Math.max(...numbersAfter("a flood", text)), [100, 1.25 * 120], text);

@@ -186,11 +186,11 @@ test("TypeScript compiles to CommonJS, which runs with and without require() of 
   assert.equal((await installedRun(process.execPath, ["-e", compare])).stdout, "true\n");
 });
 
-test("a limiter in memory bundles for any platform, without leases and resilience", async () => {
+test("a limiter in memory bundles for any platform, without credit and resilience", async () => {
   const { stdout } = await installedRun(process.execPath, ["bundle-files.mjs"]);
   const files = JSON.parse(stdout);
   assert.ok(files.includes("src/create-limiter.ts"));
-  assert.doesNotMatch(files.join(), /\/(leasing|guarded|gossip|redis|rows|sql)\//);
+  assert.doesNotMatch(files.join(), /\/(hybrid|central|gossip|redis|rows|sql)\//);
 });
 
 test("trap 30: an application bundled into one file starts with Redis", {

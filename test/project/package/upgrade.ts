@@ -63,7 +63,7 @@ export async function upgradeAndRollBack(
   for (const policy of POLICIES) {
     const left = LIMIT - allowed[policy];
     const key = "busy";
-    // A node returns an idle lease after a second.
+    // A node pays its debt in the background.
     for (const service of services) {
       await eventually(async () => {
         const query = new URLSearchParams({ policy, key });

@@ -153,6 +153,8 @@ class Decision:
     plan: str | None = None
     override: str | None = None
     """For a peek: the plan that applies, and with the permission `read`, the key or pattern of the override."""
+    estimated: bool = False
+    """For a peek: whether the numbers lack units that nodes have allowed on credit."""
     _held: list[Any] = field(default_factory=list, repr=False)
     """Until it is settled: the Held of the service, or the function that settles it in memory."""
     _rest: float = field(default=0, repr=False)

@@ -320,7 +320,7 @@ export class LivePolicies {
     this.#rules = rules;
     for (const build of builds.filter(({ policy }) => policy !== undefined)) {
       build.rules = rules;
-      // A policy that stays keeps its leases and cached denials. But its overrides must fit the new rules.
+      // A policy that stays keeps its credit and cached denials. But its overrides must fit the new rules.
       if (build === this.#builds.get(build.name))
         yield* build.update(overriddenKeys(this.#options.log.latestIn(build.name)));
       else this.#publish(build);

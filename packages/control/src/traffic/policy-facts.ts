@@ -11,15 +11,13 @@ export interface PolicyFacts {
   readonly shadow: boolean;
   /** Has no effect if the policy does not use the store. */
   readonly onStoreFailure: OnStoreFailure;
-  /** Whether `maxOvershoot` lets the policy allow requests without a lease. */
-  readonly overshoots: boolean;
 }
 
 /** The usual source of decisions, by coordination. */
 const USUAL_SOURCES = {
   local: "local",
   central: "store",
-  hybrid: "lease",
+  hybrid: "credit",
   gossip: "local",
 } as const;
 
@@ -27,19 +25,18 @@ export function collectPolicyFacts(
   policy: PolicyOptions,
   coordination: CoordinationName,
 ): PolicyFacts {
-  const { shadow = false, onStoreFailure = "allow", maxOvershoot = 0 } = policy;
+  const { shadow = false, onStoreFailure = "allow" } = policy;
   return {
     source: USUAL_SOURCES[coordination],
     soft: allLimitsOf(policy).some((limit) => "soft" in limit && limit.soft),
     shadow,
     onStoreFailure,
-    overshoots: maxOvershoot > 0,
   };
 }
 
-/** Returns whether the policy uses the store in normal operation, for each decision or for leases. */
+/** Returns whether the policy uses the store in normal operation, for each decision or for payments. */
 export function isStored({ source }: PolicyFacts): boolean {
-  return source === "store" || source === "lease";
+  return source === "store" || source === "credit";
 }
 
 /** Returns the limits of a policy, and of all its plans and overrides. */

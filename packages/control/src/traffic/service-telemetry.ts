@@ -3,13 +3,7 @@
 
 import type { CircuitChange, Cost, Crossing, Decision, Warning } from "tidegate";
 import { isCounted } from "tidegate";
-import type {
-  GossipMessage,
-  GossipStatus,
-  InternalTelemetry,
-  LeaseEvent,
-  PeerChange,
-} from "tidegate/internal";
+import type { GossipMessage, GossipStatus, InternalTelemetry, PeerChange } from "tidegate/internal";
 import {
   type CounterName,
   DEGRADED_MODES,
@@ -70,9 +64,6 @@ export class PolicyCounts {
   readonly allowed = new Float64Array(SOURCES.length);
   readonly denied = new Float64Array(SOURCES.length);
   readonly remaining = new PlainHistogram(REMAINING_BOUNDS);
-  /** The number of lease events by kind. `leaseUnits` has their units. */
-  readonly leases = { granted: 0, returned: 0, expired: 0 };
-  readonly leaseUnits = { ...this.leases };
 
   constructor(facts: PolicyFacts) {
     this.facts = facts;
@@ -110,8 +101,6 @@ export class ServiceTelemetry implements InternalTelemetry {
   /** Counts for the policies without series of their own. Undefined until there is one. */
   #others: PolicyCounts | undefined;
   #rotations = 0;
-  /** Adds up the units of all leases, by policy. Yields the sums so far; the last ones are the total. */
-  heldUnits: () => Iterable<ReadonlyMap<string, number>> = () => [];
   /** Undefined unless `log.denials` is set. */
   denialLog:
     | {
@@ -132,7 +121,7 @@ export class ServiceTelemetry implements InternalTelemetry {
     this.#listeners = listeners;
     const stored = Object.values(policies).filter(isStored);
     const announces = stored.some(
-      ({ onStoreFailure, overshoots }) => onStoreFailure === "share" || overshoots,
+      ({ onStoreFailure, source }) => onStoreFailure === "share" || source === "credit",
     );
     for (const operation of announces ? [...STORE_OPERATIONS, ANNOUNCE] : STORE_OPERATIONS) {
       if (stored.length > 0) this.storeCalls.set(operation, { ok: 0, error: 0 });
@@ -289,16 +278,6 @@ export class ServiceTelemetry implements InternalTelemetry {
 
   answeredLate(decision: Decision): void {
     this.count("late_answers", decision.policy);
-  }
-
-  leased({ policy, kind, units }: LeaseEvent): void {
-    const counts = this.#find(policy).counts;
-    counts.leases[kind] += 1;
-    counts.leaseUnits[kind] += units;
-  }
-
-  leasesHeld(unitsHeld: () => Iterable<ReadonlyMap<string, number>>): void {
-    this.heldUnits = unitsHeld;
   }
 
   gossiped(event: GossipMessage): void {

@@ -8,7 +8,7 @@ export const SOURCE_INDEX: Readonly<Record<Source, number>> = {
   "fail-open": 3,
   "fail-closed": 4,
   fallback: 5,
-  lease: 6,
+  credit: 6,
   overload: 7,
 };
 export const SOURCES = Object.keys(SOURCE_INDEX) as Source[];

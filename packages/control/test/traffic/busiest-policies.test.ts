@@ -20,7 +20,7 @@ function createNode(names = NAMES) {
   const telemetry = new ServiceTelemetry(Object.fromEntries(names.map((name) => [name, FACTS])));
   const timers = { now: () => 0, afterTick: (work: () => void) => work() };
   const metrics = new MetricRegistry();
-  metrics.add(() => trafficMetrics(telemetry, { timers }));
+  metrics.add(() => trafficMetrics(telemetry));
   return {
     telemetry,
     scrape: async () => readSeries(await metrics.write(timers)),
@@ -95,14 +95,10 @@ test("while the busiest change, series are bounded, no counter falls, and increa
   }
 });
 
-test("held units and quota requests of the other policies are summed", async () => {
-  const { telemetry, scrape } = createNode();
+test("quota requests of the other policies are summed", () => {
+  const { telemetry } = createNode();
   const names = ["p0", ...NAMES.slice(-2)];
-  telemetry.leasesHeld(() => [new Map(names.map((name) => [name, 5]))]);
   for (const name of names) telemetry.quotaReported(name, "ann", { allowed: 2, denied: 1 });
-  const series = await scrape();
-  assert.equal(series.get('rate_limiter_lease_held_units{policy="p0"}'), 5);
-  assert.equal(series.get('rate_limiter_lease_held_units{policy="(other)"}'), 10);
   assert.deepEqual(telemetry.series().get("(other)")!.quota, { allowed: 4, denied: 2 });
 });
 

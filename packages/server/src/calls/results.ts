@@ -27,7 +27,7 @@ export const decisionEntries = {
   onlyHeld: v.optional(
     about(
       v.literal(true),
-      "Only in a denial: the request lacks permits, or units that reservations or leases hold. retryAfterMs is " +
+      "Only in a denial: the request lacks permits, or units that reservations hold. retryAfterMs is " +
         "then a short hint",
     ),
   ),
@@ -45,7 +45,8 @@ export const decisionEntries = {
     v.picklist(SOURCES),
     "The origin of the decision. " +
       "local: memory of this node. store: the shared store. cache: an earlier denial of the store that still holds. " +
-      "lease: units that the store leased to this node. If the store did not answer in time: fail-open (allowed and " +
+      "credit: memory of this node, which pays the store afterwards. " +
+      "If the store did not answer in time: fail-open (allowed and " +
       "not counted), fail-closed (denied) or fallback (counted in this node's memory). overload: denied, because " +
       "more calls arrived than the store can answer in time. Later versions may add values",
   ),
@@ -118,6 +119,12 @@ export const status = resource("Status", {
   override: v.optional(
     text("Only with the permission `read`: the key or pattern of the override that applies"),
   ),
+  estimated: v.optional(
+    about(
+      v.literal(true),
+      "The numbers are estimates: nodes allow this key units on credit (hybrid), and the store lacks unpaid ones",
+    ),
+  ),
 });
 
 const limitUsage = resource("LimitUsage", {
@@ -128,7 +135,7 @@ const limitUsage = resource("LimitUsage", {
   used: count(
     "Units that checks and settlements have spent. In a window, they may exceed the limit",
   ),
-  held: count("Units of open reservations and of leases, and permits. They may come back"),
+  held: count("Units of open reservations, and permits. They may come back"),
   remaining,
   availableAt: v.optional(
     text(

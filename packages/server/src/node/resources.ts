@@ -211,7 +211,7 @@ const policyTraffic = resource(
   "The traffic of a policy on all nodes: of the last 60 to 70 seconds",
 );
 
-const nodeStatus = resource("Node", {
+export const nodeStatus = resource("Node", {
   name: text(),
   application: v.optional(text("Name of the application that has joined. Absent for a service")),
   isDashboard: optionalOf(v.boolean(), "True for `tidegate dashboard`, which checks no requests"),
@@ -219,7 +219,6 @@ const nodeStatus = resource("Node", {
   startedAt: time(),
   store: text('"memory", or the URL of Redis without its password'),
   readiness,
-  leases: about(v.record(text(), v.number()), "Units that the node has leased, by policy"),
   revision: count(),
   fileHash: text("Hash of the policies in the node's file or code"),
   problems: listOf(text(), "Sentences, for example about a wrong file"),
@@ -317,6 +316,9 @@ export const explanation = resource("Explanation", {
   ),
   baseLimits: listOf(limitData, "The same without the limits of its override"),
   blocked: v.optional(flag("True if the key is blocked, also if a limit has a longer wait")),
+  estimated: v.optional(
+    flag("True if the numbers are estimates, because nodes allow the key units on credit"),
+  ),
   isUnused: v.optional(flag("True if the key has no counts")),
   override: v.optional(overrideEntry),
   grants: v.optional(listOf(change, "The grants that have not ended. Absent without any")),

@@ -233,14 +233,14 @@ describe("explain", together, () => {
     });
   }
 
-  test("has only an upper bound with maxOvershoot, also for a policy of the file", async (t) => {
-    const own = { ...api, coordination: "hybrid", maxOvershoot: 0.25 } as const;
+  test("has only an upper bound under hybrid, also for a policy of the file", async (t) => {
+    const own = { ...api, coordination: "hybrid" } as const;
     const { join, explain } = await setUp(t, { policies: { own } });
     await join({ policies: { api: own } });
     for (const policy of ["api", "own"]) {
       const { summary, freshness } = await explain({ ...EVE, policy });
       assert.match(summary, /has at most 5 of 5 left/);
-      assert.match(freshness, /units that the store does not count .*maxOvershoot/);
+      assert.match(freshness, /The numbers are estimates/);
     }
   });
 
@@ -281,11 +281,12 @@ describe("support grants, resets one limit and unblocks", together, () => {
         (await call("POST", `/policies/api/${action}`, { key: "eve", ...fields })).summary;
       await limiter.check({ ...EVE, cost: 5 });
       if (coordination !== "local") assert.match(await post("unblock"), /"burst" is still used up/);
-      await limiter.block(EVE, "1h");
+      // Under hybrid, only an override can block a key.
+      if (coordination !== "hybrid") await limiter.block(EVE, "1h");
       assert.equal((await limiter.check(EVE)).allowed, false);
       await post("grants", { units: 500 });
       const cleared = await post("reset", { limit: "burst" });
-      if (coordination !== "local") assert.match(cleared, /stays blocked/);
+      if (coordination === "central") assert.match(cleared, /stays blocked/);
       // One unblock ends both blocks.
       await override({ key: "eve", blocked: true });
       await post("unblock");

@@ -1,17 +1,16 @@
 // The "bound" check: no key may exceed its limits by more than docs/measurements/bounds.md allows.
 // In an outage of the store, "local" and "share" have a bound on each node. Requests that "allow" lets pass have none.
 
-import { type CompiledLimit, nameOfPart, type Policy, partOfLimit } from "tidegate/internal";
+import { type CompiledLimit, nameOfPart, partOfLimit } from "tidegate/internal";
 import type { Subject } from "../measure/subject.ts";
 import { formatUnits } from "../reports/counts.ts";
 import type { CheckResult } from "../reports/report.ts";
 import { listFailovers } from "../scenario/faults.ts";
 import type { DecidedRequest } from "../world/simulated-node.ts";
-import type { GrantedLease, LeaseReturn } from "../world/simulated-store.ts";
 import { sum } from "../world/sums.ts";
+import { findCreditExcess, maxTotalDebt } from "./credit-allowance.ts";
 import { GossipBound } from "./gossip-bound.ts";
 import { type Allowed, accountOf, judge, roundedUp } from "./judge.ts";
-import { keepsUnits, leaseUs, maxDebt, minRemaining, withOvershoot } from "./lease-allowance.ts";
 import { findExcess } from "./limit-account.ts";
 import { countSharing, limitInRegion } from "./node-limits.ts";
 
@@ -23,12 +22,7 @@ export interface Totals {
   readonly lostUnits: ReadonlyMap<string, number>;
   /** See SimulatedStore. */
   readonly movedShares?: number;
-  readonly leases?: readonly GrantedLease[];
-  readonly returns?: readonly LeaseReturn[];
 }
-
-/** Returns the units of a key that remain in the store. */
-export type Remaining = (policy: Policy, key: string) => number;
 
 /** Records the allowed requests during a run, and checks them against the limits at its end. */
 export class BoundCheck {
@@ -40,10 +34,7 @@ export class BoundCheck {
   readonly allowed: Allowed[] = [];
   /** The requests that nodes allowed by their own count, without the store. */
   readonly #fallbacks: Allowed[] = [];
-  /** Time of the first request of each part. */
-  readonly #sinceUs = new Map<string, number>();
   #degradedUnits = 0;
-  #hasSeveralParts = false;
 
   constructor(subject: Subject) {
     const { scenario, startUs } = subject;
@@ -57,9 +48,6 @@ export class BoundCheck {
 
   answered({ request, decision, node, life, parts, endUs, decidedUs }: DecidedRequest): void {
     const { coordination } = this.#subject.configuration;
-    const askedUs = this.#subject.startUs + request.atUs;
-    for (const name of parts.map(nameOfPart))
-      this.#sinceUs.set(name, Math.min(askedUs, this.#sinceUs.get(name) ?? askedUs));
     if (!decision.allowed) return;
     const origin =
       coordination === "gossip" ? this.#gossipBound.originOf(node, decidedUs) : undefined;
@@ -70,52 +58,37 @@ export class BoundCheck {
       trueUs: decidedUs,
       endUs,
       origin,
+      isOnCredit: decision.source === "credit",
     };
     if (coordination === "local" || decision.source === "fallback") {
       // A node starts anew after a restart, and a clock step can start a new window early.
       allowed.group = `${node.index}:${life}:${node.steps}`;
       allowed.atUs = node.clockUs;
-    } else if (coordination === "central") {
+    } else if (coordination !== "gossip") {
       // If the store comes back empty, counting starts anew.
       allowed.group = String(this.#emptiedUs.filter((atUs) => atUs <= decidedUs).length);
     }
     const isDegraded = decision.source === "fail-open" || decision.source === "fallback";
     if (isDegraded) this.#degradedUnits += request.units;
     if (decision.source === "fail-open") return;
-    this.#hasSeveralParts ||= parts.length > 1;
     for (const part of parts)
       (isDegraded ? this.#fallbacks : this.allowed).push({ ...part, ...allowed });
   }
 
   verdict(totals: Totals): CheckResult {
     this.allowed.sort((one, other) => one.atUs - other.atUs);
-    const fallback = this.#fallback(totals);
+    const fallback = this.#fallback();
     if (!fallback.held) return fallback;
     switch (this.#subject.configuration.coordination) {
       case "local":
         return this.#local(totals);
       case "central":
-        return this.#central();
+        return this.#central(this.allowed);
       case "hybrid":
         return this.#hybrid(totals);
       case "gossip":
         return this.#gossip();
     }
-  }
-
-  /** Returns the units that the store is missing although no node holds a lease. Call it after `verdict`. */
-  missingUnits(remaining: Remaining, nowUs: number): number {
-    const subject = this.#subject;
-    if (subject.configuration.coordination !== "hybrid" || !keepsUnits(subject)) return 0;
-    let missing = 0;
-    for (const requests of Map.groupBy(this.allowed, nameOfPart).values()) {
-      const { policy, key } = requests[0]!;
-      missing = Math.max(
-        missing,
-        minRemaining(subject, policy, requests, nowUs) - remaining(policy, key),
-      );
-    }
-    return missing;
   }
 
   /** Each node applies the limits by its own clock. A single node without faults must allow as much as the ideal. */
@@ -133,12 +106,8 @@ export class BoundCheck {
     });
   }
 
-  /**
-   * Without the store, each node keeps the whole limit, or its share. A cost above the share comes on top. So do the
-   * node's leases if a request has several parts, because the fallback counts only those that no lease covers.
-   */
-  #fallback({ leases = [] }: Totals): CheckResult {
-    const leasesByPart = Map.groupBy(this.#hasSeveralParts ? leases : [], nameOfPart);
+  /** Without the store, each node keeps the whole limit, or its share. A cost above the share comes on top. */
+  #fallback(): CheckResult {
     const subject = this.#subject;
     const isShare = subject.configuration.policy.onStoreFailure === "share";
     return judge(subject, {
@@ -148,10 +117,8 @@ export class BoundCheck {
         const nodes = isShare ? countSharing(subject, node).min : 1;
         const limit = partOfLimit(limitInRegion(subject, whole, node), 1, nodes);
         const largest = requests.reduce((max, { cost }) => Math.max(max, cost), 0);
-        const leasesOfPart = leasesByPart.get(nameOfPart(requests[0]!)) ?? [];
-        const leased = sum(leasesOfPart.map((lease) => (lease.node === node ? lease.cost : 0)));
         return findExcess(limit, requests, {
-          beyond: leased + (isShare && largest > limit.limit ? largest : 0),
+          beyond: isShare && largest > limit.limit ? largest : 0,
         });
       },
       scope: `${isShare ? "in the share of" : "on"} a node without the store`,
@@ -159,9 +126,9 @@ export class BoundCheck {
   }
 
   /** All nodes together stay within the limits, by the store's clock. Units that a failover lost may be used again. */
-  #central(): CheckResult {
+  #central(allowed: readonly Allowed[]): CheckResult {
     const earlier: Allowed[][] = [];
-    let kept = this.allowed;
+    let kept = allowed;
     for (const { keptUs, atUs: failedUs } of this.#failovers) {
       earlier.push(kept.filter(({ atUs }) => atUs <= failedUs));
       kept = kept.filter(({ atUs }) => atUs <= keptUs || atUs > failedUs);
@@ -171,30 +138,32 @@ export class BoundCheck {
       histories: [kept, ...earlier],
       excessOf: (limit, requests) =>
         findExcess(limit, requests, { beyond: roundedUp(this.#subject, limit) }),
-      scope: `on all nodes together${this.#describeExceptions(unitsOf(this.allowed) - unitsOf(kept))}`,
+      scope: `on all nodes together${this.#describeExceptions(unitsOf(allowed) - unitsOf(kept))}`,
     });
   }
 
-  /** Like "central", but nodes can spend a lease until it expires, even if the store has lost its data since. */
+  /** The store's decisions keep the bound of "central". Credit comes on top, if the limits get any. */
   #hybrid({ lostUnits, movedShares = 0 }: Totals): CheckResult {
-    const { policy } = this.#subject.configuration;
-    const options = policy.minCredit > 0 ? "maxOvershoot, minCredit" : "maxOvershoot";
-    const extra = `${policy.maxOvershoot > 0 ? `${options} and ` : ""}units in unexpired leases`;
-    return judge(this.#subject, {
-      histories: [this.allowed],
+    const subject = this.#subject;
+    const policies = new Set(this.allowed.map(({ policy }) => policy));
+    const debts = new Map(
+      Array.from(policies, (policy) => [policy, maxTotalDebt(subject, policy)]),
+    );
+    const hasCredit = ({ policy }: Allowed) => debts.get(policy)! > 0;
+    const counted = this.allowed.filter((part) => !(part.isOnCredit && hasCredit(part)));
+    const exact = this.#central(counted);
+    if (!exact.held || counted.length === this.allowed.length) return exact;
+    const { maxOvershoot, minCredit } = subject.configuration.policy;
+    const options = minCredit > 0 ? "maxOvershoot and minCredit" : "maxOvershoot";
+    return judge(subject, {
+      histories: [this.allowed.filter(hasCredit)],
       excessOf: (limit, requests) => {
-        const part = nameOfPart(requests[0]!);
-        // If the store lost a debit, the units can be spent from the lease and once more from the store.
-        const lost = 2 * this.#emptiedUs.length * limit.limit + (lostUnits.get(part) ?? 0);
-        const bound = withOvershoot(policy, limit);
-        const debt = maxDebt(policy, limit, countSharing(this.#subject, requests[0]!.node).max);
-        // The bound includes the credit of maxOvershoot, but neither that of minCredit nor that of new nodes.
-        const credit = (1 + movedShares) * debt - policy.maxOvershoot * limit.limit;
-        const beyond = (bound === limit ? 0 : credit) + roundedUp(this.#subject, limit) + lost;
-        const sinceUs = this.#sinceUs.get(part)!;
-        return findExcess(bound, requests, { beyond, holdUs: leaseUs(policy), sinceUs });
+        const part = requests[0]!;
+        const debt = (1 + movedShares) * debts.get(part.policy)!;
+        const beyond = debt + roundedUp(subject, limit) + (lostUnits.get(nameOfPart(part)) ?? 0);
+        return findCreditExcess(limit, requests, { maxOvershoot, beyond });
       },
-      scope: `on all nodes together, plus ${extra}${this.#describeExceptions(sum(lostUnits.values()))}`,
+      scope: `on all nodes together, plus ${options}${this.#describeExceptions(sum(lostUnits.values()))}`,
     });
   }
 

@@ -3,19 +3,17 @@
 
 import type { Meter } from "../measure/meter.ts";
 import type { Subject } from "../measure/subject.ts";
-import { formatCount, formatUnits } from "../reports/counts.ts";
+import { formatCount } from "../reports/counts.ts";
 import type { CheckResult } from "../reports/report.ts";
 import { planOperator } from "../world/operator.ts";
 import type { DecidedRequest, SimulatedNode } from "../world/simulated-node.ts";
 import type { SimulatedRequest } from "../world/traffic.ts";
 import type { VirtualTime } from "../world/virtual-time.ts";
-import { BoundCheck, type Remaining, type Totals } from "./bound-check.ts";
+import { BoundCheck, type Totals } from "./bound-check.ts";
 import { ConvergenceCheck } from "./convergence-check.ts";
 import { type Crash, checkCounts, hasLastingCounts, watchCrashes } from "./counts-check.ts";
 import { DenialsCheck } from "./denials-check.ts";
 import { FairnessCheck } from "./fairness-check.ts";
-import { HandoverCheck } from "./handover-check.ts";
-import { leaseUs } from "./lease-allowance.ts";
 
 /** Estimates of the time until gossip drops an idle key, and of the number of keys that it checks per round. */
 const FORGETTING_US = 120_000_000;
@@ -30,7 +28,6 @@ export class Checkers {
   readonly #denials: DenialsCheck;
   readonly #fairness: FairnessCheck;
   readonly #convergence: ConvergenceCheck;
-  readonly #handover: HandoverCheck;
   #crashes: readonly Crash[] = [];
   #operatedKeys: readonly string[] = [];
   #denialsWithoutWait = 0;
@@ -42,7 +39,6 @@ export class Checkers {
     this.#bound = new BoundCheck(subject);
     this.#denials = new DenialsCheck(subject, (key) => meter.isWithin(key));
     this.#fairness = new FairnessCheck(subject);
-    this.#handover = new HandoverCheck(subject);
   }
 
   /** Call it after the faults are planned. */
@@ -59,26 +55,21 @@ export class Checkers {
     this.#bound.answered(answer);
     this.#denials.answered(answer, this.#time.nowUs);
     this.#fairness.answered(answer);
-    this.#handover.answered(answer);
   }
 
   lost(request: SimulatedRequest): void {
     this.#denials.lost(request, this.#time.nowUs);
   }
 
-  /** Time without traffic that must pass before `verdicts`, so that nodes can release their leases and keys. */
+  /** Time without traffic that must pass before `verdicts`, so that gossip can drop its keys. */
   get idleUs(): number {
-    const { coordination, policy } = this.#subject.configuration;
-    if (coordination === "gossip") return this.#forgettingUs();
-    if (coordination !== "hybrid") return 0;
-    // A lease can be idle until it expires, and returning its units can take as long again.
-    return 2 * leaseUs(policy) + 5_000_000;
+    return this.#subject.configuration.gossip ? this.#forgettingUs() : 0;
   }
 
   /**
    * Returns the verdicts. Call it `idleUs` after the end of the traffic.
    */
-  verdicts(nodes: readonly SimulatedNode[], totals: Totals, remaining: Remaining): CheckResult[] {
+  verdicts(nodes: readonly SimulatedNode[], totals: Totals): CheckResult[] {
     const up = nodes.filter((node) => this.#isUp(node));
     const verdicts = [
       this.#bound.verdict(totals),
@@ -89,29 +80,24 @@ export class Checkers {
         operatedKeys: this.#operatedKeys,
       }),
       this.#fairness.verdict(),
-      this.#handover.verdict(totals.returns ?? []),
-      this.#memory(up, remaining),
+      this.#memory(up),
       this.#answers(up),
     ];
     return verdicts.filter((verdict) => verdict !== undefined);
   }
 
-  /** Checks that idle nodes hold no leases and no keys, and that leased units are back in the store. */
-  #memory(up: readonly SimulatedNode[], remaining: Remaining): CheckResult | undefined {
+  /** Checks that idle nodes store no keys. */
+  #memory(up: readonly SimulatedNode[]): CheckResult | undefined {
     if (this.idleUs === 0) return undefined;
-    const units = up.reduce((sum, node) => sum + node.unitsHeld(), 0);
     // A store keeps the key of a reservation for its whole ttl.
     const counted = this.#subject.scenario.backend ? "recentKeys" : "keys";
     const keys = up.reduce((sum, node) => sum + (node.gossip()?.[counted] ?? 0), 0);
-    const isGossip = this.#subject.configuration.gossip !== undefined;
-    const kept = isGossip
-      ? `store ${formatCount(keys, "key")}`
-      : `hold ${formatUnits(units)} in leases`;
     const after = `${Math.round(this.idleUs / 1_000_000)} s after the last request`;
-    const missing = this.#bound.missingUnits(remaining, this.#time.nowUs);
-    const lack = missing > 0 ? `, ${formatUnits(missing)} missing in the store` : "";
-    const held = units + keys + missing === 0;
-    return { check: "memory", held, detail: `nodes ${kept}${lack}, ${after}` };
+    return {
+      check: "memory",
+      held: keys === 0,
+      detail: `nodes store ${formatCount(keys, "key")}, ${after}`,
+    };
   }
 
   /**

@@ -11,17 +11,13 @@ import {
 import type { Subject } from "../measure/subject.ts";
 import { RunningTotal } from "../world/sums.ts";
 import type { SimulatedRequest } from "../world/traffic.ts";
+import { maxDebt } from "./credit-allowance.ts";
 import { overLimitUs, spreadUs } from "./gossip-spans.ts";
-import { isCalm, leaseUs, maxDebt } from "./lease-allowance.ts";
 import { windowOf } from "./limit-account.ts";
 import { countSharing, limitInRegion } from "./node-limits.ts";
 
 /** A cached denial has its wait in whole milliseconds. */
 const CACHE_US = 1_000;
-/** Even a quiet key gets a lease for this many units a second. */
-const MIN_LEASE_RATE = 5;
-/** Up to this `leaseFraction`, the default, leases leave a key half of its limit. */
-const MODEST_FRACTION = 0.25;
 /** A gossiping node rounds the units in use of a bucket up, and its overflow down. */
 const ROUNDED_UNITS = 2;
 /** A sliding window counts two windows, and the matching ones of a peer begin up to half a window earlier. */
@@ -98,7 +94,7 @@ export function findAllowance(
   };
   if (!isFallback && configuration.coordination === "central") return exact;
   if (!isFallback && configuration.coordination === "hybrid")
-    return widenForHybrid(subject, exact, denial, attempts);
+    return widenForCredit(exact, maxDebt(subject, policy, node));
   if (skewUs === undefined) return "any";
   if (configuration.gossip) return widenForGossip(subject, { ...exact, skewUs }, denial, attempts);
   const counted = exact.counted.filter((other) => other.node === node && other.life === life);
@@ -131,41 +127,13 @@ function narrowToShare(
   };
 }
 
-function widenForHybrid(
-  subject: Subject,
-  exact: DenialAllowance,
-  { policy, node, life }: Attempt,
-  attempts: readonly Attempt[],
-): DenialAllowance {
-  const { nodes, faults, durationUs } = subject.scenario;
-  const spansUs = exact.limits.map(({ windowUs }) => windowUs);
-  const isOrderly = isCalm(subject);
-  // A fault can lose any lease, also one of this node.
-  const holders =
-    isOrderly && faults.length === 0
-      ? attempts.filter((other) => other.node !== node || other.life !== life)
-      : attempts;
-  const demand = sumUp(holders, ({ cost }) => 2 * cost + MIN_LEASE_RATE);
-  const lifetimeUs = leaseUs(policy);
-  const leased = ({ atUs }: Attempt, { limit }: CompiledLimit) => {
-    const sinceUs = atUs - (isOrderly ? 2 * lifetimeUs : durationUs);
-    const units = (demand.between(sinceUs, atUs + 1_000 * policy.timeoutMs) * lifetimeUs) / 1e6;
-    return isOrderly && policy.leaseFraction <= MODEST_FRACTION
-      ? Math.min(units, limit / 2 + nodes)
-      : units;
-  };
-  const smallest = Math.min(...exact.limits.map(({ limit }) => limit));
-  const sharing = countSharing(subject, node).max;
-  const hasCredit = policy.minCredit > 0 || policy.maxOvershoot * smallest >= sharing;
-  const pauseUs = Math.min(2 * lifetimeUs, Math.min(...spansUs) / 4);
+function widenForCredit(exact: DenialAllowance, debt: number): DenialAllowance {
+  if (debt === 0) return exact;
   return {
     ...exact,
     // A denied payment holds until the limit is free again, which takes a sliding window two lengths.
-    ageUs: policy.maxOvershoot > 0 ? 2 * Math.max(...spansUs) : pauseUs + CACHE_US,
-    margin: (denial, limit) =>
-      exact.margin(denial, limit) +
-      maxDebt(policy, limit, sharing) +
-      (hasCredit ? 0 : leased(denial, limit)),
+    ageUs: 2 * Math.max(...exact.limits.map(({ windowUs }) => windowUs)),
+    margin: (denial, limit) => exact.margin(denial, limit) + debt,
   };
 }
 

@@ -29,7 +29,6 @@ export class DenialsCheck {
 
   answered({ request, decision, node, life, decidedUs }: DecidedRequest, nowUs: number): void {
     const { allowed, source } = decision;
-    const isByStore = source === "store" || (source === "lease" && allowed);
     this.#add({
       request,
       allowed,
@@ -38,7 +37,7 @@ export class DenialsCheck {
       life,
       gossip: !allowed && this.#isWithin(request.key) ? node.gossip() : undefined,
       skewUs: node.steps === 0 ? node.clockUs - nowUs : undefined,
-      atUs: isByStore ? decidedUs : nowUs,
+      atUs: source === "store" ? decidedUs : nowUs,
     });
   }
 
@@ -116,7 +115,7 @@ export class DenialsCheck {
     const mayBeSent =
       hasWaited || (answer.allowed && this.#subject.configuration.coordination === "hybrid");
     const isUnanswered =
-      mayBeSent && !["store", "cache", "lease", "local", "gossip"].includes(source);
+      mayBeSent && !["store", "cache", "credit", "local", "gossip"].includes(source);
     return policies.map((policy) => {
       const cost = costOf(policy, estimate);
       const used = unitsOf(policy, request.traffic.used ?? estimate) ?? cost;
@@ -138,7 +137,7 @@ function selectNearLimit(
 ): Attempt[] {
   const readings = denials.map((denial) => ({ atUs: denial.atUs - ageUs, cost: 0, denial }));
   const events = [...counted, ...readings].sort((one, other) => one.atUs - other.atUs);
-  const use = createUsageCounter(limit, events[0]!.atUs + skewUs, 0);
+  const use = createUsageCounter(limit, events[0]!.atUs + skewUs);
   const used = events.map(({ atUs, cost }) => use({ atUs: atUs + skewUs, trueUs: atUs, cost }));
   return events.flatMap((event, first) => {
     if (!("denial" in event)) return [];

@@ -16,6 +16,7 @@ export interface Allowed extends AllowedRequest {
   readonly node: number;
   /** Each group has the whole limit of a key to itself. For example, with coordination "local" every node is one. */
   readonly group: string;
+  readonly isOnCredit?: boolean;
   /** Only with gossip. */
   readonly origin?: GossipOrigin | undefined;
 }

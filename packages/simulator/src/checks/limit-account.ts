@@ -21,10 +21,6 @@ export interface AllowedRequest {
 export interface Allowance {
   /** Extra units at any time. */
   readonly beyond: number;
-  /** For buckets: refilled units may be held this long, as in a lease, and spent together with newer ones. */
-  readonly holdUs?: number;
-  /** Time of the key's first request, from which on its bucket refills. Default: its first allowed request. */
-  readonly sinceUs?: number;
 }
 
 /** The largest excess over limit and allowance, and the virtual time of the first one. */
@@ -41,8 +37,7 @@ export function findExcess(
 ): Excess {
   let units = 0;
   let trueUs = 0;
-  const { sinceUs = Number.POSITIVE_INFINITY, holdUs = 0 } = allowance;
-  const used = createUsageCounter(limit, Math.min(requests[0]?.atUs ?? 0, sinceUs), holdUs);
+  const used = createUsageCounter(limit, requests[0]?.atUs ?? 0);
   for (const request of requests) {
     const beyond = used(request) - limit.limit - allowance.beyond - (request.beyond ?? 0);
     // Ignore rounding errors: buckets use fractions here, and whole numbers in the limiter.
@@ -53,27 +48,15 @@ export function findExcess(
   return { units, trueUs };
 }
 
-/** Returns the units in use at `atUs`, after all allowed requests. Requests must be in order of time. */
-export function unitsInUse(
-  limit: CompiledLimit,
-  requests: readonly AllowedRequest[],
-  atUs: number,
-): number {
-  const used = createUsageCounter(limit, requests[0]?.atUs ?? 0, 0);
-  for (const request of requests) used(request);
-  return used({ atUs, cost: 0, trueUs: atUs });
-}
-
 /** Creates a function that takes allowed requests in order of time and returns the units in use after each. */
 export function createUsageCounter(
   limit: CompiledLimit,
   startUs: number,
-  holdUs: number,
 ): (request: AllowedRequest) => number {
   switch (limit.algorithm) {
     case "token-bucket":
     case "leaky-bucket":
-      return bucketUse(limit.periodUs / limit.units, startUs, holdUs);
+      return bucketUse(limit.periodUs / limit.units, startUs);
     case "fixed-window":
       return limit.start === "first-request" ? ownWindowUse(limit.windowUs) : windowUse(limit);
     case "calendar-window":
@@ -87,22 +70,14 @@ export function createUsageCounter(
   }
 }
 
-/**
- * Returns the larger of two counts: the units in use, minus the refill of `holdUs`; and all units ever taken, minus the
- * whole refill since the start.
- */
-function bucketUse(unitUs: number, startUs: number, holdUs: number) {
-  let total = 0;
+function bucketUse(unitUs: number, startUs: number) {
   let backUs = 0;
   return ({ atUs, cost, max = Number.POSITIVE_INFINITY }: AllowedRequest) => {
     // Count from the start: microseconds since 1970 are too large for a number to keep their fractions.
     const nowUs = atUs - startUs;
-    total += cost;
     backUs = Math.max(backUs, nowUs) + cost * unitUs;
-    const inUse = (backUs - nowUs - holdUs) / unitUs;
-    const used = Math.max(inUse, total - nowUs / unitUs);
+    const used = (backUs - nowUs) / unitUs;
     const forgiven = Math.min(Math.max(used - max, 0), cost);
-    total -= forgiven;
     backUs -= forgiven * unitUs;
     return used;
   };

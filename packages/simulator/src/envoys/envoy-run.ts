@@ -86,7 +86,7 @@ export class EnvoyRun {
       const allowed = envoy.allows(request.key);
       meter.answered(request, {
         allowed: allowed ?? true,
-        source: allowed === undefined ? "fail-open" : "lease",
+        source: allowed === undefined ? "fail-open" : "credit",
       });
     }
     await time.runUntil(startUs + durationUs);

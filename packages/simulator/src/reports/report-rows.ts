@@ -25,7 +25,6 @@ const CHECKS = [
   "convergence",
   "counts",
   "fairness",
-  "handover",
   "memory",
   "answers",
 ] as const;

@@ -116,8 +116,7 @@ export interface CheckResult {
    * - "convergence": soon after a partition, gossip allows as much as the ideal again.
    * - "counts": after `churn`, all nodes count the allowed units.
    * - "fairness": nodes with equal traffic allow equal shares of it.
-   * - "handover": a node returns unused units in time, and another node gets them.
-   * - "memory": idle nodes release their leases and forget their keys.
+   * - "memory": idle nodes with gossip drop their keys.
    * - "answers": every request gets an answer, every denial has a retry time, and every closed limiter ends.
    */
   readonly check:
@@ -126,7 +125,6 @@ export interface CheckResult {
     | "convergence"
     | "counts"
     | "fairness"
-    | "handover"
     | "memory"
     | "answers";
   readonly held: boolean;

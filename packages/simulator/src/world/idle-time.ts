@@ -33,12 +33,11 @@ export class IdleTime {
     this.#world = world;
     this.skipped = world.readTotals().map(() => 0);
     const { isReplay, backend, regions } = subject.scenario;
-    const { gossip, policy } = subject.configuration;
+    const { gossip, policy, coordination } = subject.configuration;
     if (!isReplay || backend !== undefined) return;
     const farMs = new Set(regions).size > 1 ? (gossip?.regionIntervalMs ?? 0) : 0;
     if (gossip !== undefined) this.#marginUs = ROUNDS * 1_000 * Math.max(gossip.intervalMs, farMs);
-    else if (dependsOnNodes(policy))
-      this.#marginUs = Math.max(COUNTING_US, 3_000 * policy.syncIntervalMs);
+    else if (dependsOnNodes(policy, coordination)) this.#marginUs = COUNTING_US;
   }
 
   /** Whether the time until then is worth a call of pass(). */

@@ -9,7 +9,6 @@ import type { SimulatedBackend } from "./simulated-backend.ts";
 import type { SimulatedFile } from "./simulated-file.ts";
 import { type ConnectedStore, connect, type SimulatedStore } from "./simulated-store.ts";
 import { SimulatedTransport } from "./simulated-transport.ts";
-import { sum } from "./sums.ts";
 import { type SimulatedRequest, toCheckRequest } from "./traffic.ts";
 import { createLoop } from "./virtual-time.ts";
 
@@ -70,7 +69,6 @@ export class SimulatedNode {
   #limiter: Limiter;
   #connection: ConnectedStore | undefined;
   #transport: SimulatedTransport | undefined;
-  #unitsHeld: (() => Iterable<ReadonlyMap<string, number>>) | undefined;
   #status: (() => GossipStatus) | undefined;
   /** Number of the last life that ended in a crash. Later ones may still be closing. */
   #crashedLife = -1;
@@ -100,11 +98,6 @@ export class SimulatedNode {
   /** Status of the node's gossip; undefined without gossip. */
   gossip(): GossipStatus | undefined {
     return this.#status?.();
-  }
-
-  /** Units that the node holds in leases. */
-  unitsHeld(): number {
-    return sum([...(this.#unitsHeld?.() ?? [])].at(-1)?.values() ?? []);
   }
 
   /** Units that a key has left, if the node decides in memory. */
@@ -230,7 +223,8 @@ export class SimulatedNode {
       const endUs = decision.allowed
         ? backend?.serve(decision as Reservation, request.traffic, withLimiter)
         : undefined;
-      const executedUs = decision.source === "fallback" ? undefined : connection?.executedUs();
+      const isInMemory = decision.source === "fallback" || decision.source === "credit";
+      const executedUs = isInMemory ? undefined : connection?.executedUs();
       answered(decision, executedUs ?? store.time.nowUs, endUs);
     });
   }
@@ -263,7 +257,6 @@ export class SimulatedNode {
     const transport = configuration.gossip && this.#createTransport(run);
     this.#transport = transport;
     if (this.#connection !== undefined) this.#connections.add(this.#connection);
-    this.#unitsHeld = undefined;
     this.#status = undefined;
     const unsaved =
       transport && gossip({ ...configuration.gossip!.options, transport, secret: false });
@@ -283,9 +276,6 @@ export class SimulatedNode {
         onWarning() {},
         onDecision: (decision) => {
           this.#answer = decision;
-        },
-        leasesHeld: (unitsHeld) => {
-          this.#unitsHeld = unitsHeld;
         },
         gossipWatched: (status) => {
           this.#status = status;

@@ -2,7 +2,7 @@
 // answer is lost on the way, the store has still executed the call.
 
 import { type Decision, TidegateError } from "tidegate";
-import type { Command, Outcome, Part, Policy, RemoteStore, RosterCounts } from "tidegate/internal";
+import type { Command, Outcome, Part, RemoteStore, RosterCounts } from "tidegate/internal";
 import { nameOfPart } from "tidegate/internal";
 import type { SimulatedNetwork } from "./simulated-network.ts";
 import { SimulatedStoreState } from "./simulated-store-state.ts";
@@ -41,17 +41,6 @@ interface StoreStandby {
   readonly lostUnits: Map<string, number>;
 }
 
-/** The units that the store has leased to a node. */
-export interface GrantedLease extends Part {
-  readonly node: number;
-}
-
-/** Unused units of a lease: when the store debited them, and when their node sent them back. */
-export interface LeaseReturn extends GrantedLease {
-  readonly takenUs: number;
-  readonly sentUs: number;
-}
-
 /** The store, with counts of its calls. */
 export class SimulatedStore {
   /** Number of calls. A call carries the operations that a node starts at the same instant. */
@@ -60,8 +49,6 @@ export class SimulatedStore {
   keyUpdates = 0;
   /** By part, units that the store had debited and that failovers lost. */
   readonly lostUnits = new Map<string, number>();
-  readonly returns: LeaseReturn[] = [];
-  readonly leases: GrantedLease[] = [];
   /** Adds 1/N for each node that joins or leaves N nodes, after the start. */
   movedShares = 0;
   readonly #members = new Map<string, number>();
@@ -141,11 +128,6 @@ export class SimulatedStore {
     return this.do((state) => state.announce(limiter, ttlMs, roster));
   }
 
-  /** Returns the remaining units of a key. */
-  remaining(policy: Policy, key: string): number {
-    return this.do(({ memory }) => memory.decide(policy, key, 0, false).remaining);
-  }
-
   /** Queues a callback until the outage ends. */
   whenBack(callback: () => void): void {
     this.#frozen.push(callback);
@@ -199,14 +181,9 @@ export function connect(
     },
     run: (command) => {
       store.keyUpdates += 1;
-      if (command.kind === "lease")
-        for (const { takenAt } of command.ask.backs)
-          store.returns.push({ ...command.part, node, takenUs: takenAt, sentUs: store.time.nowUs });
       return connection.callScript(() => {
         const run = ({ memory }: SimulatedStoreState) => memory.run(command);
         const outcome = store.do(run, (value) => takenBy(command, value));
-        if (command.kind === "lease")
-          store.leases.push({ ...command.part, node, cost: outcome.lease!.units });
         const decisions = outcome.decisions.map((decision) => fromStore(decision!));
         return { ...outcome, decision: fromStore(outcome.decision), decisions };
       });
@@ -220,9 +197,8 @@ export function connect(
   };
 }
 
-/** Returns the units that an operation debited: the cost of a request, or a new lease. */
-function takenBy(command: Command, { done, lease }: Outcome): readonly Part[] {
-  if (command.kind === "lease") return [{ ...command.part, cost: lease!.units }];
+/** Returns the units that an operation debited. */
+function takenBy(command: Command, { done }: Outcome): readonly Part[] {
   return command.kind === "take" && done ? command.parts : [];
 }
 

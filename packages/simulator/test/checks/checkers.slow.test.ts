@@ -22,7 +22,7 @@ import type { SimulatedNode } from "../../src/world/simulated-node.ts";
 /** The beginning of a minute, and of a day. */
 const NOTHING = { units: 0, allowedUnits: 0, idealUnits: 0 };
 const START_US = 1_767_225_600_000_000;
-const NONE = { beyond: 0, holdUs: 0 };
+const NONE = { beyond: 0 };
 
 type Steps = readonly (readonly [atMs: number, cost: number])[];
 
@@ -155,25 +155,9 @@ for (const [name, limit, steps, expected] of cases) {
     assert.equal(Number(units.toFixed(3)), expected);
     assert.equal(trueUs, expected === 0 ? 0 : requests[1]!.trueUs);
     const beyond = Math.ceil(expected);
-    assert.equal(findExcess(numbersOf(limit), requests, { beyond, holdUs: 0 }).units, 0);
+    assert.equal(findExcess(numbersOf(limit), requests, { beyond }).units, 0);
   });
 }
-
-test("leased units can be used later, and no more than that in total", () => {
-  const limit = tokenBucket({ capacity: 5, refill: "5/s" });
-  const at = (...times: number[]) => {
-    return times.map((ms) => ({ atUs: 1_000 * ms, cost: 1, trueUs: 1_000 * ms }));
-  };
-  const allowance = { beyond: 0, holdUs: 1_000_000 };
-  const idle = [...at(0), ...at(...new Array(10).fill(10_000))];
-  assert.equal(findExcess(numbersOf(limit), idle, NONE).units, 5);
-  assert.equal(findExcess(numbersOf(limit), idle, allowance).units, 0);
-  const six = at(...new Array(6).fill(0));
-  assert.equal(findExcess(numbersOf(limit), six, allowance).units, 1);
-  // Units return from the start of the first call on, whichever call is answered first.
-  assert.equal(findExcess(numbersOf(limit), six, { ...allowance, sinceUs: -100_000 }).units, 0.5);
-  assert.equal(findExcess(numbersOf(limit), six, { ...allowance, sinceUs: 100_000 }).units, 1);
-});
 
 const limits = [fixedWindow({ limit: 3, window: "1m" })];
 
@@ -183,7 +167,6 @@ function judge(
   answers: readonly (readonly [node: number, source: Source, cost: number])[],
   nodeOptions: Partial<SimulatedNode> = {},
   count = 2,
-  remaining = 3,
   retryAfterMs = 1,
 ): CheckResult[] {
   const result = validateScenario({
@@ -202,7 +185,7 @@ function judge(
   const nodes = [0, 1].map((index) => {
     const plain = { index, life: 0, steps: 0, clockUs: START_US, pending: 0, closing: 0 };
     const peers = [{ instance: `${1 - index}`, state: "reachable", lagMs: 0 }];
-    const silent = { unitsHeld: () => 0, gossip: () => ({ instance: `${index}`, peers, keys: 0 }) };
+    const silent = { gossip: () => ({ instance: `${index}`, peers, keys: 0 }) };
     return { ...plain, ...silent, ...nodeOptions } as unknown as SimulatedNode;
   });
   for (const [index, source, cost] of answers) {
@@ -228,7 +211,7 @@ function judge(
   }
   const allowedUnits = answers.reduce((sum, [, , cost]) => sum + cost, 0);
   const totals = { allowedUnits, idealUnits: 3, lostUnits: new Map() };
-  return checkers.verdicts(nodes, totals, () => remaining);
+  return checkers.verdicts(nodes, totals);
 }
 
 const verdictOf = (verdicts: readonly CheckResult[], check: CheckResult["check"]) => {
@@ -285,36 +268,21 @@ test("local: a single node must match the ideal, which allows 3 here", () => {
   });
 });
 
-test("hybrid: leased units are part of the limit, and unreturned ones are reported", () => {
-  const hybrid = { limits, coordination: "hybrid" } as const;
-  assert.ok(!verdictOf(judge(hybrid, [[0, "lease", 4]]), "bound")!.held);
-  const over = {
-    ...hybrid,
-    limits: [tokenBucket({ capacity: 4, refill: "1/h" })],
-    maxOvershoot: 0.5,
-  };
-  for (const units of [6, 7])
-    assert.equal(verdictOf(judge(over, [[0, "lease", units]]), "bound")!.held, units === 6);
-  assert.ok(verdictOf(judge(hybrid, []), "memory")!.held);
-  const held = verdictOf(judge(hybrid, [], { unitsHeld: () => 2 }), "memory")!;
-  assert.deepEqual(
-    [held.held, held.detail],
-    [false, "nodes hold 4 units in leases, 7 s after the last request"],
-  );
-});
-
-test("hybrid: units missing in the store are detected", () => {
-  const hybrid = { limits, coordination: "hybrid" } as const;
-  const memory = (remaining: number) => {
-    return verdictOf(judge(hybrid, [[0, "lease", 1]], {}, 2, remaining), "memory")!;
-  };
-  assert.ok(memory(2).held);
-  assert.deepEqual(memory(1), {
-    check: "memory",
-    held: false,
-    detail: "nodes hold 0 units in leases, 1 unit missing in the store, 7 s after the last request",
+const hundred = tokenBucket({ capacity: 100, refill: "10/s" });
+for (const [name, limit, source, max] of [
+  ["a bucket", hundred, "credit", 125],
+  ["a window", fixedWindow({ limit: 100, window: "1s" }), "credit", 150],
+  ["the store", hundred, "store", 100],
+  ["a calendar window", calendarWindow({ limit: 100, per: "day" }), "credit", 100],
+  ["a sliding log", slidingLog({ limit: 100, window: "1s" }), "credit", 100],
+  ["a limit too small for credit", fixedWindow({ limit: 7, window: "1s" }), "credit", 7],
+] as const) {
+  test(`hybrid: ${name} allows ${max} units, and not one more`, () => {
+    const hybrid = { limits: [limit], coordination: "hybrid" } as const;
+    const holds = (cost: number) => verdictOf(judge(hybrid, [[0, source, cost]]), "bound")!.held;
+    assert.deepEqual([holds(max), holds(max + 1)], [true, false]);
   });
-});
+}
 
 test("gossip: allowed requests that peers have not received yet are tolerated, and kept keys are reported", () => {
   const gossip = { limits, coordination: "gossip", gossip: { interval: "1s" } } as const;
@@ -357,7 +325,7 @@ test("an unanswered request is detected", () => {
 test("a limiter that does not close and a denial without a time to retry are detected", () => {
   const closing = judge({ limits }, [], { closing: 1 } as Partial<SimulatedNode>);
   assert.match(verdictOf(closing, "answers")!.detail, /, 2 limiters still closing$/);
-  const denied = verdictOf(judge({ limits }, [[0, "store", 0]], {}, 2, 3, 0), "answers")!;
+  const denied = verdictOf(judge({ limits }, [[0, "store", 0]], {}, 2, 0), "answers")!;
   assert.match(denied.detail, /, 1 denial without a time to retry$/);
   assert.deepEqual([verdictOf(closing, "answers")!.held, denied.held], [false, false]);
 });
@@ -384,13 +352,4 @@ test("a node that gets an unfairly small part is detected", () => {
   );
   assert.equal(fairness(999, 999), undefined, "where all is allowed nothing is shared");
   assert.equal(fairness(20, 1), undefined, "so few units say nothing");
-});
-
-test("hybrid: leases do not excuse more than a full bucket at the start", () => {
-  const bucket = [tokenBucket({ capacity: 3, refill: "10/s" })];
-  const holds = (cost: number) => {
-    const verdicts = judge({ limits: bucket, coordination: "hybrid" }, [[0, "lease", cost]]);
-    return verdictOf(verdicts, "bound")!.held;
-  };
-  assert.deepEqual([holds(3), holds(4)], [true, false]);
 });

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { mock, test } from "node:test";
-import { tokenBucket } from "tidegate";
+import { calendarWindow, tokenBucket } from "tidegate";
 import {
   type ConfigurationOptions,
   type Scenario,
@@ -16,6 +16,7 @@ import type { DecidedRequest } from "../../src/world/simulated-node.ts";
 type Settings = Partial<ConfigurationOptions>;
 
 const bucket = (capacity: number) => ({ limits: [tokenBucket({ capacity, refill: "100/h" })] });
+const quota = (limit: number) => ({ limits: [calendarWindow({ limit, per: "day" })] });
 
 /** One key sends requests within 80 ms to five nodes, with a limit of 100. With `onStoreFailure`, Redis is down. */
 function createScenario(settings: Settings, requests: number, isSpread: boolean): Scenario {
@@ -68,9 +69,9 @@ const SHARE = { onStoreFailure: "share" } as const;
 for (const [name, promised, planted, isSpread] of [
   ["local lacks one unit", { coordination: "local" }, bucket(99)],
   ["central lacks one unit", {}, bucket(99), true],
-  ["hybrid lacks one unit for a caller on one node", HYBRID, bucket(99)],
-  ["hybrid withholds more than half of the limit", HYBRID, bucket(44), true],
-  ["hybrid withholds more than its credit", { ...HYBRID, maxOvershoot: 0.25 }, bucket(65)],
+  ["hybrid lacks one unit of a quota", { ...HYBRID, ...quota(100) }, quota(99), true],
+  ["hybrid lacks one unit without credit", { ...HYBRID, maxOvershoot: 0.04 }, bucket(99), true],
+  ["hybrid denies a caller within its margin", HYBRID, { ...bucket(74), maxOvershoot: 0.01 }],
   ["gossip lacks one unit for a caller on one node", GOSSIP, bucket(99)],
   ["gossip lacks more than its rounding for a caller on all nodes", GOSSIP, bucket(90), true],
   [
@@ -108,4 +109,22 @@ test("the report counts the denials of a key only if the ideal never denies it",
   assert.deepEqual(await count(20), { requests: 0, keys: 0, keysWithinLimit: 1 });
   assert.deepEqual(await count(100), { requests: 80, keys: 1, keysWithinLimit: 1 });
   assert.deepEqual(await count(101), { requests: 0, keys: 0, keysWithinLimit: 0 });
+});
+
+test("requests that are charged in the background can explain a denial", async () => {
+  const limits = [tokenBucket({ capacity: 20, refill: "200/s" })];
+  const { configurations } = await simulate({
+    name: "a slow store freezes",
+    duration: "2s",
+    nodes: { count: 1 },
+    network: { latencyMs: 5 },
+    traffic: [{ rate: 150, keys: ["k"], arrivals: "constant" }],
+    configurations: {
+      hybrid: { ...HYBRID, limits, maxOvershoot: 0.01, timeout: 5, onStoreFailure: "allow" },
+    },
+    faults: [{ fault: "store-freezes", at: "1s", for: 400 }],
+  });
+  const { falseDenials, verdicts } = configurations[0]!;
+  assert.ok(falseDenials.requests > 0);
+  for (const { held, detail } of verdicts) assert.ok(held, detail);
 });

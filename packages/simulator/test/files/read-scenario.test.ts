@@ -15,10 +15,10 @@ configurations:
   central:
     limits: &limits
       - { algorithm: token-bucket, capacity: 5, refill: 5/s }
-  with leases:
+  with credit:
     limits: *limits
     coordination: hybrid
-    syncInterval: 200ms
+    maxOvershoot: 0.2
 faults:
   - { fault: store-hangs, at: 2s, for: 1s, loses: 500ms }
 `;
@@ -34,8 +34,8 @@ test("a scenario is read", () => {
   const { scenario } = read;
   assert.equal(scenario.name, "example");
   assert.deepEqual(scenario.traffic, [{ rate: 10, keys: ["a", "b"], from: "0s" }]);
-  assert.deepEqual(Object.keys(scenario.configurations), ["central", "with leases"]);
-  assert.deepEqual(numbersOf(scenario.configurations["with leases"]!.limits[0]!).limit, 5);
+  assert.deepEqual(Object.keys(scenario.configurations), ["central", "with credit"]);
+  assert.deepEqual(numbersOf(scenario.configurations["with credit"]!.limits[0]!).limit, 5);
   assert.deepEqual(scenario.faults, [
     { fault: "store-hangs", at: "2s", for: "1s", loses: "500ms" },
   ]);
@@ -73,12 +73,12 @@ const wrong: readonly (readonly [from: string, to: string, said: readonly RegExp
   [
     "hybrid",
     "gosip",
-    [/^s.yaml:12:19: configurations\["with leases"\].coordination must be .*"gosip"/],
+    [/^s.yaml:12:19: configurations\["with credit"\].coordination must be .*"gosip"/],
   ],
   [
     "hybrid\n",
     "central\n",
-    [/^s.yaml:13:19: configurations\["with leases"\].syncInterval must be left out: .* "hybrid"/],
+    [/^s.yaml:13:19: configurations\["with credit"\].maxOvershoot must be left out: .* "hybrid"/],
   ],
   ["fault: store-hangs", "fault: store-hang", [/^s.yaml:15:14: faults\[0\].fault must be store-/]],
   ["at: 2s", "at: 20s", [/^s.yaml:15:31: faults\[0\].at must be before the end/]],
@@ -179,9 +179,6 @@ test("aliases cannot make a file grow without a bound", () => {
 });
 
 test("a problem under a name with brackets and dots has a position", () => {
-  const [problem] = problemsOf(RIGHT.replace("with leases:", '"a[b].c":').replace("200ms", "200m"));
-  assert.match(
-    problem!,
-    /^s.yaml:13:19: configurations\["a\[b\].c"\].syncInterval must be a duration/,
-  );
+  const [problem] = problemsOf(RIGHT.replace("with credit:", '"a[b].c":').replace("0.2", "much"));
+  assert.match(problem!, /^s.yaml:13:19: configurations\["a\[b\].c"\].maxOvershoot must be/);
 });

@@ -103,16 +103,15 @@ test("failover: the units of the lost half second are allowed again", {
   const lost = Number(/plus (\d+) units lost in a failover/.exec(detail)![1]);
   assert.ok(lost > 200 && lost < 300, `half a second of 500 a second: ${lost}`);
   assert.equal(central!.allowedUnits - central!.idealUnits, lost);
-  assert.ok(hybrid!.allowedUnits < hybrid!.idealUnits + 2 * lost);
+  assert.ok(hybrid!.allowedUnits <= 1.25 * hybrid!.idealUnits + lost);
 });
 
-test("notifications: leases call the store rarely and allow no more", {
+test("notifications: hybrid calls the store rarely, and stays within its overshoot", {
   skip: onlyLong,
 }, async () => {
-  const { central, hybrid, local, "hybrid, 25 % overshoot": credit } = await run("notifications");
-  assert.ok(credit!.storeCalls < hybrid!.storeCalls && credit!.allowedOverIdeal! <= 1.25);
+  const { central, hybrid, local } = await run("notifications");
   assert.ok(Math.abs(central!.allowedOverIdeal! - 1) < 0.01);
-  assert.ok(hybrid!.allowedOverIdeal! < 1.005 && hybrid!.allowedOverIdeal! > 0.97);
+  assert.ok(hybrid!.allowedOverIdeal! <= 1.25 && hybrid!.allowedOverIdeal! > 0.97);
   assert.ok(local!.allowedOverIdeal! > 1.5);
   assert.ok(hybrid!.storeCalls < central!.storeCalls / 2);
 });

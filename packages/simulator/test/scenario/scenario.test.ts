@@ -164,8 +164,8 @@ const wrong: readonly (readonly [Record<string, unknown>, string, RegExp])[] = [
     /must be left out for coordination "local", which gives each node the whole limit/,
   ],
   [
-    { configurations: { a: { limits, syncInterval: "1s" } } },
-    "configurations.a.syncInterval",
+    { configurations: { a: { limits, minCredit: 5 } } },
+    "configurations.a.minCredit",
     /must be left out: it applies to coordination "hybrid", not to "central"/,
   ],
   [
@@ -301,13 +301,13 @@ test("an invalid part does not hide the problems between other parts", () => {
     ...right,
     name: undefined as never,
     traffic: [5, { rate: 1, keys: ["a"], until: "11s" }],
-    configurations: { a: { limits, syncInterval: "1s", leaseFraction: 0.5 } },
+    configurations: { a: { limits, minCredit: 5, maxOvershoot: 0.5 } },
     faults: [{ fault: "crash" }, { fault: "reload", at: "11s" }],
   } as Scenario);
   assert.ok("problems" in result);
   assert.deepEqual(result.problems.map(({ field }) => field).sort(), [
-    "configurations.a.leaseFraction",
-    "configurations.a.syncInterval",
+    "configurations.a.maxOvershoot",
+    "configurations.a.minCredit",
     "faults[0].at",
     "faults[0].for",
     "faults[1].at",

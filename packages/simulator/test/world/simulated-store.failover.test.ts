@@ -199,7 +199,7 @@ function judge(
     isWithin: () => false,
   });
   for (const [atMs, cost] of allowed) {
-    const source = coordination === "central" ? "store" : "lease";
+    const source = coordination === "central" ? "store" : "credit";
     checkers.answered({
       request: { atUs: 1_000 * atMs, stream: 0, key: "a", units: cost, node: 0 },
       parts: [{ policy: subject.configuration.policy, key: "a", cost }],
@@ -210,7 +210,7 @@ function judge(
   }
   const nodes: SimulatedNode[] = [];
   const totals = { allowedUnits: 0, idealUnits: 0, lostUnits };
-  return checkers.verdicts(nodes, totals, () => 100).find(({ check }) => check === "bound")!;
+  return checkers.verdicts(nodes, totals).find(({ check }) => check === "bound")!;
 }
 
 test("central: one unit more than the lost ones is detected, before and after the failover", () => {
@@ -229,7 +229,7 @@ test("central: one unit more than the lost ones is detected, before and after th
 
 test("hybrid: the allowance is the lost units of the same key, and of no other", () => {
   const asked = [
-    [4_500, 100],
+    [4_500, 150],
     [7_000, 30],
   ] as const;
   assert.ok(judge("hybrid", asked, new Map([["simulated:a", 30]])).held);

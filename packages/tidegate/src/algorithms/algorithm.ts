@@ -35,8 +35,8 @@ export interface AlgorithmTraits {
   readonly holdsPermits?: boolean;
   /** An allowed request may have to wait for `delayMs`. */
   readonly delays?: boolean;
-  /** Nodes can decide it in their memory, with the coordinations "hybrid" and "gossip". */
-  readonly leasable?: boolean;
+  /** Nodes can count apart and add up their units later, as "hybrid" and "gossip" do. */
+  readonly additive?: boolean;
 }
 
 /** An algorithm with these options. `Compiled` has the numbers that its arithmetic needs. */

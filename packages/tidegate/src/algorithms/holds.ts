@@ -1,5 +1,5 @@
-// Holds: the units of a key that are held, and may come back. A node has one for its lease, and reservations that end
-// at about the same time share one. So a key needs no list of its reservations. Lua twin: stores/redis/lua/holds.lua.
+// Holds: the units of a key that reservations hold, and that may come back. Reservations that end at about the same
+// time share one hold, so a key needs no list of its reservations. Lua twin: stores/redis/lua/holds.lua.
 
 import { type CompiledLimit, isPermits } from "./dispatch.ts";
 import { mapLimits, type State } from "./state.ts";
@@ -7,20 +7,12 @@ import { startOfCount } from "./window-count.ts";
 
 /** All instants are in microseconds. */
 export interface KeyHold {
-  /** A tally holds no units: it counts denials, see certain-excess.ts. */
-  readonly kind: "lease" | "reservation" | "tally";
-  /** The node with the lease, or the name of the tally. Empty for reservations. */
-  readonly name: string;
-  /** Units that the node has requested, or the total of the tally. */
-  readonly want: number;
   readonly held: number;
-  /** When the node made its request. For reservations: see latestStart(). */
+  /** The start of the period in which the units were taken, see latestStart(). */
   readonly at: number;
   /** When the units count as spent. */
   readonly until: number;
 }
-
-export type HeldUnits = Pick<KeyHold, "at" | "held" | "until">;
 
 /** The hold of a reservation, and the units by which it changes. */
 export interface HoldChange extends Pick<KeyHold, "at" | "held"> {
@@ -44,17 +36,16 @@ export function changeHolds(
   const until = ends + ((ttlUs - (ends % ttlUs)) % ttlUs);
   let held = units;
   const kept = holds.filter((hold) => {
-    const isOwn = hold.kind === "reservation" && hold.at === at && hold.until === until;
+    const isOwn = hold.at === at && hold.until === until;
     if (isOwn) held += hold.held;
     return !isOwn && hold.until > now;
   });
-  if (held > 0 && kept.length < MAX_HOLDS)
-    kept.push({ kind: "reservation", name: "", want: 0, held, at, until });
+  if (held > 0 && kept.length < MAX_HOLDS) kept.push({ held, at, until });
   return kept;
 }
 
 /** Returns the units that are held. @param since leaves out those of windows that ended before. */
-export function heldOf(holds: readonly HeldUnits[], now: number, since = 0) {
+export function heldOf(holds: readonly KeyHold[], now: number, since = 0) {
   return holds.reduce(
     (sum, hold) => sum + (hold.until > now && hold.at >= since ? hold.held : 0),
     0,

@@ -38,7 +38,6 @@ export class StoreEvents {
         shed(): void;
       }
     | undefined;
-  heldUnits: () => Iterable<ReadonlyMap<string, number>> = () => [];
 
   addTo(hooks: InternalTelemetry | undefined): InternalTelemetry {
     return {
@@ -50,10 +49,6 @@ export class StoreEvents {
       shed: () => {
         hooks?.shed?.();
         this.listener?.shed();
-      },
-      leasesHeld: (heldUnits) => {
-        hooks?.leasesHeld?.(heldUnits);
-        this.heldUnits = heldUnits;
       },
     };
   }

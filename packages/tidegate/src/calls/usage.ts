@@ -7,6 +7,8 @@ import { formatInstant } from "../algorithms/state.ts";
 import type { KeyRequest, KeyUsage, LimitChoice, Limiter } from "../limiter.ts";
 import { inOrderOf } from "../policy/limit-set.ts";
 import { readChoice } from "../policy/plans.ts";
+import { requestError } from "../policy/request.ts";
+import { isOnCredit } from "../ports/parts.ts";
 import type { CallPart, PartUsage } from "../ports/store.ts";
 import { contextOf } from "./call-context.ts";
 import { describePolicy } from "./describe-policy.ts";
@@ -25,7 +27,13 @@ interface KeyReading {
 
 export async function usageOfKey(asked: PartList): Promise<KeyUsage> {
   const { list, readings } = await readKey(asked);
-  const { entry, key, target } = list.requests[0]!;
+  const { entry, key, target, parts } = list.requests[0]!;
+  if (isOnCredit(parts)) {
+    const expected = 'a policy that counts every unit, but "hybrid" allows these limits on credit';
+    const remedy =
+      'use peek for an estimate, or coordination "central"; for a quota, pass its plan';
+    throw requestError("policy", expected, entry.name, remedy);
+  }
   const { fixed, limits } = target;
   const withoutGrants = limits.withoutGrants && describePolicy(limits.withoutGrants).limits;
   const usages = readings

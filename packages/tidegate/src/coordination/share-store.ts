@@ -1,4 +1,4 @@
-// Lets limiters use a store that nodes share: the timeout bounds its silence, and nodes can lease units.
+// Lets limiters use a store that nodes share: the timeout bounds its silence, and nodes can give credit.
 
 import { validateFlag } from "../options/options.ts";
 import { invalid } from "../options/problem.ts";
@@ -6,11 +6,10 @@ import { memoize } from "../policy/memoize.ts";
 import type { SteadyClock } from "../ports/clock.ts";
 import type { RemoteStore, SharedStore, SharedStoreOptions } from "../ports/shared-store.ts";
 import type { InternalTelemetry } from "../ports/telemetry.ts";
-import { createSystemId, defaultMaxBytes } from "../runtime/system.ts";
+import { defaultMaxBytes } from "../runtime/system.ts";
 import { type OutageMessages, withWarnings } from "../runtime/warnings.ts";
 import { GuardedStore } from "./central/guarded-store.ts";
 import { CreditStore } from "./hybrid/credit-store.ts";
-import { LeasingStore } from "./hybrid/leasing-store.ts";
 
 export interface ShareOptions
   extends SharedStoreOptions,
@@ -19,8 +18,6 @@ export interface ShareOptions
   readonly messages?: OutageMessages;
   /** Returns the store for a new limiter, if that may be a replacement. */
   readonly current?: () => RemoteStore;
-  /** Returns the id under which a limiter holds leases. Default: a random id, or an error for a serverless store. */
-  readonly createLeaseHolder?: () => string;
 }
 
 const NO_HOOKS = {};
@@ -28,7 +25,6 @@ const NO_HOOKS = {};
 /** Joins a remote store to the coordinations "central" and "hybrid". */
 export function shareStore(remote: RemoteStore, options: ShareOptions = {}): SharedStore {
   const { defaults = {}, link, messages, current = () => remote } = options;
-  const { createLeaseHolder = remote.isServerless ? rejectHybrid : createSystemId } = options;
   const cacheDenials = validateFlag("cacheDenials", options.cacheDenials ?? true);
   // Limiters with the same hooks get the same telemetry, so that the hooks receive each event of the store once.
   const telemetryOf = memoize((hooks: InternalTelemetry, clock: SteadyClock) =>
@@ -43,12 +39,11 @@ export function shareStore(remote: RemoteStore, options: ShareOptions = {}): Sha
     open(context) {
       let guarded: GuardedStore | undefined;
       return (coordination) => {
-        const id = coordination === "hybrid" ? createLeaseHolder() : "";
+        if (coordination === "hybrid" && remote.isServerless) rejectHybrid();
         guarded ??= new GuardedStore({ ...context, store: current(), cacheDenials });
         if (coordination === "central") return guarded;
         const { maxBytes = defaultMaxBytes() } = context;
-        const hybrid = { ...context, maxBytes, store: guarded, id };
-        return new CreditStore(new LeasingStore(hybrid), hybrid);
+        return new CreditStore({ ...context, maxBytes, store: guarded });
       };
     },
   };
@@ -56,6 +51,6 @@ export function shareStore(remote: RemoteStore, options: ShareOptions = {}): Sha
 
 function rejectHybrid(): never {
   const wrong =
-    '"hybrid" needs timers between requests, so it works neither with Upstash nor in a Worker';
+    '"hybrid" needs nodes that last and can be counted, so it works neither with Upstash nor in a Worker';
   throw invalid({ path: ["coordination"], wrong, remedy: 'set it to "central"' });
 }

@@ -19,7 +19,7 @@ import { BLOCKED, type Policy } from "../policy/policy.ts";
  * - "local": this node's memory.
  * - "store": the shared store.
  * - "cache": an earlier denial by the store that still holds.
- * - "lease": this node's memory, with units leased from the store, or on the credit of `maxOvershoot`.
+ * - "credit": this node's memory under "hybrid". The numbers are estimates.
  *
  * If the store did not answer:
  * - "fail-open": the policy allows the request.
@@ -33,7 +33,7 @@ export type Source =
   | "local"
   | "store"
   | "cache"
-  | "lease"
+  | "credit"
   | "fail-open"
   | "fail-closed"
   | "fallback"
@@ -74,7 +74,7 @@ export interface Decision {
    */
   readonly retryAfterMs: number | null;
   /**
-   * Only in a denial: the request lacks permits, or units that reservations or leases hold. They may come back at any
+   * Only in a denial: the request lacks permits, or units that reservations hold. They may come back at any
    * time, so `retryAfterMs` is a short hint, about a second.
    */
   readonly onlyHeld?: true;

@@ -35,13 +35,15 @@ export interface PolicyDescription {
 export interface KeyStatus extends Decision {
   /**
    * Every limit of the key; only the one in `limitName` if an override blocks the key or makes it unlimited, or for a
-   * cached denial. Empty if the store did not answer. To show a customer numbers, call `usage`.
+   * denial from memory. Empty if the store did not answer. To show a customer numbers, call `usage`.
    */
   readonly limits: readonly LimitStatus[];
   /** The `key` of the override that applies, as it was written. Absent if there is none. */
   readonly override?: string;
   /** The plan of these limits. Absent if there is none. */
   readonly plan?: string;
+  /** Only there if the numbers are estimates: they lack the units that the nodes of "hybrid" have allowed on credit. */
+  readonly estimated?: true;
 }
 
 /** Result of `usage`. */

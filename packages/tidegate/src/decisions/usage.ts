@@ -9,7 +9,7 @@ import {
   windowEnd,
 } from "../algorithms/dispatch.ts";
 import { startsOnRequest } from "../algorithms/fixed-window/arithmetic.ts";
-import { type HeldUnits, heldOf, startOf, takesBack } from "../algorithms/holds.ts";
+import { heldOf, type KeyHold, startOf, takesBack } from "../algorithms/holds.ts";
 import { formatInstant, mapLimits, type State } from "../algorithms/state.ts";
 import type { Policy } from "../policy/policy.ts";
 
@@ -27,7 +27,7 @@ export interface LimitUsage {
    */
   readonly used: number;
   /**
-   * Units of open reservations and of leases, and permits. They may come back. A reservation that is never settled
+   * Units of open reservations, and permits. They may come back. A reservation that is never settled
    * moves to `used` within twice its ttl.
    */
   readonly held: number;
@@ -51,7 +51,7 @@ export interface LimitUsage {
 export function buildUsage(
   { limits, limitNames, unit }: Policy,
   { state: key, waits }: { readonly state: State; readonly waits: readonly number[] },
-  holds: readonly HeldUnits[],
+  holds: readonly KeyHold[],
 ): LimitUsage[] {
   return mapLimits(limits, key, (limit, state) => {
     const taken = consumed(limit, state);

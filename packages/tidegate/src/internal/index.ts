@@ -65,7 +65,6 @@ export type { Command, Outcome, Part, PolicyStore } from "../ports/store.ts";
 export type {
   GossipMessage,
   GossipStatus,
-  LeaseEvent,
   Peer,
   PeerChange,
 } from "../ports/telemetry.ts";

@@ -83,6 +83,7 @@ export {
 } from "../policy/policy.ts";
 export {
   COORDINATIONS,
+  DEFAULT_OVERSHOOT,
   dependsOnNodes,
   FAILURE_ANSWERS,
   hasFallback,

@@ -20,7 +20,6 @@ export function createPolicySeries(seriesOf: SeriesOf, policy: string) {
   const sources = new Map<Source, ReturnType<typeof addSource>>();
 
   function addSource(source: Source) {
-    if (source === "lease") of("lease_waits_total");
     return {
       allowed: of("request_total", { allowed: "true", source }),
       denied: of("request_total", { allowed: "false", source }),

@@ -10,6 +10,7 @@ import { systemRandom } from "../runtime/system.ts";
 import { copyFetchArguments, mergeFetchArguments } from "./fetch-arguments.ts";
 import { type LimitFetchOptions, validateFetchOptions } from "./options.ts";
 import { nowMs, PAUSED, Pauses, sleep, UP_TO_A_DAY } from "./pauses.ts";
+import { requirePauses } from "./require-pauses.ts";
 import { isWebStream, watch, withBody } from "./watch.ts";
 
 interface Call {
@@ -45,6 +46,8 @@ const FIRST_BACKOFF_MS = 1_000;
  */
 export function limitFetch<Name extends string>(options: LimitFetchOptions<Name>): typeof fetch {
   validateFetchOptions(options);
+  if (typeof options.policy !== "function")
+    requirePauses(options.limiter, "policy", options.policy);
   const { maxWait = Number.POSITIVE_INFINITY, retries = 2 } = options;
   const maxWaitMs =
     maxWait === 0 || maxWait === Number.POSITIVE_INFINITY
@@ -78,6 +81,8 @@ export function limitFetch<Name extends string>(options: LimitFetchOptions<Name>
       send: () => send(input, sentInit),
       leftMs: () => Math.max(untilMs - nowMs(), 0),
     };
+    if (typeof options.policy === "function")
+      requirePauses(options.limiter, "policy", call.key.policy);
     const maxRetries = isStream(body) && !spare ? 0 : retries;
     for (let retry = 0; ; retry++) {
       const { response, retryAfterMs } = await attempt(call);

@@ -46,7 +46,7 @@ export class GrantTable {
   readonly #keys = new LargeMap<Map<string, GrantEntry>>();
   /** The policies that have or had a grant. Checks of the others need no lookup. */
   readonly policies = new Set<string>();
-  /** Equal grants share one result, because leases and cached denials compare limits by reference. */
+  /** Equal grants share one result, because cached denials compare limits by reference. */
   readonly #raisedSets = memoize((_base: LimitSet) => new Map<string, LimitSet>());
   #sweep = this.#keys.entries();
 

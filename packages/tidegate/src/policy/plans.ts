@@ -50,7 +50,7 @@ export function findPlan(plans: Plans, field: FieldName, name: string, code?: Er
 }
 
 /**
- * Creates a function that returns the limits of a request. Equal lists get the same result, because leases and cached
+ * Creates a function that returns the limits of a request. Equal lists get the same result, because cached
  * denials compare policies by reference.
  */
 export function createChooser(standard: LimitSet, plans: Plans): (choice: LimitChoice) => LimitSet {

@@ -17,7 +17,8 @@ const OVERLOADED: Warning = {
   message:
     'Calls are arriving faster than they can be decided, so some are denied with the source "overload", starting ' +
     "with the busiest keys. Make fewer calls at once. With a database, the cause may also " +
-    'be a locked row: if many processes share a key, use the coordination "hybrid".',
+    'be a locked row: if many processes share a key, use Redis, or the coordination "hybrid" if the limit ' +
+    "can take credit.",
 };
 
 const MESSAGES = {

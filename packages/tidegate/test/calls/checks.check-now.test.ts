@@ -41,15 +41,15 @@ test("checkNow throws where check rejects", async () => {
   assert.throws(() => limiter.checkNow({ policy: "api", key: "k" }), { code: "LIMITER_CLOSED" });
 });
 
-test("hybrid: checkNow spends a lease, and takes nothing without one", async () => {
+test("hybrid: checkNow spends credit, and takes nothing without it", async () => {
   const nodes = createHybridNodes();
   const { limiter, store } = nodes;
   const request = { policy: "api", key: "k" };
   assert.equal(limiter.checkNow(request), undefined);
   assert.deepEqual([store.calls.length, await nodes.left()], [0, 1_000]);
-  await nodes.check("k");
+  await nodes.timer.advanceMs(3_500);
   const decision = limiter.checkNow(request);
-  assert.partialDeepStrictEqual(decision, { allowed: true, source: "lease", remaining: 998 });
+  assert.partialDeepStrictEqual(decision, { allowed: true, source: "credit", remaining: 999 });
   assert.equal(limiter.checkNow({ ...request, cost: 1_001 }), undefined);
   await nodes.close();
 });

@@ -6,9 +6,12 @@ import { settled } from "../support/manual-timer.ts";
 
 const KEY = { policy: "api", key: "k" };
 
-for (const coordination of ["central", "hybrid"] as const) {
+for (const [coordination, defaultMs] of [
+  ["central", 50],
+  ["hybrid", 500],
+] as const) {
   for (const [timeout, waitsMs] of [
-    [undefined, 400],
+    [undefined, 800],
     ["100ms", 100],
   ] as const)
     test(`${coordination}: only a view waits longer, with the policy's timeout ${timeout}`, async () => {
@@ -17,7 +20,7 @@ for (const coordination of ["central", "hybrid"] as const) {
         plans: { pro: [BUCKET] },
         ...(timeout && { timeout }),
       });
-      const view = withDefaultTimeout(limiter, 400);
+      const view = withDefaultTimeout(limiter, 800);
       store.set("hung");
       const calls = [
         view.check(KEY),
@@ -29,31 +32,15 @@ for (const coordination of ["central", "hybrid"] as const) {
       let ms = 0;
       for (const [index, call] of calls.entries()) void call.then(() => (ends[index] = ms));
       await settled();
-      for (ms = 50; ms <= 500; ms += 50) await timer.advanceMs(50).then(settled);
-      assert.deepEqual(ends, [waitsMs, waitsMs, waitsMs, timeout ? 100 : 50]);
+      for (ms = 50; ms <= 900; ms += 50) await timer.advanceMs(50).then(settled);
+      assert.deepEqual(ends, [waitsMs, waitsMs, waitsMs, timeout ? 100 : defaultMs]);
     });
 
-  test(`${coordination}: a view shares the leases and the cached denials of its limiter`, async () => {
+  test(`${coordination}: a view shares the cached denials of its limiter`, async () => {
     const nodes = createHybridNodes([BUCKET], { coordination });
     for (const _ of [1, 2]) await nodes.check("k", 900);
-    assert.equal(
-      withDefaultTimeout(nodes.limiter, 400).checkNow({ ...KEY, cost: 900 })?.allowed,
-      false,
-    );
+    const { source } = await withDefaultTimeout(nodes.limiter, 800).check({ ...KEY, cost: 900 });
+    assert.equal(source, "cache");
     await nodes.close();
   });
 }
-
-test("a view keeps its timeout for a lease that a caller with a shorter one has begun", async () => {
-  const { limiter, store, timer, check } = createHybridNodes();
-  await check("k");
-  store.set("hung");
-  let source = "none yet";
-  const answer = withDefaultTimeout(limiter, 400).check({ ...KEY, cost: 900 });
-  void answer.then((decision) => (source = decision.source));
-  await settled();
-  await timer.advanceMs(300).then(settled);
-  assert.equal(source, "none yet");
-  await timer.advanceMs(150).then(settled);
-  assert.equal(source, "fail-open");
-});

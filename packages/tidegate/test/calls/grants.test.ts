@@ -57,7 +57,7 @@ test("a grant can be repeated after the key has got a second window", async () =
   assert.equal(await limitNow(), 105);
 });
 
-test("a key keeps the same limits, and so its lease, while many others have different grants", {
+test("a key keeps the same limits, and so its cached denial, while many others have different grants", {
   skip: onlyLong,
 }, () => {
   const { limiter } = prepare();

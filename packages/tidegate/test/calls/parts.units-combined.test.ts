@@ -25,11 +25,9 @@ for (const coordination of ["central", "hybrid"] as const) {
     const clock = createManualClock();
     const ai = { limits: [requests, tokens], shadow: true, coordination };
     const store = createSharedStore(clock);
-    const { limiter, timer } = createTestLimiter({ ai }, { clock, store: wrapStore(store) });
+    const { limiter } = createTestLimiter({ ai }, { clock, store: wrapStore(store) });
     for (const shadow of [false, true]) {
       const decision = limiter.check({ ...ann, cost: { tokens: 80 } });
-      // A lease is requested after a pause.
-      await timer.advanceMs(20);
       assert.equal((await decision).shadow, shadow);
     }
     assert.deepEqual(await left(limiter), [9, 20]);
@@ -69,23 +67,6 @@ test("a block that a node has cached for one unit denies a plan without it", asy
   for (const _ of [1, 2]) await limiter.check({ ...ann, cost: { tokens: 80 } });
   const blocked = { policy: "ai", limitName: "blocked", source: "cache" };
   assert.partialDeepStrictEqual(await limiter.check({ ...ann, plan: "flat" }), blocked);
-});
-
-test("hybrid: a peek under a smaller plan does not add a lease of a larger one", async () => {
-  const clock = createManualClock();
-  const plans = { large: [{ ...requests, limit: 1_000 }] };
-  const ai = { limits: [requests], plans, coordination: "hybrid" } as const;
-  const { limiter, timer } = createTestLimiter(
-    { ai },
-    { clock, store: wrapStore(createSharedStore(clock)) },
-  );
-  const decision = Promise.all(
-    Array.from({ length: 20 }, () => limiter.check({ ...ann, plan: "large" })),
-  );
-  await timer.advanceMs(20);
-  await decision;
-  assert.ok(limiter.checkNow({ ...ann, plan: "large" })?.allowed, "the node holds a lease");
-  assert.equal((await limiter.peek({ ...ann, limits: [requests] })).allowed, false);
 });
 
 test("a request that waits in schedule starts no block", async () => {

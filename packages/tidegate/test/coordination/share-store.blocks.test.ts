@@ -1,4 +1,4 @@
-// Blocks, peeks and changed limits through the stores around a shared store: guarded, leasing, and the fallback.
+// Blocks, peeks and changed limits through the stores around a shared store: guarded, credit, and the fallback.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -56,33 +56,6 @@ async function createNodes(
   await timer.advanceMs(10_000);
   return { a, b, api, quota, shared, timer };
 }
-
-test("hybrid: a block holds here at once, and elsewhere after a lease", async () => {
-  const { a, b, timer } = await createNodes("hybrid");
-  for (let time = 0; time < 20; time += 1) for (const node of [a, b]) await node.check();
-  await a.block(4_000);
-  const { allowed, limitName, limit, retryAfterMs } = await a.check();
-  assert.deepEqual([allowed, limitName, limit], [false, "blocked", 0]);
-  assert.ok(retryAfterMs! > 3_990 && retryAfterMs! <= 4_000, `${retryAfterMs} ms`);
-  for (let time = 0; time < 200; time += 1) await b.check();
-  for (let time = 0; time < 10; time += 1) {
-    for (const node of [a, b]) assert.equal((await node.check()).limitName, "blocked");
-    await timer.advanceMs(200);
-  }
-  await timer.advanceMs((await b.check()).retryAfterMs!);
-  assert.equal((await b.check()).allowed, true);
-});
-
-test("hybrid: leases under other limits hand out nothing of a quota", async () => {
-  const { a, b, quota } = await createNodes("hybrid");
-  let allowed = 0;
-  for (let round = 0; round < 30; round += 1) {
-    for (let time = 0; time < 10; time += 1) allowed += Number((await a.check(quota)).allowed);
-    for (const node of [a, b]) assert.equal((await node.check()).allowed, true);
-  }
-  assert.equal(allowed, 100);
-  assert.equal((await a.check(quota, false)).remaining, 0, "the lease of the burst is not added");
-});
 
 for (const coordination of ["central", "hybrid"] as const) {
   test(`${coordination}: usage names the choice of the last charge`, async () => {

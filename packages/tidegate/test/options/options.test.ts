@@ -191,7 +191,7 @@ const table: Rejected[] = [
     () => createLimiter({ policies: { api: { ...api, onFailure: "deny" } as never } }),
     'unknown option "onFailure" of policies.api; expected one of limits, plans, coordination, ' +
       "overrides, nearLimit, thresholds, " +
-      "shadow, blockFor, idTtl, timeout, onStoreFailure, syncInterval, leaseFraction, " +
+      "shadow, blockFor, idTtl, timeout, onStoreFailure, " +
       "maxOvershoot, minCredit, partition, regions",
   ],
   [

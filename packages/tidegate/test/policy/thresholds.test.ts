@@ -1,4 +1,4 @@
-// `thresholds` beyond the contract of the stores: the option, the hook, failures, leases and gossip.
+// `thresholds` beyond the contract of the stores: the option, the hook, failures, hybrid and gossip.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -15,7 +15,6 @@ import { unitsAt } from "../../src/policy/crossings.ts";
 import { Cluster } from "../coordination/gossip/cluster.ts";
 import { createHybridNodes } from "../coordination/hybrid/hybrid-nodes.ts";
 import { createManualClock } from "../support/manual-clock.ts";
-import { settled } from "../support/manual-timer.ts";
 import { createSharedStore } from "../support/shared-store.ts";
 
 const quota = fixedWindow({ name: "quota", limit: 100, window: "1d" });
@@ -92,9 +91,10 @@ test("a list that is undone across slots reports a crossing that other calls hav
     telemetry: {},
   });
   await limiter.check({ ...k, cost: 79 });
-  const list = [k, { ...k, key: "other", cost: 101 }];
-  assert.equal((await limiter.check(list)).crossed, undefined);
-  const [denied, check] = await Promise.all([limiter.check(list), limiter.check(k)]);
+  // Each list has its own key, since a cached denial would take nothing.
+  const list = (key: string) => [k, { ...k, key, cost: 101 }];
+  assert.equal((await limiter.check(list("a"))).crossed, undefined);
+  const [denied, check] = await Promise.all([limiter.check(list("b")), limiter.check(k)]);
   assert.deepEqual(
     [denied.allowed, denied.crossed?.[0]?.used, check.crossed],
     [false, 80, undefined],
@@ -133,20 +133,6 @@ for (const pauseMs of [1, 3_000]) {
     assert.deepEqual(used, [80]);
   });
 }
-
-test("under hybrid, a node that returns its lease reports a crossing that another node has kept", async () => {
-  const { used, telemetry } = listen();
-  const { check, timer, close } = createHybridNodes([quota], API, { telemetry, count: 2 });
-  await check("k", 75);
-  await timer.advanceMs(5_000);
-  await check("k", 1);
-  await check("k", 10, 1);
-  await settled();
-  assert.deepEqual(used, []);
-  await timer.advanceMs(5_000);
-  assert.equal(used.length, 1);
-  await close();
-});
 
 test("under gossip, each node reports a crossing once", async () => {
   const { used, telemetry } = listen();

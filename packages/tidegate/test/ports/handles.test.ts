@@ -37,7 +37,7 @@ for (const coordination of ["local", "central", "hybrid"] as const) {
     await other.check([ann, { ...ann, key: "bob" }]);
     await other.settle(await other.reserve({ ...ann, cost: 5 }), 2);
     await other.close();
-    const { limits } = await createLimiter({ ...options, store, coordination }).usage(ann);
+    const { limits } = await createLimiter({ ...options, store }).usage(ann);
     assert.deepEqual([limits[0]!.used, limits[0]!.held], [3, 0]);
   });
 }

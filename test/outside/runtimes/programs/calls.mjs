@@ -40,7 +40,7 @@ const calls = {
   stretchTimers(times) {
     factor = times;
   },
-  addHybrid: () => limiter.setPolicy("leased", { ...bucket, coordination: "hybrid" }),
+  addHybrid: () => limiter.setPolicy("hybrid", { ...bucket, coordination: "hybrid" }),
   redisStore,
   /** Responds while checks are in flight, as if the caller had left. */
   abandon(count) {

@@ -5,7 +5,7 @@ import { concurrency, createLimiter, fixedWindow } from "tidegate";
 import { TidegateCounts as Counts, durableObjectStore } from "tidegate/cloudflare";
 
 /** The objects run in the first isolate. */
-let fails = false;
+let fault = "none";
 
 export class TidegateCounts extends Counts {
   constructor(state) {
@@ -16,7 +16,8 @@ export class TidegateCounts extends Counts {
   async fetch(request) {
     if (request.method === "PUT")
       return Response.json(this.state.storage.sql.exec(await request.text()).toArray());
-    if (fails) return new Response("", { status: 503 });
+    while (fault === "silent") await scheduler.wait(50);
+    if (fault === "failing") return new Response("", { status: 503 });
     return request.method === "DELETE" ? this.state.abort() : super.fetch(request);
   }
 }
@@ -34,11 +35,6 @@ const limiter = createLimiter({
   store: durableObjectStore({ binding, waitUntil, objects: 2 }),
   policies: {
     central: { ...patient, limits },
-    hybrid: {
-      ...patient,
-      limits: [fixedWindow({ limit: 1_500, window: "36500d" })],
-      coordination: "hybrid",
-    },
     jobs: { ...patient, limits: [concurrency({ limit: 1, ttl: "1h" }), ...limits] },
   },
 });
@@ -47,7 +43,7 @@ const limiter = createLimiter({
 export default {
   async fetch(request) {
     const [, route, name] = new URL(request.url).pathname.split("/");
-    if (route === "fails") fails = name === "true";
+    if (route === "fault") fault = name;
     if (route === "object") return env.COUNTS.getByName(name).fetch(request);
     if (route === "call") return Response.json(await limiter[name](...(await request.json())));
     return Response.json(fetches);

@@ -1,12 +1,12 @@
 // Describes a decision, for `tidegate check`.
 
-import { type Cost, type Decision, isCounted, type Source } from "tidegate";
+import { type Cost, type Decision, isCounted, type KeyStatus, type Source } from "tidegate";
 import { isBlocked, MAX_UNITS } from "tidegate/internal/options";
 import { formatCost, formatDuration, formatNumber, formatPercent } from "../../base/words.ts";
 
 /** The sources that a sentence names. */
 const SOURCES: Partial<Record<Source, string>> = {
-  lease: "from this node's lease",
+  credit: "estimated by this node",
   fallback: "using this node's own count, because the store is unavailable",
   "fail-open": "not counted, because the store is unavailable",
   "fail-closed": "because the store is unavailable",
@@ -19,13 +19,17 @@ export function isDecision(body: unknown): body is Decision {
 }
 
 /** Returns a sentence, and a line for each limit if there are several. */
-export function describeDecision(decision: Decision, cost: Cost = 1): string {
+export function describeDecision(
+  decision: Decision & Pick<KeyStatus, "estimated">,
+  cost: Cost = 1,
+): string {
   const { allowed, limits = [] } = decision;
   const lines = limits.map(
     (limit) => `\n  ${limit.name}: ${describeRemaining(limit)}${describeReset(limit)}`,
   );
   const sentence = allowed ? describeAllowed(decision) : describeDenied(decision, cost);
-  return sentence + (lines.length > 1 ? lines.join("") : "");
+  const note = decision.estimated ? "; the numbers are estimates" : "";
+  return sentence + note + (lines.length > 1 ? lines.join("") : "");
 }
 
 function describeAllowed(decision: Decision): string {

@@ -80,6 +80,11 @@ export async function migrate({ config, from }: MigrateOptions, context: Context
       warn(
         `policy ${name} has the coordination ${coordination}; set central or hybrid to use its counts in Redis`,
       );
+    if (coordination === "hybrid")
+      warn(
+        `policy ${name} has the coordination hybrid, which gives credit even to keys that block() or blockFor has ` +
+          "blocked; if it has such keys, block them with `tidegate block`",
+      );
   }
   stdout.write(`Migrated to ${redactRedisUrl(settings.store)}.\n`);
   return EXIT.ok;

@@ -24,7 +24,6 @@ export async function getStatus(call: AdminCall): Promise<ServiceStatus> {
   const hidden = "the configuration has a problem; an admin of all policies can read it";
   const nodes = all.nodes.map((node) => ({
     ...node,
-    leases: Object.fromEntries(Object.entries(node.leases).filter(([name]) => isShown(name))),
     problems: node.problems.length === 0 ? [] : [hidden],
   }));
   return { ...all, nodes };

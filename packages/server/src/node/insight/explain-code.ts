@@ -22,8 +22,17 @@ export function explainCode(node: ServiceNode, explanation: Explanation): Explan
   const doubt = findDoubt(node, code, explanation);
   if (doubt === undefined)
     return { ...explanation, freshness: `${explanation.freshness} ${reach}` };
-  const { allowed, limitName, retryAfterMs, allowedAt, onlyHeld, isUnused, source, ...known } =
-    explanation;
+  const {
+    allowed,
+    limitName,
+    retryAfterMs,
+    allowedAt,
+    onlyHeld,
+    isUnused,
+    estimated,
+    source,
+    ...known
+  } = explanation;
   return {
     ...known,
     summary: `Unknown: ${doubt}.`,
@@ -52,7 +61,7 @@ function findDoubt(
     return "only the application can locate the counts, because its store has a hashTag";
   if (definition.regions && code.regions.some((region) => region !== configuration.region))
     return "the limits depend on the region, and a process is in a different region from this node";
-  if (source !== "store" && source !== "lease")
+  if (source !== "store" && source !== "credit")
     return "this node cannot read the counts from Redis now";
   return undefined;
 }

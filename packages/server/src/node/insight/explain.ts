@@ -29,8 +29,9 @@ import { showCode, showOverride } from "./policy-list.ts";
 import { deniedCost, describeMissingDenials, recentDenials } from "./recent-denials.ts";
 
 const BLOCKERS = "by a call to block() or by an earlier denial (blockFor)";
-const OVERSHOOT =
-  " Nodes can allow extra units that the store does not count (maxOvershoot), so a node may decide differently.";
+const ESTIMATED =
+  "The numbers are estimates: each node allows some units on credit, and the store lacks the unpaid ones. " +
+  "So a node may decide differently.";
 
 /**
  * @param asked names a policy that exists. Its default cost is that of the key's denials.
@@ -53,7 +54,7 @@ export async function explain(
   const { policies } = node.control;
   const { revision, fileHash } = policies;
   const { definition: options, overrides, coordination } = policies.byName.get(request.policy)!;
-  const decision = await node.limiter.peek(request);
+  const decision = await peekAllLimits(node, request);
   const { override: pattern, plan } = decision;
   const applied = pattern === undefined ? undefined : overrides.get(pattern);
   const override = applied && showOverride(policies, request.policy, applied);
@@ -70,16 +71,15 @@ export async function explain(
     .limits.slice(0, limits.length)
     .map((limit, index) => ({ ...limit, definition: limits[index]! }));
   const recent = history && recentDenials(history, applied?.blocked ? [] : present);
-  const lacksUnits = Boolean(options.maxOvershoot) && ["store", "lease"].includes(decision.source);
   const freshness = isFixed
     ? "The override decides; no count is needed."
-    : describeFreshness(node, decision, coordination) + (lacksUnits ? OVERSHOOT : "");
-  const { retryAfterMs, source } = decision;
+    : describeFreshness(node, decision, coordination);
+  const { retryAfterMs, source, estimated } = decision;
   const misfit = findMisfit(policies.keyFormsOf(request.policy), request.key, false);
   const note = misfit === undefined ? "" : ` This key cannot come from ${misfit}.`;
   const block = isFixed ? "" : await describeHiddenBlock(node, request, decision);
   const outlook = buildOutlook(decision, present);
-  const isUnused = (!lacksUnits && hasNoCounts(decision, outlook)) || undefined;
+  const isUnused = (!estimated && hasNoCounts(decision, outlook)) || undefined;
   return explainCode(node, {
     ...request,
     code: showCode(policies, request.policy),
@@ -88,7 +88,7 @@ export async function explain(
     historyNote: history && describeMissingDenials(history),
     gaps: history?.gaps,
     summary:
-      summarize(decision, describeReason(decision, request.cost, override, lacksUnits)) +
+      summarize(decision, describeReason(decision, request.cost, override)) +
       (isUnused ? " This key has no counts." : block) +
       note,
     ...outlook,
@@ -97,6 +97,7 @@ export async function explain(
     definitions: limits,
     baseLimits,
     isUnused,
+    estimated,
     blocked: decision.limitName === "blocked" || block !== "" || undefined,
     override,
     grants: listGrants(node, request),
@@ -106,6 +107,20 @@ export async function explain(
     source,
     freshness,
   });
+}
+
+/** A denial on credit has only the limit that denies, so the other limits are read from the store. */
+async function peekAllLimits({ limiter }: ServiceNode, request: CheckRequest): Promise<KeyStatus> {
+  const status = await limiter.peek(request);
+  if (status.source !== "credit") return status;
+  const { limits } = await limiter.peek({ ...request, cost: 0 });
+  if (limits.length <= status.limits.length) return status;
+  return {
+    ...status,
+    limits: limits.map(
+      (stored) => status.limits.find(({ name }) => name === stored.name) ?? stored,
+    ),
+  };
 }
 
 /** Returns 1, except for units with a limit of 0. Otherwise, every key of a plan without images would seem denied. */
@@ -193,12 +208,11 @@ function summarize(decision: Decision, reason: string): string {
 }
 
 function describeReason(
-  decision: Decision,
+  decision: KeyStatus,
   cost: Cost,
   override: OverrideEntry | undefined,
-  lacksUnits: boolean,
 ): string {
-  const { limitName, limit, remaining, soft } = decision;
+  const { limitName, limit, remaining, soft, estimated } = decision;
   if (override?.blocked) return "an override blocks the key";
   if (override?.unlimited) return "an override makes the key unlimited";
   if (decision.source === "overload") return "this node is overloaded";
@@ -207,14 +221,14 @@ function describeReason(
   if (!isCounted(decision))
     return `the policy ${decision.allowed ? "allows" : "denies"} requests while the store is unavailable`;
   if (isBlocked(decision)) return `the key is blocked, ${BLOCKERS}`;
-  const units = `${lacksUnits && remaining > 0 ? "at most " : ""}${formatNumber(remaining)}`;
+  const units = `${estimated && remaining > 0 ? "at most " : ""}${formatNumber(remaining)}`;
   const left = `the ${soft ? "soft " : ""}limit "${limitName}" has ${units} of ${formatNumber(limit)} left`;
   return cost === 1 ? left : `${left}, and the request costs ${formatCost(cost)}`;
 }
 
 function describeFreshness(
   node: ServiceNode,
-  decision: Decision,
+  decision: KeyStatus,
   coordination: CoordinationName,
 ): string {
   if (!isCounted(decision)) return "The counts are unknown until the store answers.";
@@ -224,9 +238,8 @@ function describeFreshness(
     return "From an earlier denial that this node has cached, because the store is unavailable.";
   if (coordination === "local" || (coordination === "gossip" && !node.gossip))
     return "Current, from the memory of this node. Each node counts alone.";
-  if (coordination === "central") return "Read from the store just now.";
-  if (coordination === "hybrid")
-    return "Read from the store just now. Units that other nodes have leased count as used.";
+  if (coordination !== "gossip")
+    return decision.estimated ? ESTIMATED : "Read from the store just now.";
   const { reachable, nodes, lagMs } = node.readiness.check().gossip!;
   return `From the counts of ${reachable} of ${nodes} nodes, at most ${formatDuration(lagMs)} old.`;
 }

@@ -11,7 +11,7 @@ import {
 } from "tidegate-control";
 import { createSlicer, inSlices, mapSteps } from "tidegate-control/base";
 import { listFirstNames } from "../../base/words.ts";
-import type { ClusterStatus, NodeStatus } from "../resources.ts";
+import { type ClusterStatus, type NodeStatus, nodeStatus } from "../resources.ts";
 import type { NodeReport, ServiceNode } from "../service-node.ts";
 import { needsStore } from "../store/store-settings.ts";
 import { showTraffic } from "./show-traffic.ts";
@@ -41,7 +41,9 @@ export async function collectStatus(node: ServiceNode): Promise<StatusView> {
     degraded.push(`Only the traffic of this node is shown, because ${messageOf(error)}.`);
   }
   reports.push(await node.report());
-  const nodes = reports.map(({ status }) => status).sort((a, b) => (a.name < b.name ? -1 : 1));
+  const nodes = reports
+    .map(({ status }) => keepKnownFields(status))
+    .sort((a, b) => (a.name < b.name ? -1 : 1));
   const tallies = Map.groupBy(
     reports.flatMap((report) => report.tallies),
     (tally) => tally.policy,
@@ -87,6 +89,13 @@ export async function collectStatus(node: ServiceNode): Promise<StatusView> {
     }
     return { ...common, degraded: [...outage, ...degraded], traffic: shown };
   };
+}
+
+/** Another version may report other fields, which this one cannot filter by the caller's permissions. */
+function keepKnownFields(status: NodeStatus): NodeStatus {
+  return Object.fromEntries(
+    Object.entries(status).filter(([name]) => name in nodeStatus.entries),
+  ) as NodeStatus;
 }
 
 /** Tunnels give two deployments the same address, so the name ends with an id. */

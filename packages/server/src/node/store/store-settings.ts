@@ -217,10 +217,12 @@ function checkRedis(settings: WithPolicies, loading: Loading): void {
     isKnown &&
     isInFile &&
     !loading.isSet("envoy") &&
-    !Object.values(settings.policies).some(dependsOnNodes)
+    !Object.values(settings.policies).some((policy) =>
+      dependsOnNodes(policy, coordinationOf(settings, policy)),
+    )
   )
     loading.warnings.push(
-      "expectedNodes has no effect, because no policy has onStoreFailure: share or a maxOvershoot; leave it out",
+      "expectedNodes has no effect, because no policy has onStoreFailure: share or coordination: hybrid; leave it out",
     );
   const [first] = loading.setIn("redis.tls");
   if (first && !parseRedisUrl(store).tls)

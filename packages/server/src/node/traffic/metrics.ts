@@ -9,13 +9,12 @@ import {
   type ServiceTelemetry,
   SOURCES,
 } from "tidegate-control";
-import { calculateInSlices, type TickTimers } from "tidegate-control/base";
 import { by, histogramSamples, type Metric, type Sample } from "../../telemetry/exposition.ts";
 
-export async function* trafficMetrics(
+export function* trafficMetrics(
   telemetry: ServiceTelemetry,
-  { timers, onlyWatches }: { timers: TickTimers; onlyWatches?: boolean },
-): AsyncGenerator<Metric> {
+  { onlyWatches }: { onlyWatches?: boolean } = {},
+): Generator<Metric> {
   const series = telemetry.series();
   // Applications count their own requests, so a 0 here would be wrong.
   for (const [policy, { facts, allowed, denied }] of series)
@@ -29,12 +28,6 @@ export async function* trafficMetrics(
     help: "When this node last noticed that Redis or its database had lost counts; 0 if it never did.",
     samples: Math.floor((telemetry.loss?.atMs ?? 0) / 1_000),
   };
-  const held = new Map<PolicyCounts | undefined, number>();
-  for (const [policy, units] of (await calculateInSlices(telemetry.heldUnits(), timers)) ?? []) {
-    const counts = telemetry.policies.get(policy)?.counts;
-    held.set(counts, (held.get(counts) ?? 0) + units);
-  }
-  yield* leaseMetrics(series, held);
 }
 
 type CountsByLabel = ReadonlyMap<string, PolicyCounts>;
@@ -67,7 +60,9 @@ function* requestMetrics(telemetry: ServiceTelemetry, policies: CountsByLabel): 
 function requestSamples([policy, { facts, allowed, denied }]: [string, PolicyCounts]): Sample[] {
   return SOURCES.flatMap((source, index) => {
     const counts = [allowed[index]!, denied[index]!] as const;
-    if (source !== facts.source && counts[0] + counts[1] === 0) return [];
+    // Under hybrid, the store decides each request that gets no credit.
+    const isUsual = source === facts.source || (source === "store" && isStored(facts));
+    if (!isUsual && counts[0] + counts[1] === 0) return [];
     return [
       { labels: { policy, allowed: "true", source }, value: counts[0] },
       { labels: { policy, allowed: "false", source }, value: counts[1] },
@@ -79,7 +74,6 @@ const HAS_FEATURE: Readonly<Record<CountedFeature, (facts: PolicyFacts) => boole
   soft: (facts) => facts.soft,
   shadow: (facts) => facts.shadow,
   store: isStored,
-  lease: (facts) => facts.source === "lease",
 };
 
 /** Omits the series of a policy that cannot have such events, unless one was counted. */
@@ -121,32 +115,5 @@ function* failureMetrics(telemetry: ServiceTelemetry, policies: CountsByLabel): 
         return mode && (isConfigured || value !== 0) ? [{ labels: { policy, mode }, value }] : [];
       });
     }),
-  };
-}
-
-function* leaseMetrics(
-  policies: CountsByLabel,
-  held: ReadonlyMap<PolicyCounts | undefined, number>,
-): Generator<Metric> {
-  const leasing = Array.from(policies).filter(([, { facts, leases }]) => {
-    return facts.source === "lease" || Object.values(leases).some((count) => count !== 0);
-  });
-  yield {
-    name: "rate_limiter_lease_events_total",
-    help: "Leases by event: granted to this node, returned with unspent units, or expired with unspent units.",
-    samples: leasing.flatMap(([policy, { leases }]) => by("event", leases, { policy })),
-  };
-  yield {
-    name: "rate_limiter_lease_units_total",
-    help: "Units of leases, by the same events.",
-    samples: leasing.flatMap(([policy, { leaseUnits }]) => by("event", leaseUnits, { policy })),
-  };
-  yield {
-    name: "rate_limiter_lease_held_units",
-    help: "Leased units that this node can still spend.",
-    samples: leasing.map(([policy, counts]) => ({
-      labels: { policy },
-      value: held.get(counts) ?? 0,
-    })),
   };
 }

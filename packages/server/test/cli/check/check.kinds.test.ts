@@ -133,16 +133,16 @@ const ANSWERS: readonly (readonly [
   [
     NAMED,
     "check",
-    decisionWith({ source: "lease" }),
+    decisionWith({ source: "credit" }),
     0,
-    "allowed, from this node's lease, 99 of 100 remaining, full again in 100 ms (api)",
+    "allowed, estimated by this node, 99 of 100 remaining, full again in 100 ms (api)",
   ],
   [
     NAMED,
     "check",
-    decisionWith({ ...denied, source: "lease" }),
+    decisionWith({ ...denied, source: "credit" }),
     1,
-    "denied, from this node's lease, retry in 2 s (api: 0 of 100 remaining)",
+    "denied, estimated by this node, retry in 2 s (api: 0 of 100 remaining)",
   ],
   [NAMED, "check", decisionWith(unlimited), 0, "allowed, no limit (api)"],
   [

@@ -44,13 +44,13 @@ const LIMITS = {
   units: [credits, fixedWindow({ unit: "tokens", limit: 500, window: "36500d" })],
 };
 
-async function setUp(t: TestContext, url: string) {
+async function setUp(t: TestContext, url: string, coordination = "central") {
   const policiesWith = (more: object) =>
     Object.fromEntries(Object.entries(LIMITS).map(([name, limits]) => [name, { limits, ...more }]));
   const clock = { agoMs: 7 * DAY_MS, now: () => 1_000 * (Date.now() - clock.agoMs) };
   const store = new SavedStore({ clock });
   const inFiles = createLimiter({ policies: policiesWith({}), store: wrapStore(store), clock });
-  const policies = policiesWith({ timeout: "1s" });
+  const policies = policiesWith({ timeout: "1s", coordination });
   const inRedis = createLimiter({
     policies,
     store: redisStore({ url }),
@@ -59,7 +59,10 @@ async function setUp(t: TestContext, url: string) {
   t.after(() => Promise.all([inFiles.close(), inRedis.close()]));
   await eventually(() => inRedis.ping());
   const directory = temporaryFolder("migrate");
-  writeFileSync(join(directory, "tidegate.yaml"), `store: ${url}\n${POLICIES}`);
+  writeFileSync(
+    join(directory, "tidegate.yaml"),
+    `store: ${url}\ncoordination: ${coordination}\n${POLICIES}`,
+  );
   let saves = 0;
   async function save(port = 8080) {
     saves += 1;
@@ -93,6 +96,29 @@ async function usageOf(limiter: Limiter, request: { policy: string; key: string 
 }
 
 describe("tidegate migrate", { skip: withoutRedis }, () => {
+  test("hybrid policies get their counts, and a warning about earlier blocks", async (t) => {
+    const redis = await startRedis();
+    const { clock, inFiles, inRedis, save, migrate } = await setUp(t, redis.url, "hybrid");
+    t.after(() => redis.stop());
+    clock.agoMs = 0;
+    await spend(inFiles, "ada", 7);
+    // Memory counts this window as a log.
+    const small = {
+      policy: "sliding",
+      key: "bob",
+      limits: [slidingWindow({ limit: 10, window: "7d" })],
+    };
+    await inFiles.check({ ...small, cost: 7 });
+    await save();
+    assert.match((await migrate()).stderr, /coordination hybrid.*`tidegate block`/);
+    for (const request of [...Object.keys(LIMITS).map((policy) => ({ policy, key: "ada" })), small])
+      assert.equal(
+        (await inRedis.peek(request)).remaining,
+        (await inFiles.peek(request)).remaining,
+        JSON.stringify(request),
+      );
+  });
+
   for (const [name, start, skip] of [
     ["one server", startRedis, false],
     ["a Cluster", startRedisCluster, onlyLong],

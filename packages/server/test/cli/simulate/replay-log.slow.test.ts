@@ -76,10 +76,7 @@ test("the delays of a leaky bucket get a note", async () => {
 test("with nodes, the coordinations are compared, and the page has the log's times and callers", async () => {
   const line = 'simulate access.log --limit "fixed-window limit=100 window=1m" --nodes 5';
   const { stdout } = await run(`${line} --html a.html`);
-  assert.match(
-    stdout,
-    /exact +local +central +hybrid +overshoot 0.25 +gossip\n +Denied requests +200 +0 +200 /,
-  );
+  assert.match(stdout, /exact +local +central +hybrid +gossip\n +Denied requests +200 +0 +200 /);
   assert.match(stdout, /Largest overshoot of a caller +0 % +200 % +0 %/);
   assert.match(
     readFileSync(join(directory, "a.html"), "utf8"),

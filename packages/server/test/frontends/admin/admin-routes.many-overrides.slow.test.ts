@@ -172,7 +172,7 @@ test("ranges and patterns leave as they came, and a unit of one override is coun
   assert.partialDeepStrictEqual(json, { allowed: false, limitName: "tokens" });
 });
 
-test("a node that joins gets all overrides, and a change keeps the leases of other keys", {
+test("a node that joins gets all overrides, and a change keeps the credit of other keys", {
   skip: withoutRedis,
 }, async (context) => {
   const redis = await startRedis();
@@ -180,8 +180,7 @@ test("a node that joins gets all overrides, and a change keeps the leases of oth
   const own = {
     coordination: "hybrid",
     timeout: "1s",
-    limits: [{ algorithm: "token-bucket", capacity: 1_000_000, refill: "1/s" }],
-    syncInterval: "10s",
+    limits: [{ algorithm: "token-bucket", capacity: 1_000_000, refill: "100000/s" }],
   };
   const first = await start(context, own, { store: redis.url });
   for (const prefix of "ab")
@@ -193,13 +192,7 @@ test("a node that joins gets all overrides, and a change keeps the leases of oth
     });
   const second = await start(context, own, { store: redis.url });
   assert.equal((await second.overrides()).total, 2_000);
-  const leased = async () =>
-    (await second.status()).nodes.map(({ leases }) => leases.api ?? 0).reduce((a, b) => a + b);
-  await eventually(async () => {
-    await second.check("busy");
-    assert.ok((await leased()) > 2);
-  });
+  await eventually(async () => assert.equal((await second.check("busy")).source, "credit"));
   await second.override({ key: "other", blocked: true });
-  await redis.stop();
-  assert.equal((await second.check("busy")).source, "lease");
+  assert.equal((await second.check("busy")).source, "credit");
 });

@@ -6,9 +6,9 @@ import { createHttpClient } from "../../service-support.ts";
 import { serveFiles } from "./support.ts";
 
 const LIMITS = "[{ algorithm: fixed-window, limit: 100000, window: 36500d }]";
-const POLICY = `{ timeout: 1s, syncInterval: 10s, limits: ${LIMITS} }`;
+const POLICY = `{ timeout: 1s, limits: ${LIMITS} }`;
 
-test("with hybrid, a request with several descriptors is decided from leases", {
+test("with hybrid, a request with several descriptors is decided on credit", {
   skip: withoutRedis,
 }, async (context) => {
   const redis = await startRedis();
@@ -23,6 +23,6 @@ envoy: { domains: { edge: { descriptors: [{ key: user, policy: users }, { key: t
   const admin = createHttpClient(service.addresses.admin.port);
   await eventually(async () => {
     assert.match(await ask("user=ann", "team=a"), /^OK \d+, OK \d+$/);
-    assert.match((await admin("GET", "/metrics")).text, /request_total\{.*source="lease"\} [1-9]/);
+    assert.match((await admin("GET", "/metrics")).text, /request_total\{.*source="credit"\} [1-9]/);
   });
 });

@@ -5,7 +5,7 @@ import { createMemoryLog } from "../../../src/node/traffic/memory-log.ts";
 import { createLogLines } from "../../service-support.ts";
 
 test("full memory is logged once, and once when there is room again", () => {
-  const facts = { source: "local", soft: false, shadow: false, overshoots: false } as const;
+  const facts = { source: "local", soft: false, shadow: false } as const;
   const policy = { ...facts, onStoreFailure: "allow" } as const;
   const telemetry = new ServiceTelemetry({ api: policy, login: policy });
   const log = createLogLines();

@@ -65,9 +65,6 @@ function sendEvents(telemetry: InternalTelemetry): void {
   for (const status of ["ok", "ok", "error"] as const) telemetry.storeCalled!("evalsha", status);
   telemetry.count!("memory_evictions", "api");
   telemetry.count!("memory_overflow", "trial");
-  telemetry.leased!({ policy: "api", kind: "granted", units: 40 });
-  telemetry.leased!({ policy: "api", kind: "expired", units: 3 });
-  telemetry.count!("lease_waits", "api");
   telemetry.answeredLate!(decisionWith());
   telemetry.onCircuitChange!(change("a:1", "open"));
   telemetry.onCircuitChange!(change("a:1", "closed", 100));
@@ -96,7 +93,7 @@ async function scrapeService(): Promise<string> {
   const gossip = { counts: new GossipCounts(), changed() {} };
   const overload = new Overload(createLogLines(), metrics);
   const service = new ServiceTelemetry({ api: facts, trial: facts }, { gossip, overload });
-  metrics.add(() => trafficMetrics(service, { timers: systemTimers }));
+  metrics.add(() => trafficMetrics(service));
   metrics.add(() => gossipMetrics(gossip.counts, systemTimers));
   sendEvents(service);
   return await metrics.write(systemTimers);
@@ -110,7 +107,7 @@ test("the same events give the same names, types, labels and values as in the se
   // A series that only one of them has must be 0.
   for (const [name, value] of ownSeries) assert.equal(value, serviceSeries.get(name) ?? 0, name);
   const types = [...own.matchAll(/^# TYPE (\w+) \w+$/gm)];
-  assert.equal(types.length, 21);
+  assert.equal(types.length, 19);
   for (const [line, name] of types) {
     assert.ok(service.includes(line.replace(/_(bucket|sum|count) gauge/, " histogram")), line);
     for (const [series, value] of serviceSeries)

@@ -16,19 +16,15 @@ const LOCAL: PolicyFacts = {
   soft: false,
   shadow: false,
   onStoreFailure: "allow",
-  overshoots: false,
 };
 
 const CERTIFICATE = new URL("../../../../../test/fixtures/tls/certificate.pem", import.meta.url);
 
 /** Returns the metrics of the service as text, without those of the process. */
-function metricsOf(
-  telemetry: ServiceTelemetry,
-  timers = { now: () => 0, afterTick: (work: () => void) => work() },
-): Promise<string> {
+function metricsOf(telemetry: ServiceTelemetry): Promise<string> {
   const metrics = new MetricRegistry();
-  metrics.add(() => trafficMetrics(telemetry, { timers }));
-  return metrics.write(timers);
+  metrics.add(() => trafficMetrics(telemetry));
+  return metrics.write(systemTimers);
 }
 
 test("a name with quotes, backslashes and line breaks stays one label", async () => {
@@ -50,26 +46,6 @@ test("the expiry of a certificate is a metric", async () => {
   const series = readSeries(await around.metrics.write(systemTimers));
   const end = series.get('rate_limiter_certificate_expiry_timestamp_seconds{port="peers"}')!;
   assert.equal(new Date(1_000 * end).toISOString(), "2126-10-28T04:44:52.000Z");
-});
-
-test("a scrape does not block checks", async () => {
-  const telemetry = new ServiceTelemetry({ hot: { ...LOCAL, source: "lease" } });
-  const steps: string[] = [];
-  telemetry.leasesHeld(function* () {
-    for (const units of [1, 2]) {
-      steps.push("sum");
-      yield new Map([["hot", units]]);
-    }
-  });
-  const timers = {
-    now: () => 10 * steps.length,
-    afterTick(work: () => void) {
-      steps.push("pause");
-      work();
-    },
-  };
-  await metricsOf(telemetry, timers);
-  assert.match(steps.join(), /sum,pause,sum,pause/);
 });
 
 test("calls to Redis are counted by operation and status", async () => {
@@ -135,46 +111,15 @@ test("flags that a policy can set have a series from the start", async () => {
   assert.deepEqual([count(true), count(false)], [2, 0], "what a shadow denied was allowed");
 });
 
-test("policies with leases have lease metrics from the start", async () => {
-  const telemetry = new ServiceTelemetry({
-    hot: { ...LOCAL, source: "lease", overshoots: true },
-    api: { ...LOCAL, source: "store" },
-  });
-  const leaseSeries = async () => {
-    const series = readSeries(await metricsOf(telemetry));
-    return Object.fromEntries(
-      [...series].filter(([name]) => name.startsWith("rate_limiter_lease")),
+test("a hybrid policy has the series of credit and of the store from the start", async () => {
+  const telemetry = new ServiceTelemetry({ hot: { ...LOCAL, source: "credit" } });
+  const series = readSeries(await metricsOf(telemetry));
+  for (const source of ["credit", "store"])
+    assert.equal(
+      series.get(`rate_limiter_request_total{policy="hot",allowed="true",source="${source}"}`),
+      0,
     );
-  };
-  const start = {
-    'rate_limiter_lease_events_total{policy="hot",event="granted"}': 0,
-    'rate_limiter_lease_events_total{policy="hot",event="returned"}': 0,
-    'rate_limiter_lease_events_total{policy="hot",event="expired"}': 0,
-    'rate_limiter_lease_units_total{policy="hot",event="granted"}': 0,
-    'rate_limiter_lease_units_total{policy="hot",event="returned"}': 0,
-    'rate_limiter_lease_units_total{policy="hot",event="expired"}': 0,
-    'rate_limiter_lease_waits_total{policy="hot"}': 0,
-    'rate_limiter_lease_held_units{policy="hot"}': 0,
-  };
-  assert.deepEqual(await leaseSeries(), start);
-  assert.ok(telemetry.storeCalls.has("announce"), "nodes that overshoot count each other");
-  telemetry.leasesHeld(() => [new Map([["hot", 5]]), new Map([["hot", 13]])]);
-  telemetry.leased({ policy: "hot", kind: "granted", units: 25 });
-  telemetry.leased({ policy: "hot", kind: "granted", units: 5 });
-  telemetry.leased({ policy: "hot", kind: "returned", units: 4 });
-  telemetry.leased({ policy: "hot", kind: "expired", units: 3 });
-  telemetry.leased({ policy: "nope", kind: "granted", units: 1 });
-  telemetry.count("lease_waits", "hot");
-  assert.deepEqual(await leaseSeries(), {
-    'rate_limiter_lease_events_total{policy="hot",event="granted"}': 2,
-    'rate_limiter_lease_events_total{policy="hot",event="returned"}': 1,
-    'rate_limiter_lease_events_total{policy="hot",event="expired"}': 1,
-    'rate_limiter_lease_units_total{policy="hot",event="granted"}': 30,
-    'rate_limiter_lease_units_total{policy="hot",event="returned"}': 4,
-    'rate_limiter_lease_units_total{policy="hot",event="expired"}': 3,
-    'rate_limiter_lease_waits_total{policy="hot"}': 1,
-    'rate_limiter_lease_held_units{policy="hot"}': 13,
-  });
+  assert.ok(telemetry.storeCalls.has("announce"), "its nodes count each other");
 });
 
 test("an unknown policy creates no series", async () => {

@@ -18,7 +18,7 @@ export interface BurstOptions<Unit extends string = string> extends NamedOptions
 }
 
 export const BURST = {
-  leasable: true,
+  additive: true,
   options: {
     rate: RATE,
     upTo: RATE,

@@ -45,7 +45,7 @@ export interface CalendarWindowOptions<Unit extends string = string> extends Sof
 const DAYS = { day: 1, week: 7, month: 28, year: 365 };
 
 export const CALENDAR_WINDOW = defineAlgorithm({
-  leasable: true,
+  additive: true,
   options: {
     limit: WINDOW_OPTIONS.limit,
     per: {

@@ -17,7 +17,7 @@ export interface FixedWindowOptions<Unit extends string = string> extends Window
 const STARTS = ["clock", "first-request"] as const;
 
 export const FIXED_WINDOW = defineAlgorithm({
-  leasable: true,
+  additive: true,
   options: {
     ...WINDOW_OPTIONS,
     start: {

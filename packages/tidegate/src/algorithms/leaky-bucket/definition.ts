@@ -24,7 +24,7 @@ export interface LeakyBucketOptions<Unit extends string = string> extends NamedO
 
 const QUEUE = { min: 0, max: MAX_UNITS - 1 };
 
-// Not leasable: a single node cannot compute the delay of a request.
+// Not additive: a single node cannot compute the delay of a request.
 export const LEAKY_BUCKET = defineAlgorithm({
   delays: true,
   options: {

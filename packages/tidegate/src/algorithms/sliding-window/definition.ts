@@ -5,7 +5,7 @@ import { WINDOW_OPTIONS, WINDOW_WORDS, type WindowOptions } from "../number-opti
 import type { SlidingWindowLimit } from "./arithmetic.ts";
 
 export const SLIDING_WINDOW = defineAlgorithm({
-  leasable: true,
+  additive: true,
   options: WINDOW_OPTIONS,
   compile({ limit, window: windowUs, name, soft }): SlidingWindowLimit {
     const rule = `sw,${windowUs}`;
@@ -25,7 +25,7 @@ export const SLIDING_WINDOW_WORDS: AlgorithmWords<typeof SLIDING_WINDOW> = {
 /**
  * Creates a sliding window counter: at most `limit` units in the last window. The previous clock-aligned window counts
  * in proportion to its overlap, which is exact for evenly spread traffic. Any span of one window's length allows less
- * than 2 × limit. A limit of up to 20 is counted exactly, as by slidingLog(), except with gossip or `maxOvershoot`.
+ * than 2 × limit. A limit of up to 20 is counted exactly, as by slidingLog(), except with gossip or `minCredit`.
  * @throws TidegateError INVALID_OPTION naming the option.
  * @example
  * const policy = { limits: [slidingWindow({ limit: 100, window: "1m" })] };

@@ -24,7 +24,7 @@ export interface TokenBucketOptions<Unit extends string = string> extends SoftOp
 }
 
 export const TOKEN_BUCKET = defineAlgorithm({
-  leasable: true,
+  additive: true,
   options: {
     capacity: unitsOption({ min: 1 }),
     refill: RATE,

@@ -28,7 +28,7 @@ export class BackgroundCharges {
   /** Pays for credit. Only the store may answer, because a cached or local answer would not count the units. */
   pay(part: Payment): Promise<Decision> {
     const circuit = this.#options.circuits.of(part.policy, part.key);
-    return circuit.queue.add(circuit.background.timeout, this.#payments, part, 1);
+    return circuit.queue.add(circuit.background, this.#payments, part, 1);
   }
 
   readonly #payments: QueuedKind<Payment, Decision> = {
@@ -48,7 +48,7 @@ export class BackgroundCharges {
    * debt is repaid, and the cache applies it to the key's next requests.
    */
   charge(part: Part, { queue, background }: Circuit): void {
-    queue.add(background.timeout, this.#charges, part, HEAVY).catch(() => undefined);
+    queue.add(background, this.#charges, part, HEAVY).catch(() => undefined);
   }
 
   readonly #charges: QueuedKind<Part, Outcome> = {
@@ -68,7 +68,7 @@ export class BackgroundCharges {
   recheck({ policy, key }: Part, { queue, background }: Circuit): void {
     const cost = this.#options.denials.beginRecheck(policy, key, this.#options.clock.now());
     if (cost === undefined) return;
-    queue.add(background.timeout, this.#rechecks, { policy, key, cost }, 1).catch(() => undefined);
+    queue.add(background, this.#rechecks, { policy, key, cost }, 1).catch(() => undefined);
   }
 
   readonly #rechecks: QueuedKind<Part, Decision> = {

@@ -1,7 +1,6 @@
-// The policies of a limiter that depend on the number of nodes: those with "share" or with `maxOvershoot`.
+// The policies of a limiter that depend on the number of nodes: those with "share" or with "hybrid".
 
 import type { Policy } from "../../policy/policy.ts";
-import { dependsOnNodes } from "../../policy/policy-options.ts";
 import { withoutUnit } from "../../ports/parts.ts";
 import type { RemoteStore } from "../../ports/shared-store.ts";
 import type { StoreContext } from "../../ports/store.ts";
@@ -32,7 +31,8 @@ export class DividedPolicies {
   set(policy: Policy): void {
     const { store, onlyWatches, expectedNodes } = this.#context;
     const name = withoutUnit(policy.name);
-    if (store.isServerless || onlyWatches || !dependsOnNodes(policy)) {
+    const isDivided = policy.onStoreFailure === "share" || policy.maxOvershoot > 0;
+    if (store.isServerless || onlyWatches || !isDivided) {
       this.delete(name);
       return;
     }

@@ -9,7 +9,7 @@ import { isNever, type Policy } from "../../policy/policy.ts";
 import { hasFallback } from "../../policy/policy-options.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { nameOfKey, partsOf } from "../../ports/parts.ts";
-import type { Command, LeaseCommand, Outcome, Part, TakeCommand } from "../../ports/store.ts";
+import type { Command, Outcome, Part, TakeCommand } from "../../ports/store.ts";
 import type { InMemory } from "../../stores/memory/memory-store.ts";
 import { isLifted, liftBlock, withoutBlock } from "./lifted-blocks.ts";
 
@@ -17,7 +17,7 @@ import { isLifted, liftBlock, withoutBlock } from "./lifted-blocks.ts";
 const RETRY_MS = 1_000;
 
 /** A command that changes a key, or units and permits that were taken earlier. */
-export type ChangeCommand = Exclude<Command, TakeCommand | LeaseCommand>;
+export type ChangeCommand = Exclude<Command, TakeCommand>;
 
 export class FailureAnswers {
   readonly #memory: InMemory;

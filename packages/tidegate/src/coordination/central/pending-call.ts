@@ -7,7 +7,7 @@
 //                       judge() ──► outage: `onStoreFailure` decides
 //                               └─► overload: the call is shed, which denies a check
 //
-// A call waits for room in the window (call-queue.ts), or for a lease. timeout.ts has it judged after its timeout,
+// A call waits for room in the window (call-queue.ts). timeout.ts has it judged after its timeout,
 // after each further timeout of silence, and at its deadline. Reasons: docs/design/overload.md.
 
 import {

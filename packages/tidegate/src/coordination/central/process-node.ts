@@ -14,7 +14,7 @@ export interface ProcessNode {
   readonly member: Member;
   /** The limiters of one connection share their announcements. */
   readonly liveNodes: WeakMap<RemoteStore, LiveNodes>;
-  /** By the name of a policy with `maxOvershoot`: the limiter that has the credit of this node. */
+  /** By the name of a "hybrid" policy: the limiter that has the credit of this node. */
   readonly creditHolders: Map<string, object>;
   /** Removes a limiter from the node. The counts are discarded when the last one leaves. */
   leave(): void;

@@ -1,4 +1,21 @@
 // The credit of one key on one node. Times are microseconds of the steady clock.
+//
+// An allowed unit is owed, then in a payment, then paid. Until then it uses credit, unless time forgives it.
+// The store's last answer gives the account its standing:
+//
+//   unknown ── allows ──► allowed ◄── allows, over 2 s after the refusal ──┐
+//      │                     │                                             │
+//      │                  refuses                                          │
+//      │                     ▼                                             │
+//      └───── refuses ──► refused ───────────── allows ─────────────► contested
+//                            ▲                                             │
+//                            └───────────────── refuses ───────────────────┘
+//
+//   unknown, allowed   The key spends its credit. When that runs out, the store decides.
+//   refused            The store has refused a payment. The node denies the key, and pays again after a backoff.
+//   contested          Nodes compete for the key's units. When its credit runs out, it is denied until it has paid.
+//
+// A refund or new limits lead back to "unknown". So does a refusal under long limits, where only the store denies.
 
 import { raise } from "../../algorithms/dispatch.ts";
 import { freshState } from "../../algorithms/key-state.ts";
@@ -12,37 +29,55 @@ import { type CreditTerms, USEFUL_CREDIT } from "./credit-terms.ts";
 const DUE_SHARE = 0.6;
 /** Under long limits, a node gives credit only for this long after an answer of the store. */
 const BACKED_US = 10_000_000;
-/** After a denied payment, nodes are assumed to compete for the key's units for this time. */
+/** After a refused payment, nodes are assumed to compete for the key's units for this time. */
 const CONTESTED_US = 2_000_000;
 
+/** A decision of the store, and when it arrived. */
+interface Answer {
+  readonly decision: Decision;
+  readonly at: number;
+}
+
+type Standing =
+  | { readonly kind: "unknown" }
+  | { readonly kind: "allowed"; readonly answer: Answer }
+  | Limited;
+
+/** The standings in which a node denies requests by itself. */
+interface Limited {
+  readonly kind: "refused" | "contested";
+  readonly answer: Answer;
+  /** The store's last refusal. The node's denials are copies of it. */
+  readonly refusal: Decision;
+  readonly contestedUntil: number;
+  /** The end of the backoff. */
+  readonly payAt: number;
+  /** The retry time given in the key's last denial. Only a further request can postpone it. */
+  deniedUntil: number;
+}
+
+const UNKNOWN: Standing = { kind: "unknown" };
+
 /**
- * Invariant: each allowed unit was paid, was forgiven, or is in use, and no more than the credit is in use. That gives
+ * Invariant: each allowed unit was paid, was forgiven, or uses credit, and no more than the credit is used. That gives
  * the bounds of docs/design/credit.md.
  */
 export class CreditAccount {
   policy: Policy;
   terms: CreditTerms;
   readonly key: string;
-  /** Credit that is set aside for lists which wait for their other parts. */
-  held = 0;
+  #standing = UNKNOWN;
+  /** The units that the key may use at present. */
   #credit = 0;
+  /** Credit in use at `#updatedAt`. It includes payments that got no answer, which only time forgives. */
+  #used = 0;
+  #updatedAt = 0;
+  /** Units for the next payment. */
+  #owed = 0;
+  /** Units of payments in flight. */
+  #paying = 0;
   /** Units of this account that the store has allowed. They earn credit. */
   #paid = 0;
-  /** Credit in use at `#at`. It includes payments that got no answer, which only time forgives. */
-  #used = 0;
-  #at = 0;
-  /** Units for the next payment, and units of payments in flight. */
-  #debt = 0;
-  #paying = 0;
-  /** The store's answer to the last payment. */
-  #answer: Decision | undefined;
-  #answeredAt = 0;
-  /** The store's answer to the last denied payment. */
-  #refusal: Decision | undefined;
-  #nextPaymentAt = 0;
-  #contestedUntil = Number.NEGATIVE_INFINITY;
-  /** The retry time given in the key's last denial. Only a further request can postpone it. */
-  #deniedUntil = Number.NEGATIVE_INFINITY;
 
   constructor(policy: Policy, terms: CreditTerms, key: string) {
     this.policy = policy;
@@ -57,8 +92,10 @@ export class CreditAccount {
    */
   update(policy: Policy, terms: CreditTerms, now: number, uptimeUs: number): boolean {
     if (policy.identity !== this.policy.identity) {
-      if (!this.isSettled(now)) return false;
-      this.forgetAnswer();
+      // Long limits charge each payment, and would take hours to free the credit of a refused one.
+      const isPaid = this.terms.isLong && this.#owed + this.#paying === 0;
+      if (!isPaid && !this.isSettled(now)) return false;
+      this.#standing = UNKNOWN;
       this.#paid = 0;
     }
     this.#forgive(now);
@@ -77,27 +114,22 @@ export class CreditAccount {
     const { isLong, forgivenPerUs } = this.terms;
     const earned = maxOvershoot * this.#paid;
     if (!isLong) return Math.max(earned, forgivenPerUs * uptimeUs, USEFUL_CREDIT, minCredit);
-    const answer = now < this.#answeredAt + BACKED_US ? this.#answer : undefined;
-    return Math.min(earned, answer?.remaining ?? 0);
+    const standing = this.#standing;
+    const isBacked = standing.kind !== "unknown" && now < standing.answer.at + BACKED_US;
+    return isBacked ? Math.min(earned, standing.answer.decision.remaining) : 0;
   }
 
   #forgive(now: number): void {
-    this.#used = Math.max(this.#used - (now - this.#at) * this.terms.forgivenPerUs, 0);
-    this.#at = now;
+    this.#used = Math.max(this.#used - (now - this.#updatedAt) * this.terms.forgivenPerUs, 0);
+    this.#updatedAt = now;
     // A key that is being denied pays in full, so a flood stays near the limit itself.
-    if (now >= this.#deniedUntil) this.#debt = Math.min(this.#debt, this.#used);
+    if (!this.#isDenied(now)) this.#owed = Math.min(this.#owed, this.#used);
   }
 
-  /** Call it if the store's last answer may be out of date, as after a refund. */
-  forgetAnswer(): void {
-    this.#answer = undefined;
-    this.#contestedUntil = Number.NEGATIVE_INFINITY;
-    this.#deniedUntil = Number.NEGATIVE_INFINITY;
-  }
+  // Allowing
 
-  /** Whether the store has denied the last payment. */
-  get isOverdue(): boolean {
-    return this.#answer !== undefined && isDenial(this.#answer);
+  hasRoom(cost: number, now: number): boolean {
+    return cost === 0 || (!this.#isDenied(now) && this.#used + cost <= this.#credit);
   }
 
   /** Whether a part would fit into the credit, once the debt is paid. */
@@ -105,27 +137,11 @@ export class CreditAccount {
     return policy.identity === this.policy.identity && cost <= this.#credit;
   }
 
-  /** Records the store's decision on a request. The part's cost is the units that the store has taken for good. */
-  observe({ policy, cost }: Part, decision: Decision, now: number): void {
-    if (decision.source !== "store" || policy.identity !== this.policy.identity) return;
-    if (isDenial(decision) && this.terms.isLong) this.forgetAnswer();
-    if (isDenial(decision) || this.isOverdue) return;
-    this.#paid += cost;
-    this.#answer = { ...decision, key: this.key };
-    this.#answeredAt = now;
-  }
-
-  hasRoom(cost: number, now: number): boolean {
-    return (
-      cost === 0 || (now >= this.#deniedUntil && this.#used + this.held + cost <= this.#credit)
-    );
-  }
-
   /** Spends credit, and returns whether a payment is due. A single request is never due: that would save no call. */
   spend(cost: number): boolean {
     this.#used += cost;
-    this.#debt += cost;
-    return cost > 0 && this.#debt > Math.max(DUE_SHARE * this.#credit, cost);
+    this.#owed += cost;
+    return cost > 0 && this.#owed > Math.max(DUE_SHARE * this.#credit, cost);
   }
 
   /** Creates the decision for an allowed cost. Its numbers are the store's last ones, plus the debt on this node. */
@@ -133,135 +149,180 @@ export class CreditAccount {
     const { policy, key } = this;
     const state = freshState(policy.limits, wallClockUs);
     mapLimits(policy.limits, state, (limit, limitState) => {
-      const used = Math.ceil(this.#usedInStore(limitState.index) + this.#debt + this.#paying);
+      const used = Math.ceil(this.#usedInStore(limitState.index) + this.#owed + this.#paying);
       raise(limit, limitState, Math.min(used, limit.limit));
     });
-    return createDecision(policy, key, state, { cost, wait: 0, source: "lease" });
+    return createDecision(policy, key, state, { cost, wait: 0, source: "credit" });
   }
 
   /** Estimates the store's count of a limit. Units come back evenly, except in a fixed window. */
   #usedInStore(index: number): number {
-    const answer = this.#answer;
-    if (answer === undefined || answer.limitName !== this.policy.limitNames[index]) return 0;
-    const leftUs = this.#resetAt - this.#at;
-    if (leftUs <= 0) return 0;
+    if (this.#standing.kind === "unknown") return 0;
+    const { answer } = this.#standing;
+    const { limitName, limit, remaining, resetAfterMs } = answer.decision;
+    const leftUs = resetAt(answer) - this.#updatedAt;
+    if (limitName !== this.policy.limitNames[index] || leftUs <= 0) return 0;
     const isFixed = this.policy.limits[index]!.algorithm === "fixed-window";
-    return (
-      (answer.limit - answer.remaining) * (isFixed ? 1 : leftUs / (1_000 * answer.resetAfterMs))
-    );
+    return (limit - remaining) * (isFixed ? 1 : leftUs / (1_000 * resetAfterMs));
   }
 
-  get #resetAt(): number {
-    return this.#answeredAt + 1_000 * (this.#answer?.resetAfterMs ?? 0);
-  }
+  // Denying
 
   /**
-   * Returns a denial if the store has denied the last payment, or may well deny the one in flight. It changes nothing.
-   * @param isDown whether the store is unavailable. Nobody can then reset the key, so an old denial holds.
+   * Returns a denial if the store has refused the last payment, or may well refuse the one in flight. It changes
+   * nothing.
+   * @param isDown whether the store is unavailable. Nobody can then reset the key, so an old refusal holds.
    */
   denial(cost: number, now: number, isDown: boolean): Decision | undefined {
-    if (!this.#isDenying(cost, now) || cost === 0 || cost > this.#credit) return undefined;
-    if (now >= this.#answeredAt + this.terms.freshUs && !isDown) return undefined;
-    const retryAt = Math.max(this.#retryAt(cost), this.#deniedUntil);
+    const standing = this.#standing;
+    if (!isLimited(standing) || cost === 0 || cost > this.#credit) return undefined;
+    if (!this.#isDenied(now) && !this.#awaitsPayment(standing, cost, now)) return undefined;
+    if (now >= standing.answer.at + this.terms.freshUs && !isDown) return undefined;
+    const retryAt = this.#retryAt(standing, cost);
     return {
-      ...this.#refusal!,
+      ...standing.refusal,
       remaining: 0,
       retryAfterMs: this.policy.shadow ? 0 : Math.ceil((retryAt - now) / 1_000),
-      resetAfterMs: Math.ceil((this.#resetAt - now) / 1_000),
+      resetAfterMs: Math.ceil((resetAt(standing.answer) - now) / 1_000),
       nearLimit: true,
-      source: "lease",
+      source: "credit",
     };
+  }
+
+  /** Records that a check got the denial. */
+  deny(cost: number): void {
+    if (isLimited(this.#standing)) this.#standing.deniedUntil = this.#retryAt(this.#standing, cost);
+  }
+
+  #isDenied(now: number): boolean {
+    return isLimited(this.#standing) && now < this.#standing.deniedUntil;
   }
 
   /**
    * A contested key without credit waits for its payment. Otherwise, a distant node would send all requests of a round
    * trip to the store, and they would take the units that the payments of other nodes need.
    */
-  #isDenying(cost: number, now: number): boolean {
-    if (now < this.#deniedUntil) return true;
-    const isContested = now < this.#contestedUntil && now < this.#resetAt;
-    return isContested && this.#paying > 0 && now < this.#roomAt(cost);
-  }
-
-  /** Returns when time will have freed the credit for a cost. */
-  #roomAt(cost: number): number {
-    return this.#at + (this.#used + cost - this.#credit) / this.terms.forgivenPerUs;
-  }
-
-  /** Records that a check got the denial. */
-  deny(cost: number): void {
-    // The denial may have ended while a list waited for its other parts.
-    if (!this.#isDenying(cost, this.#at)) return;
-    this.#deniedUntil = Math.max(this.#retryAt(cost), this.#deniedUntil);
+  #awaitsPayment({ contestedUntil, answer }: Limited, cost: number, now: number): boolean {
+    return this.#paying > 0 && now < Math.min(contestedUntil, resetAt(answer), this.#roomAt(cost));
   }
 
   /**
    * The store's wait is not enough, since other nodes may pay their debts first. So the caller also waits until time
    * has freed the credit for its cost, unless the whole limit is free earlier.
    */
-  #retryAt(cost: number): number {
-    const storeAt = this.#answeredAt + 1_000 * (this.#answer!.retryAfterMs ?? 0);
-    const nextAnswerAt = this.#nextPaymentAt + 2_000 * this.terms.intervalMs;
+  #retryAt({ answer, refusal, payAt, deniedUntil }: Limited, cost: number): number {
+    const storeAt = answer.at + 1_000 * (answer.decision.retryAfterMs ?? 0);
+    // The next payment needs up to one interval to be sent, and gets another for its answer.
+    const nextAnswerAt = payAt + 2 * 1_000 * this.terms.intervalMs;
     // Held units may come back at any time, so their wait is only a hint.
-    if (this.#refusal!.onlyHeld) return Math.min(nextAnswerAt, this.#resetAt);
-    return Math.min(Math.max(storeAt, nextAnswerAt, this.#roomAt(cost) + 1), this.#resetAt);
+    const freeAt = refusal.onlyHeld
+      ? nextAnswerAt
+      : Math.max(storeAt, nextAnswerAt, this.#roomAt(cost) + 1);
+    return Math.max(Math.min(freeAt, resetAt(answer)), deniedUntil);
+  }
+
+  /** Returns when time will have freed the credit for a cost. */
+  #roomAt(cost: number): number {
+    return this.#updatedAt + (this.#used + cost - this.#credit) / this.terms.forgivenPerUs;
+  }
+
+  // Paying
+
+  get isRefused(): boolean {
+    return this.#standing.kind === "refused";
   }
 
   isBackingOff(now: number): boolean {
-    return now < this.#deniedUntil && now < this.#nextPaymentAt;
+    return this.#standing.kind === "refused" && now < this.#standing.payAt && this.#isDenied(now);
   }
 
   /** Returns the units to pay now; 0 if there is no debt. */
   beginPayment(now: number): number {
     this.#forgive(now);
-    const units = Math.min(Math.ceil(this.#debt), this.policy.maxCost);
-    this.#debt = 0;
+    const units = Math.min(Math.ceil(this.#owed), this.policy.maxCost);
+    this.#owed = 0;
     this.#paying += units;
     return units;
   }
 
-  /** @param answer undefined if the store gave none. It may have taken the units, so they are not sent again. */
-  endPayment(units: number, answer: Decision | undefined, now: number): void {
+  /** @param decision undefined if the store gave none. It may have taken the units, so they are not sent again. */
+  endPayment(units: number, decision: Decision | undefined, now: number): void {
     this.#paying -= units;
-    if (answer === undefined) return;
-    if (!isDenial(answer)) this.#confirm(units, answer, now);
+    if (decision === undefined) return;
+    if (!isDenial(decision)) this.#confirm(units, { decision, at: now });
     // The store has charged the units beyond the limit, and now denies the key by itself. They free no credit.
-    else if (this.terms.isLong) this.forgetAnswer();
-    else this.#keepDebt(units, answer, now);
+    else if (this.terms.isLong) this.#standing = UNKNOWN;
+    else this.#refuse(units, { decision, at: now });
   }
 
-  #confirm(units: number, answer: Decision, now: number): void {
+  #confirm(units: number, answer: Answer): void {
     // Time may have forgiven a part meanwhile. The payment must not free later units in its place.
-    const later = Math.min(this.#debt + this.#paying, this.#used);
+    const later = Math.min(this.#owed + this.#paying, this.#used);
     this.#used = Math.max(this.#used - units, later);
     this.#paid += units;
-    this.#nextPaymentAt = now;
-    this.#answer = answer;
-    this.#answeredAt = now;
-    this.#deniedUntil = Number.NEGATIVE_INFINITY;
+    const before = this.#standing;
+    this.#standing =
+      isLimited(before) && answer.at < before.contestedUntil
+        ? { ...before, kind: "contested", answer, payAt: answer.at, deniedUntil: answer.at }
+        : { kind: "allowed", answer };
   }
 
-  #keepDebt(units: number, refusal: Decision, now: number): void {
-    const { backoffUs, longBackoffUs } = this.terms;
-    this.#nextPaymentAt = now + (this.isOverdue ? longBackoffUs : backoffUs);
-    this.#debt += units;
-    this.#answer = this.#refusal = refusal;
-    this.#answeredAt = now;
-    this.#contestedUntil = refusal.onlyHeld ? now : Math.min(now + CONTESTED_US, this.#resetAt);
-    const promised = now < this.#deniedUntil ? this.#deniedUntil : Number.POSITIVE_INFINITY;
-    this.#deniedUntil = Math.min(promised, this.#retryAt(1));
+  #refuse(units: number, answer: Answer): void {
+    const { decision: refusal, at: now } = answer;
+    const before = this.#standing;
+    const refused: Limited = {
+      kind: "refused",
+      answer,
+      refusal,
+      contestedUntil: refusal.onlyHeld ? now : Math.min(now + CONTESTED_US, resetAt(answer)),
+      payAt: now + (before.kind === "refused" ? this.terms.longBackoffUs : this.terms.backoffUs),
+      deniedUntil: now,
+    };
+    // A caller may be waiting for the earlier retry time.
+    const promised =
+      isLimited(before) && now < before.deniedUntil ? before.deniedUntil : Number.POSITIVE_INFINITY;
+    refused.deniedUntil = Math.min(promised, this.#retryAt(refused, 1));
+    this.#standing = refused;
+    this.#owed += units;
+  }
+
+  /** Records the store's decision on a request. The part's cost is the units that the store has taken for good. */
+  observe({ policy, cost }: Part, decision: Decision, now: number): void {
+    if (decision.source !== "store" || policy.identity !== this.policy.identity) return;
+    if (isDenial(decision) && this.terms.isLong) this.#standing = UNKNOWN;
+    if (isDenial(decision) || this.isRefused) return;
+    this.#paid += cost;
+    const before = this.#standing;
+    const answer = { decision: { ...decision, key: this.key }, at: now };
+    this.#standing = isLimited(before) ? { ...before, answer } : { kind: "allowed", answer };
+  }
+
+  // Forgetting
+
+  /** Call it if the store's last answer may be out of date, as after a refund. */
+  forgetAnswer(): void {
+    this.#standing = UNKNOWN;
   }
 
   /** Whether the account has no credit in use, no payment in flight and no denial in force. */
   isSettled(now: number): boolean {
     this.#forgive(now);
-    return this.#used + this.held + this.#paying === 0 && now >= this.#deniedUntil;
+    return this.#used + this.#paying === 0 && !this.#isDenied(now);
   }
 
   /** Whether the store's last answer still improves the numbers of its decisions. */
   hasNumbers(now: number): boolean {
-    return this.#answer !== undefined && now < this.#resetAt;
+    return this.#standing.kind !== "unknown" && now < resetAt(this.#standing.answer);
   }
+}
+
+function isLimited(standing: Standing): standing is Limited {
+  return standing.kind === "refused" || standing.kind === "contested";
+}
+
+/** Returns when the whole limit is free again. */
+function resetAt({ decision, at }: Answer): number {
+  return at + 1_000 * decision.resetAfterMs;
 }
 
 function isDenial({ allowed, shadow }: Decision): boolean {

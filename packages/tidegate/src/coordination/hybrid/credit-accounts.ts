@@ -146,7 +146,7 @@ export class CreditAccounts {
   payNow(part: Part, { wantsCredit = false } = {}): Promise<unknown> | undefined {
     const account = this.find(part);
     if (account === undefined) return undefined;
-    if (account.isOverdue && !(wantsCredit && account.couldCover(part))) return undefined;
+    if (account.isRefused && !(wantsCredit && account.couldCover(part))) return undefined;
     const now = this.#options.clock.steady();
     if (account.isBackingOff(now)) return undefined;
     const paid = this.#pay(account, now);

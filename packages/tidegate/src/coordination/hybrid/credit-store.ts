@@ -1,25 +1,14 @@
-// The coordination "hybrid" with `maxOvershoot`: this node allows requests on credit, and pays the store afterwards.
+// The coordination "hybrid": this node allows requests on credit, and pays the store afterwards.
 
 import type { Decision } from "../../decisions/decision.ts";
-import { invalid, show } from "../../options/problem.ts";
-import { takesCredit } from "../../policy/coordination-rules.ts";
-import type { Policy } from "../../policy/policy.ts";
+import { isNever, type Policy } from "../../policy/policy.ts";
 import type { Eventual } from "../../ports/eventual.ts";
-import { isPlainTake, nameOfKey, nameOfPart, partsOf, withoutUnit } from "../../ports/parts.ts";
-import {
-  type Command,
-  type Outcome,
-  type Part,
-  type PolicyStore,
-  SPLIT_AGAIN,
-  type TakeCommand,
-} from "../../ports/store.ts";
+import { isPlainTake, nameOfKey, nameOfPart, partsOf } from "../../ports/parts.ts";
+import type { Command, Outcome, Part, PolicyStore, TakeCommand } from "../../ports/store.ts";
 import type { InternalTelemetry } from "../../ports/telemetry.ts";
 import { uncountedOutcome } from "../central/failure-answers.ts";
 import type { CreditAccount } from "./credit-account.ts";
 import { CreditAccounts, type CreditOptions } from "./credit-accounts.ts";
-import { areLeasable } from "./lease-lists.ts";
-import type { LeasingStore } from "./leasing-store.ts";
 import { LostSavings } from "./lost-savings.ts";
 
 /** A part that memory can decide: its account has room, unless there is a denial. */
@@ -41,18 +30,16 @@ interface Covered {
  * Under long limits, such as 1,000 a day, a debt would stay hidden for hours. So credit needs a recent answer of the
  * store, each debt is paid within a second, and the store charges it even beyond the limit. Only the store denies.
  *
- * Limits without credit go to the LeasingStore below.
+ * If a limit has no credit, the store decides its request or list, as under "central".
  */
 export class CreditStore implements PolicyStore {
   readonly #options: CreditOptions;
-  readonly #leases: LeasingStore;
   readonly #accounts: CreditAccounts;
   readonly #lostSavings: LostSavings;
   readonly #startedAt: number;
 
-  constructor(leases: LeasingStore, options: CreditOptions) {
+  constructor(options: CreditOptions) {
     this.#options = options;
-    this.#leases = leases;
     this.#accounts = new CreditAccounts(options);
     this.#lostSavings = new LostSavings(options.telemetry);
     this.#startedAt = options.clock.steady();
@@ -65,16 +52,15 @@ export class CreditStore implements PolicyStore {
     consume: boolean,
     maxQueueMs?: number,
   ): Eventual<Decision> {
-    if (!policy.leasable) this.#lostSavings.reportLimits(policy);
-    if (policy.maxOvershoot === 0)
-      return this.#leases.decide(policy, key, cost, consume, maxQueueMs);
+    const { store } = this.#options;
     const part = { policy, key, cost, maxQueueMs };
     if (!consume || cost === 0)
-      return this.#peekDenial(part) ?? this.#leases.decide(policy, key, cost, consume, maxQueueMs);
+      return this.#peekDenial(part) ?? store.decide(policy, key, cost, consume, maxQueueMs);
     if (this.#hasCredit(policy))
       return this.decideNow(policy, key, cost) ?? this.#decideLater(part);
+    // The key may have a debt under another plan.
     this.#accounts.payNow(part);
-    return this.#leases.decide(policy, key, cost, true, maxQueueMs);
+    return store.check(part);
   }
 
   /** Sends the debt and the request together. If the debt takes the store's last units, the request gets credit. */
@@ -88,20 +74,21 @@ export class CreditStore implements PolicyStore {
   }
 
   decideNow(policy: Policy, key: string, cost: number): Decision | undefined {
-    if (cost === 0 || !this.#hasCredit(policy)) return this.#leases.decideNow(policy, key, cost);
+    const { store } = this.#options;
+    if (cost === 0) return undefined;
+    // While the circuit is open, only decide() answers: it also charges a store that is merely slow.
+    if (!this.#hasCredit(policy))
+      return store.isDown(policy, key) ? undefined : store.decideNow(policy, key, cost);
     const [covered] = this.#cover([{ policy, key, cost }]);
     return covered && this.#apply(covered);
   }
 
   /** Whether a policy gives this node any credit. Warns if the credit is too small to be useful. */
   #hasCredit(policy: Policy): boolean {
-    if (policy.maxOvershoot === 0 || !takesCredit(policy)) return false;
-    // A limit of 0 needs no credit, and must not send the other units of its requests to the store.
-    if (policy.maxCost === 0) return true;
     const terms = this.#accounts.termsOf(policy);
-    if (terms.maxCredit < 2 && policy.minCredit === 0)
-      this.#lostSavings.reportCredit(policy, terms);
-    return terms.maxCredit > 0;
+    this.#lostSavings.inspect(policy, terms);
+    // A limit of 0 needs no credit, and must not send the other units of its requests to the store.
+    return policy.takesCredit && (terms.maxCredit > 0 || policy.maxCost === 0);
   }
 
   /** Returns the parts that memory can decide. It spends nothing. */
@@ -142,57 +129,34 @@ export class CreditStore implements PolicyStore {
   }
 
   takeNow(parts: readonly Part[]): Outcome | undefined {
-    const onCredit = parts.filter(({ policy }) => this.#hasCredit(policy));
-    if (onCredit.length === 0) return this.#leases.takeNow(parts);
-    if (!areLeasable(parts)) return undefined;
-    const covered = this.#cover(onCredit);
-    if (covered.some(isDenied) || covered.length === parts.length)
-      return this.#finish(parts, covered);
-    if (covered.length < onCredit.length) return undefined;
-    const leased = this.#leases.takeNow(parts.filter((part) => !onCredit.includes(part)));
-    return leased && this.#finish(parts, covered, leased);
-  }
-
-  /** Decides a list that memory could not. Its credit is set aside while its other parts wait for leases. */
-  async #takeLater(parts: readonly Part[]): Promise<Outcome> {
-    const onCredit = parts.filter(({ policy }) => this.#hasCredit(policy));
-    const others = parts.filter((part) => !onCredit.includes(part));
-    const covered = this.#cover(onCredit);
-    if (covered.length < onCredit.length || others.length === 0 || !areLeasable(others)) {
-      if (this.#options.store.split(parts).length > 1) throw SPLIT_AGAIN;
-      const outcome = await this.#askStore({ kind: "take", parts });
-      return outcome.decision.allowed ? outcome : (this.takeNow(parts) ?? outcome);
-    }
-    for (const { account, part } of covered) account.held += part.cost;
-    try {
-      return this.#finish(parts, covered, await this.#leases.run({ kind: "take", parts: others }));
-    } finally {
-      for (const { account, part } of covered) account.held -= part.cost;
-    }
-  }
-
-  /** Spends the credit of a list, unless a part is denied. @param others the outcome of the parts without credit. */
-  #finish(parts: readonly Part[], covered: readonly Covered[], others?: Outcome): Outcome {
-    const isAllowed = !covered.some(isDenied) && others?.decision.allowed !== false;
+    if (parts.some((part) => !this.#hasCredit(part.policy) || needsStore(part, parts)))
+      return undefined;
+    const covered = this.#cover(parts);
+    const isAllowed = !covered.some(isDenied);
+    if (isAllowed && covered.length < parts.length) return undefined;
     const byPart = new Map(covered.map((entry) => [entry.part, entry]));
     // In shadow mode, if one of a key's units (such as tokens) is denied, its other units are not charged either.
     const denials = new Map<string, Decision>();
     for (const { part, denial } of covered) if (denial) denials.set(nameOfKey(part), denial);
-    const ofOthers = others?.decisions.values();
     const decisions = parts.map((part) => {
       const entry = byPart.get(part);
-      if (entry === undefined) return ofOthers?.next().value;
-      if (entry.denial !== undefined) return this.#apply(entry);
-      return isAllowed ? (denials.get(nameOfKey(part)) ?? this.#apply(entry)) : undefined;
+      if (entry?.denial !== undefined) return this.#apply(entry);
+      return isAllowed ? (denials.get(nameOfKey(part)) ?? this.#apply(entry!)) : undefined;
     });
     return uncountedOutcome(decisions, this.#options.clock.now());
   }
 
+  /** Like #decideLater(), for a list. */
+  async #takeLater(take: TakeCommand): Promise<Outcome> {
+    const outcome = await this.#askStore(take);
+    return outcome.decision.allowed ? outcome : (this.takeNow(take.parts) ?? outcome);
+  }
+
   async #askStore(take: TakeCommand): Promise<Outcome> {
-    const { clock } = this.#options;
+    const { store, clock } = this.#options;
     const wantsCredit = !take.record && !take.permit;
     const paid = take.parts.map((part) => this.#accounts.payNow(part, { wantsCredit }));
-    const [outcome] = await Promise.all([this.#leases.askStore(take), ...paid]);
+    const [outcome] = await Promise.all([store.checkList(take), ...paid]);
     const isSpent = wantsCredit && outcome.decision.allowed;
     this.#accounts.sweep(take.parts.length, clock.steady());
     const decisions = take.parts.map((part, index) => {
@@ -208,23 +172,27 @@ export class CreditStore implements PolicyStore {
   }
 
   run(command: Command): Outcome | Promise<Outcome> {
+    if (command.kind === "usage") return this.#options.store.run(command);
+    if (command.kind !== "take") return this.#change(command);
+    if (isPlainTake(command)) return this.takeNow(command.parts) ?? this.#takeLater(command);
+    if (command.record)
+      for (const { policy } of command.parts) this.#lostSavings.reportRecord(policy);
+    return this.#askStore(command);
+  }
+
+  /** A refund must find the units that it gives back. Each change may end a denial, unless the store is down. */
+  async #change(command: Command): Promise<Outcome> {
+    const { store } = this.#options;
     const parts = partsOf(command);
-    if (command.kind === "take") this.#lostSavings.inspect(command);
-    if (parts.every(({ policy }) => policy.maxOvershoot === 0)) return this.#leases.run(command);
-    if (command.kind === "block") throw cannotBlock(command.part.policy);
-    if (command.kind === "take" && parts.some(({ policy }) => this.#hasCredit(policy)))
-      return isPlainTake(command)
-        ? (this.takeNow(parts) ?? this.#takeLater(parts))
-        : this.#askStore(command);
     if (command.kind === "reset" && command.only === undefined)
       this.#accounts.delete(nameOfPart(command.part));
-    // A refund must find the units that it gives back, and may end a denial, unless the store is down.
     for (const part of parts) this.#accounts.payNow(part);
-    return this.#leases.run(command).finally(() => {
+    try {
+      return await store.run(command);
+    } finally {
       for (const part of parts)
-        if (!this.#options.store.isDown(part.policy, part.key))
-          this.#accounts.find(part)?.forgetAnswer();
-    });
+        if (!store.isDown(part.policy, part.key)) this.#accounts.find(part)?.forgetAnswer();
+    }
   }
 
   use(policy: Policy): void {
@@ -236,8 +204,8 @@ export class CreditStore implements PolicyStore {
     this.#options.store.forget(name);
   }
 
-  split<P extends Part>(parts: readonly P[], isPlain?: boolean): readonly (readonly P[])[] {
-    return this.#leases.split(parts, isPlain);
+  split<P extends Part>(parts: readonly P[]): readonly (readonly P[])[] {
+    return this.#options.store.split(parts);
   }
 
   ping(): void | Promise<void> {
@@ -250,20 +218,16 @@ export class CreditStore implements PolicyStore {
 
   async detach(telemetry: InternalTelemetry | undefined): Promise<void> {
     await this.#accounts.close();
-    await this.#leases.close();
     await this.#options.store.detach(telemetry);
   }
 }
 
-function isDenied({ denial }: Covered): boolean {
-  return denial?.allowed === false;
+/** Only the store can answer a cost that is never allowed, or a peek: a request whose units all have a cost of 0. */
+function needsStore(part: Part, parts: readonly Part[]): boolean {
+  if (part.cost > 0) return isNever(part.policy, part.cost);
+  return !parts.some((other) => other.cost > 0 && nameOfKey(other) === nameOfKey(part));
 }
 
-function cannotBlock({ name }: Policy): Error {
-  const wrong = "has a maxOvershoot, so other nodes would allow a blocked key on credit";
-  const remedy = "block the key with an override, or leave maxOvershoot out";
-  return invalid(
-    { path: ["policy"], wrong, got: show(withoutUnit(name)), remedy },
-    "INVALID_REQUEST",
-  );
+function isDenied({ denial }: Covered): boolean {
+  return denial?.allowed === false;
 }

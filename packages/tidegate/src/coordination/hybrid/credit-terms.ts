@@ -4,6 +4,8 @@ import type { Policy } from "../../policy/policy.ts";
 
 /** Limits count as long if forgiving the whole overshoot takes longer than this. */
 const LONG_US = 60_000_000;
+/** A due payment is sent within this time. */
+const INTERVAL_MS = 100;
 /** A denied payment is tried again after this time, or after a quarter of the shortest window. */
 const BACKOFF_US = 900_000;
 /** An older denial needs the store's confirmation, because another node may have reset the key. */
@@ -38,7 +40,7 @@ const latest = new WeakMap<Policy, CreditTerms>();
 export function computeCreditTerms(policy: Policy, nodes: number): CreditTerms {
   const known = latest.get(policy);
   if (known?.nodes === nodes) return known;
-  const { limits, maxOvershoot, minCredit, maxCost, syncIntervalMs } = policy;
+  const { limits, maxOvershoot, minCredit, maxCost } = policy;
   // 0.29 × 100 is slightly less than 29.
   const share = Math.floor((maxOvershoot * maxCost) / nodes + 1e-9);
   const slowest = Math.min(...limits.map(({ limit, windowUs }) => limit / windowUs));
@@ -50,7 +52,7 @@ export function computeCreditTerms(policy: Policy, nodes: number): CreditTerms {
     maxCredit: Math.max(share, Math.min(minCredit, maxCost)),
     forgivenPerUs: (maxOvershoot * slowest) / nodes,
     isLong: Math.round(maxCost / slowest) > LONG_US,
-    intervalMs: policy.setsSyncInterval ? syncIntervalMs : Math.round(stretch * syncIntervalMs),
+    intervalMs: Math.round(stretch * INTERVAL_MS),
     backoffUs,
     longBackoffUs: Math.min(stretch * backoffUs, shortestUs),
     freshUs: stretch * FRESH_US,

@@ -1,69 +1,63 @@
-// Warns if "hybrid" saves the store little or nothing: once for each policy and cause.
+// Warns if "hybrid" saves the store little or nothing, and says why: once for the limits of a policy, and once
+// for its calls.
 
-import type { Policy } from "../../policy/policy.ts";
+import { startsOnRequest } from "../../algorithms/fixed-window/arithmetic.ts";
+import { needsEveryUnit, type Policy } from "../../policy/policy.ts";
 import { withoutUnit } from "../../ports/parts.ts";
-import type { TakeCommand } from "../../ports/store.ts";
 import type { InternalTelemetry } from "../../ports/telemetry.ts";
 import { type CreditTerms, USEFUL_CREDIT } from "./credit-terms.ts";
 
 export class LostSavings {
   readonly #telemetry: InternalTelemetry | undefined;
-  /** By cause: the names of the reported policies. */
-  readonly #reported = { credit: new Set(), limits: new Set(), record: new Set() };
+  readonly #reported = { limits: new Set<string>(), calls: new Set<string>() };
 
   constructor(telemetry: InternalTelemetry | undefined) {
     this.#telemetry = telemetry;
   }
 
-  /** Reports a credit of one unit or none. No payment can then combine two requests. */
-  reportCredit(policy: Policy, { maxCredit, nodes }: CreditTerms): void {
-    const name = addName(this.#reported.credit, policy);
-    if (name === undefined) return;
-    const { maxOvershoot, maxCost } = policy;
-    const [effect, units] = maxCredit === 0 ? ["no", "one unit"] : ["little", "two units"];
-    const message =
-      `The maxOvershoot of policy ${name} has ${effect} effect on its limit of ${maxCost}: a node's credit is ` +
-      `maxOvershoot × limit ÷ nodes, and ${maxOvershoot} × ${maxCost} ÷ ${nodes} is less than ${units}. Set ` +
-      `minCredit to ${USEFUL_CREDIT} if you accept a larger burst, or leave maxOvershoot out.`;
-    this.#telemetry?.onWarning?.({ code: "TIDEGATE_NO_CREDIT", message });
+  /** Reports limits without credit, or with one unit of it: no payment can then combine two requests. */
+  inspect(policy: Policy, terms: CreditTerms): void {
+    const isEnough = terms.maxCredit >= 2 || policy.minCredit > 0 || policy.maxCost === 0;
+    if (policy.takesCredit && isEnough) return;
+    this.#report(policy, "limits", () => explain(policy, terms));
   }
 
-  /** Reports limits that a node cannot decide in memory. */
-  reportLimits(policy: Policy): void {
-    const name = addName(this.#reported.limits, policy);
-    if (name === undefined) return;
-    const limits = policy.limits.map(({ algorithm, limit }) => `${algorithm} of ${limit}`);
-    const hasLog = policy.limits.some(({ algorithm }) => algorithm === "sliding-log");
-    const message =
-      `Policy ${name} is "hybrid", but every request needs a call to the store, because these limits cannot be ` +
-      `leased: ${limits.join(", ")}. ` +
-      (hasLog ? "A sliding window of up to 20 is counted as a log. " : "") +
-      'Use token buckets, or coordination "central".';
-    this.#telemetry?.onWarning?.({ code: "TIDEGATE_NO_SAVING", message });
+  /** Reports a take that the store must record. */
+  reportRecord(policy: Policy): void {
+    const reason =
+      "nothing on reservations and on checks with an id, because the store must record them. With refundWhen, " +
+      "every request is a reservation.";
+    if (policy.takesCredit) this.#report(policy, "calls", () => reason);
   }
 
-  /** Reports a take that only the store can decide. */
-  inspect({ parts, record }: TakeCommand): void {
-    for (const { policy } of parts)
-      if (!policy.leasable) this.reportLimits(policy);
-      else if (record) this.#reportRecord(policy);
-  }
-
-  #reportRecord(policy: Policy): void {
-    const name = addName(this.#reported.record, policy);
-    if (name === undefined) return;
+  #report(policy: Policy, cause: "limits" | "calls", reason: () => string): void {
+    const name = withoutUnit(policy.name);
+    if (this.#reported[cause].has(name)) return;
+    this.#reported[cause].add(name);
     const message =
-      `Policy ${name} is "hybrid", but each reservation and each check with an id still needs a call to the store. ` +
-      "With refundWhen, every request is a reservation. " +
-      'Use plain checks for most requests, or coordination "central".';
+      `Policy ${name} is "hybrid", but saves ${reason()} ` +
+      'If that applies to most of its requests, use coordination "central".';
     this.#telemetry?.onWarning?.({ code: "TIDEGATE_NO_SAVING", message });
   }
 }
 
-/** Returns the name of a policy if it is new to the set. */
-function addName(names: Set<unknown>, policy: Policy): string | undefined {
-  const name = withoutUnit(policy.name);
-  if (names.has(name)) return undefined;
-  names.add(name);
-  return name;
+/** The limits may be those of one plan or override, so the reason names them. */
+function explain(policy: Policy, { maxCredit, nodes }: CreditTerms): string {
+  const { limits, thresholds, maxOvershoot, maxCost } = policy;
+  if (thresholds !== undefined)
+    return "nothing under a limit with thresholds, which need every unit.";
+  const exact = limits.find(needsEveryUnit);
+  if (exact !== undefined) {
+    const kind = exact.soft ? "soft" : startsOnRequest(exact) ? "first-request" : exact.algorithm;
+    const hint =
+      kind === "sliding-log"
+        ? " A sliding window of up to 20 is a log, unless you set minCredit."
+        : "";
+    return `nothing under a ${kind} limit of ${exact.limit}, which needs every unit.${hint}`;
+  }
+  const [saving, units] = maxCredit === 0 ? ["nothing", "one unit"] : ["little", "two units"];
+  return (
+    `${saving} under a limit of ${maxCost}: a node's credit is maxOvershoot × limit ÷ nodes, and ${maxOvershoot} × ` +
+    `${maxCost} ÷ ${nodes} is less than ${units}. Set minCredit to ${USEFUL_CREDIT} if you accept a larger burst.`
+  );
 }

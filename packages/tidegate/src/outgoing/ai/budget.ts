@@ -11,6 +11,7 @@ import { withResolvers } from "../../platform/es2024.ts";
 import { emitWarning } from "../../runtime/warnings.ts";
 import { PAUSED, Pauses, sleep, UP_TO_A_DAY } from "../pauses.ts";
 import type { ResponseHead } from "../quota-headers.ts";
+import { requirePauses } from "../require-pauses.ts";
 import { watch } from "../watch.ts";
 import { DeniedCall, describeDeniedCall, type Failure } from "./denied-call.ts";
 import { deniedLimits, fit, lower } from "./fit-estimate.ts";
@@ -57,7 +58,9 @@ export class Budget {
     validateBudget(owner, options, extraOptions);
     this.#options = options;
     this.#pauses = new Pauses(options);
-    const { maxWait = 0 } = options;
+    const { limiter, provider, maxWait = 0 } = options;
+    if (provider && typeof provider !== "function")
+      requirePauses(limiter, "provider", provider.policy);
     this.#maxWaitMs = maxWait === 0 ? 0 : validateDuration("maxWait", maxWait, UP_TO_A_DAY);
     this.#readTimeoutMs = validateDuration("readTimeout", options.readTimeout ?? "1m", UP_TO_A_DAY);
   }
@@ -67,6 +70,8 @@ export class Budget {
     try {
       const { provider } = this.#options;
       const account = typeof provider === "function" ? await provider(asked.call) : provider;
+      if (account && account !== provider)
+        requirePauses(this.#options.limiter, "provider", account.policy);
       const pauseMs = account ? this.#pauses.localMs(account) : 0;
       if (pauseMs > this.#maxWaitMs) return new DeniedCall(429, PAUSED, pauseMs);
       await sleep(this.#options.limiter, pauseMs, asked.signal);

@@ -8,7 +8,7 @@ import type { Policy } from "../../policy/policy.ts";
 import { partsOf } from "../../ports/parts.ts";
 import type { RemoteStore, RosterCounts } from "../../ports/shared-store.ts";
 import type { Command, Outcome, Part } from "../../ports/store.ts";
-import { createSystemId, microtaskScheduler } from "../../runtime/system.ts";
+import { microtaskScheduler } from "../../runtime/system.ts";
 import type { RowCall, RowResult } from "../rows/row-batch.ts";
 import { readWire, writeWire } from "./object-wire.ts";
 
@@ -33,9 +33,6 @@ export class InObjects implements RemoteStore {
   readonly #send: SendToObject;
   /** By object: the calls that have not been sent yet, and their results. */
   readonly #batches = new Map<string, { calls: RowCall[]; results: Promise<RowResult[]> }>();
-  #limiters = 0;
-  /** Created with the first lease: a Worker has no random numbers while it loads. */
-  #id: string | undefined;
 
   constructor(objects: number, send: SendToObject) {
     this.#objects = objects;
@@ -49,16 +46,7 @@ export class InObjects implements RemoteStore {
 
   run(command: Command): Promise<Outcome> {
     const { policy, key } = partsOf(command)[0]!;
-    const object = this.nodeOf(policy, key);
-    if (command.kind !== "lease") return this.#add(object, command);
-    this.#id ??= createSystemId();
-    const ask = { ...command.ask, node: `${this.#id}-${command.ask.node}` };
-    return this.#add(object, { ...command, ask });
-  }
-
-  nextLeaseHolder(): string {
-    this.#limiters += 1;
-    return `${this.#limiters}`;
+    return this.#add(this.nodeOf(policy, key), command);
   }
 
   split<P extends Part>(parts: readonly P[]): readonly (readonly P[])[] {

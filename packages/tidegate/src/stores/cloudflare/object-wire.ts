@@ -1,8 +1,7 @@
-// Calls and results as strings between a Worker and its Durable Objects. JSON alone lacks undefined, Infinity, typed
-// arrays, errors and shared objects, so each value that is not plain becomes an array with a tag.
+// Calls and results as strings between a Worker and its Durable Objects. JSON alone lacks undefined, Infinity, errors
+// and shared objects, so each value that is not plain becomes an array with a tag.
 
 import type { CompiledLimit } from "../../algorithms/dispatch.ts";
-import { impliedIdOf } from "../../algorithms/stored-rules.ts";
 import { KeyUnavailableError, messageOf, TidegateError } from "../../errors.ts";
 import type { Part } from "../../ports/store.ts";
 import { readLimits, writeLimits } from "../rows/limit-format.ts";
@@ -13,7 +12,7 @@ type Tagged = [tag: string, content: never, extra: never];
  * Raise it with each change of the tags, or of the objects that calls and results consist of. During a deployment, a
  * Worker may call an object of another version.
  */
-const WIRE_VERSION = 3;
+const WIRE_VERSION = 4;
 
 /** A calendar has functions, and is slow to create. By the text of its limit. */
 const calendars = new Map<string, unknown>();
@@ -25,7 +24,6 @@ export function writeWire(root: unknown): string {
     if (value === undefined || typeof value === "function") return ["undefined"];
     if (typeof value === "number" && !Number.isFinite(value)) return ["number", `${value}`];
     if (typeof value !== "object" || value === null) return value;
-    if (value instanceof Float64Array) return ["floats", Array.from(value, write)];
     if (value instanceof KeyUnavailableError)
       return ["error", value.message, { ...UNAVAILABLE, isUnreadable: true }];
     if (value instanceof Error) {
@@ -64,7 +62,6 @@ export function readWire(text: string): unknown {
     const [tag, content, extra] = value as Tagged;
     if (tag === "undefined") return undefined;
     if (tag === "number") return Number(content);
-    if (tag === "floats") return Float64Array.from(content, (element) => read(element) as number);
     if (tag === "error" && "isUnreadable" in extra) return new KeyUnavailableError(content);
     if (tag === "error") return new TidegateError((extra as TidegateError).code, content, extra);
     if (tag === "same") return seen[content];
@@ -76,11 +73,6 @@ export function readWire(text: string): unknown {
     else
       for (const [name, element] of content as [string, unknown][])
         Reflect.set(container, name, read(element));
-    // The limits of an older Worker have no id.
-    if ("rule" in container && !("id" in container)) {
-      const limit = container as CompiledLimit;
-      Reflect.set(limit, "id", limit.name ?? impliedIdOf(limit));
-    }
     return container;
   }
   const [version, root] = JSON.parse(text);

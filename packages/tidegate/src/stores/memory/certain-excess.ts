@@ -5,7 +5,7 @@
 // the excess is certain once the tally alone is above the limit. Lua twin: redis/lua/certain-excess.lua.
 
 import { type CompiledLimit, consumed } from "../../algorithms/dispatch.ts";
-import { HELD_RETRY_US, heldOf, MAX_HOLDS, startOf, takesBack } from "../../algorithms/holds.ts";
+import { HELD_RETRY_US, heldOf, startOf, takesBack } from "../../algorithms/holds.ts";
 import { mapLimits, type State } from "../../algorithms/state.ts";
 import { countOf } from "../../algorithms/window-count.ts";
 import type { Part } from "../../ports/store.ts";
@@ -58,19 +58,18 @@ function findDoubt(
   };
 }
 
-/** Returns the new total. A tally is stored among the key's holds, so it expires and is reset with them. */
+/** Returns the new total. */
 function addToTally(keys: MemoryKeys, part: Part, step: TallyStep, now: number): number {
   const { name, windowUs, floor, amount } = step;
   const ledger = keys.openLedger(part, now);
-  const start = now - (now % windowUs);
-  const end = start + windowUs;
-  const earlier = ledger.holds.find(
-    (hold) => hold.name === name && hold.at === start && hold.until === end,
+  const at = now - (now % windowUs);
+  const until = at + windowUs;
+  const earlier = ledger.tallies.find(
+    (tally) => tally.name === name && tally.at === at && tally.until === until,
   );
-  const total = Math.max(earlier?.want ?? 0, floor) + amount;
-  const holds = ledger.holds.filter((hold) => hold.name !== name && hold.until > now);
-  if (holds.length < MAX_HOLDS)
-    holds.push({ kind: "tally", name, want: total, held: 0, at: start, until: end });
-  keys.ledgers.remember({ ...ledger, holds }, end - now, now);
+  const total = Math.max(earlier?.total ?? 0, floor) + amount;
+  const tallies = ledger.tallies.filter((tally) => tally.name !== name && tally.until > now);
+  tallies.push({ name, total, at, until });
+  keys.ledgers.remember({ ...ledger, tallies }, until - now, now);
   return total;
 }

@@ -1,5 +1,5 @@
-// The ledger of each key in memory: data besides its state. It has the last reset, the holds of leases and
-// reservations, and the refunds: units given back to a token bucket. Lua twin: ledger.lua.
+// The ledger of each key in memory: data besides its state. It has the last reset, the holds of reservations, the
+// tallies of denials, and the refunds: units given back to a token bucket. Lua twin: ledger.lua.
 
 import type { KeyHold } from "../../algorithms/holds.ts";
 import { createRefunds, type Refunds, totalOf } from "../../algorithms/refunds.ts";
@@ -15,9 +15,19 @@ export interface KeyLedger extends Remembered<KeyLedger> {
   readonly refunds: readonly Refunds[];
   /** The latest comes last. */
   readonly holds: readonly KeyHold[];
+  /** At most two for each limit. */
+  readonly tallies: readonly Tally[];
 }
 
-/** Sizes in memory, in bytes, as measured: of a ledger without its name, and of each refund or hold. */
+/** A count of denials in the window from `at` to `until`, in microseconds. See certain-excess.ts. */
+export interface Tally {
+  readonly name: string;
+  readonly total: number;
+  readonly at: number;
+  readonly until: number;
+}
+
+/** Sizes in memory, in bytes, as measured: of a ledger without its name, and of each refund, hold or tally. */
 const LEDGER_BYTES = 350;
 const ENTRY_BYTES = 100;
 
@@ -54,18 +64,18 @@ export class KeyLedgers {
   followClock(us: number): void {
     this.records.followClock(us);
     this.noRefundsUs -= us;
-    for (const { refunds, holds } of this.records.values()) {
+    for (const { refunds, holds, tallies } of this.records.values()) {
       for (const refund of refunds) refund.passed -= us;
-      for (const hold of holds) Object.assign(hold, { until: hold.until + us });
+      for (const entry of [...holds, ...tallies]) Object.assign(entry, { until: entry.until + us });
     }
   }
 
   /** Stores a key's ledger for `us` microseconds or longer. */
   remember(ledger: KeyLedger, us: number, now: number): void {
-    const { name, holds, refunds } = ledger;
+    const { name, holds, tallies, refunds } = ledger;
     const entries = refunds.reduce(
       (sum, { positions }) => sum + 1 + positions.length,
-      holds.length,
+      holds.length + tallies.length,
     );
     const bytes = LEDGER_BYTES + ENTRY_BYTES * entries + 2 * name.length;
     const sized = bytes === ledger.bytes ? ledger : { ...ledger, bytes };
@@ -78,6 +88,7 @@ const NONE = {
   expiresAt: 0,
   resetAt: 0,
   holds: [],
+  tallies: [],
   bytes: 0,
   before: undefined,
   after: undefined,

@@ -19,7 +19,6 @@ import type {
 } from "../../ports/store.ts";
 import { buildOutcome, buildUntakenOutcome, type PartAnswer } from "../part-answer.ts";
 import { identifyRequest, limitsOf, needsRecords, reusedId } from "../request-identity.ts";
-import { grantLease } from "./grant-lease.ts";
 import { type KeySpace, SWEEP_EVERY } from "./key-space.ts";
 import { hasBucket, MemoryKeys } from "./memory-keys.ts";
 import { takeParts } from "./memory-take.ts";
@@ -73,9 +72,6 @@ export class MemoryCommands {
       case "give":
         if (command.undoes !== undefined) this.#undoTake(command, command.undoes, now);
         return this.#give(command, now);
-      case "lease":
-        this.#space.sweep(command.part.policy, now);
-        return grantLease(this.keys, command, now);
       case "settle":
         return this.#standing(command.parts, this.#settle(command, now), now);
       case "extend":

@@ -99,9 +99,9 @@ export class MemoryKeys {
   /** Lua twin: levels.lua. */
   levelsOf(part: Part, now: number): KeyLevels {
     if (part.policy.thresholds === undefined) return [];
-    const reserved = this.holdsOf(part, now).filter(({ kind }) => kind === "reservation");
+    const holds = this.holdsOf(part, now);
     return mapLimits(part.policy.limits, this.peek(part, 0, now).state, (limit, state) => {
-      return Math.max(consumed(limit, state) - heldOf(reserved, now, startOf(limit, state)), 0);
+      return Math.max(consumed(limit, state) - heldOf(holds, now, startOf(limit, state)), 0);
     });
   }
 

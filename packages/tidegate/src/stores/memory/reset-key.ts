@@ -32,7 +32,11 @@ export function resetKey(
   keys.space.remove(policy, key);
   if (kept) keys.space.insert(policy, key, kept);
   const ledger = keys.openLedger(part, now);
-  keys.ledgers.remember({ ...ledger, resetAt: now, holds: [] }, 1_000 * MAX_RECORD_MS, now);
+  keys.ledgers.remember(
+    { ...ledger, resetAt: now, holds: [], tallies: [] },
+    1_000 * MAX_RECORD_MS,
+    now,
+  );
 }
 
 /** Returns whether the limit still has a previous total. */

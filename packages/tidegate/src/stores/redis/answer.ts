@@ -1,10 +1,8 @@
 // Reads the answers to commands besides plain checks. lua/main.lua documents their numbers.
 
-import { longestWait } from "../../algorithms/decide.ts";
 import { consumed } from "../../algorithms/dispatch.ts";
-import { windowLeft } from "../../algorithms/lease.ts";
-import { createState, mapLimits, type State } from "../../algorithms/state.ts";
-import { createDecision, withLimits } from "../../decisions/decision.ts";
+import { mapLimits, type State } from "../../algorithms/state.ts";
+import { withLimits } from "../../decisions/decision.ts";
 import { buildUsage } from "../../decisions/usage.ts";
 import { type Crossing, findCrossings, type KeyLevels } from "../../policy/crossings.ts";
 import type { Command, Outcome, Part } from "../../ports/store.ts";
@@ -85,7 +83,6 @@ function readOutcome(
   reply: NumberReader,
   states: State[],
 ): Outcome | undefined {
-  if (kind === "lease") return readGrant(parts[0]!, reply, states);
   const now = reply.numbers[0]!;
   const { chosen } = readReplyPrefix(reply);
   const status = next(reply);
@@ -139,41 +136,4 @@ function readRepeated(
     return { ...buildOutcome(parts, answers, at, "store"), held };
   const done = status !== DENIED_BEFORE && status !== RECORDED_DENIAL;
   return { ...buildUntakenOutcome(parts, answers, { done, at, source: "store" }), held };
-}
-
-/** Reads the answer to a lease request. Its decision shows the wait for the request's cost. */
-function readGrant({ policy, key, cost }: Part, reply: NumberReader, states: State[]): Outcome {
-  const { limits } = policy;
-  const now = reply.numbers[0]!;
-  const { blockedUs } = readReplyPrefix(reply);
-  const head = next(reply);
-  const units = Math.floor(head / 2);
-  const heldByOthers = next(reply);
-  const numbers = new Float64Array(policy.width);
-  const state = createState(numbers, now);
-  states.push(state);
-  let at = 0;
-  const firsts = limits.map(({ width }) => {
-    const first = now + next(reply);
-    for (let n = 0; n < width; n += 1) numbers[at + n] = n === 0 ? first : next(reply);
-    at += width;
-    return first;
-  });
-  const marks = head % 2 === 0 ? firsts : firsts.map((first) => first + next(reply));
-  const wait = Math.max(longestWait(limits, state, cost), blockedUs);
-  const decision = createDecision(policy, key, state, { cost, wait, blockedUs, source: "store" });
-  return {
-    decision,
-    decisions: [decision],
-    done: units > 0,
-    receipts: [units > 0 ? { cost: units, units: limits.map(() => units), marks } : undefined],
-    at: now,
-    lease: {
-      units,
-      blockedUs,
-      heldByOthers,
-      windowLeftUs: windowLeft(limits, state),
-      numbers,
-    },
-  };
 }

@@ -7,15 +7,13 @@ import { createState } from "../../algorithms/state.ts";
 import { createHinted, type Decision, withCrossed, withLimits } from "../../decisions/decision.ts";
 import { MAX_WIDTH, type Policy } from "../../policy/policy.ts";
 import { partsOf, withoutUnit } from "../../ports/parts.ts";
-import { type LeaseCommand, type Outcome, type Part, SPLIT_AGAIN } from "../../ports/store.ts";
+import { type Outcome, type Part, SPLIT_AGAIN } from "../../ports/store.ts";
 import type { NumberReader } from "../part-answer.ts";
 import { reusedId } from "../request-identity.ts";
 import { readAnswer, readCrossed, readReplyPrefix } from "./answer.ts";
 import {
   idOf,
-  isShortLease,
   type ListedCommand,
-  leaseText,
   type Pending,
   type PendingCheck,
   writeCommand,
@@ -29,8 +27,8 @@ interface KeyCommands {
   readonly key: string;
   /** Redis key of the policy key. */
   readonly name: string;
-  /** Its plain checks, or one short lease request. Empty if it is listed. */
-  own: Pending[];
+  /** Its plain checks. Empty if it is listed. */
+  checks: PendingCheck[];
   /** These as the script reads them, with commas between them. */
   text: string;
   /** Position in KEYS. */
@@ -86,20 +84,12 @@ export class ScriptBatch {
   add(policy: Policy, key: string, pending: Pending): boolean {
     const commands = this.#find(policy, key);
     if (commands === undefined) return false;
-    const { own } = commands;
-    const isOwn =
-      pending.command === undefined
-        ? policy.plain && own[0]?.command === undefined
-        : own.length === 0 && isShortLease(pending.command);
-    if (commands.isListed || !isOwn)
+    if (commands.isListed || pending.command !== undefined || !policy.plain)
       return this.#addListed(pending, partsFor(policy, key, pending));
     // An empty list would reserve room for 17 commands with its first one.
-    if (own.length === 0) commands.own = [pending];
-    else own.push(pending);
-    if (pending.command !== undefined)
-      commands.text = `"${leaseText(pending.command as LeaseCommand)}"`;
-    else
-      commands.text += `${commands.text === "" ? "" : ","}${pending.consume ? pending.cost : -1}`;
+    if (commands.checks.length === 0) commands.checks = [pending];
+    else commands.checks.push(pending);
+    commands.text += `${commands.text === "" ? "" : ","}${pending.consume ? pending.cost : -1}`;
     this.#all.push(pending);
     this.size += 1;
     return true;
@@ -111,14 +101,14 @@ export class ScriptBatch {
     if (!keys.every((commands) => commands !== undefined)) return false;
     for (const [index, commands] of keys.entries()) {
       const { policy, key } = parts[index]!;
-      for (const earlier of commands.own) {
+      for (const earlier of commands.checks) {
         this.#listed.push({
           pending: earlier,
           parts: partsFor(policy, key, earlier),
           keys: [commands],
         });
       }
-      commands.own = NONE;
+      commands.checks = NONE;
       commands.isListed = true;
     }
     this.#listed.push({ pending, parts, keys });
@@ -138,7 +128,7 @@ export class ScriptBatch {
     const known = ownGroup && findIn(ownGroup, key);
     if (known !== undefined) return known;
     const name = this.#nameOf(policy.name, key);
-    const commands = { key, name, own: NONE, text: "", position: 0, isListed: false };
+    const commands = { key, name, checks: NONE, text: "", position: 0, isListed: false };
     if (ownGroup === undefined) {
       this.#groups.push({ policy, keys: [commands], others: undefined });
       this.timeoutMs = Math.max(this.timeoutMs, policy.timeoutMs);
@@ -173,7 +163,7 @@ export class ScriptBatch {
       if (text.hasCalendar) endHour = hour + 2;
       policies += policies === "" ? text.json : `,"",${text.json}`;
       for (const commands of groupKeys) {
-        const count = commands.own.length;
+        const count = commands.checks.length;
         const commandText = commands.text === "1" ? ",true" : `,${commands.text}`;
         policies += count === 0 ? ",false" : count === 1 ? commandText : `,[${commands.text}]`;
         if (commands.isListed)
@@ -219,13 +209,8 @@ export class ScriptBatch {
   resolve(numbers: readonly number[]): void {
     const reply = { numbers, position: 1 };
     for (const { policy, keys } of this.#groups) {
-      for (const { key, own } of keys) {
-        for (const pending of own) {
-          pending.answer =
-            pending.command === undefined
-              ? readCheck(policy, key, pending, reply)
-              : readAnswer("lease", partsOf(pending.command), reply);
-        }
+      for (const { key, checks } of keys) {
+        for (const check of checks) check.answer = readCheck(policy, key, check, reply);
       }
     }
     for (const { pending, parts } of this.#listed) {
@@ -265,7 +250,8 @@ export class ScriptBatch {
       }
     };
     for (const { policy, keys } of this.#groups) {
-      for (const { key, own } of keys) for (const command of own) addOrReject(policy, key, command);
+      for (const { key, checks } of keys)
+        for (const check of checks) addOrReject(policy, key, check);
     }
     for (const { pending, parts } of this.#listed) {
       if (parts.length > 1) fail(pending, SPLIT_AGAIN);

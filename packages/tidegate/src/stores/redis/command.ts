@@ -5,8 +5,8 @@ import type { Decision } from "../../decisions/decision.ts";
 import { memoize } from "../../policy/memoize.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Thenable } from "../../ports/eventual.ts";
-import { hasOnlyPermits, hasThresholds, isPlainTake, partsOf } from "../../ports/parts.ts";
-import type { Command, LeaseCommand, Outcome, Part, TakeCommand } from "../../ports/store.ts";
+import { hasOnlyPermits, isPlainTake, partsOf } from "../../ports/parts.ts";
+import type { Command, Outcome, Part, TakeCommand } from "../../ports/store.ts";
 import { identifyRequest, listText, needsRecords } from "../request-identity.ts";
 import { escapeText } from "./key.ts";
 
@@ -123,11 +123,6 @@ function encodeArguments(command: Command, recordOf: RecordNumbers): unknown[] {
         escapeText(command.id),
         command.parts.every(({ policy }) => hasOnlyPermits(policy)),
       ];
-    case "lease": {
-      const { backs } = command.ask;
-      const returned = backs.map(({ units, takenAt, receipt }) => [units, takenAt, receipt.marks]);
-      return ["l", leaseText(command), returned];
-    }
     case "block":
       return ["b", command.forUs];
     case "reset":
@@ -175,30 +170,4 @@ const hashOfLimits = memoize(({ identity }: Policy) => hashOf(identity).slice(0,
 
 function hashOf(text: string): string {
   return createHash("sha1").update(text).digest("hex");
-}
-
-/** Whether a command is a lease request that returns no units. It has a short form. */
-export function isShortLease(command: Command): command is LeaseCommand {
-  return command.kind === "lease" && !hasThresholds(command.part) && command.ask.backs.length === 0;
-}
-
-/** Returns a lease request as lua/leases.lua reads it. */
-export function leaseText({ part, ask }: LeaseCommand): string {
-  const { node, want, max = -1, spare, keepUs, held = 0, waiting = 0, smallest = 0 } = ask;
-  return `l${nodeLetters(node)}${want},${part.cost},${max},${spare},${keepUs},${held},${waiting},${smallest}`;
-}
-
-const letters = new Map<string, string>();
-/** Maximum number of node names in the cache. */
-const MAX_KNOWN = 1_000;
-
-/** Returns an id of eight characters for a node's name. */
-function nodeLetters(node: string): string {
-  let known = letters.get(node);
-  if (known === undefined) {
-    if (letters.size >= MAX_KNOWN) letters.clear();
-    known = createHash("sha1").update(node).digest("base64").slice(0, 8);
-    letters.set(node, known);
-  }
-  return known;
 }

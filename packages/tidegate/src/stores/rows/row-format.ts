@@ -4,6 +4,7 @@
 
 import type { KeyHold } from "../../algorithms/holds.ts";
 import type { Refunds } from "../../algorithms/refunds.ts";
+import type { KeyLedger, Tally } from "../memory/key-ledgers.ts";
 import type { CountName } from "../memory/key-table.ts";
 import type { Recorded } from "../memory/recorded-answers.ts";
 
@@ -82,15 +83,40 @@ export type SavedLedger = [
   resetAt: number,
   rules: string,
   refunds: readonly Refunds[],
-  holds: readonly ReturnType<typeof packHold>[],
+  entries: readonly LedgerEntry[],
 ];
 
-/** The kind of a hold is not stored, because its name implies it. */
-export const packHold = ({ kind: _, name, ...numbers }: KeyHold) => ({ node: name, ...numbers });
+/** A hold or a tally. Other names for its fields would need a new VERSION. */
+interface LedgerEntry extends KeyHold {
+  /** The name of a tally; empty for a hold. */
+  readonly node: string;
+  /** The total of a tally. */
+  readonly want: number;
+}
 
-export function unpackHold({ node: name, ...numbers }: ReturnType<typeof packHold>): KeyHold {
-  if (name === "") return { kind: "reservation", name, ...numbers };
-  return { kind: /^(held|sent)\d+$/.test(name) ? "tally" : "lease", name, ...numbers };
+export function packLedgerEntries({ holds, tallies }: KeyLedger): LedgerEntry[] {
+  return [
+    ...holds.map((hold) => ({ node: "", want: 0, ...hold })),
+    ...tallies.map(({ name, total, at, until }) => ({
+      node: name,
+      want: total,
+      held: 0,
+      at,
+      until,
+    })),
+  ];
+}
+
+export function unpackLedgerEntries(
+  entries: readonly LedgerEntry[],
+): Pick<KeyLedger, "holds" | "tallies"> {
+  const holds: KeyHold[] = [];
+  const tallies: Tally[] = [];
+  for (const { node: name, want: total, held, at, until } of entries) {
+    if (name === "") holds.push({ held, at, until });
+    else tallies.push({ name, total, at, until });
+  }
+  return { holds, tallies };
 }
 
 /** Without `record`, it was removed. */

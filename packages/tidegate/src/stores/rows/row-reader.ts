@@ -23,7 +23,7 @@ import {
   type SavedExtras,
   type SavedPermit,
   splitRecordName,
-  unpackHold,
+  unpackLedgerEntries,
   unpackNumbers,
   VERSION,
   type WaiterRow,
@@ -188,9 +188,9 @@ export class RowReader {
     remove(ledgers.records, name);
     if (saved === undefined) return;
     const [expiresAt, resetAt, rules, refunds, packed] = saved;
-    const holds = packed.map(unpackHold);
+    const { holds, tallies } = unpackLedgerEntries(packed);
     const unstored = { bytes: 0, before: undefined, after: undefined };
-    const ledger = { name, expiresAt, resetAt, rules, refunds, holds, ...unstored };
+    const ledger = { name, expiresAt, resetAt, rules, refunds, holds, tallies, ...unstored };
     ledgers.remember(ledger, 0, 0);
   }
 

@@ -21,7 +21,7 @@ import {
   type KeyRow,
   type Page,
   type PieceRow,
-  packHold,
+  packLedgerEntries,
   packNumbers,
   type SavedEntries,
   type SavedExtras,
@@ -157,8 +157,9 @@ export class RowWriter {
     else this.ledger(ledger);
   }
 
-  ledger({ name, expiresAt, resetAt, rules, refunds, holds }: KeyLedger): void {
-    this.#add(["h", name, [expiresAt, resetAt, rules, refunds, holds.map(packHold)]], 8);
+  ledger(ledger: KeyLedger): void {
+    const { name, expiresAt, resetAt, rules, refunds } = ledger;
+    this.#add(["h", name, [expiresAt, resetAt, rules, refunds, packLedgerEntries(ledger)]], 8);
   }
 
   /** Adds a record, or its absence. */

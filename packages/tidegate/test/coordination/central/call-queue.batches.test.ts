@@ -71,21 +71,6 @@ test("if the store rejects calls, a batch risks them singly, and then waits for 
   assert.deepEqual(await tally(answers), { "fail-open true": 504, "store true": 1_496 });
 });
 
-test("a lease begins after its wait in the queue, so one request serves its checks", async (t) => {
-  const { check, advanceMs, store } = createPacedLimiter({ coordination: "hybrid" });
-  const { mock } = t.mock.method(store, "run");
-  for (const at of range(500)) check(`first ${at}`);
-  const answers = range(10).map(() => check("ann"));
-  await advanceMs(6, 1);
-  for (const at of range(1_500)) check(`later ${at}`);
-  await advanceMs(2_100, 1);
-  const asks = mock.calls.flatMap(({ arguments: [command] }) =>
-    command.kind === "lease" && command.ask.want > 0 ? [command.ask] : [],
-  );
-  assert.equal(asks.length, 1);
-  assert.ok((await Promise.all(answers)).every(({ allowed }) => allowed));
-});
-
 test("a moment of silence lets no more than the limit of a key's backlog through", async () => {
   const { check, advanceMs } = createPacedLimiter();
   const answers = range(2_000).map(() => check("flooder"));

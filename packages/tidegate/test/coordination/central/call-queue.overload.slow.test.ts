@@ -32,9 +32,7 @@ for (const coordination of ["central", "hybrid"] as const) {
           return decisions.map(({ allowed }) => allowed);
         };
         await assertFloodIsLimited(paced, ask);
-        // Leases answer a flood for the same keys from memory.
-        const isLeased = ["checks", "lists with a common key"].includes(name);
-        assert.equal(events.shed > 0, coordination === "central" || !isLeased);
+        assert.ok(events.shed > 0);
         assert.equal(events.opened, 0);
       });
     }

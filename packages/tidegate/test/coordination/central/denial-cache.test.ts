@@ -154,7 +154,7 @@ test("trap 8: a key that is denied repeatedly takes one entry, and all policies 
   assert.deepEqual([cache.size, cache.isEmpty], [0, true]);
 });
 
-test("changes of other keys, such as returned leases, push no denial out and take no room", () => {
+test("changes of other keys, such as refunds, push no denial out and take no room", () => {
   const cache = createKnowing();
   for (let key = 0; key < 30_000; key += 1) cache.drop(policy, `${key}`, NOW + key * MS);
   assert.equal(cache.find(policy, "k", 3, NOW + 30_000 * MS, true)?.allowed, false);

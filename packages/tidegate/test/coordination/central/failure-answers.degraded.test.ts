@@ -10,7 +10,7 @@ const policies = {
   ...POLICIES,
   shadow: { limits, onStoreFailure: "deny", shadow: true },
   own: { limits: [fixedWindow({ limit: 1, window: "1h" })], coordination: "local" },
-  leased: { limits, coordination: "hybrid" },
+  hybrid: { limits, coordination: "hybrid", timeout: 50 },
 } as const;
 
 for (const [policy, source, allowed] of [
@@ -40,7 +40,7 @@ for (const [policy, source, allowed] of [
   });
 }
 
-for (const policy of ["opener", "leased"]) {
+for (const policy of ["opener", "hybrid"]) {
   test(`the error that arrives after the timeout is the reason in the log: ${policy}`, async () => {
     const { limiter, store, timer, warnings, changes } = createGuardedLimiter(policies);
     store.set("hung");

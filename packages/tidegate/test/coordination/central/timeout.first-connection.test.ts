@@ -15,7 +15,7 @@ function createConnecting(coordination: "central" | "hybrid") {
     pending = undefined;
   };
   promise.then(end, end);
-  const policies = { api: { limits, coordination } };
+  const policies = { api: { limits, coordination, timeout: 50 } };
   const one = createGuardedLimiter(policies, { mode: "hung", connecting: () => pending });
   return { ...one, connect: resolve, fail: reject, first: one.limiter.check(request) };
 }
@@ -38,8 +38,6 @@ for (const coordination of ["central", "hybrid"] as const) {
     connect();
     await timer.advanceMs(50);
     assert.equal((await first).source, "fail-open");
-    // The request for a lease was sent a tick later, and close() waits for it.
-    await timer.advanceMs(50);
     store.set("up");
     await limiter.close();
   });

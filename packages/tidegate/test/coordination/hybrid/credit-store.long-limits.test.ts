@@ -58,7 +58,7 @@ for (const limits of [
     test(`the store and all nodes agree that a key is exhausted: ${name}${asList ? ", a list" : ""}`, async () => {
       const nodes = await createNodes(limits, { count: 3, asList });
       for (const node of [0, 1]) await nodes.check("k", 450, node);
-      for (const node of [0, 1]) assert.equal((await nodes.check("k", 70, node)).source, "lease");
+      for (const node of [0, 1]) assert.equal((await nodes.check("k", 70, node)).source, "credit");
       await nodes.timer.advanceMs(1_000);
       assert.equal(await nodes.left(), 0, "the second debt exceeds the 30 units that were left");
       for (const node of [1, 2]) {
@@ -117,5 +117,19 @@ test("units beyond the limit free no credit, so minCredit does not raise each wi
   }
   // The first window earns nine of the ten units that seem left. Then each window forgives five.
   assert.deepEqual(onCredit, [9, 6, 5, 5]);
+  await nodes.close();
+});
+
+test("a key that has exceeded its limit gets credit again after an upgrade", async () => {
+  const daily = (limit: number) => [fixedWindow({ limit, window: "1d" })];
+  const nodes = createHybridNodes(daily(100), {}, { count: 2 });
+  await nodes.timer.advanceMs(3_500);
+  await nodes.check("k", 40);
+  await nodes.check("k", 60, 1);
+  assert.equal((await nodes.check("k", 5)).source, "credit");
+  await nodes.timer.advanceMs(1_000);
+  nodes.limiter.setOverride("api", "k", { limits: daily(10_000) });
+  await nodes.check("k", 100);
+  assert.equal((await nodes.check("k")).source, "credit");
   await nodes.close();
 });

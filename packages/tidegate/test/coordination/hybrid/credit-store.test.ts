@@ -4,7 +4,6 @@ import {
   calendarWindow,
   fixedWindow,
   type PolicyOptions,
-  slidingLog,
   slidingWindow,
   tokenBucket,
 } from "tidegate";
@@ -46,9 +45,8 @@ for (const asList of [false, true]) {
     assert.deepEqual([(await nodes.check("k")).remaining, await nodes.left()], [93, 100]);
     await nodes.timer.advanceMs(100);
     const { remaining, source } = await nodes.check("k", 10);
-    assert.deepEqual([remaining, source, await nodes.left()], [83, "lease", 93]);
+    assert.deepEqual([remaining, source, await nodes.left()], [83, "credit", 93]);
     assert.deepEqual([(await nodes.check("k")).source, await nodes.left()], ["store", 82]);
-    assert.equal(nodes.asked, 0, "a key with credit gets no lease");
     await nodes.close();
   });
 
@@ -71,7 +69,7 @@ for (const asList of [false, true]) {
     const { allowed, shadow, retryAfterMs, source } = await nodes.check("k", 2);
     assert.deepEqual(
       { allowed, shadow, retryAfterMs, source },
-      { allowed: true, shadow: true, retryAfterMs: 0, source: "lease" },
+      { allowed: true, shadow: true, retryAfterMs: 0, source: "credit" },
     );
     await nodes.limiters[1]!.reset(KEY);
     await nodes.close();
@@ -104,7 +102,7 @@ for (const asList of [false, true]) {
 for (const cluster of [false, true]) {
   test(`a list with an exact policy takes all or nothing${cluster ? ", in a Cluster" : ""}`, async () => {
     const nodes = await createNodes({}, { cluster });
-    nodes.limiter.setPolicy("exact", { limits: [fixedWindow({ limit: 25, window: "1d" })] });
+    nodes.limiter.setPolicy("exact", { limits: [calendarWindow({ limit: 25, per: "day" })] });
     const list = [KEY, { policy: "exact", key: "all" }];
     let allowed = 0;
     for (let round = 0; round < 4; round += 1) {
@@ -117,15 +115,45 @@ for (const cluster of [false, true]) {
   });
 }
 
-test("lists that wait for a lease cannot spend the same credit", async () => {
-  const nodes = await createNodes();
-  nodes.limiter.setPolicy("exact", { limits });
-  await nodes.check("k", 100);
-  const list = [KEY, { policy: "exact", key: "all" }];
-  const burst = Promise.all(Array.from({ length: 30 }, () => nodes.limiter.check(list)));
-  await nodes.timer.advanceMs(20);
-  assert.equal((await burst).filter(({ allowed }) => allowed).length, 10);
+test("a list across slots is decided on credit", async () => {
+  const nodes = await createNodes({}, { cluster: true });
+  nodes.store.calls.length = 0;
+  const { source } = await nodes.limiter.check([KEY, { ...KEY, key: "other" }]);
+  assert.deepEqual([source, nodes.store.calls], ["credit", []]);
   await nodes.close();
+});
+
+test("a slow payment does not free the units that were allowed after it", async () => {
+  // A credit of 10, and one unit is forgiven in 100 ms.
+  const nodes = await createNodes({ limits: [tokenBucket({ capacity: 100, refill: "100/s" })] });
+  const { limiter, store, timer } = nodes;
+  store.delay = (answer) => timer.after(400, answer);
+  assert.ok(limiter.checkNow({ ...KEY, cost: 4 }) && limiter.checkNow({ ...KEY, cost: 4 }));
+  await timer.advanceMs(499);
+  assert.ok(limiter.checkNow({ ...KEY, cost: 6 }));
+  store.delay = undefined;
+  await timer.advanceMs(1);
+  assert.equal(limiter.checkNow({ ...KEY, cost: 5 }), undefined);
+  assert.ok(limiter.checkNow({ ...KEY, cost: 4 }));
+  await nodes.close();
+});
+
+test("a clock that is set back by an hour neither frees the credit nor takes it", async () => {
+  const { limiter, clock, close } = await createNodes();
+  limiter.checkNow({ ...KEY, cost: 6 });
+  clock.setUs(clock.now() - 3_600_000_000);
+  assert.equal(limiter.checkNow({ ...KEY, cost: 5 }), undefined);
+  assert.ok(limiter.checkNow({ ...KEY, cost: 4 })?.allowed);
+  await close();
+});
+
+test("close() ends even if the store hangs", async () => {
+  const nodes = await createNodes();
+  await nodes.allowed(3);
+  nodes.store.set("hung");
+  const closed = nodes.close();
+  await nodes.timer.advanceMs(3_000);
+  await closed;
 });
 
 test("a request that needs the store takes the due payments of other keys along", async () => {
@@ -170,7 +198,7 @@ test("in an outage onStoreFailure decides, a denied key stays denied, and debts 
   assert.equal(await nodes.allowed(5), 0, "a refund that was not sent ends no denial");
   nodes.store.set("up");
   await nodes.timer.advanceMs(10_000);
-  assert.equal((await nodes.check("quiet")).source, "lease");
+  assert.equal((await nodes.check("quiet")).source, "credit");
   await nodes.close();
   assert.equal(await nodes.left("quiet"), 98, "time has forgiven two of four");
 });
@@ -261,7 +289,7 @@ test("remaining includes a request that the store has decided", async () => {
 
 test("block() is rejected, and names the override that holds", async () => {
   const nodes = await createNodes();
-  const error = { code: "INVALID_REQUEST", message: /has a maxOvershoot.*with an override/ };
+  const error = { code: "INVALID_REQUEST", message: /is "hybrid".*with an override.*"central"/ };
   await assert.rejects(nodes.limiter.block(KEY, "1h"), error);
   nodes.limiter.setOverride("api", "k", { blocked: true });
   assert.equal(await nodes.allowed(1), 0);
@@ -297,28 +325,7 @@ test("a credit below one unit is reported once, and the limit is exact", async (
   const nodes = await createNodes({ maxOvershoot: 0.03 }, { count: 4, telemetry });
   assert.equal(await nodes.allowed(120), 100);
   assert.equal(warnings.length, 1);
-  assert.match(warnings[0]!, /policy api has no effect.* 0.03 × 100 ÷ 4 is less than one unit/);
-  await nodes.close();
-});
-
-test("quotas, thresholds and usage are rejected with maxOvershoot", async () => {
-  const nodes = await createNodes();
-  const month = [calendarWindow({ limit: 10, per: "month" })];
-  const wrong: PolicyOptions[] = [
-    { limits: month },
-    { limits, plans: { month } },
-    {
-      limits,
-      plans: { log: [slidingLog({ name: "log", limit: 9, window: "1h" })] },
-      thresholds: { log: [0.5] },
-    },
-  ];
-  for (const policy of wrong)
-    assert.throws(
-      () => nodes.limiter.setPolicy("api", { ...policy, maxOvershoot: 0.1 }),
-      /maxOvershoot must be left out with/,
-    );
-  await assert.rejects(nodes.limiter.usage(KEY), /policy must be a policy without maxOvershoot/);
+  assert.match(warnings[0]!, /Policy api .* saves nothing.* 0.03 × 100 ÷ 4 is less than one unit/);
   await nodes.close();
 });
 

@@ -33,7 +33,6 @@ test("with minCredit, the default interval grows beyond five nodes", async () =>
   for (const [count, settings, intervalMs] of [
     [2, { minCredit: 5 }, 100],
     [100, { minCredit: 5 }, 2_000],
-    [100, { minCredit: 5, syncInterval: "100ms" }, 100],
     [20, { maxOvershoot: 1 }, 100],
   ] as const) {
     const node = await createNode(count, settings);
@@ -46,11 +45,32 @@ test("with minCredit, the default interval grows beyond five nodes", async () =>
   }
 });
 
-test("minCredit is a whole number, and needs maxOvershoot", () => {
-  const create = (settings: Partial<PolicyOptions>) => () =>
-    createHybridNodes(perMinute(9), settings);
-  assert.throws(create({ minCredit: 5 }), /minCredit must be left out without maxOvershoot/);
-  assert.throws(create({ maxOvershoot: 1, minCredit: 0.5 }), /minCredit must be a whole number/);
+test("the default credit is a quarter of the limit, divided by the nodes", async () => {
+  const nodes = createHybridNodes(
+    [tokenBucket({ capacity: 200, refill: "200/s" })],
+    {},
+    { count: 5 },
+  );
+  await nodes.timer.advanceMs(3_500);
+  const check = (cost: number) => nodes.limiter.checkNow({ policy: "api", key: "k", cost })?.source;
+  assert.deepEqual([check(11), check(10)], [undefined, "credit"]);
+  await nodes.close();
+});
+
+test("wrong settings are rejected", () => {
+  const wrong: [Partial<PolicyOptions>, RegExp][] = [
+    [{ maxOvershoot: 0 }, /api.maxOvershoot must be a number above 0.*"central"/],
+    [{ maxOvershoot: 1.5 }, /at most 1/],
+    [{ minCredit: 1.5 }, /minCredit must be a whole number/],
+    [{ blockFor: "1m" }, /applies to coordination "central"/],
+    [{ coordination: "central", maxOvershoot: 0.25 }, /applies to coordination "hybrid"/],
+  ];
+  for (const [settings, message] of wrong)
+    assert.throws(() => createHybridNodes(undefined, settings), message);
+  assert.throws(
+    () => createHybridNodes(undefined, {}, { store: undefined, clock: undefined }),
+    /store/,
+  );
 });
 
 test("time forgives a debt at the rate of the slowest limit", async () => {

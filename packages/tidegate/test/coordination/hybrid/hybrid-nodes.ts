@@ -9,7 +9,7 @@ import {
   type PolicyOptions,
   tokenBucket,
 } from "tidegate";
-import { type InternalTelemetry, type LeaseEvent, wrapStore } from "tidegate/internal";
+import { wrapStore } from "tidegate/internal";
 import { createFaultyStore, type FaultyStore } from "../../support/faulty-store.ts";
 import { createManualClock, type ManualClock } from "../../support/manual-clock.ts";
 import { createManualTimer, type ManualTimer, settled } from "../../support/manual-timer.ts";
@@ -22,13 +22,9 @@ export interface HybridNodes {
   readonly store: FaultyStore;
   readonly clock: ManualClock;
   readonly timer: ManualTimer;
-  /** Lease events that the nodes sent to telemetry. */
-  readonly events: LeaseEvent[];
-  /** Number of lease requests to the store. */
-  readonly asked: number;
   /** Returns the units left in the store for a key of the policy "api". */
   left(key?: string): Promise<number>;
-  /** Checks a key of the policy "api" on a node, and advances the time by the longest wait. */
+  /** Checks a key of the policy "api" on a node. */
   check(key: string, cost?: number, node?: number): Promise<Decision>;
   /** Sends checks one after the other. Returns the number of allowed ones. */
   allowed(times: number, key?: string, node?: number): Promise<number>;
@@ -39,8 +35,6 @@ export interface HybridNodes {
 /** Options of the nodes. */
 export interface HybridNodesOptions extends Partial<LimiterOptions> {
   readonly count?: number;
-  /** Default 0, so that the first check of a key gets a lease. */
-  readonly rareRequests?: number | "default";
   readonly cluster?: boolean;
   /** Whether `check` sends a list: its key and a second one, at the same cost. */
   readonly asList?: boolean;
@@ -55,12 +49,11 @@ export function createHybridNodes(
   settings: Partial<PolicyOptions> = {},
   options: HybridNodesOptions = {},
 ): HybridNodes {
-  const { count = 1, cluster = false, asList = false, rareRequests = 0, ...rest } = options;
+  const { count = 1, cluster = false, asList = false, ...rest } = options;
   const clock = createManualClock();
   const timer = createManualTimer(clock);
   const store = createFaultyStore(clock, { cluster });
   store.nodes = count;
-  const events: LeaseEvent[] = [];
   const limiters = Array.from({ length: count }, () => {
     return createLimiter({
       store: wrapStore(store),
@@ -68,26 +61,21 @@ export function createHybridNodes(
       clock,
       internal: {
         timer,
-        rareRequests: rareRequests === "default" ? undefined : rareRequests,
         random: { next: () => 0 },
         scheduler: { afterTick: (work) => void setImmediate(work) },
       },
-      telemetry: { leased: (event) => void events.push(event) } as InternalTelemetry,
+      telemetry: { onWarning() {} },
       policies: { api: { limits, ...settings } },
       ...rest,
     });
   });
   const limiter = limiters[0]!;
   const check = async (key: string, cost = 1, node = 0) => {
-    let isDone = false;
     const request = { policy: "api", key, cost };
-    const list = [request, { ...request, key: `${key}-2` }];
-    const answer = limiters[node]!.check(asList ? list : request).finally(() => {
-      isDone = true;
-    });
-    // The next question goes out within 5 ms; most often nothing is asked, or at once.
-    for (let turn = 0; turn < 4 && !isDone; turn += 1) await settled();
-    if (!isDone) await timer.advanceMs(5);
+    const answer = limiters[node]!.check(
+      asList ? [request, { ...request, key: `${key}-2` }] : request,
+    );
+    await settled();
     return answer;
   };
   const central = createLimiter({
@@ -102,11 +90,7 @@ export function createHybridNodes(
     store,
     clock,
     timer,
-    events,
     check,
-    get asked() {
-      return store.calls.filter((call) => call.startsWith("lease")).length;
-    },
     async left(key = "k") {
       return (await central.peek({ policy: "api", key, cost: 0 })).remaining;
     },

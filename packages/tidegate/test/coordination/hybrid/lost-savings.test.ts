@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type Limiter, type PolicyOptions, slidingWindow } from "tidegate";
+import { calendarWindow, type Limiter, type PolicyOptions, slidingWindow } from "tidegate";
 import { BUCKET, createHybridNodes } from "./hybrid-nodes.ts";
 
 const KEY = { policy: "api", key: "k" };
 const small = [slidingWindow({ limit: 20, window: "1m" })];
-const CREDIT = { maxOvershoot: 0.25 };
+const month = [calendarWindow({ limit: 9, per: "month" })];
 
 type Call = (limiter: Limiter) => Promise<unknown>;
 const check: Call = (limiter) => limiter.check(KEY);
@@ -13,9 +13,9 @@ const check: Call = (limiter) => limiter.check(KEY);
 async function warningsOf(settings: Partial<PolicyOptions>, call: Call): Promise<string[]> {
   const warnings: string[] = [];
   const nodes = createHybridNodes([BUCKET], settings, {
-    count: 5,
     telemetry: { onWarning: ({ code, message }) => void warnings.push(`${code} ${message}`) },
   });
+  nodes.store.nodes = 5;
   await nodes.timer.advanceMs(3_500);
   for (let sent = 0; sent < 3; sent += 1) await call(nodes.limiter);
   await nodes.close();
@@ -23,15 +23,18 @@ async function warningsOf(settings: Partial<PolicyOptions>, call: Call): Promise
 }
 
 const CASES: [string, Partial<PolicyOptions>, Call, RegExp][] = [
-  ["a small sliding window", { limits: small }, check, /NO_SAVING Policy api .* up to 20/],
+  ["a quota", { limits: month }, check, /NO_SAVING Policy api .* calendar-window limit of 9/],
   [
     "such a plan in a list",
-    { plans: { small } },
-    (limiter) => limiter.check([KEY, { ...KEY, key: "b", plan: "small" }]),
-    /NO_SAVING.* of 20/,
+    { plans: { month } },
+    (limiter) => limiter.check([KEY, { ...KEY, key: "b", plan: "month" }]),
+    /NO_SAVING.* of 9/,
   ],
-  ["a credit of one unit", { ...CREDIT, limits: small }, check, /NO_CREDIT.* little .* minCredit/],
-  ["a reservation", CREDIT, (limiter) => limiter.reserve(KEY), /NO_SAVING.* refundWhen/],
+  ["thresholds", { limits: small, thresholds: { api: [0.5] } }, check, /NO_SAVING.* thresholds/],
+  ["no credit", { maxOvershoot: 0.004 }, check, /NO_SAVING.* nothing .* minCredit/],
+  ["a small sliding window", { limits: small }, check, /NO_SAVING.* up to 20 .* minCredit/],
+  ["a credit of one unit", { maxOvershoot: 0.005 }, check, /NO_SAVING.* little .* minCredit/],
+  ["a reservation", {}, (limiter) => limiter.reserve(KEY), /NO_SAVING.* refundWhen/],
   ["a check with an id", {}, (limiter) => limiter.check(KEY, { id: "a" }), /NO_SAVING.* an id/],
 ];
 
@@ -43,5 +46,5 @@ for (const [name, settings, call, expected] of CASES)
   });
 
 test("minCredit restores the saving of a small limit, so nothing is reported", async () => {
-  assert.deepEqual(await warningsOf({ ...CREDIT, limits: small, minCredit: 5 }, check), []);
+  assert.deepEqual(await warningsOf({ limits: small, minCredit: 5 }, check), []);
 });

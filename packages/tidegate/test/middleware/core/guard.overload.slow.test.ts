@@ -14,8 +14,7 @@ const respond = () => new Response();
 
 const COORDINATIONS = {
   central: {},
-  leases: { coordination: "hybrid" },
-  credit: { coordination: "hybrid", maxOvershoot: 0.25 },
+  hybrid: { coordination: "hybrid" },
 } as const;
 
 const GUARDS = {
@@ -33,7 +32,6 @@ for (const [coordination, options] of Object.entries(COORDINATIONS)) {
       const handle = withRateLimit(respond, { limiter, key, ...guard });
       const batch = range(2_000).map((at) => check(`${at}`, "all"));
       let answered = 0;
-      // The third request of a key waits for a lease.
       for (const at of range(300))
         void handle(new Request(`http://shop/${at % 100}`)).then(() => answered++);
       await advanceMs(510, 1);

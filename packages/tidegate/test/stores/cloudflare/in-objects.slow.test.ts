@@ -41,40 +41,15 @@ equalsMemory(sized(15, 3), (clock) => {
   };
 });
 
-for (const coordination of ["central", "hybrid"] as const) {
-  test(`random histories match the model: ${coordination}`, async () => {
-    const world = libraryWorld(coordination, 2, async (clock) => {
-      const store = durableObjectStore({ binding: createBinding(clock), waitUntil });
-      return { store: protocolOf(store), idle: settled };
-    });
-    const replay =
-      "npm test -- packages/tidegate/test/stores/cloudflare/in-objects.slow.test.ts --seed";
-    for (let seed = SEED; seed < SEED + sized(10, 2); seed += 1)
-      assert.equal(await findFault(replay, world, seed), undefined);
+test("random histories match the model", async () => {
+  const world = libraryWorld("central", 2, async (clock) => {
+    const store = durableObjectStore({ binding: createBinding(clock), waitUntil });
+    return { store: protocolOf(store), idle: settled };
   });
-}
-
-test("if its timers have ended with their request, a later request returns the leases", async () => {
-  const clock = manualClock(Date.UTC(2026, 0, 1));
-  const store = durableObjectStore({ binding: createBinding(clock), waitUntil });
-  // Only the brief timers within a request run.
-  function after(delayMs: number, work: () => void) {
-    if (delayMs < 20) setImmediate(work);
-    return () => {};
-  }
-  const options = { store, clock, internal: { timer: { after } }, policies: { api: { limits } } };
-  const leasing = createLimiter({ ...options, coordination: "hybrid" });
-  const request = { policy: "api", key: "k" } as const;
-  const left = async () => (await createLimiter(options).peek(request)).remaining;
-  for (let count = 0; count < 100; count += 1) await leasing.check(request);
-  await settled();
-  assert.ok((await left()) < 900);
-  for (let count = 0; count < 10; count += 1) {
-    clock.advanceMs(500);
-    await leasing.check({ ...request, key: "other" });
-    await settled();
-  }
-  assert.equal(await left(), 900);
+  const replay =
+    "npm test -- packages/tidegate/test/stores/cloudflare/in-objects.slow.test.ts --seed";
+  for (let seed = SEED; seed < SEED + sized(10, 2); seed += 1)
+    assert.equal(await findFault(replay, world, seed), undefined);
 });
 
 test("a failing object has a circuit of its own, which later calls close without any timer", async () => {
@@ -130,8 +105,8 @@ test("wrong options are rejected, and a failing object gives the policy's answer
   for (const field of ["binding", "waitUntil", "objects"])
     assert.throws(() => durableObjectStore({ ...options, [field]: 0 }), { field });
   const store = durableObjectStore(options);
-  const overshooting = { limits, coordination: "hybrid", maxOvershoot: 0.1 } as const;
-  assert.throws(() => createLimiter({ store, policies: { api: overshooting } }), /isolates/);
+  const api = { limits, coordination: "hybrid" } as const;
+  assert.throws(() => createLimiter({ store, policies: { api } }), /"central"/);
   const limiter = createLimiter({
     store,
     policies: { api: { limits } },

@@ -132,11 +132,8 @@ for (const cluster of [false, true]) {
   test(`an invalid hash tag fails only its own call${cluster ? ", in a Cluster" : ""}`, async () => {
     const hashTag: HashTag = ({ key }) => (key === "bad" ? "" : "all");
     const { store, calls, endTick } = createHung({ cluster, hashTag, splitsTicks: false });
-    const lease = { want: 1, spare: 0, keepUs: 1, backs: [], node: "me" };
     const ways: ((key: string) => Promise<unknown>)[] = [
       async (key: string) => store.decide(bucket, key, 1, true),
-      (key: string) =>
-        store.run({ kind: "lease", part: { policy: bucket, key, cost: 1 }, ask: lease }),
       (key: string) => store.run({ kind: "take", parts: [{ policy: bucket, key, cost: 1 }] }),
     ];
     for (const [index, ask] of ways.entries()) {

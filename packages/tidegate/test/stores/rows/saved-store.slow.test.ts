@@ -20,7 +20,7 @@ import { EdgeFinder, withSomeEdges } from "tidegate-test-support/edges";
 import { fc } from "tidegate-test-support/fast-check";
 import {
   ALGORITHMS,
-  BUSY_LEASES,
+  BUSY_REFUNDS,
   CHANGING_LIMITS,
   type History,
   historyArbitrary,
@@ -83,7 +83,7 @@ async function compare(history: History): Promise<void> {
 
 for (const [name, histories] of [
   ...ALGORITHMS.map((one) => [one, withLists(historyArbitrary(one, true))] as const),
-  ["refunds and leases", BUSY_LEASES],
+  ["refunds", BUSY_REFUNDS],
   ["changing limits", withLists(CHANGING_LIMITS)],
   ["moving periods", MOVING_PERIODS],
 ] as const) {

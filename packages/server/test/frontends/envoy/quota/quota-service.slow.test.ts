@@ -348,3 +348,18 @@ test("config check states when a call per request fits better", async () => {
     /too low to share.*\n.*blockFor applies to checks/,
   );
 });
+
+test("a hybrid policy has quotas, and an override blocks its key", {
+  skip: withoutRedis,
+}, async (context) => {
+  const redis = await startRedis();
+  const node = await startNode(
+    context,
+    await configure(undefined, { store: redis.url, coordination: "hybrid" }),
+  );
+  context.after(() => redis.stop());
+  const envoy = connect(context, node.service);
+  await envoy.gets("ann", "100, 100/s");
+  await node.override({ key: "ann", blocked: true });
+  await envoy.gets("ann", "DENY_ALL");
+});

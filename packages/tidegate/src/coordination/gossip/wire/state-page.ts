@@ -199,7 +199,7 @@ function parseLimits(text: string): CompiledLimit[] {
 
 function isValid(limit: CompiledLimit): boolean {
   const isWhole = (number: number, min: number) => Number.isSafeInteger(number) && number >= min;
-  if (!DEFINITIONS[limit.algorithm].leasable || !isWhole(limit.limit, 0)) return false;
+  if (!DEFINITIONS[limit.algorithm].additive || !isWhole(limit.limit, 0)) return false;
   if (!isBucket(limit)) return isWhole(limit.windowUs, 1) && !startsOnRequest(limit);
   const isExact = limit.limit * limit.units <= 2 ** 52 && limit.windowUs <= MAX_FILL_US;
   return isExact && isWhole(limit.units, 1) && isWhole(limit.periodUs, 1);

@@ -1,17 +1,21 @@
 -- Decides whether a denial may start a block. Twin of memory/certain-excess.ts, which says how.
 
-local pack, unpackNumbers, sub, max, now, HOLD, HOLD_SIZE, MAX_HOLDS, HELD_RETRY_US, openLedger, heldOf, NO_NODE = ...
+local pack, unpackNumbers, sub, max, now, ENTRY, ENTRY_SIZE, NO_NAME, HELD_RETRY_US, openLedger, heldOf = ...
 
 -- Raises the tally of a clock-aligned window to `minTotal`, adds `amount`, and returns it.
 local function addToTally(state, name, window, minTotal, amount)
-  local ledger, start, id, kept, total = openLedger(state), now - now % window, sub(name .. NO_NODE, 1, 8), '', minTotal
-  for position = 1, #ledger.holds, HOLD_SIZE do
-    local at, want, _, ends, node = unpackNumbers(HOLD, ledger.holds, position)
-    if node == id and at == start and ends == start + window then total = max(total, want) end
-    if node ~= id and ends > now then kept = kept .. sub(ledger.holds, position, position + HOLD_SIZE - 1) end
+  local ledger, paddedName = openLedger(state), sub(name .. NO_NAME, 1, #NO_NAME)
+  local start, kept, total = now - now % window, '', minTotal
+  for position = 1, #ledger.entries, ENTRY_SIZE do
+    local at, earlier, _, ends, entryName = unpackNumbers(ENTRY, ledger.entries, position)
+    if entryName == paddedName then
+      if at == start and ends == start + window then total = max(total, earlier) end
+    elseif entryName == NO_NAME or ends > now then
+      kept = kept .. sub(ledger.entries, position, position + ENTRY_SIZE - 1)
+    end
   end
-  if #kept < MAX_HOLDS * HOLD_SIZE then kept = kept .. pack(HOLD, start, total + amount, 0, start + window, id) end
-  ledger.holds, ledger.ends = kept, max(ledger.ends, start + window)
+  ledger.entries = kept .. pack(ENTRY, start, total + amount, 0, start + window, paddedName)
+  ledger.ends = max(ledger.ends, start + window)
   return total + amount
 end
 

@@ -1,11 +1,10 @@
 -- All commands, for any policy and value. Twin of memory/memory-commands.ts: a differential test keeps the two equal,
 -- so change both sides.
 
-local now, max, min, given, list, nextKey, nextCommand, policyOf, readPolicy, readLeaseRequest, otherHolds,
-  FIRST_POLICY, computeGrant, packHold, changeHold, heldOf, reply, NEVER, blockedFor, block, positionTaken, openLedger,
-  states, stateOf, writeState, peekState, peek, takeFrom, giveBack, readRecord,
-  partText, writeRecord, changeRecord, filled, push, answerStanding, repeatAnswer, take, takeOrCharge,
-  settle, extend, addLevels, pushLevels, reset, AT_THEIR_COSTS = ...
+local now, min, given, list, nextKey, nextCommand, policyOf, readPolicy, FIRST_POLICY, changeHold, heldOf, reply, NEVER,
+  blockedFor, block, states, stateOf, writeState, peekState, peek, takeFrom, giveBack, readRecord, partText,
+  writeRecord, changeRecord, filled, push, answerStanding, repeatAnswer, take, takeOrCharge, settle, extend, addLevels,
+  pushLevels, reset, AT_THEIR_COSTS = ...
 
 -- For `withChoice` of pushReplyPrefix().
 local WITH_CHOICE = true
@@ -46,40 +45,6 @@ local function give(i, _, takenAt, marks, lacking, undone, deniedUs, hold, numbe
   if number then writeRecord(number, done and 'A' or 'D', ttlUs, asked, hash, parts) end
 end
 
--- Grants a lease. `returned` lists the unspent units of earlier ones: { units, granted at, marks }.
-local function lease(state, text, returned)
-  local request, limits = readLeaseRequest(text), state.limits
-  for _, back in ipairs(returned or {}) do
-    -- Later than that, the ledger may have lost the refunds that the marks depend on.
-    if now - back[2] <= request.keepUs or not state.policy.hasBucket then giveBack(state, unpack(back)) end
-  end
-  local room, kinds, ats = blockedFor(state) > 0 and 0 or NEVER, state.policy.kinds, state.policy.ats
-  for i = 1, #limits do
-    kinds[i].advance(limits[i], state.s, ats[i])
-    room = min(room, limits[i].capacity - kinds[i].consumed(limits[i], state.s, ats[i]))
-  end
-  local ledger = openLedger(state)
-  local demand, held, holds = otherHolds(ledger.holds, 1, #ledger.holds, request)
-  local granted = computeGrant(room, request, demand, held)
-  local hold, ends = packHold(request, granted)
-  ledger.holds, ledger.ends = holds .. hold, max(ledger.ends, ends)
-  local refunds = granted > 0 and ledger.refunds
-  if granted > 0 then takeFrom(state, granted) end
-  pushReplyPrefix(state, 0)
-  push(2 * granted + (refunds and 1 or 0))
-  push(held)
-  for i = 1, #limits do
-    push(state.s[ats[i]] - now)
-    for at = ats[i] + 1, ats[i] + kinds[i].width - 1 do push(state.s[at]) end
-  end
-  for i = 1, refunds and #limits or 0 do
-    local first = state.s[ats[i]]
-    push(limits[i].isBucket and positionTaken(refunds[i], first) - first or 0)
-  end
-end
-
-local function leaseListed(i, _, ...) lease(stateOf(list[i]), ...) end
-
 local function blockKey(i, _, us)
   block(stateOf(list[i]), us)
   answerStanding(1, i, i)
@@ -112,8 +77,8 @@ local function runCommands()
     from = #policyOf + policy.shift + 2
   end
   for position = nextKey or 1, nextKey and #policyOf or 0 do
-    local own = given[position + policyOf[position].shift]
-    if type(own) == 'string' then lease(stateOf(position), own) elseif own then checkAny(position, own) end
+    local costs = given[position + policyOf[position].shift]
+    if costs then checkAny(position, costs) end
   end
   -- Each command has its letter and two counts, then its parts, then its arguments. main.lua documents them.
   local at = nextCommand
@@ -122,8 +87,7 @@ local function runCommands()
     at = last + 3 + list[at + 2]
     local run = (letter == 't' or letter == 'T') and take or letter == 's' and settle
       or letter == 'c' and takeOrCharge or letter == 'e' and extend or letter == 'g' and give
-      or letter == 'l' and leaseListed or letter == 'z' and reset or letter == 'b' and blockKey
-      or letter == 'u' and readUsage or peekKey
+      or letter == 'z' and reset or letter == 'b' and blockKey or letter == 'u' and readUsage or peekKey
     local levels
     for i = first, isWatched and last or 0, 3 do levels = addLevels(levels, list[i]) end
     run(first, last, unpack(list, last + 3, at - 1))

@@ -1,6 +1,6 @@
 -- The levels of keys whose policies have thresholds. Twin of levelsOf() in memory/memory-keys.ts.
 
-local max, policyOf, peekState, peek, heldOf, NO_NODE, push = ...
+local max, policyOf, peekState, peek, heldOf, push = ...
 
 -- Appends the levels of a key to a list, or to a new one, and returns it; nil if there are none so far.
 local function addLevels(levels, position)
@@ -11,8 +11,8 @@ local function addLevels(levels, position)
   for i, limit in ipairs(state.limits) do
     local at, kind = state.policy.ats[i], state.policy.kinds[i]
     local since, used = kind.period and state.s[at] or 0, kind.consumed(limit, state.s, at)
-    heldOf(state, function(instant, held, node)
-      if node == NO_NODE and instant >= since then used = used - held end
+    heldOf(state, function(instant, held)
+      if instant >= since then used = used - held end
     end)
     levels[#levels + 1] = max(used, 0)
   end

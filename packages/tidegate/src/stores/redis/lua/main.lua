@@ -14,7 +14,6 @@
 --         for each key:
 --           5, [1,5,-1]  checks of plain limits by their costs; -1 only peeks;
 --           true         one check of cost 1, which Redis reads faster than a number;
---           "l…"         a lease request, see leases.lua;
 --           false        its commands are in the list.
 --       2. Optionally the list, in JSON: the number of policy keys and records, then the commands.
 --       A command is its letter, the number of its parts and of its arguments, three values for each part, and the
@@ -31,23 +30,18 @@
 --            that answers a denial from then on, for how many us, the instant and ttl of its hold, record   gives back
 --         s  permit id; the cost is the true one, or false                                                 settles
 --         e  permit id, whether all limits have permits                                                    extends
---         l  lease request, returned leases                                                                 leases
 --         b  us, or false to end the block                                                                    blocks
 --         u                                                                                            reads usage
 --         z  the number of the only limit or false, whether previous totals go too                            resets
 --       A record is four arguments: its position in KEYS, its ttl in us, the request, the hash of the limits.
 --       Positions start at 1.
 -- Returns integers: now in us, then an answer for each command in order, those of the list last.
---       A check of plain limits, a lease request and usage may begin with a reply prefix, which is a string: "!", the
---         rest of the key's block in us, the held units, and for usage the choice of its last charge, with spaces
---         between them.
+--       A check of plain limits and usage may begin with a reply prefix, which is a string: "!", the rest of the key's
+--         block in us, the held units, and for usage the choice of its last charge, with spaces between them.
 --       Check of plain limits: the numbers of each limit. The first is relative to now, and doubled. If the cost was
 --         taken, 1 is added in the first limit. The others are as stored, and left out for buckets whose units return
 --         after whole microseconds.
 --         A calendar window may negate its end, and leave out the zeros after it.
---       Lease request: twice the granted units, plus 1 if marks follow; the units that others hold; the numbers of each
---         limit after the grant, the first relative to now; and, if refunds have moved the marks, the mark of each
---         limit minus its first number.
 --       Usage: as below, then the number of holds, the instant and the units of each, and each limit's wait for 1 unit.
 --       All others: a status, then the answer for each part, see stores/part-answer.ts. Status: 0 denied or not done.
 --         1 allowed or done. 2 the record belongs to another request; nothing follows. 3 and 4: like 0 and 1, but
@@ -69,7 +63,6 @@ local now, reply, list, given, pack, filled, MAX_NUMBERS = link('prelude')
 local mayPack, endHour = given[1], given[2]
 local leftUs = endHour and endHour * 3600e6 - now
 if leftUs and (leftUs <= 0 or leftUs > 3 * 3600e6) then return { now } end
-link('leases')
 link('holds')
 link('records')
 local nextKey, nextCommand = link('plain-checks')

@@ -1,29 +1,24 @@
--- The first stage: checks, takes, reservations and leases of plain limits, as long as the values of their keys are
--- missing or of the same limits. Most calls have nothing else. Twin of algorithms/decide.ts.
+-- The first stage: checks, takes and reservations of plain limits, as long as the values of their keys are missing or
+-- of the same limits. Most calls have nothing else. Twin of algorithms/decide.ts.
 
-local pack, unpackNumbers, find, LARGEST, NEVER, now, given, list, values, reply, filled, write, HOLD_SIZE,
-  FIRST_POLICY, readLeaseRequest, otherHolds, computeGrant, packHold, readHolds, withHold, partText, writeRecord, TAKEN,
-  HAS_HOLD, tokenBucket, slidingWindow, fixedWindow, calendarWindow = ...
-
--- The forms of a limit's numbers in the reply, see main.lua.
-local CHECK, LEASE, PART = 'check', 'lease', 'part'
+local pack, unpackNumbers, find, LARGEST, now, given, list, values, reply, filled, write, ENTRY_SIZE, FIRST_POLICY,
+  locateEntries, withHold, partText, writeRecord, TAKEN, HAS_HOLD, tokenBucket, slidingWindow, fixedWindow,
+  calendarWindow = ...
 
 -- Brings the limits of the policy at given[from] to now, and appends their numbers to the reply. The linker turns the
 -- fields of `mode` into variables, so the table costs nothing:
---   form      of the numbers. With LEASE, the new value has no ledger
+--   isCheck   whether the numbers have the short form of a check, see main.lua
 --   isTaking  whether to take the cost from each limit that allows it
 --   isHeld    whether the units belong to a reservation
 -- Returns the new value; whether all limits allow; and the instants from which the key is as if unused, before and
 -- after. The new value is nil if the old one has a block, another choice or other limits, or if it is malformed. Also
--- returns the units that were left (for a lease), the position of the old ledger, and the start of the newest period
--- (with `isHeld`).
+-- returns the position of the old ledger, and the start of the newest period (with `isHeld`).
 local function decideKey(from, value, cost, mode)
-  local isCheck, isLease, isTaking, isHeld = mode.form == CHECK, mode.form == LEASE, mode.isTaking, mode.isHeld
+  local isCheck, isTaking, isHeld = mode.isCheck, mode.isTaking, mode.isHeld
   -- Each limit has several values, so a single one at the end is "watch".
   local new, at, last = given[from + 1], from + 2, from + given[from] - 1
   local size, offset, isAllowed, old, later = value and #value, #new + 1, true, 0, now
-  local room, since, kept1, kept2
-  if isLease then room = NEVER end
+  local since, kept1, kept2
   if isHeld then since = 0 end
   if value and find(value, new, 1, true) ~= 1 then new = nil end
   while new do
@@ -46,10 +41,6 @@ local function decideKey(from, value, cost, mode)
     end
     kind.advance(limit, s, 1)
     if kind.period == 1 and isHeld and s[1] > since then since = s[1] end
-    if isLease and not isTaking then
-      local used = kind.consumed(limit, s, 1)
-      if limit.capacity - used < room then room = limit.capacity - used end
-    end
     local us = kind.wait(limit, s, 1, cost)
     if us > 0 then isAllowed = false elseif isTaking then
       kind.take(limit, s, 1, cost)
@@ -57,8 +48,7 @@ local function decideKey(from, value, cost, mode)
     local ends = kind.unusedFrom(limit, s, 1)
     if ends > later then later = ends end
     filled, at = filled + 1, at + (1 + kind.arity)
-    if isCheck then reply[filled] = 2 * (s[1] - now) end
-    if not isCheck then reply[filled] = isLease and s[1] - now or s[1] end
+    if isCheck then reply[filled] = 2 * (s[1] - now) else reply[filled] = s[1] end
     if not (isCheck and limit.part == 0) then
       reply[filled + 1], filled = s[2], filled + (kind.width - 1)
       if kind.width == 3 then reply[filled] = s[3] end
@@ -78,14 +68,14 @@ local function decideKey(from, value, cost, mode)
     else new = pack('<c0' .. format, new, unpack(s, 1, kind.width)) end
     if at >= last then break end
   end
-  if not isLease and value and size >= offset and new then
+  if value and size >= offset and new then
     -- A ledger stays as it is. It begins with its end, see ledger.lua.
     local ends = size >= offset + 23 and (size - offset) % 8 == 7 and unpackNumbers('<d', value, offset)
     new = ends and ends >= 0 and ends < LARGEST and new .. string.sub(value, offset)
     if new and ends > old then old = ends end
     if new and ends > later then later = ends end
   end
-  return new, isAllowed, old, later, room, offset, since
+  return new, isAllowed, old, later, offset, since
 end
 
 -- Runs the checks of one key, and writes it once. Returns false, and does nothing, if decideKey() cannot read it,
@@ -96,7 +86,7 @@ local function checkKey(from, position, costs)
   local value, isTaking, begin, before, unused = stored, cost > 0, filled, nil, nil
   while true do
     local start = filled
-    local new, isAllowed, old, later, _, offset = decideKey(from, value, cost, { form = CHECK, isTaking = isTaking })
+    local new, isAllowed, old, later, offset = decideKey(from, value, cost, { isCheck = true, isTaking = isTaking })
     -- Holds follow the first 24 bytes of a ledger, which begins with its end.
     if not new or value and #value >= offset + 24 and unpackNumbers('<d', value, offset) > now
       and (not isAllowed or cost < 0 or given[from + given[from] - 1] == 'watch') then
@@ -118,36 +108,6 @@ local function checkKey(from, position, costs)
   return value ~= nil
 end
 
--- Grants a lease, as lease() in commands.lua does. Returns false, and does nothing, if decideKey() cannot read the key,
--- or if its ledger has refunds.
-local function leaseKey(from, position, text)
-  local value, start = values[position], filled
-  local request = readLeaseRequest(text)
-  filled, reply[start + 1], reply[start + 2] = start + 2, 0, 0
-  local new, _, before, unused, room, offset = decideKey(from, value, 0, { form = LEASE, isTaking = false })
-  local ends, resetAt, first, last = readHolds(value, offset)
-  if not (new and ends) then filled = start return false end
-  if ends > before then before = ends end
-  local demand, held, holds = otherHolds(value, first, last, request)
-  reply[start + 2] = held
-  local granted = computeGrant(room, request, demand, held)
-  if granted > 0 then
-    filled = start + 2
-    local taken, isAllowed, _, later = decideKey(from, value, granted, { form = LEASE, isTaking = true })
-    if not isAllowed then filled = start return false end
-    new, unused, reply[start + 1] = taken, later, 2 * granted
-  end
-  local hold, lasts = packHold(request, granted)
-  holds = holds .. hold
-  if ends > lasts then lasts = ends end
-  if now < lasts then new = new .. pack('<ddd', lasts, resetAt, #holds / HOLD_SIZE) .. holds end
-  if lasts > unused then unused = lasts end
-  if new ~= value and (value or unused > now) then
-    write(KEYS[position], new, unused, before, value)
-  end
-  return true
-end
-
 -- Takes the costs of the parts from index `first` to `last` of the list, if all are allowed. Returns whether they are.
 -- With the `number` of a new record, they are a reservation: that saves 110,000 of 260,000 instructions.
 local function takeParts(first, last, starts, number)
@@ -158,16 +118,16 @@ local function takeParts(first, last, starts, number)
     filled = filled + 1
     reply[filled] = 1
     local from, value, cost, flags = starts[list[i]], values[list[i]], list[i + 1], filled
-    local new, isAllowed, old, later, _, offset, since =
-      decideKey(from, value, cost, { form = PART, isTaking = true, isHeld = number })
+    local new, isAllowed, old, later, offset, since =
+      decideKey(from, value, cost, { isCheck = false, isTaking = true, isHeld = number })
     if number and new and isAllowed then
-      local ends, resetAt, begin, finish = readHolds(value, offset)
+      local ends, resetAt, begin, finish = locateEntries(value, offset)
       if not ends then filled = start break end
       local ttlUs, head = list[last + 7], value and string.sub(new, 1, offset - 1) or new
-      local holds, isAdded = withHold(value, begin, finish, since, now + ttlUs, ttlUs, cost)
+      local entries, isAdded = withHold(value, begin, finish, since, now + ttlUs, ttlUs, cost)
       if ends < now + ttlUs then ends = now + ttlUs end
       if ends > later then later = ends end
-      new = isAdded and head .. pack('<ddd', ends, resetAt, #holds / HOLD_SIZE) .. holds
+      new = isAdded and head .. pack('<ddd', ends, resetAt, #entries / ENTRY_SIZE) .. entries
       reply[flags], reply[filled + 1], filled = TAKEN + HAS_HOLD, since, filled + 1
       local rules = string.sub(given[from + 1], (find(given[from + 1], '@', 1, true) or 0) + 1, -2)
       local text = partText(KEYS[list[i]], rules, cost, flags)
@@ -200,10 +160,7 @@ do
       costs = given[index]
     end
     if starts then starts[position] = from end
-    if costs ~= true and costs and type(costs) == 'string' then
-      local isDone = leaseKey(from, position, costs)
-      if not isDone then nextKey = position break end
-    elseif costs then
+    if costs then
       local isDone = checkKey(from, position, costs)
       if not isDone then nextKey = position break end
     end

@@ -39,7 +39,7 @@ local function reset(i, _, only, previous)
   end
   -- The ledger stays, so that units taken before cannot be given back.
   local ledger = openLedger(old)
-  ledger.resetAt, ledger.holds, ledger.ends = now, '', max(ledger.ends, now + RECORD_US)
+  ledger.resetAt, ledger.entries, ledger.ends = now, '', max(ledger.ends, now + RECORD_US)
   -- Reading the key as missing also deletes its logs and permits.
   values[list[i]], states[list[i]] = false, nil
   stateOf(list[i]).ledger = ledger

@@ -3,7 +3,7 @@
 -- `before` that its expiry covers, or 0; its `extras`; and its `ledger`, if it has one.
 
 local pack, find, sub, call, now, values, write, policyOf, readNumbers, drop, NO_EXTRAS, readExtras, buildHead,
-  carryOver, HOLD_SIZE, loadLedger, refundsText, reply = ...
+  carryOver, ENTRY_SIZE, loadLedger, refundsText, reply = ...
 
 -- By position in KEYS: the state of each key once a command may have changed it, and its state for peeks.
 local states, peeked = { nil }, {}
@@ -90,9 +90,9 @@ local function writeState(state)
   local head, ends, tail, unused = policy.header, now, not ledger and state.ended or '', unusedFrom(policy, s)
   if state.extras ~= policy.extras then head, ends = buildHead(state) end
   if ledger and now < ledger.ends then
-    local holds, refunds = ledger.holds, ledger.refunds or ''
+    local entries, refunds = ledger.entries, ledger.refunds or ''
     if refunds ~= '' and type(refunds) ~= 'string' then refunds = refundsText(refunds, policy) end
-    tail = pack('<ddd', ledger.ends, ledger.resetAt, #holds / HOLD_SIZE) .. holds .. refunds
+    tail = pack('<ddd', ledger.ends, ledger.resetAt, #entries / ENTRY_SIZE) .. entries .. refunds
     if ends < ledger.ends then ends = ledger.ends end
   end
   if unused < now then unused = now end

@@ -19,8 +19,9 @@ interface Load {
   readonly seconds?: number;
   /** The first node's part of the requests. If left out, all have the same. */
   readonly firstPart?: number;
-  /** Whether leases would not pay. The key then needs the plain checks of `central`. */
-  readonly isUnleased?: boolean;
+  /** Whether the limit is too small for a useful credit. The key then needs the plain checks of `central`. */
+  readonly isSmall?: boolean;
+  readonly minCredit?: number;
   readonly costs?: readonly number[];
 }
 
@@ -33,9 +34,17 @@ const ABOVE: readonly Load[] = [
   { name: "one node", nodes: 1, capacity: 100, refill: "100/s", rate: 300 },
   { name: "two nodes", nodes: 2, capacity: 100, refill: "100/s", rate: 1_000, latencyMs: 2 },
   { name: "50 nodes", nodes: 50, ...HOT },
-  { name: "50 nodes, small", nodes: 50, capacity: 100, refill: "100/s", rate: 3_000, seconds: 110 },
-  { name: "small bucket", capacity: 20, refill: "10/s", rate: 100, seconds: 60, isUnleased: true },
-  { name: "slow", capacity: 5, refill: "5/m", rate: 5, seconds: 3_600 },
+  {
+    name: "50 nodes, small",
+    nodes: 50,
+    capacity: 100,
+    refill: "100/s",
+    rate: 3_000,
+    minCredit: 5,
+    seconds: 110,
+  },
+  { name: "small bucket", capacity: 20, refill: "10/s", rate: 100, seconds: 60, isSmall: true },
+  { name: "slow", capacity: 5, refill: "5/m", rate: 5, seconds: 3_600, isSmall: true },
   { name: "20 users", keys: 20, capacity: 100, refill: "100/s", rate: 15_000 },
   { name: "one node has 90 %", ...HOT, firstPart: 0.9 },
   {
@@ -60,6 +69,8 @@ const BELOW: readonly Load[] = [
   { name: "login, 5 a minute", capacity: 5, refill: "5/m", rate: 0.03, seconds: 3_600 },
 ];
 
+/** By then, nodes give credit. */
+const START_S = 4;
 /** A simulation has no more streams of requests. */
 const MAX_STREAMS = 16;
 
@@ -68,8 +79,8 @@ async function run(
   coordination: "hybrid" | "central" = "hybrid",
 ): Promise<ConfigurationReport> {
   const { nodes = 5, keys = 1, latencyMs = 0.5, seconds = 20, costs = [1] } = load;
-  const { firstPart = 1 / nodes } = load;
-  const stream = { keys: { count: keys, distribution: "zipf" } } as const;
+  const { firstPart = 1 / nodes, minCredit } = load;
+  const stream = { keys: { count: keys, distribution: "zipf" }, from: `${START_S}s` } as const;
   // One stream for each node, so that the report has the units of each.
   const traffic = Array.from({ length: nodes }, (_, node): TrafficOptions[] => {
     const part = node === 0 ? firstPart : (1 - firstPart) / (nodes - 1);
@@ -80,22 +91,15 @@ async function run(
   const limits = [tokenBucket({ capacity: load.capacity, refill: load.refill })];
   const { configurations } = await simulate({
     name: load.name,
-    duration: `${seconds}s`,
+    duration: `${START_S + seconds}s`,
     nodes: { count: nodes },
     network: { latencyMs: latencyMs / 4, jitterMs: latencyMs / 8 },
     traffic: traffic.length > MAX_STREAMS ? [{ ...stream, rate: load.rate }] : traffic,
-    configurations: { [coordination]: { limits, coordination } },
+    configurations: { [coordination]: { limits, coordination, ...(minCredit && { minCredit }) } },
   });
   const [report] = configurations as [ConfigurationReport];
   for (const { check, held, detail } of report.verdicts) assert.ok(held, `${check}: ${detail}`);
   return report;
-}
-
-/** Returns allowed / ideal after the first two seconds, in which units are on nodes that do not need them. */
-function laterRatio({ timeline }: ConfigurationReport): number {
-  const from = Math.ceil(2_000 / timeline.intervalMs);
-  const sum = (units: readonly number[]) => units.slice(from).reduce((all, one) => all + one, 0);
-  return sum(timeline.allowedUnits) / sum(timeline.idealUnits);
 }
 
 /** Returns Jain's index of the nodes' parts, and the smallest part divided by that of all nodes together. */
@@ -126,20 +130,18 @@ function skipOf({ rate, seconds = 20, nodes = 5 }: Load) {
 for (const load of ABOVE) {
   test(`above the limit: ${load.name}`, { skip: skipOf(load) }, async () => {
     const report = await run(load);
-    const ratio = laterRatio(report);
+    const ratio = report.allowedOverIdeal!;
     assert.ok(ratio >= 0.99, `allowed ${ratio} of the ideal`);
     const { index, min } = fairnessOf(report, load.nodes);
     if (load.firstPart === undefined) assert.ok(index >= 0.95, `Jain's index is ${index}`);
     // A node with few requests finds units by chance, half as many as a node that asks all the time.
     else assert.ok(min >= 0.5, `one node got ${min} of its part`);
-    if (load.isUnleased) {
+    if (load.isSmall) {
       const ofCentral = report.keyUpdates / (await run(load, "central")).keyUpdates;
       return assert.ok(ofCentral <= 1.02, `${ofCentral} times the updates of central`);
     }
-    // After a grant that fell short a node asks again after 100 ms at the earliest.
-    const { nodes = 5, keys = 1, seconds = 20 } = load;
-    const perSecond = report.keyUpdates / nodes / keys / seconds;
-    assert.ok(perSecond <= 10, `each node asks for a key ${perSecond} times a second`);
+    const updates = report.keyUpdates / report.requests;
+    assert.ok(updates <= 0.1, `${updates} updates for each request`);
   });
 }
 

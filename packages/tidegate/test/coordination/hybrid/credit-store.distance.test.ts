@@ -11,10 +11,7 @@ const ROUND_TRIP_MS = 240;
 
 /** For ten seconds, one key sends five times its rate, and another one half of it. */
 async function send(settings: Partial<PolicyOptions>, asList: boolean) {
-  const nodes = createHybridNodes(limits, settings, {
-    rareRequests: "default",
-    telemetry: { onWarning() {} },
-  });
+  const nodes = createHybridNodes(limits, settings);
   const { limiter, store, timer } = nodes;
   await timer.advanceMs(3_500);
   store.delay = (answer) => timer.after(ROUND_TRIP_MS, answer);
@@ -37,13 +34,12 @@ async function send(settings: Partial<PolicyOptions>, asList: boolean) {
 }
 
 for (const asList of [false, true]) {
-  for (const settings of [{}, { maxOvershoot: 0.25 }, { maxOvershoot: 0.25, timeout: 50 }]) {
+  for (const settings of [{}, { timeout: 50 }]) {
     test(`a distant store limits only the flood: ${JSON.stringify({ ...settings, asList })}`, async () => {
       const { flood, polite } = await send(settings, asList);
       const ratio = flood.filter(({ allowed }) => allowed).length / (40 + 10 * 10);
       assert.ok(ratio >= 0.8 && ratio <= 1.25, `${ratio}`);
       assert.equal(polite.filter(({ allowed }) => allowed).length, 50);
-      if (!settings.maxOvershoot) return;
       // Until its first late answer, the store seems to be down. The nodes must then be counted again.
       const exact = settings.timeout ? polite.slice(25) : [...polite, ...flood];
       assert.ok(exact.every(({ source }) => source !== "fail-open"));
@@ -57,8 +53,8 @@ const KEY = { policy: "api", key: "k" };
 async function exhaustFromAfar({ asList = false, shadow = false }) {
   const nodes = createHybridNodes(
     [fixedWindow({ limit: 20, window: "1d" })],
-    { maxOvershoot: 0.25, timeout: 50, shadow },
-    { count: 2, telemetry: { onWarning() {} } },
+    { timeout: 50, shadow },
+    { count: 2 },
   );
   const { limiter, store, timer } = nodes;
   const sendFor = async (durationMs: number, cost = 1) => {
@@ -98,17 +94,4 @@ test("in shadow mode, a distant node puts no key into debt", async () => {
   await near.refund({ ...KEY, cost: 5 });
   assert.equal((await near.peek({ ...KEY, cost: 0 })).remaining, 5);
   await close();
-});
-
-test("if the store freezes, the checks that wait for one lease open the circuit", async () => {
-  const nodes = createHybridNodes(limits, {}, { telemetry: { onWarning() {} } });
-  nodes.store.set("hung");
-  for (let sent = 0; sent < 5; sent += 1) {
-    void nodes.limiter.check({ policy: "api", key: "k" });
-    await nodes.timer.advanceMs(60);
-  }
-  assert.equal((await nodes.limiter.check({ policy: "api", key: "k" })).source, "fail-open");
-  assert.deepEqual(nodes.store.calls, ["lease"]);
-  nodes.store.lose();
-  await nodes.close();
 });

@@ -1,5 +1,5 @@
-// Random scenarios for `hybrid` alone: longer ones, in which nodes allow requests without the store
-// (`maxOvershoot`), restart, and set their policy again.
+// Random scenarios for `hybrid` alone: longer ones, in which nodes allow requests on credit, restart,
+// and set their policy again.
 
 import {
   calendarWindow,
@@ -21,29 +21,25 @@ import { chance, ratioBetween, type SeededRandom } from "tidegate-test-support/s
 import { numbersOf } from "../../../packages/tidegate/test/support/numbers-of.ts";
 import { drawFault } from "./draw-fault.ts";
 
-/** Nodes use their shares once they have discovered each other. Until then they get hardly any requests. */
+/** Nodes give credit once they have discovered each other. Until then they get hardly any requests. */
 const QUIET_S = 6;
 
 /** Draws a scenario. */
-export function drawLeases(seed: number, random: SeededRandom): Scenario {
-  const overshoots = chance(random) < 0.6;
-  const moves = overshoots && chance(random) < 0.35;
+export function drawCredit(seed: number, random: SeededRandom): Scenario {
+  const moves = chance(random) < 0.25;
   const isFaulty = !moves && chance(random) < 0.5;
   const nodes = random.pick(moves ? [2, 3, 5] : [1, 2, 3, 5, 8, 12]);
   const keys = random.pick(moves ? [10, 30] : [1, 1, 2, 5]);
-  const limits = moves ? [drawSlow(random)] : nameTwins(drawLimits(random, overshoots));
-  const fromS = overshoots ? QUIET_S : 0;
+  const limits = moves ? [drawSlow(random)] : nameTwins(drawLimits(random));
   // A moving node needs time to discover the others again.
-  const seconds = fromS + random.pick(moves ? [50, 90] : [2, 5, 10]);
+  const seconds = QUIET_S + random.pick(moves ? [50, 90] : [2, 5, 10]);
   const hybrid = {
     limits,
     coordination: "hybrid",
-    syncInterval: random.pick([10, 50, 100, 100, 300, 1_000]),
-    leaseFraction: random.pick([0, 0.1, 0.25, 0.25, 1]),
     timeout: random.pick([5, 50, 50, 500]),
     onStoreFailure: random.pick(["allow", "deny", "local", "share"]),
-    maxOvershoot: overshoots ? random.pick(moves ? [0.5, 1] : [0.05, 0.2, 0.5, 1]) : 0,
-    minCredit: overshoots ? random.pick([0, 0, 5, 20]) : 0,
+    maxOvershoot: random.pick(moves ? [0.5, 1] : [0.05, 0.25, 0.5, 1]),
+    minCredit: random.pick([0, 0, 5, 20]),
   } satisfies PolicyOptions;
   const perSecond = Math.min(
     ...limits.map(numbersOf).map(({ limit, windowUs }) => (limit * 1e6) / windowUs),
@@ -62,7 +58,7 @@ export function drawLeases(seed: number, random: SeededRandom): Scenario {
     network: drawNetwork(random, isFaulty),
     traffic: [
       { rate: 0.5, keys: { count: keys } },
-      ...drawTraffic(random, { rate, keys, nodes, fromS, seconds, moves }),
+      ...drawTraffic(random, { rate, keys, nodes, seconds, moves }),
     ],
     configurations: { hybrid },
   };
@@ -102,7 +98,7 @@ function drawSlow(random: SeededRandom): Limit {
   return tokenBucket({ capacity: limit, refill: `${limit}/${random.pick(["m", "2m"])}` });
 }
 
-function drawLimits(random: SeededRandom, overshoots: boolean): Limit[] {
+function drawLimits(random: SeededRandom): Limit[] {
   const units = () => Math.ceil(ratioBetween(random, 1, 3_000));
   const window = () => random.pick(["100ms", "300ms", "1s", "3s", "1m"]);
   const bucket = () => {
@@ -113,8 +109,8 @@ function drawLimits(random: SeededRandom, overshoots: boolean): Limit[] {
     bucket,
     () => fixedWindow({ limit: units(), window: window() }),
     () => slidingWindow({ limit: units(), window: window() }),
+    () => calendarWindow({ limit: units(), per: "day" }),
   ];
-  if (!overshoots) draws.push(() => calendarWindow({ limit: units(), per: "day" }));
   const first = random.pick(draws)();
   return chance(random) < 0.2 ? [first, random.pick(draws)()] : [first];
 }
@@ -133,26 +129,25 @@ function drawTraffic(
     readonly rate: number;
     readonly keys: number;
     readonly nodes: number;
-    readonly fromS: number;
     readonly seconds: number;
     readonly moves: boolean;
   },
 ): TrafficOptions[] {
-  const { rate, nodes, fromS, seconds, moves } = load;
+  const { rate, nodes, seconds, moves } = load;
   const distribution = random.pick(["even", "zipf"] as const);
   const weights = Array.from({ length: nodes }, (_, node) => (node === 0 ? 9 * nodes : 1));
   const isSkewed = nodes > 1 && chance(random) < 0.3;
   const costs = random.pick(moves ? [[1], [2], [5]] : [[1], [1], [1, 2, 5], [1, 3, 10, 40]]);
   return costs.map((cost, index) => {
-    const startMs = index === 0 ? 0 : random.below((seconds - fromS) * 900);
-    const restMs = (seconds - fromS) * 1_000 - startMs;
+    const startMs = index === 0 ? 0 : random.below((seconds - QUIET_S) * 900);
+    const restMs = (seconds - QUIET_S) * 1_000 - startMs;
     return {
       rate: Math.max(rate / costs.length, 0.001),
       keys: { count: load.keys, distribution },
       cost,
       ...(isSkewed ? { weights } : {}),
-      from: 1_000 * fromS + startMs,
-      until: 1_000 * fromS + startMs + (index === 0 ? restMs : random.between(100, restMs)),
+      from: 1_000 * QUIET_S + startMs,
+      until: 1_000 * QUIET_S + startMs + (index === 0 ? restMs : random.between(100, restMs)),
     };
   });
 }

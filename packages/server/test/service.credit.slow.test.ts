@@ -1,0 +1,145 @@
+// Service processes that share a Redis with a plain "hybrid": their allowed requests together, their calls to Redis,
+// and the debts of services that stop or are killed.
+
+import assert from "node:assert/strict";
+import { after, before, beforeEach, describe, type TestContext, test } from "node:test";
+import type { Decision } from "tidegate";
+import { DEFAULT_OVERSHOOT } from "tidegate/internal/options";
+import { eventually } from "tidegate-test-support/eventually";
+import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { startTidegate } from "tidegate-test-support/tidegate-process";
+import { adminOf } from "./frontends/admin/support.ts";
+import { createGrpcClient, createHttpClient } from "./service-support.ts";
+import { readSeries } from "./telemetry/read-series.ts";
+
+/** A century is a window that no test sees the end of. */
+const FILE = `
+coordination: hybrid
+policies:
+  bucket: { timeout: 1s, onStoreFailure: deny, limits: [{ algorithm: token-bucket, capacity: 4000, refill: 200/s }] }
+  plan: { timeout: 1s, onStoreFailure: deny, limits: [{ algorithm: fixed-window, limit: 3000, window: 36500d }] }
+  pair:
+    timeout: 1s
+    limits:
+      - { algorithm: token-bucket, name: small, capacity: 100, refill: 2/s }
+      - { algorithm: token-bucket, name: large, capacity: 1000, refill: 100/s }
+`;
+const POLICIES = ["bucket", "plan"] as const;
+
+/** Starts a service process, and waits until it gives credit. */
+async function start(context: TestContext, redis: RedisServer) {
+  const service = await startTidegate(`store: ${redis.url}\n${FILE}`);
+  const http = createHttpClient(service.httpPort);
+  const grpc = createGrpcClient(service.grpcPort);
+  context.after(async () => {
+    grpc.close();
+    await service.stop();
+  });
+  const ask = async (call: string, policy: string, key = "a") =>
+    (await http("POST", `/v1/${call}`, { policy, key })).json as Decision;
+  await eventually(async () =>
+    assert.equal((await ask("check", "bucket", "warm")).source, "credit"),
+  );
+  return { service, http, grpc, ask };
+}
+
+type Node = Awaited<ReturnType<typeof start>>;
+
+/** Sends 20 requests for one key of each policy, half over HTTP and half over gRPC. */
+async function send({ http, grpc }: Node): Promise<Decision[]> {
+  const requests = POLICIES.flatMap((policy) => Array(10).fill({ policy, key: "a" }));
+  const answers = await Promise.all([
+    http("POST", "/v1/check-each", { requests }).then(({ json }) => json),
+    grpc.call("CheckLimits", { requests }),
+  ]);
+  return answers.flatMap((answer) => Object(answer).decisions);
+}
+
+async function countCredit({ service }: Node): Promise<number> {
+  const { text } = await createHttpClient(service.adminPort)("GET", "/metrics");
+  return [...readSeries(text)]
+    .filter(([name]) => /^rate_limiter_request_total.*source="credit"/.test(name))
+    .reduce((sum, [, count]) => sum + count, 0);
+}
+
+async function scriptCalls({ client }: RedisServer): Promise<number> {
+  const text = await client.info("commandstats");
+  const counts = [...text.matchAll(/^cmdstat_eval(?:sha)?:calls=(\d+)/gm)];
+  return counts.reduce((sum, [, calls]) => sum + Number(calls), 0);
+}
+
+describe("services with credit", { skip: withoutRedis }, () => {
+  let redis: RedisServer;
+  before(async () => {
+    redis = await startRedis();
+  });
+  after(() => redis.stop());
+  beforeEach(() => redis.client.flushall());
+
+  test("three services keep the bound and call Redis rarely, although one is killed", async (context) => {
+    const nodes = await Promise.all([1, 2, 3].map(() => start(context, redis)));
+    const callsBefore = await scriptCalls(redis);
+    const startMs = performance.now();
+    const decisions: Decision[] = [];
+    const load = async (rounds: number) => {
+      for (let round = 0; round < rounds; round += 1)
+        decisions.push(...(await Promise.all(nodes.map(send))).flat());
+    };
+    const onCredit = () => decisions.filter(({ source }) => source === "credit").length;
+    await load(25);
+    let inMetrics = 0;
+    for (const node of nodes) inMetrics += await countCredit(node);
+    assert.equal(inMetrics, onCredit() + nodes.length, "with one check of each start");
+    // SIGKILL comes right after an answer, so the service still has debts.
+    await load(5);
+    await nodes.pop()!.service.stop();
+    await load(500);
+
+    const countAllowed = (name: string) =>
+      decisions.filter(({ policy, allowed }) => allowed && policy === name).length;
+    const bucket = await eventually(async () => {
+      await load(10);
+      const limit = 4_000 + (performance.now() - startMs) / 5;
+      assert.ok(countAllowed("bucket") >= limit, "the survivors use the whole refill");
+      return limit;
+    });
+    for (const [name, limit] of Object.entries({ bucket, plan: 3_000 })) {
+      const passed = countAllowed(name);
+      const bound = Math.ceil(limit * (1 + DEFAULT_OVERSHOOT));
+      const result = `${name}: ${passed} allowed, limit ${Math.ceil(limit)}, bound ${bound}`;
+      context.diagnostic(result);
+      assert.ok(passed >= limit && passed <= bound, result);
+    }
+    const calls = (await scriptCalls(redis)) - callsBefore;
+    const result = `${decisions.length} requests, ${onCredit()} on credit, ${calls} calls to Redis`;
+    context.diagnostic(result);
+    assert.ok(onCredit() > 0 && calls <= 0.05 * decisions.length, result);
+  });
+
+  test("explain shows every limit of a key that is denied for its debt", async (context) => {
+    const { service, ask } = await start(context, redis);
+    const explanation = await eventually(async () => {
+      for (let count = 0; count < 30; count += 1) await ask("check", "pair");
+      const found = await adminOf(service.adminPort).explain({ policy: "pair", key: "a" });
+      assert.equal(found.source, "credit");
+      return found;
+    });
+    assert.partialDeepStrictEqual(explanation, {
+      allowed: false,
+      estimated: true,
+      limits: [{ name: "small", remaining: 0 }, { name: "large" }],
+    });
+  });
+
+  test("a stopping service pays its debts", async (context) => {
+    const [leaving, other] = await Promise.all([start(context, redis), start(context, redis)]);
+    let used = 0;
+    await eventually(async () => {
+      used += 1;
+      assert.equal((await leaving.ask("check", "plan")).source, "credit");
+    });
+    leaving.grpc.close();
+    await leaving.service.drain();
+    assert.equal((await other.ask("peek", "plan")).remaining, 3_000 - used);
+  });
+});

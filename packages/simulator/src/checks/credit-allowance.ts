@@ -1,0 +1,57 @@
+// The units that "hybrid" may allow on credit: docs/measurements/bounds.md. It shares no code with the limiter.
+
+import type { CompiledLimit, Policy } from "tidegate/internal";
+import type { Subject } from "../measure/subject.ts";
+import { sum } from "../world/sums.ts";
+import { type AllowedRequest, type Excess, findExcess, windowOf } from "./limit-account.ts";
+import { countSharing, limitInRegion } from "./node-limits.ts";
+
+/** 0.29 × 100 is slightly less than 29. */
+const ROUNDING = 1e-9;
+
+/** Returns the units that a key may owe on all nodes that share the store of `node`; 0 if the store must decide. */
+export function maxDebt(subject: Subject, policy: Policy, node: number): number {
+  const { limits, maxOvershoot, minCredit } = policy;
+  if (!limits.every(takesCredit)) return 0;
+  const { faults, network } = subject.scenario;
+  const nodes = countSharing(subject, node);
+  const smallest = Math.min(...limits.map((limit) => limitInRegion(subject, limit, node).limit));
+  const overshoot = maxOvershoot * smallest;
+  // A fault can leave a node alone, with the whole overshoot as its credit.
+  const fewest = faults.length + network.loss + network.betweenRegions.loss > 0 ? 1 : nodes.min;
+  if (minCredit === 0 && overshoot + ROUNDING < fewest) return 0;
+  return Math.max(overshoot, Math.min(minCredit, smallest) * nodes.max);
+}
+
+/** Like `maxDebt`, for all stores together. If `regions` splits the limits, each region has one. */
+export function maxTotalDebt(subject: Subject, policy: Policy): number {
+  if (!subject.configuration.options.regions) return maxDebt(subject, policy, 0);
+  const { regions } = subject.scenario;
+  return sum([...new Set(regions)].map((name) => maxDebt(subject, policy, regions.indexOf(name))));
+}
+
+function takesCredit(limit: CompiledLimit): boolean {
+  if (limit.soft) return false;
+  if (limit.algorithm === "fixed-window") return limit.start !== "first-request";
+  return limit.algorithm === "token-bucket" || limit.algorithm === "sliding-window";
+}
+
+/** Like `findExcess`, at a rate that `maxOvershoot` raises. Consecutive windows get `beyond` only once. */
+export function findCreditExcess(
+  limit: CompiledLimit,
+  requests: readonly AllowedRequest[],
+  { maxOvershoot, beyond }: { readonly maxOvershoot: number; readonly beyond: number },
+): Excess {
+  if (limit.algorithm === "token-bucket")
+    return findExcess({ ...limit, units: (1 + maxOvershoot) * limit.units }, requests, { beyond });
+  const perWindow = (1 + maxOvershoot) * limit.limit;
+  // A sliding window rounds its count up.
+  const inOne = findExcess({ ...limit, limit: Math.ceil(perWindow + beyond) }, requests, {
+    beyond: 0,
+  });
+  if (inOne.units > 0) return inOne;
+  // The bound of several windows is that of a bucket which is refilled at the start of each.
+  const bucket = { algorithm: "token-bucket", limit: perWindow, units: perWindow, periodUs: 1 };
+  const byWindow = requests.map((request) => ({ ...request, atUs: windowOf(limit, request.atUs) }));
+  return findExcess(bucket as CompiledLimit, byWindow, { beyond });
+}

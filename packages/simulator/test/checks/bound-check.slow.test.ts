@@ -1,0 +1,76 @@
+// The check "bound" fails for a `hybrid` that is too generous: real limiters run another policy than the promised one.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import {
+  calendarWindow,
+  fixedWindow,
+  type Limit,
+  type PolicyOptions,
+  slidingWindow,
+  tokenBucket,
+} from "tidegate";
+import { simulate, type TrafficOptions } from "tidegate-simulator";
+import { requireScenario, runNodes } from "../../src/simulate.ts";
+
+const BUCKET = tokenBucket({ capacity: 100, refill: "100/s" });
+const FIXED = fixedWindow({ limit: 100, window: "1s" });
+const SLIDING = slidingWindow({ limit: 100, window: "1s" });
+const QUOTA = calendarWindow({ limit: 100, per: "day" });
+
+const BURST: TrafficOptions[] = [{ rate: 30_000, until: 4_010, spread: "round-robin" }];
+/** One node drains the store. The others get 8 requests a second each, of which they may forgive 5. */
+const TRICKLE: TrafficOptions[] = [
+  { rate: 200, weights: [1, 0, 0, 0, 0] },
+  { rate: 40, spread: "round-robin" },
+];
+
+async function holds(limit: Limit, traffic: TrafficOptions[], planted: Partial<PolicyOptions>) {
+  const scenario = requireScenario({
+    name: "planted",
+    duration: "10s",
+    nodes: { count: 5 },
+    traffic: traffic.map((stream) => ({
+      ...stream,
+      keys: ["k"],
+      from: "4s",
+      arrivals: "constant",
+    })),
+    configurations: { hybrid: { limits: [limit], coordination: "hybrid" } },
+  });
+  const promised = scenario.configurations[0]!;
+  const configuration = { ...promised, options: { ...promised.options, ...planted } };
+  const subject = { scenario, configuration, startUs: 1_000 * Date.UTC(2026, 0) };
+  const { verdicts } = await runNodes(subject, { hasChecks: true });
+  return verdicts.find(({ check }) => check === "bound")!.held;
+}
+
+for (const [name, limit, traffic, planted] of [
+  ["each node gives one unit of credit too much", BUCKET, BURST, { minCredit: 6 }],
+  ["the credit is not divided by the nodes", SLIDING, BURST, { minCredit: 25 }],
+  ["a bucket forgives too fast", BUCKET, TRICKLE, { maxOvershoot: 0.4 }],
+  ["a window forgives too fast", FIXED, TRICKLE, { maxOvershoot: 0.4 }],
+  ["a quota gets credit", QUOTA, BURST, { limits: [FIXED], maxOvershoot: 0.05 }],
+] as const) {
+  test(`the check "bound" fails if ${name}`, async () => {
+    assert.equal(await holds(limit, traffic, {}), true);
+    assert.equal(await holds(limit, traffic, planted), false);
+  });
+}
+
+test("a late answer of a closed limiter does not count against its successor", async () => {
+  const { configurations } = await simulate({
+    name: "restart",
+    duration: "3s",
+    nodes: { count: 1 },
+    traffic: [{ rate: 10, cost: 50, keys: ["k"], arrivals: "constant", from: "1s" }],
+    configurations: { central: { limits: [QUOTA], timeout: 500, onStoreFailure: "local" } },
+    faults: [
+      { fault: "store-hangs", at: 900, for: "3s" },
+      { fault: "restart", at: 1_300, nodes: [1] },
+    ],
+  });
+  const { allowedUnits, verdicts } = configurations[0]!;
+  assert.equal(allowedUnits, 200);
+  for (const { held, detail } of verdicts) assert.ok(held, detail);
+});

@@ -1,0 +1,81 @@
+// Outgoing calls under "hybrid", which rejects block() and so cannot share a pause.
+
+import assert from "node:assert/strict";
+import { describe, type TestContext, test } from "node:test";
+import { createLimiter, tokenBucket } from "tidegate";
+import { limitFetch } from "tidegate/fetch";
+import { redisStore } from "tidegate/redis";
+import { eventually } from "tidegate-test-support/eventually";
+import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { connect, serve } from "../../../packages/client/test/support.ts";
+import { setUp, USER, usage } from "../../../packages/tidegate/test/outgoing/ai/support.ts";
+
+const limits = [tokenBucket({ name: "tokens", unit: "tokens", capacity: 100_000, refill: "1/h" })];
+const policies = { user: { limits, timeout: "1s" } };
+const API = "http://api.test";
+const REMEDY = /has the coordination "hybrid".*"central"/;
+
+async function createHybrid(t: TestContext) {
+  const redis = await startRedis();
+  const store = redisStore({ url: redis.url });
+  const limiter = createLimiter({
+    store,
+    coordination: "hybrid",
+    policies,
+    telemetry: { onWarning() {} },
+  });
+  t.after(() => limiter.close().then(() => redis.stop()));
+  await eventually(() => limiter.ping());
+  return limiter;
+}
+
+describe("under hybrid", { skip: withoutRedis }, () => {
+  test("limitFetch rejects the policy before it sends a call", async (t) => {
+    const options = { limiter: await createHybrid(t), key: "us", fetch: () => assert.fail("sent") };
+    assert.throws(() => limitFetch({ ...options, policy: "user" }), REMEDY);
+    await assert.rejects(limitFetch({ ...options, policy: () => "user" as const })(API), REMEDY);
+  });
+
+  test("limitFetch with a client pauses its own process, and reports the remedy", async (t) => {
+    const redis = await startRedis();
+    const { url } = await serve(t, {
+      store: redis.url,
+      coordination: "hybrid",
+      policies,
+      access: { callers: {}, anonymous: { permissions: ["check", "hold", "block"] } },
+    });
+    t.after(() => redis.stop());
+    const causes: unknown[] = [];
+    const fetch = t.mock.fn(
+      async () => new Response(null, { status: 429, headers: { "Retry-After": "600" } }),
+    );
+    const onError = (error: unknown) => causes.push((error as Error).cause);
+    const limited = limitFetch({
+      limiter: await connect(t, { url }),
+      ...USER,
+      maxWait: "1m",
+      fetch,
+      onError,
+    });
+    await limited(API);
+    await limited(API);
+    assert.equal(fetch.mock.callCount(), 1);
+    assert.match(causes.join(), /hybrid.*central/);
+  });
+
+  test("a model budget counts every token", async (t) => {
+    const { call, inUse, reports } = setUp(t, { limiter: await createHybrid(t) });
+    await (await call(() => Response.json(usage(7, 20)))).text();
+    await eventually(async () => assert.deepEqual(await inUse(), { tokens: 27 }));
+    assert.deepEqual(reports, []);
+  });
+
+  test("the policy of a provider is rejected before a call is sent", async (t) => {
+    const limiter = await createHybrid(t);
+    const provider = { ...USER, key: "us" };
+    assert.throws(() => setUp(t, { limiter, provider }).call(assert.fail), REMEDY);
+    const { call, reports } = setUp(t, { limiter, provider: () => provider });
+    assert.equal((await call(assert.fail)).status, 500);
+    assert.match(reports.join(), REMEDY);
+  });
+});

@@ -1,0 +1,85 @@
+// Plain `hybrid` in a real PostgreSQL: its saving on a key that all nodes share, and its bound in a flood.
+
+import assert from "node:assert/strict";
+import { after, type TestContext, test } from "node:test";
+import { type Decision, type Limiter, type PolicyOptions, tokenBucket } from "tidegate";
+import { postgresSchema } from "tidegate/postgres";
+import { eventually } from "tidegate-test-support/eventually";
+import { startPostgres } from "tidegate-test-support/postgres-server";
+import { InPostgres } from "../../../packages/tidegate/src/stores/sql/in-postgres.ts";
+import { opener, take } from "./postgres-limiter.ts";
+
+const NODES = 5;
+const CHECKS = 2_000;
+
+const server = await startPostgres(["fsync=off"]);
+after(() => server.stop());
+await server.query(postgresSchema());
+const open = opener(server.url);
+
+/** Under hybrid, waits until all nodes give credit. */
+async function startNodes(context: TestContext, policy: PolicyOptions): Promise<Limiter[]> {
+  const api = { ...policy, timeout: "1s", onStoreFailure: "deny" } as const;
+  // Limiters with the same URL would be one node.
+  const urls = Array.from({ length: NODES }, (_, at) => `${server.url}?application_name=${at}`);
+  const nodes = urls.map((url) => open(context, { url, api }).limiter);
+  const source = policy.coordination === "hybrid" ? "credit" : "store";
+  const warmUp = async (node: Limiter, at: number) => {
+    await node.reset({ policy: "api", key: `warm-${at}` });
+    await take(node, `warm-${at}`, 20);
+    assert.equal(await take(node, `warm-${at}`), source);
+  };
+  await eventually(() => Promise.all(nodes.map(warmUp)));
+  return nodes;
+}
+
+/** Each node sends its share of the checks, one after the other. */
+async function sendChecks(nodes: readonly Limiter[], key: string): Promise<Decision[]> {
+  const decisions: Decision[] = [];
+  const send = async (node: Limiter) => {
+    for (let count = 0; count < CHECKS / NODES; count += 1) {
+      decisions.push(await node.check({ policy: "api", key }));
+      await new Promise(setImmediate);
+    }
+  };
+  await Promise.all(nodes.map(send));
+  return decisions;
+}
+
+const countOnCredit = (decisions: readonly Decision[]) =>
+  decisions.filter(({ allowed, source }) => allowed && source === "credit").length;
+
+test("on a shared key, hybrid needs less than a fifth of the transactions of central", async (context) => {
+  const { mock } = context.mock.method(InPostgres.prototype, "transact");
+  const limits = [tokenBucket({ capacity: 5_000, refill: "5000/m" })];
+  const transactions = { central: 0, hybrid: 0 };
+  for (const coordination of ["central", "hybrid"] as const) {
+    const nodes = await startNodes(context, { limits, coordination });
+    mock.resetCalls();
+    const decisions = await sendChecks(nodes, coordination);
+    // The last payments count too.
+    await Promise.all(nodes.map((node) => node.close()));
+    transactions[coordination] = mock.callCount();
+    context.diagnostic(
+      `${coordination}: ${CHECKS} checks, ${mock.callCount()} transactions, ${countOnCredit(decisions)} on credit`,
+    );
+  }
+  assert.ok(transactions.hybrid < transactions.central / 5, JSON.stringify(transactions));
+});
+
+for (const [refill, periodMs] of [
+  ["400/m", 60_000],
+  ["400/d", 86_400_000],
+] as const) {
+  test(`a flood gets at most a quarter more than a limit of ${refill}`, async (context) => {
+    const limits = [tokenBucket({ capacity: 400, refill })];
+    const nodes = await startNodes(context, { limits, coordination: "hybrid" });
+    const startedMs = performance.now();
+    const decisions = await sendChecks(nodes, refill);
+    const bound = 1.25 * 400 * (1 + (performance.now() - startedMs) / periodMs);
+    const allowed = decisions.filter((decision) => decision.allowed).length;
+    context.diagnostic(`${allowed} allowed, ${countOnCredit(decisions)} on credit`);
+    assert.ok(countOnCredit(decisions) > 0);
+    assert.ok(allowed >= 0.75 * 400 && allowed <= bound, `${allowed} allowed, bound ${bound}`);
+  });
+}
