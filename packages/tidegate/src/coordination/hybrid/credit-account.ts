@@ -1,7 +1,7 @@
 // The credit of one key on one node. Times are microseconds of the steady clock.
 //
 // An allowed unit is owed, then in a payment, then paid. Until then it uses credit, unless time forgives it.
-// The store's last answer gives the account its standing:
+// The account's standing changes when the store allows or refuses a payment:
 //
 //   unknown ── allows ──► allowed ◄── allows, over 2 s after the refusal ──┐
 //      │                     │                                             │
@@ -12,7 +12,7 @@
 //                            └───────────────── refuses ───────────────────┘
 //
 //   unknown, allowed   The key spends its credit. When that runs out, the store decides.
-//   refused            The store has refused a payment. The node denies the key, and pays again after a backoff.
+//   refused            The node denies the key, and pays again after a backoff. Success after 2 s skips "contested".
 //   contested          Nodes compete for the key's units. When its credit runs out, it is denied until it has paid.
 //
 // A refund or new limits lead back to "unknown". So does a refusal under long limits, where only the store denies.
@@ -67,7 +67,7 @@ export class CreditAccount {
   terms: CreditTerms;
   readonly key: string;
   #standing = UNKNOWN;
-  /** The units that the key may use at present. */
+  /** The present size of the credit, including the part in use. */
   #credit = 0;
   /** Credit in use at `#updatedAt`. It includes payments that got no answer, which only time forgives. */
   #used = 0;

@@ -140,7 +140,7 @@ export class CreditAccounts {
   }
 
   /**
-   * Sends the debt of a key, so that it reaches the store before the next call for that key. A denied debt is sent
+   * Sends the debt of a key, so that it reaches the store before the next call for that key. A refused debt is sent
    * again only to free credit for this part. Otherwise, it would take the units that the part has waited for.
    */
   payNow(part: Part, { wantsCredit = false } = {}): Promise<unknown> | undefined {

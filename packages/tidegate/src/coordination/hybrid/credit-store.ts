@@ -164,7 +164,7 @@ export class CreditStore implements PolicyStore {
       const account = this.#hasCredit(part.policy) ? this.#accounts.open(part) : undefined;
       if (decision === undefined || account === undefined) return decision;
       account.observe(isSpent ? part : { ...part, cost: 0 }, decision, clock.steady());
-      // After a denied payment, this node denies the retry for longer than the store would.
+      // After a refused payment, this node denies the retry for longer than the store would.
       const denial = wantsCredit && !decision.allowed && this.#peekDenial(part);
       return denial ? this.#apply({ part, account, denial }) : decision;
     });

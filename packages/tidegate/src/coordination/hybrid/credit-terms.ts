@@ -6,7 +6,7 @@ import type { Policy } from "../../policy/policy.ts";
 const LONG_US = 60_000_000;
 /** A due payment is sent within this time. */
 const INTERVAL_MS = 100;
-/** A denied payment is tried again after this time, or after a quarter of the shortest window. */
+/** A refused payment is tried again after this time, or after a quarter of the shortest window. */
 const BACKOFF_US = 900_000;
 /** An older denial needs the store's confirmation, because another node may have reset the key. */
 const FRESH_US = 2_000_000;
@@ -26,9 +26,9 @@ export interface CreditTerms {
   readonly isLong: boolean;
   /** The time within which a due payment is sent. */
   readonly intervalMs: number;
-  /** The time after which a denied payment is tried again. */
+  /** The time after which a refused payment is tried again. */
   readonly backoffUs: number;
-  /** The same after a further denial, which shows that other nodes take the units too. */
+  /** The same after a further refusal, which shows that other nodes take the units too. */
   readonly longBackoffUs: number;
   /** How long a denial holds without the store's confirmation. */
   readonly freshUs: number;
