@@ -2170,7 +2170,11 @@ if nextKey or list and list[nextCommand] then
             end
           else
             F[92] = function(present, limits) -- keptCounts
-              local isSingle, from, stays = #present == 1 and #limits == 1, {}, {}
+              local from, stays, ofUnit = {}, {}, {}
+              for i = 1, #present + #limits do
+                local isPermits = (limits[i] or present[i - #limits].limit).kind == 'cc'
+                ofUnit[isPermits] = (ofUnit[isPermits] or 0) + 1
+              end
               for i, limit in ipairs(limits) do
                 stays[limit.id] = true
                 for _2, count in ipairs(present) do
@@ -2182,7 +2186,8 @@ if nextKey or list and list[nextCommand] then
                   local old = count.limit
                   if not (from[i] or limit.isOwnRule or old.isOwnRule or stays[old.id]) then
                     local _3, unnamed = string.gsub(old.id .. limit.id, '/', '')
-                    if isSingle and unnamed > 0 or unnamed == 1 and F[91](old, limit) then from[i] = count end -- hasSamePace
+                    local isOnly = old.kind == 'cc' == (limit.kind == 'cc') and ofUnit[old.kind == 'cc'] == 2
+                    if isOnly and unnamed > 0 or unnamed == 1 and F[91](old, limit) then from[i] = count end -- hasSamePace
                   end
                 end
                 if from[i] and F[90](from[i].limit) ~= F[90](limit) then from[i] = nil end -- familyOf, familyOf
@@ -2708,4 +2713,4 @@ elseif mayPack and filled < 7000 then return pack(string.rep('<d', filled), unpa
 return reply
 
 -- Written by `npm run generate`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script c5cba7d158c20d810a4670e122f574bb28899191 and "user_script:12", see line 12.
+-- If an error of Redis names the script 2079978246a5e60308aa1703046a7c45ec9cffab and "user_script:12", see line 12.

@@ -156,7 +156,9 @@ test("a grant on the page of a key reaches another service, and is undone there"
   const page = await openDashboard(t, shown, "key?policy=api&key=acme");
   await press(page, "Grant units");
   await page.getByRole("spinbutton", { name: "Units" }).fill("500");
+  await page.getByLabel("End of the billing period").fill("2099-06-15T00:00");
   await save(page);
+  await see(page, /2099.*; 500 left/);
   await answers(true);
   await see(page, "1,001 of 1,500 used");
   await press(page.locator(".entry"), "Undo");

@@ -116,7 +116,15 @@ const grant = resource("Grant", {
   limit: text("Id of the calendar window"),
   units: count(),
   at: time(),
-  until: time("The end of its period"),
+  until: time("Its latest end, under any plan"),
+  period: optionalOf(
+    v.strictObject({ per: text(), end: time() }),
+    "The period of the window at the time of the grant",
+  ),
+  ids: optionalOf(
+    v.unknown(),
+    "The ids that the windows had, so that the grant can follow its own",
+  ),
 });
 
 const definition = v.union([policyDefinition, policyEdits, overrideDefinition, grant]);
@@ -143,6 +151,9 @@ export const change = resource("Change", {
   summary: text('The change in words: "blocked until 2027-01-31T12:00:00.000Z"'),
   undoes: v.optional(text("Id of the change that this one undoes")),
   undoesRevision: v.optional(count("Its number, while it is in the list")),
+  remaining: v.optional(
+    count("Only in the answer to a grant: the units left of the raised limit, if known"),
+  ),
   canUndo: flag(),
   conflict: flag("Whether a change from the other side of a partition has replaced it"),
 });

@@ -19,11 +19,12 @@ import {
   usedOf,
 } from "./extras.ts";
 import { freshState, type Receipt, TAKEN_LAST } from "./key-state.ts";
+import { isSameLimit, type LimitIdentity } from "./same-limit.ts";
 import { entriesOf, fillSlidingLog } from "./sliding-log/arithmetic.ts";
 import { fillSlidingWindow, newestWindow } from "./sliding-window/arithmetic.ts";
 import { mapLimits, type State } from "./state.ts";
 import { countIdOf, storedIdOf } from "./stored-rules.ts";
-import { hasSameRate, levelOf, setLevel } from "./token-bucket/arithmetic.ts";
+import { levelOf, setLevel } from "./token-bucket/arithmetic.ts";
 
 /** Maximum number of absent counts of a key. Further ones are merged. */
 const MAX_ABSENT = 16;
@@ -118,29 +119,15 @@ function hasSameId(a: CompiledLimit, b: CompiledLimit): boolean {
   return a.id === b.id || storedIdOf(a) === storedIdOf(b);
 }
 
-/**
- * Returns, for each limit, the index of the earlier one with its id, or -1. The id may change if the limit is the only
- * one, or if it only gets or loses its name.
- */
-function continuedLimits(
-  before: readonly CompiledLimit[],
-  after: readonly CompiledLimit[],
-): number[] {
-  const isSingle = before.length === 1 && after.length === 1;
-  return after.map((limit) => {
-    const index = before.findIndex((old) => hasSameId(old, limit));
-    if (index >= 0 || limit.isOwnRule) return index;
-    return before.findIndex((old) => {
-      if (old.isOwnRule || after.some((other) => hasSameId(old, other))) return false;
-      const unnamed = [old, limit].filter(({ id }) => id.includes("/")).length;
-      return isSingle ? unnamed > 0 : unnamed === 1 && hasSamePace(old, limit);
-    });
-  });
+/** Equal for limits whose units return in the same time. A store has a bucket's rate, but not its written period. */
+function paceOf(limit: CompiledLimit): string {
+  return isBucket(limit) ? `${limit.units}/${limit.periodUs}` : familyOf(limit);
 }
 
-/** Whether units return under both limits in the same time. */
-function hasSamePace(a: CompiledLimit, b: CompiledLimit): boolean {
-  return isBucket(a) && isBucket(b) ? hasSameRate(a, b) : familyOf(a) === familyOf(b);
+/** The limits of a state all have one unit, so only permits differ. */
+function identityOf(limit: CompiledLimit): LimitIdentity {
+  const unit = isPermits(limit) ? "permits" : "";
+  return { id: storedIdOf(limit), unit, period: paceOf(limit), isOwnRule: limit.isOwnRule };
 }
 
 /** Returns, for each limit, the index of the earlier one whose count it keeps, or -1. */
@@ -148,7 +135,9 @@ export function keptCounts(
   before: readonly CompiledLimit[],
   after: readonly CompiledLimit[],
 ): number[] {
-  return continuedLimits(before, after).map((from, index) => {
+  const change = { before: before.map(identityOf), after: after.map(identityOf) };
+  return change.after.map((next, index) => {
+    const from = change.before.findIndex((old) => isSameLimit(old, next, change));
     return from >= 0 && familyOf(before[from]!) === familyOf(after[index]!) ? from : -1;
   });
 }
@@ -171,7 +160,7 @@ export function carryReceipt(
 
 function carryMark(old: CompiledLimit, mark: number, limit: CompiledLimit): number {
   // The mark of a bucket is the instant by which its units return, so it is void at another rate.
-  if (!hasSamePace(old, limit)) return TAKEN_LAST;
+  if (paceOf(old) !== paceOf(limit)) return TAKEN_LAST;
   return limit.algorithm === "calendar-window" && old.rule !== limit.rule ? movedMark(mark) : mark;
 }
 

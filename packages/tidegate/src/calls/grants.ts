@@ -1,5 +1,7 @@
 // Checks a new grant, and finds its calendar window.
 
+import type { CalendarWindowLimit } from "../algorithms/calendar-window/arithmetic.ts";
+import { DAYS_MAX } from "../algorithms/calendar-window/calendar.ts";
 import { formatInstant } from "../algorithms/state.ts";
 import type { KeyRequest } from "../limiter.ts";
 import { readInstant } from "../options/instant.ts";
@@ -10,59 +12,101 @@ import {
   positiveInteger,
   validateOptions,
 } from "../options/options.ts";
-import type { Grant, GrantOptions } from "../policy/grant-table.ts";
+import type { GrantOptions } from "../policy/grant-table.ts";
+import { findGrantedWindow, type Grant, idPairOf, windowsOf } from "../policy/granted-window.ts";
 import type { LimitSet } from "../policy/limit-set.ts";
 import { limitSetsOf } from "../policy/plans.ts";
 import { validateId } from "../policy/request.ts";
 import type { CallContext } from "./call-context.ts";
 import { type Resolved, resolve } from "./resolve.ts";
 
+const HOUR_US = 3_600_000_000;
+
+interface KeyHistory {
+  /** The grant that has this id already. The options must repeat it, or a purchase would be lost. */
+  readonly earlier: Grant | undefined;
+  /** The limits of the key's last charge. It may have changed its plan since. */
+  readonly lastLimits?: LimitSet;
+}
+
 /**
  * Returns the grant to save.
- * @param earlier the grant that has this id already. The options must repeat it, or a purchase would be lost.
  * @throws TidegateError as Limiter.addGrant().
  */
 export function readGrant(
   context: CallContext,
   { entry, target }: Resolved,
   options: GrantOptions,
-  earlier: Grant | undefined,
+  { earlier, lastLimits = target.limits }: KeyHistory,
 ): Grant {
-  validateOptions("grant", options, ["id", "units", "limit", "at"]);
+  validateOptions("grant", options, ["id", "units", "limit", "at", "until"]);
   validateId(options.id ?? "");
   const units = positiveInteger("units", options.units, MAX_UNITS);
-  const atUs =
-    options.at === undefined ? context.entries.clock.now() : readInstant("at", options.at);
-  if (!Number.isSafeInteger(atUs)) throw optionError("at", "before the year 2255", options.at);
-  // Payment providers count in seconds. Read as milliseconds, they would grant for a month of 1970.
-  if (typeof options.at === "number" && options.at >= 1e9 && options.at < 1e10)
-    throw optionError("at", "in milliseconds", options.at, "multiply seconds by 1,000");
-  // The key may have other windows by now.
-  if (earlier?.units === units && options.limit === undefined) return earlier;
-  // The plan of a key is unknown until it makes a request, so the window may be in any plan.
-  const window = findWindow(
-    [target.limits, ...limitSetsOf(entry.limits, entry.plans)],
-    options.limit,
-  );
-  if (earlier && (earlier.units !== units || earlier.limit !== window.id)) {
-    const remedy = `this id has granted ${earlier.units} units of "${earlier.limit}", so choose another`;
-    throw optionError("id", "unique for each grant of a key", options.id, remedy);
+  const atUs = readTime("at", options.at) ?? context.entries.clock.now();
+  const untilUs = readTime("until", options.until);
+  const allSets = [lastLimits, ...limitSetsOf(entry.limits, entry.plans)];
+  if (earlier) {
+    validateRepeat(earlier, options, allSets);
+    return earlier;
   }
-  const [, , endUs] = window.calendar.boundariesAround(atUs);
-  return (
-    earlier ?? { limit: window.id, units, at: formatInstant(atUs), until: formatInstant(endUs!) }
-  );
+  const at = formatInstant(atUs);
+  if (untilUs !== undefined && untilUs <= atUs)
+    throw optionError("until", `after the time of the grant, ${at}`, options.until);
+
+  const { set, window } = findWindow(allSets, options.limit);
+  const ofUnit = windowsOf(set).filter(({ unit }) => unit === window.unit);
+  const granted = { limit: window.id, ids: ofUnit.map(idPairOf) };
+  // Without a known plan, the key's next request may bring any of them.
+  const isPlanKnown = target.limits.plan !== undefined || target.limits.choice !== "";
+  const ends = (isPlanKnown ? [lastLimits, set] : allSets)
+    .flatMap((limits) => findGrantedWindow(limits, granted) ?? [])
+    .map((same) => findPeriodEnd(same, atUs));
+  const period = { per: window.period, end: formatInstant(findPeriodEnd(window, atUs, untilUs)) };
+  return { ...granted, units, at, period, until: formatInstant(untilUs ?? Math.max(...ends)) };
+}
+
+function readTime(field: string, value: GrantOptions["at"]): number | undefined {
+  if (value === undefined) return undefined;
+  const us = readInstant(field, value);
+  if (!Number.isSafeInteger(us)) throw optionError(field, "before the year 2255", value);
+  // Payment providers count in seconds. Read as milliseconds, they would grant for a month of 1970.
+  if (typeof value === "number" && value >= 1e9 && value < 1e10)
+    throw optionError(field, "in milliseconds", value, "multiply seconds by 1,000");
+  return us;
+}
+
+/** The caller's end replaces that of the calendar, unless it is too far away for one period of this window. */
+function findPeriodEnd(window: CalendarWindowLimit, atUs: number, untilUs = Infinity): number {
+  // The end of summer time adds an hour.
+  const longestUs = (24 * DAYS_MAX[window.period] + 1) * HOUR_US;
+  return untilUs - atUs <= longestUs ? untilUs : window.calendar.boundariesAround(atUs)[2]!;
+}
+
+function validateRepeat(
+  earlier: Grant,
+  { id, units, limit }: GrantOptions,
+  sets: readonly LimitSet[],
+): void {
+  const taken = (reason: string) =>
+    optionError("id", "unique for each grant of a key", id, `${reason}, so choose another`);
+  if (earlier.isUndone) throw taken("the grant with this id was taken back");
+  // The key may have other windows by now.
+  const other =
+    limit === undefined || limit === earlier.limit ? undefined : findWindow(sets, limit);
+  if (units !== earlier.units || (other && other.window !== findGrantedWindow(other.set, earlier)))
+    throw taken(`this id has granted ${earlier.units} units of "${earlier.limit}"`);
 }
 
 /** Searches the lists of limits in their order. */
 function findWindow(sets: readonly LimitSet[], wanted: string | undefined) {
   const known = new Set<string>();
-  for (const { limits, names } of sets) {
-    const windows = limits.filter((limit) => limit.algorithm === "calendar-window");
+  for (const set of sets) {
+    const windows = windowsOf(set);
     for (const window of windows) {
-      const name = names[limits.indexOf(window)]!;
+      const name = set.names[set.limits.indexOf(window)]!;
       const isOnly = windows.length === 1 && known.size === 0;
-      if (wanted === undefined ? isOnly : wanted === name || wanted === window.id) return window;
+      if (wanted === undefined ? isOnly : wanted === name || wanted === window.id)
+        return { set, window };
       known.add(name);
     }
   }
@@ -80,7 +124,7 @@ export function addGrant(context: CallContext, request: KeyRequest, options: Gra
   const resolved = resolve(context, request);
   const { entry, key } = resolved;
   const earlier = context.entries.grants.of(entry.name, key).get(options?.id);
-  const grant = readGrant(context, resolved, options, earlier);
+  const grant = readGrant(context, resolved, options, { earlier });
   if (earlier === undefined)
     context.editor.setGrant({ policy: entry.name, key, id: options.id }, grant);
 }
@@ -88,7 +132,8 @@ export function addGrant(context: CallContext, request: KeyRequest, options: Gra
 /** See Limiter.deleteGrant(). */
 export function deleteGrant(context: CallContext, request: KeyRequest, id: string): boolean {
   const { entry, key } = resolve(context, request);
-  const exists = context.entries.grants.of(entry.name, key).has(id);
-  if (exists) context.editor.setGrant({ policy: entry.name, key, id }, undefined);
-  return exists;
+  const grant = context.entries.grants.of(entry.name, key).get(id);
+  if (grant === undefined || grant.isUndone) return false;
+  context.editor.setGrant({ policy: entry.name, key, id }, { ...grant, isUndone: true });
+  return true;
 }

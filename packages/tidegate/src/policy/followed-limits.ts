@@ -3,11 +3,9 @@
 
 import type { Limit } from "../algorithms/algorithms.ts";
 import { readLimitId, validateLimit } from "../algorithms/limits.ts";
+import { findSameLimit, type IdPair, readIdPair } from "../algorithms/same-limit.ts";
 import type { OverrideOptions, PolicyOptions } from "./policy-options.ts";
 import { unnamedId } from "./replaced-limits.ts";
-
-/** The id of a limit, and the id that it would have without a name: `["burst", "/1s"]`. */
-type IdPair = readonly [id: string, unnamed: string];
 
 /** The limits of a policy by plan; "" stands for its own. */
 export type PolicyIds = Readonly<Record<string, readonly IdPair[]>>;
@@ -28,7 +26,10 @@ export function followId(id: string, before: PolicyIds, after: PolicyIds, plan?:
   const plans = Object.keys(before).filter(
     (name) => name === (plan ?? name) && Object.hasOwn(after, name),
   );
-  const ids = plans.flatMap((name) => findSuccessor(id, before[name]!, after[name]!) ?? []);
+  const ids = plans.flatMap((name) => {
+    const change = { before: before[name]!.map(readIdPair), after: after[name]!.map(readIdPair) };
+    return findSameLimit(id, change)?.id ?? [];
+  });
   // An override applies to all plans, so it must not take an id that one of them has for a further limit.
   const isTaken = (next: string) =>
     next !== id && plans.some((name) => before[name]!.length > 1 && has(before[name]!, next));
@@ -57,25 +58,4 @@ export function followLimits(
     : { ...override, limits: [...limits.values()] };
 }
 
-/** The id may change if the limit is the only one of its unit, or if it gets or loses its name. */
-function findSuccessor(
-  id: string,
-  before: readonly IdPair[],
-  after: readonly IdPair[],
-): string | undefined {
-  const unnamed = before.find(([old]) => old === id)?.[1];
-  if (unnamed === undefined) return undefined;
-  if (has(after, id)) return id;
-  const isAlike = ([, other]: IdPair) => withoutPeriod(other) === withoutPeriod(unnamed);
-  const isOnly = [before, after].every((list) => list.filter(isAlike).length === 1);
-  const successors = after.filter(isAlike).filter(([next, nextUnnamed]) => {
-    const isRenamed = !id.includes("/") && !next.includes("/");
-    return !isRenamed && !has(before, next) && (isOnly || nextUnnamed === unnamed);
-  });
-  return successors.length === 1 ? successors[0]![0] : undefined;
-}
-
 const has = (list: readonly IdPair[], id: string) => list.some(([other]) => other === id);
-
-/** Reduces an id to its unit. Permits have no period, so they stay distinct from rates. */
-const withoutPeriod = (id: string) => id.replace(/\/(\d\w+|month|year)$/, "");

@@ -1,10 +1,9 @@
 // The grants of a limiter. A grant has no count of its own: it raises a calendar window for one key and one period.
 // It is added last, after the plan and the override have chosen the limits, so it survives a change of either.
 
-import type { CompiledLimit } from "../algorithms/dispatch.ts";
-import { limitIdOf } from "../algorithms/limit-id.ts";
 import { MAX_UNITS } from "../options/options.ts";
 import { countedKey } from "./counted-key.ts";
+import { findRaised, type Grant, type GrantEntry, toUs } from "./granted-window.ts";
 import { LargeMap } from "./large-map.ts";
 import { createLimitSet, type LimitSet } from "./limit-set.ts";
 import { memoize } from "./memoize.ts";
@@ -19,20 +18,11 @@ export interface GrantOptions {
   readonly limit?: string | undefined;
   /** The grant is for the period that contains this time: ISO 8601, or milliseconds since the epoch. Default: now. */
   readonly at?: string | number | undefined;
-}
-
-/** A checked grant. Its times are in ISO 8601. */
-export interface Grant {
-  /** The id of the calendar window. */
-  readonly limit: string;
-  readonly units: number;
-  readonly at: string;
-  readonly until: string;
-}
-
-interface GrantEntry extends Grant {
-  readonly atUs: number;
-  readonly untilUs: number;
+  /**
+   * The end of the key's billing period, in the same form. Default: that of the key's plan or, if neither the request
+   * nor an override has one, the latest among all plans. A plan with shorter periods has the grant in only one of them.
+   */
+  readonly until?: string | number | undefined;
 }
 
 /** A webhook may be delivered again some days into the next period, so an id is remembered for a week longer. */
@@ -101,26 +91,6 @@ export class GrantTable {
 export type GrantName = Readonly<Record<"policy" | "key" | "id", string>>;
 
 const nameOf = (policy: string, key: string) => `${policy}:${countedKey(key)}`;
-const toUs = (time: string) => 1_000 * Date.parse(time);
-
-/** Returns the index of the limit that a grant raises now, or -1. */
-export function findRaised({ limits }: LimitSet, grant: GrantEntry, nowUs: number): number {
-  if (nowUs >= grant.untilUs) return -1;
-  // The limit may have got a name since the grant.
-  const limit =
-    limits.find(({ id }) => id === grant.limit) ??
-    limits.find((other) => unnamedIdOf(other) === grant.limit);
-  if (limit?.algorithm !== "calendar-window") return -1;
-  // Another plan may have shorter periods. Each of them would hand out the grant again.
-  const [, start, end] = limit.calendar.boundariesAround(nowUs);
-  return start! <= grant.atUs && grant.atUs < end! ? limits.indexOf(limit) : -1;
-}
-
-function unnamedIdOf(window: CompiledLimit): string | undefined {
-  if (window.algorithm !== "calendar-window") return undefined;
-  const { algorithm, limit, period: per, unit } = window;
-  return limitIdOf({ algorithm, limit, per, unit }, window);
-}
 
 function addUnits(set: LimitSet, extras: readonly number[]): LimitSet {
   const limits = set.limits.map((limit, index) =>

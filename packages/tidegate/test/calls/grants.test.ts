@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { onlyLong } from "tidegate-test-support/size";
+import { contextOf } from "../../src/calls/call-context.ts";
 import {
   calendarWindow,
   createLimiter,
@@ -14,9 +15,9 @@ const DAY_MS = 86_400_000;
 const quota = calendarWindow({ name: "quota", limit: 100, per: "month" });
 const request = { policy: "api", key: "acme" };
 
-function prepare(limits: Limit[] = [quota]) {
+function prepare(limits: Limit[] = [quota], plans = {}) {
   const clock = manualClock(Date.UTC(2027, 0, 30));
-  const limiter: Limiter = createLimiter({ clock, policies: { api: { limits } } });
+  const limiter: Limiter = createLimiter({ clock, policies: { api: { limits, plans } } });
   const limitNow = async (more = {}) => (await limiter.check({ ...request, ...more })).limit;
   return { clock, limiter, limitNow };
 }
@@ -68,13 +69,69 @@ test("a key keeps the same limits, and so its cached denial, while many others h
   assert.equal(limiter.describe("api", "0"), described[0]);
 });
 
-test("shorter periods do not hand out a grant again", async () => {
-  const { clock, limiter, limitNow } = prepare();
-  const limits = [{ ...quota, per: "day" }];
-  limiter.addGrant(request, { id: "a", units: 5 });
-  assert.equal(await limitNow({ limits }), 105);
-  clock.advanceMs(DAY_MS);
-  assert.equal(await limitNow({ limits }), 100);
+const day = { ...quota, name: "daily", per: "day" } as const;
+const year = { ...quota, name: "yearly", per: "year" } as const;
+const billedOn = (startsOn: number) => ({ limits: [{ ...quota, startsOn }] });
+const [daily, monthly, yearly] = [{ plan: "day" }, { plan: "month" }, { plan: "year" }];
+
+// The grant is made on 30 January. A row has its request, its `until`, the later checks, and the days with the grant.
+for (const [name, asked, until, checked, days] of [
+  ["an unknown plan that is daily", {}, undefined, daily, 1],
+  ["an unknown plan that is monthly", {}, undefined, monthly, 2],
+  ["an unknown plan that is yearly", {}, undefined, yearly, 336],
+  ["a monthly plan that becomes daily", monthly, undefined, daily, 1],
+  ["a monthly plan that becomes yearly", monthly, undefined, yearly, 2],
+  ["a rollover before a yearly plan", {}, "2027-02-01T00:00Z", yearly, 2],
+  ["a billing day that moves", billedOn(15), undefined, billedOn(5), 16],
+  ["a restart after that move", billedOn(5), "2027-02-15T00:00Z", billedOn(5), 16],
+  ["a billing day that only checks bring", monthly, "2027-02-15T00:00Z", billedOn(15), 16],
+  ["a far end under a daily plan", daily, "2027-02-15T00:00Z", daily, 1],
+  ["a far end under a monthly plan", monthly, "2027-06-01T00:00Z", monthly, 2],
+  ["another rule that checks bring", monthly, undefined, { limits: [year] }, 0],
+] as const)
+  test(`a grant lasts ${days} days with ${name}`, async () => {
+    const { clock, limiter, limitNow } = prepare([day], {
+      day: [day],
+      month: [quota],
+      year: [year],
+    });
+    limiter.addGrant({ ...request, ...asked }, { id: "a", units: 5, until });
+    for (let passed = 0; passed < days + 35; passed += 1) {
+      assert.equal(
+        await limitNow({ ...checked, cost: 0 }),
+        passed < days ? 105 : 100,
+        `day ${passed}`,
+      );
+      clock.advanceMs(DAY_MS);
+    }
+  });
+
+test("a grant raises only the successor of its window", () => {
+  const { limiter } = prepare([quota, day]);
+  limiter.addGrant(request, { id: "a", units: 5, limit: "quota" });
+  for (const [limits, expected] of [
+    [
+      [year, day],
+      [105, 100],
+    ],
+    [[day], [100]],
+    [[{ ...quota, unit: "images" }], [100]],
+  ] as const) {
+    limiter.setPolicy("api", { limits });
+    limiter.addGrant(request, { id: "a", units: 5, limit: "quota" });
+    assert.deepEqual(
+      limiter.describe("api", "acme").limits.map(({ limit }) => limit),
+      expected,
+    );
+  }
+});
+
+test("grants that an earlier version has saved still apply", async () => {
+  const { limiter, limitNow } = prepare([{ ...quota, unit: "tokens" }]);
+  const saved = { units: 5, at: "2027-01-02T00:00:00.000Z", until: "2027-02-01T00:00:00.000Z" };
+  for (const limit of ["quota", "tokens/month"])
+    contextOf(limiter).entries.setGrant({ ...request, id: limit }, { ...saved, limit });
+  assert.equal(await limitNow(), 110);
 });
 
 test("a grant starts a job that waits for the next month", async () => {
@@ -95,6 +152,7 @@ test("a wrong grant is rejected with its field", () => {
     [{ units: 0 }, /units must be/],
     [{ id: "" }, /id must be/],
     [{ at: 1_800_000_000 }, /multiply seconds/],
+    [{ until: "2027-01-29T00:00Z" }, /until must be after the time of the grant/],
     [{ at: "today" }, /at must be/],
   ] as const)
     assert.throws(

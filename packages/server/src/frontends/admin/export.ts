@@ -30,7 +30,8 @@ export function* exportYaml(
   const pieces = new Pieces();
   pieces.add(
     `# The policies of revision ${policies.revision}. ` +
-      "Settings such as store and access are not included.\n",
+      "Settings such as store and access are not included.\n" +
+      "# Grants are left out. They stay in force in the log of changes.\n",
   );
   // A copy in the file would replace an imported policy, and hide all later edits of its source.
   const own = names.filter(

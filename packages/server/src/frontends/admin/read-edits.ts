@@ -79,7 +79,12 @@ export const grantRequest = changeBody("GrantRequest", {
     description: "Name or id of the calendar window. Default: the only one",
   }),
   id: optional(line(128), {
-    description: "A key gets one grant for each id, so the request is safe to repeat",
+    description:
+      "A key gets one grant for each id, so the request is safe to repeat until it is undone",
+  }),
+  until: optional(line(64), {
+    description:
+      "The end of the key's billing period, such as `2027-02-15T00:00:00Z`. Default: by its plan",
   }),
 });
 

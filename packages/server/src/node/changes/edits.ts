@@ -286,8 +286,12 @@ function summarize(
 ): string {
   const definition = value ?? written;
   if (definition === null) return "removed";
-  if ("units" in definition)
-    return `${formatNumber(definition.units)} more for "${definition.limit}" until ${definition.until}`;
+  if ("units" in definition) {
+    const { units, limit, until, period } = definition;
+    const sooner =
+      period && period.end !== until ? ` (${period.end} if its period does not change)` : "";
+    return `${formatNumber(units)} more for "${limit}" until ${until}${sooner}`;
+  }
   if ("edits" in definition) return summarizeEdits(definition);
   const summary =
     key === undefined

@@ -147,7 +147,7 @@ function listGrants(
     );
     if (change === undefined) return [];
     const isIdle = !fixed && findRaised(limits, grant, nowUs) < 0;
-    const but = isIdle ? ", but the key's present limits do not have that window" : "";
+    const but = isIdle ? ", but it raises none of the key's limits in their present period" : "";
     return { ...showChange(log, change), summary: change.summary + but };
   });
   return grants.length > 0 ? grants : undefined;

@@ -192,6 +192,19 @@ test("a grant and an explanation use the plan of the key's last charge", async (
   await admin.call("POST", "/policies/paid/grants", { key: "a", units: 5 });
   const { limits } = await admin.explain({ policy: "paid", key: "a" });
   assert.partialDeepStrictEqual(limits, [{ limit: 105 }]);
+
+  await http("POST", "/v1/check", { policy: "paid", key: "a", plan: "pro", cost: 99 });
+  await admin.override({ key: "a", limits: quota(20, "month") }, "paid");
+  const grant = (units: number) => admin.call("POST", "/policies/paid/grants", { key: "a", units });
+  assert.match((await grant(5)).summary, /^5 more .*; 0 left$/);
+  assert.equal((await grant(80)).remaining, 10);
+
+  // The key may have upgraded since its last charge, so the grant must outlast the day.
+  const definition = { limits: quota(1, "day"), plans: { ...PAID.plans, free: quota(10, "day") } };
+  await admin.call("PUT", "/policies/tiers", { definition });
+  await http("POST", "/v1/check", { policy: "tiers", key: "a", plan: "free" });
+  const { summary } = await admin.call("POST", "/policies/tiers/grants", { key: "a", units: 5 });
+  assert.match(summary, /^5 more for "day" until \d+-\d+-01T/);
 });
 
 test("each kind of change survives a restart, and a damaged file stops the start", async (context) => {

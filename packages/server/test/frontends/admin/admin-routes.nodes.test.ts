@@ -90,8 +90,8 @@ for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
       nodes = await start();
       await allHave(50_507);
       const { grants } = await nodes[2]!.explain({ policy: "paid", key: "acme" });
-      const undo = await nodes[2]!.undo(grants!.find(({ grantId }) => grantId === "order-1")!);
-      assert.equal((await grant(nodes[2]!, { id: "order-1" })).id, undo.id);
+      await nodes[2]!.undo(grants!.find(({ grantId }) => grantId === "order-1")!);
+      await assert.rejects(grant(nodes[2]!, { id: "order-1" }), /400 id .* was taken back/);
       await allHave(50_007);
     },
   );

@@ -69,7 +69,7 @@ const SECOND_US = 1_000_000;
 const DAY_SECONDS = 86_400;
 
 /** Days from the first day of any window to a day in the next window. */
-const DAYS_MAX: Readonly<Record<CalendarPeriod, number>> = {
+export const DAYS_MAX: Readonly<Record<CalendarPeriod, number>> = {
   day: 1,
   week: 7,
   month: 31,

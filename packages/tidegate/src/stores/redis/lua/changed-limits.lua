@@ -38,9 +38,14 @@ end
 -- Whether units return under both limits in the same time. Only buckets have a period and units.
 local function hasSamePace(a, b) return familyOf(a) == familyOf(b) and a.period == b.period and a.units == b.units end
 
--- Returns, for each limit, the present count that it keeps; nil if there is none.
+-- Returns, for each limit, the present count that it keeps; nil if there is none. Twin: algorithms/same-limit.ts.
 local function keptCounts(present, limits)
-  local isSingle, from, stays = #present == 1 and #limits == 1, {}, {}
+  -- Permits are a unit of their own. `ofUnit` counts the limits of both lists: true for permits, false for the others.
+  local from, stays, ofUnit = {}, {}, {}
+  for i = 1, #present + #limits do
+    local isPermits = (limits[i] or present[i - #limits].limit).kind == 'cc'
+    ofUnit[isPermits] = (ofUnit[isPermits] or 0) + 1
+  end
   for i, limit in ipairs(limits) do
     stays[limit.id] = true
     for _, count in ipairs(present) do from[i] = from[i] or count.limit.id == limit.id and count or nil end
@@ -50,7 +55,8 @@ local function keptCounts(present, limits)
       local old = count.limit
       if not (from[i] or limit.isOwnRule or old.isOwnRule or stays[old.id]) then
         local _, unnamed = string.gsub(old.id .. limit.id, '/', '')
-        if isSingle and unnamed > 0 or unnamed == 1 and hasSamePace(old, limit) then from[i] = count end
+        local isOnly = (old.kind == 'cc') == (limit.kind == 'cc') and ofUnit[old.kind == 'cc'] == 2
+        if isOnly and unnamed > 0 or unnamed == 1 and hasSamePace(old, limit) then from[i] = count end
       end
     end
     if from[i] and familyOf(from[i].limit) ~= familyOf(limit) then from[i] = nil end
