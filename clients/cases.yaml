@@ -27,6 +27,11 @@ policies:
     limits:
       - { name: images, algorithm: calendar-window, limit: 0, per: month, unit: images }
       - { name: calls, algorithm: token-bucket, capacity: 500, refill: 1/d }
+  images:
+    limits: [{ name: images, algorithm: calendar-window, limit: 0, per: month, unit: images }]
+    plans:
+      pro: [{ name: images, algorithm: calendar-window, limit: 50, per: month, unit: images }]
+    overrides: [{ key: "*", plan: pro }]
   jobs:
     onStoreFailure: local
     limits: [{ name: running, algorithm: concurrency, limit: 1, ttl: 10m }]
@@ -550,7 +555,8 @@ cases:
     - service: kill
     - { settle: {}, expect: { settled: false } }
     - { check: { policy: api }, times: 6, expect: { allowed: true, source: fail-open } }
-    - { check: { policy: api, cost: 3 }, expect: { allowed: false, retryAfterMs: null } }
+    - { check: { policy: api, cost: 3 }, expect: { allowed: true, source: fail-open } }
+    - { check: { policy: closed, cost: 3 }, expect: { allowed: false, retryAfterMs: null } }
     - { check: { policy: closed }, expect: { allowed: false, source: fail-closed, retryAfterMs: 1000 } }
     - { check: { policy: closed, cost: 0 }, expect: { allowed: true } }
     - { check: { policy: prompts, cost: { tokens: 0 } }, expect: { allowed: true } }
@@ -652,6 +658,17 @@ cases:
     - { check: { policy: text, cost: { images: 0 } }, expect: { allowed: true, limitName: calls, source: fallback } }
     - check: { policy: shared, limits: [{ algorithm: fixed-window, limit: 0, window: 1d }] }
       expect: { allowed: false, limit: 0, retryAfterMs: null }
+
+  failing open denies nothing, since the client lacks the overrides:
+    - open: { url: [counted] }
+    - { ping: {}, expect: {} }
+    - { check: { policy: images, cost: { images: 1 } }, expect: { allowed: true, limit: 50 } }
+    - service: cut
+    - { check: { policy: images, cost: { images: 1 } }, expect: { allowed: true, source: fail-open } }
+    - { reserve: { policy: images, cost: { images: 1 } }, expect: { allowed: true, source: fail-open } }
+    - { schedule: { job: paid, policy: images, cost: { images: 1 } }, expect: {} }
+    - { job: { job: paid }, eventually: true, expect: { allowed: true } }
+    - finish: { job: paid }
 
   local counts a limit by its id, in any plan or request:
     - open: { url: [counted] }

@@ -169,13 +169,16 @@ func (f *fallback) decideOne(
 	if settings.Shadow || request.Cost == Units(0) || isFree {
 		return open, nil, nil
 	}
+	mode := cmp.Or(f.OnServiceFailure, settings.OnStoreFailure, Allow)
+	// The key may have an override or a grant that the catalog lacks.
+	enforcesLimits := mode != Allow && !isOverload
 	for _, l := range readable {
-		if amount, _ := request.Cost.amount(l.Unit); amount > l.Limit {
+		if amount, _ := request.Cost.amount(l.Unit); enforcesLimits && amount > l.Limit {
 			open.LimitName, open.Limit, open.Remaining = l.Name, l.Limit, l.Limit
 			return open.denied(Never), nil, nil
 		}
 	}
-	switch mode := cmp.Or(f.OnServiceFailure, settings.OnStoreFailure); {
+	switch {
 	case isOverload:
 		open.Source = "overload"
 	case mode == Deny:

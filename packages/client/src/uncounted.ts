@@ -20,7 +20,10 @@ export function failClosed(request: CheckRequest): Decision {
   return { ...failOpen(request), ...denial, source: "fail-closed" };
 }
 
-/** Decides as if no unit were in use, for "fail-open", or else as if none were left. */
+/**
+ * Allows any cost for "fail-open", since the key may have an override or a grant that the description lacks. Otherwise,
+ * decides as if no unit were left.
+ */
 export function decideUncounted(
   { name: policy, limits, shadow }: PolicyDescription,
   request: CheckRequest,
@@ -31,8 +34,8 @@ export function decideUncounted(
     const cost = costOf(limit, request.cost);
     // The description may not be that of the request's own limits.
     const isHard = !limit.soft && request.limits === undefined;
-    const isNever = isHard && cost > limit.limit;
-    const isDenied = isOpen ? isNever : cost > 0;
+    const isNever = source === "fail-closed" && isHard && cost > limit.limit;
+    const isDenied = !isOpen && cost > 0;
     const allowed = shadow || !isDenied;
     return {
       ...failOpen({ policy, key: request.key }),

@@ -66,20 +66,24 @@ class Fallback:
 
     def _decide(self, catalog: Json | None, method: str, request: Json, is_overload: bool) -> Decision:
         name, policy, limits = find_policy(catalog, request) if catalog else ("", {}, [])
-        mode = "deny" if is_overload else self._mode or policy.get("onStoreFailure", "allow")
+        mode = self._mode or policy.get("onStoreFailure", "allow")
         cost = request.get("cost", 1)
         # Only the service can validate the limits of a request.
         known = [] if "limits" in request else limits
         allowed = allow(name or request["policy"], request["key"], "fail-open")
         if policy.get("shadow") or cost == 0 or (known and not any(amount_of(cost, limit) for limit in known)):
             return allowed
+        if is_overload:
+            return deny(replace(allowed, source="overload", remaining=0), RETRY_SECONDS)
+        # Any cost passes, since the key may have an override or a grant that the catalog lacks.
+        if mode == "allow":
+            return allowed
         for limit in known:
             if amount_of(cost, limit) > limit["limit"]:
                 whole = replace(allowed, limit_name=limit["name"], limit=limit["limit"], remaining=limit["limit"])
                 return deny(whole, None)
         if mode == "deny":
-            source = "overload" if is_overload else "fail-closed"
-            return deny(replace(allowed, source=source, remaining=0), RETRY_SECONDS)
+            return deny(replace(allowed, source="fail-closed", remaining=0), RETRY_SECONDS)
         if mode in ("local", "share") and limits:
             return self._count(request | {"policy": name}, mode, limits, method)
         return allowed

@@ -97,7 +97,7 @@ export class CallQueue implements Load, CallSender {
     return this.#options.store?.isContended ?? false;
   }
 
-  get window(): number {
+  get #window(): number {
     const scaled = IN_FLIGHT_PER_MS * this.#options.shortestTimeoutMs();
     return Math.min(Math.max(scaled, IN_FLIGHT), MAX_IN_FLIGHT);
   }
@@ -105,7 +105,7 @@ export class CallQueue implements Load, CallSender {
   /** Whether a call would have to wait. */
   get isFull(): boolean {
     if (this.#waiting.size > 0) return true;
-    return this.#inFlight >= IN_FLIGHT && this.#inFlight >= this.window;
+    return this.#inFlight >= IN_FLIGHT && this.#inFlight >= this.#window;
   }
 
   /**
@@ -187,7 +187,7 @@ export class CallQueue implements Load, CallSender {
 
   #sendSoon(): void {
     // Wait until half of the window is free, because the store handles a few large batches faster.
-    if (this.#waiting.size === 0 || this.#willSend || this.#inFlight > this.window / 2) return;
+    if (this.#waiting.size === 0 || this.#willSend || this.#inFlight > this.#window / 2) return;
     this.#willSend = true;
     // Let the other answers of this reply be handled first, because their denials may decide waiting calls.
     Promise.resolve().then(() => this.#sendWaiting());
@@ -196,7 +196,7 @@ export class CallQueue implements Load, CallSender {
   #sendWaiting(): void {
     const now = this.#options.clock.now();
     // After a failure, only one call at a time is put at risk, as with the loss window of TCP.
-    const window = this.#hasFailed ? 1 : this.window;
+    const window = this.#hasFailed ? 1 : this.#window;
     while (this.#waiting.size > 0 && this.#inFlight < window) {
       const call = this.#waiting.next();
       this.#waiting.remove(call.position!);

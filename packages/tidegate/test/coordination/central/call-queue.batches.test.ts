@@ -58,6 +58,14 @@ for (const coordination of ["central", "hybrid"] as const) {
   });
 }
 
+test("a longer timeout does not take the wait away from a page of 1,000 checks", async () => {
+  const { check, advanceMs } = createPacedLimiter({ timeout: 100 });
+  const answers = range(1_000).map((at) => check(`${at}`));
+  await advanceMs(300, 0);
+  await advanceMs(100);
+  assert.deepEqual(await tally(answers), { "store true": 1_000 });
+});
+
 test("if the store rejects calls, a batch risks them singly, and then waits for the circuit", async () => {
   const { check, advanceMs, store, events } = createPacedLimiter();
   const { decide, ping } = store;
