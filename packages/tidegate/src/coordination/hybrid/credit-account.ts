@@ -190,7 +190,7 @@ export class CreditAccount {
   }
 
   /** Records that a check got the denial. */
-  deny(cost: number): void {
+  recordDenial(cost: number): void {
     if (isLimited(this.#standing)) this.#standing.deniedUntil = this.#retryAt(this.#standing, cost);
   }
 

@@ -116,7 +116,7 @@ export class CreditStore implements PolicyStore {
       this.#accounts.spend(account, cost);
       return account.allowed(cost, this.#options.clock.now());
     }
-    account.deny(cost);
+    account.recordDenial(cost);
     this.#accounts.payLater(account);
     return denial;
   }

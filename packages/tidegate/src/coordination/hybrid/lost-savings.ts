@@ -58,6 +58,6 @@ function explain(policy: Policy, { maxCredit, nodes }: CreditTerms): string {
   const [saving, units] = maxCredit === 0 ? ["nothing", "one unit"] : ["little", "two units"];
   return (
     `${saving} under a limit of ${maxCost}: a node's credit is maxOvershoot × limit ÷ nodes, and ${maxOvershoot} × ` +
-    `${maxCost} ÷ ${nodes} is less than ${units}. Set minCredit to ${USEFUL_CREDIT} if you accept a larger burst.`
+    `${maxCost} ÷ ${nodes} is less than ${units}. Set minCredit to ${USEFUL_CREDIT} if each node may add that many.`
   );
 }
