@@ -1,11 +1,19 @@
 // For the service's Envoy frontend, whose callers state how long they wait.
 
-import type { Limiter } from "../limiter.ts";
+import type { Limiter, Requests } from "../limiter.ts";
 import { memoize } from "../policy/memoize.ts";
 import type { Policy } from "../policy/policy.ts";
 import { contextOf, registerContext } from "./call-context.ts";
 import { createChecks } from "./checks.ts";
+import { splitIntoGroups } from "./groups.ts";
 import { createKeyCalls } from "./key-calls.ts";
+import { createParts } from "./parts.ts";
+
+/** Returns how many timeouts a check may need for its decision: takeGroups() takes one group before the others. */
+export function countCheckSteps(limiter: Limiter, requests: Requests): number {
+  const { parts } = createParts(contextOf(limiter), requests);
+  return parts.length > 1 && splitIntoGroups(parts).length > 1 ? 2 : 1;
+}
 
 /**
  * Returns a view of a limiter whose checks, peeks and refunds have another timeout, under policies that set none. Keep

@@ -2,7 +2,7 @@
 // "tidegate/internal", it loads no code of shared stores, so that a service in memory starts sooner. No public API.
 
 export { contextOf } from "../calls/call-context.ts";
-export { withDefaultTimeout } from "../calls/default-timeout.ts";
+export { countCheckSteps, withDefaultTimeout } from "../calls/default-timeout.ts";
 export { readGrant } from "../calls/grants.ts";
 export { resetInStore, validateReset } from "../calls/key-calls.ts";
 export { chargeAfterwards, peekBeforeCharge } from "../calls/pay-later.ts";

@@ -60,17 +60,37 @@ test("limits of this node and of the store are decided together", async () => {
   assert.deepEqual(await lefts(a), [3]);
 });
 
-test("if several groups deny, the decision is the one with the longest wait", async () => {
+test("if the group with the smallest enforced limit denies or fails, no other is asked", async () => {
+  const soft = [fixedWindow({ limit: 1, window: "1h", soft: true })];
+  for (const call of ["check", "reserve"] as const) {
+    const { limiter, drain, store } = create({ all: hour(100), one: hour(1), soft });
+    limiter.setPolicy("trial", { limits: hour(1), shadow: true });
+    const others = [
+      { policy: "all", key: "b" },
+      { policy: "soft", key: "c" },
+      { policy: "trial", key: "d" },
+      { policy: "one", key: "e", cost: 0 },
+    ];
+    store.endings.push("lost");
+    await assert.rejects(limiter[call]([...others, a]), { message: BROKEN });
+    await drain("api", "a");
+    const { parts } = await limiter[call]([...others, a]);
+    assert.deepEqual(
+      parts!.map((part) => part?.allowed),
+      [...others.map(() => undefined), false],
+    );
+    assert.equal(store.works.length, 2);
+  }
+});
+
+test("if several later groups deny, the decision is the one with the longest wait", async () => {
   const { limiter, clock, drain } = create({ day: [fixedWindow({ limit: 5, window: "1d" })] });
   clock.advanceMs(60_000);
   await drain("day", "a");
   await drain("api", "b");
-  const denied = await limiter.check([b, { policy: "day", key: "a" }]);
+  const denied = await limiter.check([c, b, { policy: "day", key: "a" }]);
   assert.deepEqual([denied.policy, denied.retryAfterMs], ["day", 86_340_000]);
-  const never = await limiter.check([
-    { policy: "day", key: "a" },
-    { ...b, cost: 6 },
-  ]);
+  const never = await limiter.check([c, { policy: "day", key: "a" }, { ...b, cost: 6 }]);
   assert.equal(never.retryAfterMs, null);
 });
 

@@ -2,7 +2,7 @@
 // one.
 
 import type { CheckRequest, Decision, Limiter } from "tidegate";
-import { chargeAfterwards, peekBeforeCharge } from "tidegate/internal/service";
+import { chargeAfterwards, countCheckSteps, peekBeforeCharge } from "tidegate/internal/service";
 import { andThen, type NowOrLater } from "../../base/now-or-later.ts";
 
 /** One descriptor that has a policy, and later its answer. */
@@ -50,13 +50,14 @@ export function askLimiter(
 const isCheck = ({ kind }: DescriptorCall) => kind === "check";
 
 /** Returns how often askLimiter() may wait for the store, one call after another. */
-export function countSteps(questions: readonly DescriptorCall[]): number {
+export function countSteps(questions: readonly DescriptorCall[], limiter: Limiter): number {
   if (questions.length === 1) return 1;
+  const checks = questions.filter(isCheck).map(({ request }) => request);
   return (
     Number(questions.some(({ kind }) => kind === "refund")) +
     Number(questions.some(({ alternative }) => alternative)) +
     Number(questions.some((question) => question.kind !== "refund" && !isCheck(question))) +
-    Number(questions.some(isCheck))
+    (checks.length > 1 ? countCheckSteps(limiter, checks) : checks.length)
   );
 }
 

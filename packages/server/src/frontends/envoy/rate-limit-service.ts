@@ -141,7 +141,7 @@ export class RateLimitService implements GrpcService {
     };
     if (asked.length === 0) return write();
     const endSpan = tracing?.grpc(`${SERVICE}/${METHOD}`, call.metadata);
-    const options = this.#optionsFor((call.head.timeoutMs ?? 0) / countSteps(asked));
+    const options = this.#optionsFor(asked, call.head.timeoutMs ?? 0);
     return andThen(askLimiter(asked, options), () => {
       endSpan?.(STATUS.ok, (asked.find(({ isDenied }) => isDenied) ?? asked[0]!).decision);
       return write();
@@ -149,10 +149,12 @@ export class RateLimitService implements GrpcService {
   }
 
   /** The store gets most of the caller's timeout, but at least 50 ms, so that no caller can force a fail-open. */
-  #optionsFor(callerMs: number): AskOptions {
+  #optionsFor(asked: readonly DescriptorCall[], callerMs: number): AskOptions {
+    if (!this.#context.node.isShared) return this.#askOptions;
+    const stepMs = callerMs / countSteps(asked, this.#context.limiter);
     // In steps of 10 ms, because each timeout has a circuit.
-    const timeoutMs = Math.min(10 * Math.floor((STORE_SHARE * callerMs) / 10), MAX_TIMEOUT_MS);
-    if (timeoutMs <= DEFAULT_TIMEOUT_MS || !this.#context.node.isShared) return this.#askOptions;
+    const timeoutMs = Math.min(10 * Math.floor((STORE_SHARE * stepMs) / 10), MAX_TIMEOUT_MS);
+    if (timeoutMs <= DEFAULT_TIMEOUT_MS) return this.#askOptions;
     if (!this.#byTimeout.has(timeoutMs)) {
       const limiter = withDefaultTimeout(this.#context.limiter, timeoutMs);
       this.#byTimeout.set(timeoutMs, { ...this.#askOptions, limiter });

@@ -1,0 +1,58 @@
+// Lists across the slots of a real Cluster. test/outside/proxies/envoy-cluster.test.ts sends the same through Envoy.
+
+import { once } from "node:events";
+import type { AddressInfo } from "node:net";
+import { after, before, describe, type TestContext, test } from "node:test";
+import express from "express";
+import { createLimiter } from "tidegate";
+import { rateLimit } from "tidegate/express";
+import { redisStore } from "tidegate/redis";
+import { extendTimeouts } from "tidegate-test-support/patient";
+import {
+  type RedisCluster,
+  startRedisCluster,
+  withoutRedis,
+} from "tidegate-test-support/redis-server";
+import { assertDeniedListsHurtNobody, POLICIES } from "tidegate-test-support/shared-limits";
+
+after(extendTimeouts());
+
+describe("on a Cluster, a denied list hurts nobody else", { skip: withoutRedis }, () => {
+  let cluster: RedisCluster;
+  before(async () => {
+    cluster = await startRedisCluster();
+  });
+  after(() => cluster.stop());
+
+  function open(t: TestContext) {
+    const store = redisStore({ url: cluster.url, prefix: t.name });
+    const limiter = createLimiter({ store, policies: POLICIES });
+    t.after(() => limiter.close());
+    return limiter;
+  }
+
+  for (const call of ["check", "reserve"] as const)
+    test(call, async (t) => {
+      const limiter = open(t);
+      await assertDeniedListsHurtNobody(async (keys) => {
+        const list = Object.entries(keys).map(([policy, key]) => ({ policy, key }));
+        return (await limiter[call](list)).allowed;
+      });
+    });
+
+  test("Express", async (t) => {
+    const limit = rateLimit({
+      limiter: open(t),
+      policy: (req) => Object.keys(req.query),
+      key: (req, policy) => `${req.query[policy]}`,
+    });
+    const application = express().use(limit, (_req, res) => void res.end());
+    const server = application.listen(0, "127.0.0.1", 2_000);
+    t.after(() => server.close().closeAllConnections());
+    await once(server, "listening");
+    const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    await assertDeniedListsHurtNobody(
+      async (keys) => (await fetch(`${url}?${new URLSearchParams(keys)}`)).ok,
+    );
+  });
+});

@@ -1,0 +1,35 @@
+// Several descriptors of a real Envoy, whose keys are in different slots of a Redis Cluster.
+
+import { test } from "node:test";
+import { startRedisCluster } from "tidegate-test-support/redis-server";
+import { assertDeniedListsHurtNobody, POLICIES } from "tidegate-test-support/shared-limits";
+import { startTidegate } from "tidegate-test-support/tidegate-process";
+import { stringify } from "yaml";
+import { startEnvoy, typed } from "./envoy-process.ts";
+
+test("on a Cluster, a request that one descriptor denies hurts nobody else", async (t) => {
+  const names = Object.keys(POLICIES);
+  const cluster = await startRedisCluster();
+  t.after(() => cluster.stop());
+  const domains = { edge: { descriptors: names.map((key) => ({ key, policy: key })) } };
+  const service = await startTidegate(
+    stringify({ store: cluster.url, policies: POLICIES, envoy: { domains } }),
+  );
+  t.after(() => service.stop());
+  const filter = {
+    ...typed("filters.http.ratelimit.v3.RateLimit"),
+    domain: "edge",
+    timeout: "60s",
+    rate_limit_service: { grpc_service: { envoy_grpc: { cluster_name: "tidegate" } } },
+  };
+  const rules = names.map((name) => ({
+    actions: [{ request_headers: { header_name: name, descriptor_key: name } }],
+  }));
+  const envoy = await startEnvoy({
+    grpcPorts: [service.grpcPort],
+    filters: [{ name: "envoy.filters.http.ratelimit", typed_config: filter }],
+    routes: [{ match: { prefix: "/" }, route: { cluster: "app", rate_limits: rules } }],
+  });
+  t.after(() => envoy.stop());
+  await assertDeniedListsHurtNobody(async (headers) => (await fetch(envoy.url, { headers })).ok);
+});
