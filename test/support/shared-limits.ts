@@ -5,7 +5,10 @@ import { tokenBucket } from "tidegate";
 import { patient } from "./patient.ts";
 
 /** No unit returns during a test. */
-const upTo = (capacity: number) => ({ limits: [tokenBucket({ capacity, refill: "1/1h" })] });
+const upTo = (capacity: number) => ({
+  timeout: "1s",
+  limits: [tokenBucket({ capacity, refill: "1/1h" })],
+});
 
 export const POLICIES = patient<string>({
   endpoint: upTo(100),

@@ -3,7 +3,7 @@
 import { once } from "node:events";
 import type { AddressInfo } from "node:net";
 import { after, before, describe, type TestContext, test } from "node:test";
-import express from "express";
+import express, { type RequestHandler } from "express";
 import { createLimiter } from "tidegate";
 import { rateLimit } from "tidegate/express";
 import { redisStore } from "tidegate/redis";
@@ -46,13 +46,22 @@ describe("on a Cluster, a denied list hurts nobody else", { skip: withoutRedis }
       policy: (req) => Object.keys(req.query),
       key: (req, policy) => `${req.query[policy]}`,
     });
-    const application = express().use(limit, (_req, res) => void res.end());
+    let underWay = 0;
+    const arrived: (() => void)[] = [];
+    // Connections open one by one. This lets their requests reach the middleware at once.
+    const gather: RequestHandler = (_req, _res, next) => {
+      arrived.push(next);
+      underWay -= 1;
+      if (underWay === 0) for (const proceed of arrived.splice(0)) proceed();
+    };
+    const application = express().use(gather, limit, (_req, res) => void res.end());
     const server = application.listen(0, "127.0.0.1", 2_000);
     t.after(() => server.close().closeAllConnections());
     await once(server, "listening");
     const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-    await assertDeniedListsHurtNobody(
-      async (keys) => (await fetch(`${url}?${new URLSearchParams(keys)}`)).ok,
-    );
+    await assertDeniedListsHurtNobody(async (keys) => {
+      underWay += 1;
+      return (await fetch(`${url}?${new URLSearchParams(keys)}`)).ok;
+    });
   });
 });

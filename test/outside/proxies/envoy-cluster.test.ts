@@ -1,5 +1,7 @@
 // Several descriptors of a real Envoy, whose keys are in different slots of a Redis Cluster.
 
+import { once } from "node:events";
+import { connect } from "node:http2";
 import { test } from "node:test";
 import { startRedisCluster } from "tidegate-test-support/redis-server";
 import { assertDeniedListsHurtNobody, POLICIES } from "tidegate-test-support/shared-limits";
@@ -30,6 +32,12 @@ test("on a Cluster, a request that one descriptor denies hurts nobody else", asy
     filters: [{ name: "envoy.filters.http.ratelimit", typed_config: filter }],
     routes: [{ match: { prefix: "/" }, route: { cluster: "app", rate_limits: rules } }],
   });
+  // On one connection, the requests arrive at once.
+  const connection = connect(envoy.url);
+  t.after(() => connection.destroy());
   t.after(() => envoy.stop());
-  await assertDeniedListsHurtNobody(async (headers) => (await fetch(envoy.url, { headers })).ok);
+  await assertDeniedListsHurtNobody(async (headers) => {
+    const [response] = await once(connection.request(headers).resume(), "response");
+    return response[":status"] === 200;
+  });
 });
