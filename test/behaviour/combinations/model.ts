@@ -99,6 +99,23 @@ export class Model {
     return Math.max(0, ...targets.map((one) => (one.policy.shadow ? 0 : this.#wait(one, hints))));
   }
 
+  /** Returns the requests that a list across slots asks: those of the key with the smallest limit, if it denies. */
+  askedAcrossSlots(requests: readonly Request[]): readonly Request[] {
+    const targets = this.targetsOf(requests);
+    if (targets.some(({ override, policy }) => override?.blocked && !policy.shadow))
+      return requests;
+    const sizesOf = (target: Target) =>
+      target.limits
+        .filter(({ isSoft, unit }) => !isSoft && !target.policy.shadow && costIn(target, unit) > 0)
+        .map(({ size }) => size);
+    const counted = targets.filter((target) => !isFixed(target));
+    const slots = [...Map.groupBy(counted, (target) => target.requests[0]!.key).values()];
+    const sizes = slots.map((slot) => Math.min(...slot.flatMap(sizesOf)));
+    const first = slots[sizes.indexOf(Math.min(...sizes))]!;
+    const stops = slots.length > 1 && this.#waitOfAll(first) > 0;
+    return stops ? first.flatMap((target) => target.requests) : requests;
+  }
+
   /** Returns the number of units that are ahead of requests in their longest queue. */
   ahead(requests: readonly Request[]): number {
     const lengths = this.targetsOf(requests)

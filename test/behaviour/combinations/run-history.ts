@@ -166,8 +166,10 @@ class Runner {
       if (requests.length > 1 && Object.values(this.#model.policies).some((one) => one.blockFor))
         await this.#world.pass(CALM_MS[this.#kind.coordination]);
       const answer = await this.#decide(ask);
+      const isInSteps = this.#kind.hasSlots && ask.id === undefined;
+      const asked = isInSteps ? this.#model.askedAcrossSlots(requests) : requests;
       const take = () =>
-        this.#model.take(requests, answer, { ttlMs, holdsPermits: kind === "reserve" });
+        this.#model.take(asked, answer, { ttlMs, holdsPermits: kind === "reserve" });
       const hold = this.#judgeCrossed(ask, answer, take);
       const id = answer.id ?? ask.id;
       if (hold !== undefined && id !== undefined)
@@ -188,6 +190,9 @@ class Runner {
       // A cached denial may know only one of the limits. Without a source, it may be one.
       const { coordination } = this.#kind;
       isDue = coordination === "local" || (coordination !== "gossip" && answer.source === "store");
+      // A key that was not asked may need longer. Only an exact model can tell whether there is one.
+      const hasSeveralKeys = requests.some(({ key }) => key !== requests[0]!.key);
+      if (this.isExact ? asked !== requests : isInSteps && hasSeveralKeys) isDue = false;
       await this.#world.pass(waitMs);
     }
   }
@@ -227,8 +232,10 @@ class Runner {
     );
     this.#lines.push(`  ${name}: ${JSON.stringify(result, SHOWN)}`);
     // A turn in a queue is later than `maxWait`.
-    if (!result.allowed && this.#model.ahead(ask.requests) === 0)
-      this.#model.take(ask.requests, result, options);
+    if (result.allowed || this.#model.ahead(ask.requests) > 0) return;
+    const isInSteps = this.#kind.hasSlots && !retry;
+    const asked = isInSteps ? this.#model.askedAcrossSlots(ask.requests) : ask.requests;
+    this.#model.take(asked, result, options);
   }
 
   #settle(hold: Hold, used: Cost | undefined): boolean {

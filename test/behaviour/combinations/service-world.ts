@@ -108,5 +108,5 @@ export function serviceWorld(coordination: CoordinationName): WorldKind {
       },
     };
   }
-  return { coordination, canWait: false, open };
+  return { coordination, canWait: false, hasSlots: isShared(coordination), open };
 }

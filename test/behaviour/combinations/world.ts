@@ -45,5 +45,7 @@ export interface WorldKind {
   readonly coordination: CoordinationName;
   /** Whether `schedule` can wait on the world's clock. */
   readonly canWait: boolean;
+  /** Whether each key has a slot of its own. */
+  readonly hasSlots?: boolean;
   open(policies: Policies, seed: number): Promise<World>;
 }

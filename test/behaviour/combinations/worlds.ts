@@ -11,10 +11,10 @@ export function createWorlds(server: () => RedisServer): Record<string, WorldKin
   const inSqlite = inDatabase(async (clock) => new InSqlite(":memory:", clock));
   return {
     local: libraryWorld("local", 1, inMemory),
-    "central-slots": libraryWorld("central", 2, inSlots),
+    "central-slots": { ...libraryWorld("central", 2, inSlots), hasSlots: true },
     "central-redis": libraryWorld("central", 2, inRedis(server)),
     "central-sqlite": libraryWorld("central", 2, inSqlite),
-    "hybrid-slots": libraryWorld("hybrid", 3, inSlots),
+    "hybrid-slots": { ...libraryWorld("hybrid", 3, inSlots), hasSlots: true },
     "hybrid-redis": libraryWorld("hybrid", 2, inRedis(server)),
     "hybrid-sqlite": libraryWorld("hybrid", 2, inSqlite),
     gossip: libraryWorld("gossip", 3, inMemory),
