@@ -74,12 +74,10 @@ test("a bundle of the client has no limiter and no memory store", async () => {
 });
 
 test("failing open allows a cost above the limit, since the key may have an override", async (t) => {
-  const { url, service } = await serve(t);
-  const clients = [connect(t, { url }), connect(t, { url, localFallback: undefined })];
-  for (const client of clients) await client.ping();
-  await service.drain();
+  const { small, full, network } = await connectBoth(t);
+  network.isUp = false;
   const large = { ...API, cost: 1_000_000 };
-  for (const client of clients) {
+  for (const client of [small, full]) {
     const answers = [client.check(large), client.check([large, API]), client.peek(large)];
     for (const { allowed, source } of await Promise.all([...answers, client.schedule(large)]))
       assert.deepEqual([allowed, source], [true, "fail-open"]);

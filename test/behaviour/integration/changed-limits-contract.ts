@@ -36,7 +36,7 @@ const KINDS = [...WINDOWS, bucket];
 
 /** As in a limiter, small sliding windows become logs. */
 function chooserOf(limits: Limit[], plans: Record<string, Limit[]> = {}) {
-  const base = { ...readBase("api", { limits }), supportsLogs: true };
+  const base = { ...readBase("api", { limits }), isExact: true };
   const read = readLimits("api", "limits", limits);
   const standard = createLimitSet({ base, plan: undefined, choice: "" }, read);
   const choose = createChooser(standard, createPlans(standard, plans));
