@@ -27,6 +27,8 @@ interface KeyHistory {
   readonly earlier: Grant | undefined;
   /** The limits of the key's last charge. It may have changed its plan since. */
   readonly lastLimits?: LimitSet;
+  /** Otherwise the grant may be added again after a restart, and its billing day may have moved since. */
+  readonly isAddedOnce?: boolean;
 }
 
 /**
@@ -37,7 +39,7 @@ export function readGrant(
   context: CallContext,
   { entry, target }: Resolved,
   options: GrantOptions,
-  { earlier, lastLimits = target.limits }: KeyHistory,
+  { earlier, lastLimits = target.limits, isAddedOnce }: KeyHistory,
 ): Grant {
   validateOptions("grant", options, ["id", "units", "limit", "at", "until"]);
   validateId(options.id ?? "");
@@ -61,7 +63,10 @@ export function readGrant(
   const ends = (isPlanKnown ? [lastLimits, set] : allSets)
     .flatMap((limits) => findGrantedWindow(limits, granted) ?? [])
     .map((same) => findPeriodEnd(same, atUs));
-  const period = { per: window.period, end: formatInstant(findPeriodEnd(window, atUs, untilUs)) };
+  // An end in the window's next period would hand out the units twice.
+  const latestUs = isAddedOnce ? findPeriodEnd(window, atUs) : Infinity;
+  const endUs = Math.min(findPeriodEnd(window, atUs, untilUs), latestUs);
+  const period = { per: window.period, end: formatInstant(endUs) };
   return { ...granted, units, at, period, until: formatInstant(untilUs ?? Math.max(...ends)) };
 }
 

@@ -35,7 +35,8 @@ export async function addGrant(
   await changes.update((log) => {
     const last = log.latest(target);
     const earlier = last && { ...((last.after ?? last.before) as Grant), isUndone: !last.isSet };
-    const history = { earlier, lastLimits: resolve(context, request).target.limits };
+    const lastLimits = resolve(context, request).target.limits;
+    const history = { earlier, lastLimits, isAddedOnce: true };
     const resolved = resolve(context, { policy, key });
     const value = readGrant(context, resolved, { ...options, id, at: nowOf(call) }, history);
     return toChanges(log, last ? [] : [{ ...target, value, ...call.by }], policies, nowOf(call));

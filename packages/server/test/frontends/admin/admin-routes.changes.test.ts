@@ -205,6 +205,12 @@ test("a grant and an explanation use the plan of the key's last charge", async (
   await http("POST", "/v1/check", { policy: "tiers", key: "a", plan: "free" });
   const { summary } = await admin.call("POST", "/policies/tiers/grants", { key: "a", units: 5 });
   assert.match(summary, /^5 more for "day" until \d+-\d+-01T/);
+
+  // An end just after midnight must not give a daily plan the units again tomorrow.
+  const midnight = /\((\S+) if/.exec(summary)![1]!;
+  const late = { key: "a", units: 5, until: midnight.replace("T00:00", "T00:30") };
+  const { after } = await admin.call("POST", "/policies/tiers/grants", late);
+  assert.partialDeepStrictEqual(after, { until: late.until, period: { end: midnight } });
 });
 
 test("each kind of change survives a restart, and a damaged file stops the start", async (context) => {
