@@ -138,7 +138,11 @@ describe("changes of an operator", together, () => {
     const { warnings, join, admin, redis } = await setUp(t);
     await admin.service.drain();
     const limiter = await join();
-    await limiter.ping();
+    // This warning ends the first inspection. Before it, Redis may have no mark to lose.
+    await eventually(async () => {
+      await limiter.ping();
+      assert.match(warnings.join(), /appendonly no/);
+    }, 150_000);
     await redis.stop();
     await assert.rejects(limiter.ping());
     const empty = await startRedis({ port: redis.port });
