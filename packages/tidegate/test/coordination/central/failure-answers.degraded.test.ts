@@ -9,7 +9,8 @@ import { createGuardedLimiter, limits, POLICIES } from "./guarded-limiter.ts";
 const policies = {
   ...POLICIES,
   shadow: { limits, onStoreFailure: "deny", shadow: true },
-  own: { limits: [fixedWindow({ limit: 1, window: "1h" })], coordination: "local" },
+  // The larger limit, so that the store is asked first.
+  own: { limits: [fixedWindow({ limit: 100, window: "1h" })], coordination: "local" },
   hybrid: { limits, coordination: "hybrid", timeout: 50 },
 } as const;
 
@@ -31,7 +32,7 @@ for (const [policy, source, allowed] of [
     for (const [key, ask] of Object.entries(ways)) {
       const first = (await ask(key))!;
       assert.deepEqual([first.allowed, first.source], [allowed, source], key);
-      await limiter.check({ policy: "own", key });
+      await limiter.check({ policy: "own", key, cost: allowed ? 99 : 100 });
       const denied = (await ask(key))!;
       assert.deepEqual([denied.allowed, denied.source], [false, source], `${key}, denied`);
       assert.equal(denialProblem(denied).status, policy === "deny" ? 503 : 429);
