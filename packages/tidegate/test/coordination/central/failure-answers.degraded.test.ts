@@ -34,7 +34,9 @@ for (const [policy, source, allowed] of [
       assert.deepEqual([first.allowed, first.source], [allowed, source], key);
       await limiter.check({ policy: "own", key, cost: allowed ? 99 : 100 });
       const denied = (await ask(key))!;
-      assert.deepEqual([denied.allowed, denied.source], [false, source], `${key}, denied`);
+      // A shadow policy goes last, so the denial does not need its store.
+      const deniedBy = policy === "shadow" ? "local" : source;
+      assert.deepEqual([denied.allowed, denied.source], [false, deniedBy], `${key}, denied`);
       assert.equal(denialProblem(denied).status, policy === "deny" ? 503 : 429);
     }
     await limiter.close();
