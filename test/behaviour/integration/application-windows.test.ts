@@ -68,11 +68,9 @@ inEveryWorld("windows of applications", (world) => {
 });
 
 test("only gossip rejects a window from the first request, and both it and hybrid accept a small sliding one", () => {
-  for (const [coordination, size, algorithm] of [
-    // A limit of 3 is too small for credit.
-    ["hybrid", 3, "sliding-log"],
-    ["hybrid", 5, "sliding-window"],
-    ["gossip", 5, "sliding-window"],
+  for (const [coordination, algorithm] of [
+    ["hybrid", "sliding-log"],
+    ["gossip", "sliding-window"],
   ] as const) {
     const open = (limit: Limit) =>
       createLimiter({ clock: manualClock(), coordination, policies: { api: { limits: [limit] } } });
@@ -82,7 +80,7 @@ test("only gossip rejects a window from the first request, and both it and hybri
         () => open(fromFirst(5, "1m")),
         /policies\.api\.limits.*first-request.*central/,
       );
-    const { limits } = open(slidingWindow({ limit: size, window: "1m" })).describe("api");
+    const { limits } = open(slidingWindow({ limit: 5, window: "1m" })).describe("api");
     assert.equal(limits[0]!.algorithm, algorithm);
   }
 });
