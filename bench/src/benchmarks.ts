@@ -11,6 +11,7 @@ import { clientsBenchmark } from "./clients/benchmark.ts";
 import { databasesBenchmark } from "./databases/benchmark.ts";
 import { exactnessBenchmark } from "./exactness/benchmark.ts";
 import { falseDenialsBenchmark } from "./false-denials/benchmark.ts";
+import { gossipUsersBenchmark } from "./gossip/many-users.ts";
 import { partitionBenchmark } from "./gossip/simulated.ts";
 import { hybridBenchmark } from "./hybrid/benchmark.ts";
 import { distanceBenchmark, realDistanceBenchmark } from "./hybrid/distance.ts";
@@ -40,6 +41,7 @@ export const WHOLE_RUN: readonly Benchmark[] = [
   hybridBenchmark,
   exactnessBenchmark,
   partitionBenchmark,
+  gossipUsersBenchmark,
   algorithmsBenchmark,
   callsBenchmark,
   serviceBenchmark,

@@ -168,14 +168,14 @@ export const policyEntries = {
     checked(option("maxOvershoot"), { type: "number", exclusiveMinimum: 0, maximum: 1 }),
     {
       description:
-        "with `hybrid`: [part of a limit](coordination.md) that nodes allow on credit, beyond the limit: " +
-        "above 0, up to 1",
+        "with `hybrid` or `gossip`: [part of a limit](coordination.md) that nodes allow on credit, beyond the limit: " +
+        "above 0, up to 1. `gossip` has no default",
       otherwise: "`0.25`",
     },
   ),
   minCredit: optional(checked(option("minCredit"), { type: "integer", minimum: 0, maximum: 1e9 }), {
     description:
-      "with `hybrid`: [units that a key may owe on each node](coordination.md#many-nodes-or-a-distant-redis), " +
+      "with `maxOvershoot`: [smallest credit on each node](coordination.md#many-nodes-or-a-distant-redis), " +
       "however many nodes there are",
     otherwise: "`0`",
   }),

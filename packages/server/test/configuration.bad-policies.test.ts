@@ -146,10 +146,10 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "options of hybrid without hybrid",
     setting("maxOvershoot: 0.1\n    minCredit: 5"),
-    '4:19: policies.api.maxOvershoot must be left out: it applies to coordination "hybrid", not to "local", ' +
-      "got 0.1",
-    '5:16: policies.api.minCredit must be left out: it applies to coordination "hybrid", not to "local", ' +
-      "got 5",
+    '4:19: policies.api.maxOvershoot must be left out: it applies to coordination "hybrid" and "gossip", ' +
+      'not to "local", got 0.1',
+    '5:16: policies.api.minCredit must be left out: it applies to coordination "hybrid" and "gossip", ' +
+      'not to "local", got 5',
   ],
   [
     "a setting misspelt",

@@ -62,15 +62,15 @@ const clashes: readonly (readonly [string, string, Environment, ...string[]])[] 
     "credit options of a central policy",
     `store: redis://h\n${policyOf("local, maxOvershoot: 0.5").replace("coordination: local, ", "")}`,
     {},
-    'tidegate.yaml:2:34: policies.api.maxOvershoot must be left out: it applies to coordination "hybrid", ' +
-      'not to "central", got 0.5',
+    'tidegate.yaml:2:34: policies.api.maxOvershoot must be left out: it applies to coordination "hybrid" and ' +
+      '"gossip", not to "central", got 0.5',
   ],
   [
     "credit options of a central policy, by variable",
     `store: redis://h\ncoordination: hybrid\n${POLICIES.replace("{ limits", "{ minCredit: 5, limits")}`,
     { TIDEGATE_COORDINATION: "central" },
-    'tidegate.yaml:3:31: policies.api.minCredit must be left out: it applies to coordination "hybrid", ' +
-      'not to "central", got 5',
+    'tidegate.yaml:3:31: policies.api.minCredit must be left out: it applies to coordination "hybrid" and ' +
+      '"gossip", not to "central", got 5',
   ],
   [
     "Redis that no policy uses",

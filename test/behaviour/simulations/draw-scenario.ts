@@ -39,6 +39,21 @@ const MAX_RATE = 800;
  */
 export function drawScenario(seed: number): Scenario {
   const random = createSeededRandom(seed);
+  const scenario = drawByKind(seed, random);
+  const { gossip } = scenario.configurations;
+  if (gossip === undefined || chance(random) < 0.5) return scenario;
+  const credit = {
+    ...gossip,
+    maxOvershoot: random.pick([0.1, 0.25, 1]),
+    minCredit: random.pick([0, 0, 5]),
+  };
+  return {
+    ...scenario,
+    configurations: { ...scenario.configurations, "gossip with credit": credit },
+  };
+}
+
+function drawByKind(seed: number, random: SeededRandom): Scenario {
   if (seed % 10 === 7) return drawChurn(seed, random);
   if (seed % 10 === 3) return drawWithin(seed, random);
   if (seed % 5 < 2) return drawCredit(seed, random);

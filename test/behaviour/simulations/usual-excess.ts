@@ -63,7 +63,11 @@ function gossipAllowance(subject: Subject, limit: Numbers): number {
   // If a window ends before updates have spread, each node applies the whole limit alone.
   const isTooShort = !isBucket(limit) && spreadUs >= limit.windowUs;
   const unknown = isTooShort ? (scenario.nodes - 1) * limit.limit : burst(limit, spreadUs);
-  return unknown + alone + shifted + rounded;
+  const { maxOvershoot, minCredit } = configuration.policy;
+  const credit = Math.max(maxOvershoot * limit.limit, minCredit * scenario.nodes);
+  const renewed =
+    maxOvershoot * (isBucket(limit) ? refilled(limit, scenario.durationUs) : limit.limit);
+  return unknown + alone + shifted + rounded + credit + renewed;
 }
 
 /**

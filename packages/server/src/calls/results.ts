@@ -122,7 +122,7 @@ export const status = resource("Status", {
   estimated: v.optional(
     about(
       v.literal(true),
-      "The numbers are estimates: nodes allow this key units on credit (hybrid), and the store lacks unpaid ones",
+      "The numbers are estimates: nodes allow this key units on credit (maxOvershoot), and the count lacks some",
     ),
   ),
 });

@@ -179,10 +179,12 @@ export class BoundCheck {
       }
     }
     const max = formatUnits(Math.floor(Math.max(0, ...largest.values())));
+    const credit = this.#subject.configuration.policy.takesCredit ? " or on credit" : "";
     const verdict = judge(this.#subject, {
       histories: [this.allowed],
-      excessOf: (limit, requests) => this.#gossipBound.findExcess(limit, requests),
-      scope: `on nodes that reach each other, plus units within the lag; the largest excess was ${max}`,
+      excessOf: (limit, requests) =>
+        this.#gossipBound.findExcess(limit, requests, requests[0]!.policy),
+      scope: `on nodes that reach each other, plus units within the lag${credit}; the largest excess was ${max}`,
     });
     const excesses = Array.from(largest, ([{ algorithm, limit, windowUs }, units]) => {
       return { algorithm, limit, windowMs: windowUs / 1_000, units };

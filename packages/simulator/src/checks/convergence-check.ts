@@ -70,8 +70,8 @@ export class ConvergenceCheck {
 /** Returns the times after partitions that have no other faults. */
 function findRecoverySpans(subject: Subject): RecoverySpan[] {
   const { scenario, configuration } = subject;
-  const { gossip, limits } = configuration;
-  if (gossip === undefined) return [];
+  const { gossip, limits, policy } = configuration;
+  if (gossip === undefined || policy.takesCredit) return [];
   const { faults, durationUs, regions } = scenario;
   const isPromised = limits.every(({ algorithm, limit, windowUs }) => {
     const isShared = limit >= MIN_UNITS_OF_NODE * regions.length;

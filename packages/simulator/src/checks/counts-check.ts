@@ -46,7 +46,8 @@ export function hasLastingCounts(
   { scenario, configuration, startUs }: Subject,
   untilUs = startUs + scenario.durationUs,
 ): boolean {
-  const { options, limits } = configuration;
+  const { options, limits, policy } = configuration;
+  if (policy.takesCredit) return false;
   if (!scenario.churnUs || scenario.backend || options.regions || limits.length > 1) return false;
   const limit = limits[0]!;
   return limit.algorithm === "token-bucket"

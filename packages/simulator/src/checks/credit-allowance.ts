@@ -1,4 +1,4 @@
-// The units that "hybrid" may allow on credit: docs/measurements/bounds.md. It shares no code with the limiter.
+// The units that nodes may allow on credit: docs/measurements/bounds.md. It shares no code with the limiter.
 
 import type { CompiledLimit, Policy } from "tidegate/internal";
 import type { Subject } from "../measure/subject.ts";

@@ -1,10 +1,12 @@
 // The bound of gossip, as docs/measurements/bounds.md states it: the nodes that reach each other exceed a limit by at
 // most the units that the deciding node cannot have received yet. A bucket may also pay late units from its overflow.
+// Units on credit come on top.
 
-import { type CompiledLimit, partOfLimit } from "tidegate/internal";
+import { type CompiledLimit, type Policy, partOfLimit } from "tidegate/internal";
 import type { Subject } from "../measure/subject.ts";
 import type { SimulatedNode } from "../world/simulated-node.ts";
 import { RunningTotal, sum } from "../world/sums.ts";
+import { findCreditExcess, maxDebt } from "./credit-allowance.ts";
 import { type AllowedRequest, type Excess, findExcess, windowOf } from "./limit-account.ts";
 
 /** A node publishes its counts once in a round, and a round lasts up to this many intervals. */
@@ -69,7 +71,8 @@ export class GossipBound {
   }
 
   /** Returns the largest excess of one key over the bound. Requests must be in order of time. */
-  findExcess(whole: CompiledLimit, requests: readonly Traced[]): Excess {
+  findExcess(whole: CompiledLimit, requests: readonly Traced[], policy: Policy): Excess {
+    const { regions } = this.#subject.scenario;
     const weights = this.#subject.configuration.options.regions;
     let worst = { units: 0, trueUs: 0 };
     for (const side of new Set(requests.map(({ origin }) => origin!.side))) {
@@ -77,7 +80,14 @@ export class GossipBound {
         ? partOfLimit(whole, weights[side.region]!, sum(Object.values(weights)))
         : whole;
       const counted = requests.filter((request) => isCounted(limit, side, request));
-      const excess = findExcess(limit, withLag(limit, side, counted), { beyond: 0 });
+      const lagging = withLag(limit, side, counted);
+      const credit = maxDebt(this.#subject, policy, regions.indexOf(side.region));
+      const maxOvershoot = credit > 0 ? policy.maxOvershoot : 0;
+      // Unlike under "hybrid", each window stands alone, because gossip carries no excess into the next one.
+      const excess =
+        limit.algorithm === "token-bucket"
+          ? findCreditExcess(limit, lagging, { maxOvershoot, beyond: credit })
+          : findExcess(limit, lagging, { beyond: Math.ceil(credit + maxOvershoot * limit.limit) });
       if (excess.units > worst.units) worst = excess;
     }
     return worst;

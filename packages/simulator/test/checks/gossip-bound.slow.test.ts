@@ -11,8 +11,15 @@ const WINDOW = fixedWindow({ limit: 30, window: "1s" });
 const BUCKET = tokenBucket({ capacity: 30, refill: "30/s" });
 const SLIDING = slidingWindow({ limit: 30, window: "1s" });
 
-function scenarioOf(limit: Limit, count: number, traffic: Scenario["traffic"]): Scenario {
-  const configurations = { gossip: { limits: [limit], coordination: "gossip" as const } };
+function scenarioOf(
+  limit: Limit,
+  count: number,
+  traffic: Scenario["traffic"],
+  options = {},
+): Scenario {
+  const configurations = {
+    gossip: { limits: [limit], coordination: "gossip" as const, ...options },
+  };
   return { name: "gossip", duration: "2s", nodes: { count }, traffic, configurations };
 }
 
@@ -27,8 +34,8 @@ interface Step {
 }
 
 /** Returns the excess over the bound. Each node's counts of the others are 90 ms old, so the lag is 200 ms. */
-function excess(limit: Limit, steps: readonly Step[]): number {
-  const result = validateScenario(scenarioOf(limit, 2, [{ rate: 1, keys: ["k"] }]));
+function excess(limit: Limit, steps: readonly Step[], credit = {}): number {
+  const result = validateScenario(scenarioOf(limit, 2, [{ rate: 1, keys: ["k"] }], credit));
   assert.ok("checked" in result);
   const configuration = result.checked.configurations[0]!;
   const bound = new GossipBound({ scenario: result.checked, configuration, startUs: 0 });
@@ -41,12 +48,17 @@ function excess(limit: Limit, steps: readonly Step[]): number {
         lagMs: 90,
         sinceMs: atMs - reachedMs,
       }));
-      const fake = { clockUs: 1_000 * (atMs + skewMs), gossip: () => ({ instance: node, peers }) };
+      const fake = {
+        clockUs: 1_000 * (atMs + skewMs),
+        gossip: () => ({ instance: node, region: "", peers }),
+      };
       const origin = bound.originOf(fake as unknown as SimulatedNode, 1_000 * atMs);
       return { atUs: 1_000 * atMs, trueUs: 1_000 * atMs, cost, origin };
     },
   );
-  return Math.round(bound.findExcess(configuration.limits[0]!, requests).units);
+  return Math.round(
+    bound.findExcess(configuration.limits[0]!, requests, configuration.policy).units,
+  );
 }
 
 const a = (atMs: number, cost: number): Step => ({ node: "a", atMs, cost });
@@ -78,6 +90,35 @@ for (const [name, limit, steps, units] of [
 ] as const) {
   test(name, () => assert.equal(excess(limit, steps), units));
 }
+
+test("credit comes on top: its size once, and its rate", () => {
+  const credit = { maxOvershoot: 0.2 };
+  assert.equal(excess(WINDOW, [a(0, 30), b(500, 6 + 6 + 1)], credit), 1);
+  assert.equal(excess(WINDOW, [a(0, 30), b(500, 2 * 5 + 6 + 1)], { ...credit, minCredit: 5 }), 1);
+  assert.equal(excess(BUCKET, [a(0, 30), b(500, 15 + 6 + 6 + 3 + 1)], credit), 1);
+});
+
+test("gossip at an interval of one second is back at the ideal 70 s after a partition", async () => {
+  const limit = tokenBucket({ capacity: 100, refill: "100/s" });
+  const report = await simulate({
+    ...scenarioOf(limit, 5, [{ rate: 1_200, keys: { count: 4 } }], { gossip: { interval: "1s" } }),
+    duration: "100s",
+    faults: [
+      {
+        fault: "partition",
+        at: "5s",
+        for: "15s",
+        sides: [
+          [1, 2],
+          [3, 4, 5],
+        ],
+      },
+    ],
+  });
+  const { verdicts } = report.configurations[0]!;
+  for (const { held, detail } of verdicts) assert.ok(held, detail);
+  assert.match(verdicts.find(({ check }) => check === "convergence")!.detail, /from 90 s to 100 s/);
+});
 
 test("a burst on a new key exceeds the bucket by less than a fifth, and the verdict has the excess", async () => {
   const limit = tokenBucket({ capacity: 100, refill: "1/h" });

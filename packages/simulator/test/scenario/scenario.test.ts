@@ -166,7 +166,7 @@ const wrong: readonly (readonly [Record<string, unknown>, string, RegExp])[] = [
   [
     { configurations: { a: { limits, minCredit: 5 } } },
     "configurations.a.minCredit",
-    /must be left out: it applies to coordination "hybrid", not to "central"/,
+    /must be left out: it applies to coordination "hybrid" and "gossip", not to "central"/,
   ],
   [
     { configurations: { a: { limits, timeout: "2s" } } },

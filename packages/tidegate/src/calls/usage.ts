@@ -29,9 +29,11 @@ export async function usageOfKey(asked: PartList): Promise<KeyUsage> {
   const { list, readings } = await readKey(asked);
   const { entry, key, target, parts } = list.requests[0]!;
   if (isOnCredit(parts)) {
-    const expected = 'a policy that counts every unit, but "hybrid" allows these limits on credit';
+    const expected = `a policy that counts every unit, but "${entry.coordination}" allows these limits on credit`;
     const remedy =
-      'use peek for an estimate, or coordination "central"; for a quota, pass its plan';
+      entry.coordination === "gossip"
+        ? "use peek for an estimate, or leave maxOvershoot out"
+        : 'use peek for an estimate, or coordination "central"; for a quota, pass its plan';
     throw requestError("policy", expected, entry.name, remedy);
   }
   const { fixed, limits } = target;

@@ -42,7 +42,7 @@ export interface KeyStatus extends Decision {
   readonly override?: string;
   /** The plan of these limits. Absent if there is none. */
   readonly plan?: string;
-  /** Only there if the numbers are estimates: they lack the units that the nodes of "hybrid" have allowed on credit. */
+  /** Only there if the numbers are estimates: they lack the units that nodes have allowed on credit. */
   readonly estimated?: true;
 }
 

@@ -30,7 +30,7 @@ import { deniedCost, describeMissingDenials, recentDenials } from "./recent-deni
 
 const BLOCKERS = "by a call to block() or by an earlier denial (blockFor)";
 const ESTIMATED =
-  "The numbers are estimates: each node allows some units on credit, and the store lacks the unpaid ones. " +
+  "The numbers are estimates: each node allows some units on credit, and this count may lack them. " +
   "So a node may decide differently.";
 
 /**
@@ -241,7 +241,8 @@ function describeFreshness(
   if (coordination !== "gossip")
     return decision.estimated ? ESTIMATED : "Read from the store just now.";
   const { reachable, nodes, lagMs } = node.readiness.check().gossip!;
-  return `From the counts of ${reachable} of ${nodes} nodes, at most ${formatDuration(lagMs)} old.`;
+  const age = `From the counts of ${reachable} of ${nodes} nodes, at most ${formatDuration(lagMs)} old.`;
+  return decision.estimated ? `${age} ${ESTIMATED}` : age;
 }
 
 /** Limits with permits allow no fixed number of units in a window. */

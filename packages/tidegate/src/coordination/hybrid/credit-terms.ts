@@ -1,5 +1,6 @@
 // The terms on which a node gives credit. They follow from the policy and the number of nodes.
 
+import { computeCreditRate, computeMaxCredit, slowestRateOf } from "../../policy/credit-share.ts";
 import type { Policy } from "../../policy/policy.ts";
 
 /** Limits count as long if forgiving the whole overshoot takes longer than this. */
@@ -40,18 +41,15 @@ const latest = new WeakMap<Policy, CreditTerms>();
 export function computeCreditTerms(policy: Policy, nodes: number): CreditTerms {
   const known = latest.get(policy);
   if (known?.nodes === nodes) return known;
-  const { limits, maxOvershoot, minCredit, maxCost } = policy;
-  // 0.29 × 100 is slightly less than 29.
-  const share = Math.floor((maxOvershoot * maxCost) / nodes + 1e-9);
-  const slowest = Math.min(...limits.map(({ limit, windowUs }) => limit / windowUs));
+  const { limits, minCredit, maxCost } = policy;
   const shortestUs = Math.min(...limits.map(({ windowUs }) => windowUs));
   const stretch = minCredit > 0 ? Math.max(nodes / USUAL_NODES, 1) : 1;
   const backoffUs = Math.min(BACKOFF_US, shortestUs / 4);
   const terms = {
     nodes,
-    maxCredit: Math.max(share, Math.min(minCredit, maxCost)),
-    forgivenPerUs: (maxOvershoot * slowest) / nodes,
-    isLong: Math.round(maxCost / slowest) > LONG_US,
+    maxCredit: computeMaxCredit(policy, nodes),
+    forgivenPerUs: computeCreditRate(policy, nodes),
+    isLong: Math.round(maxCost / slowestRateOf(policy)) > LONG_US,
     intervalMs: Math.round(stretch * INTERVAL_MS),
     backoffUs,
     longBackoffUs: Math.min(stretch * backoffUs, shortestUs),

@@ -186,7 +186,8 @@ export class Cluster {
   localPolicies(): Record<string, PolicyOptions> {
     const entries = Object.entries(this.#options.policies).map(([name, options]) => {
       const { partition: _partition, regions: _regions, coordination: _one, ...rest } = options;
-      return [name, rest] as const;
+      const { maxOvershoot: _overshoot, minCredit: _credit, ...exact } = rest;
+      return [name, exact] as const;
     });
     return Object.fromEntries(entries);
   }

@@ -101,6 +101,24 @@ test("split by demand: all regions together allow the limit, and a single active
   assert.ok(Math.abs(one.units / (10 * RATE) - 1) <= 0.05, `${one.units} of one`);
 });
 
+test("before they detect a partition, two regions allow between one limit and two", {
+  skip: onlyLong,
+}, async () => {
+  for (const seed of [5, 6, 7]) {
+    const cluster = await createCluster({ limits: [bucket] });
+    const load = { policy: "api", keys: ["k"], perSecond: 60, random: createSeededRandom(seed) };
+    await ask(cluster, load, 10_000);
+    cluster.weather.blocks = (from, to) => regionOf(nodeOf(from)) !== regionOf(nodeOf(to));
+    let total = 0;
+    for (let second = 1; second <= 7; second += 1) {
+      const { units } = await ask(cluster, load, 1_000);
+      total += units;
+      assert.ok(units >= 0.85 * RATE, `${units} in second ${second}`);
+      assert.ok(total <= 2 * second * RATE, `${total} in ${second} s`);
+    }
+  }
+});
+
 test("allowed requests of one region count in another within a few intervals", async () => {
   const cluster = await createCluster({ limits: [bucket] });
   for (let time = 0; time < 30; time += 1) {

@@ -5,8 +5,10 @@
 // 3. Report early if this node has spent much of a key                               this file
 // 4. Thin out the requests of a key that is over its limit                           thinning.ts
 // 5. With `partition: share`, keep to the share of this side                         counts/partition-share.ts
+// 6. With `maxOvershoot`, never report the few units that a key gets on credit       counts/credit.ts
 
 import type { Policy } from "../../../policy/policy.ts";
+import { maxCreditOf } from "../counts/credit.ts";
 import { groupOf, type NodeContext } from "../counts/node-context.ts";
 import { advanceShares } from "../counts/partition-share.ts";
 import type { ActiveKey } from "../counts/register.ts";
@@ -69,6 +71,8 @@ export class Allowance {
     const { cluster, intervalUs, horizonUs } = this.#context;
     const { remaining, refill } = this.#available;
     const units = remaining + (refill * horizonUs) / intervalUs;
-    return (UNREPORTED_PART * units) / groupOf(policy, cluster).reachable;
+    const share = (UNREPORTED_PART * units) / groupOf(policy, cluster).reachable;
+    // A policy with credit tolerates that many units, so a key near its limit need not report each request.
+    return Math.max(share, maxCreditOf(this.#context, policy));
   }
 }

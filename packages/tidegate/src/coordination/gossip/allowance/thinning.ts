@@ -7,6 +7,7 @@
 //
 // Source: Global Random Drop, in B. Raghavan et al., "Cloud Control with Distributed Rate Limiting" (SIGCOMM 2007).
 
+import { slowestRateOf } from "../../../policy/credit-share.ts";
 import type { Policy } from "../../../policy/policy.ts";
 import { decodeDemand } from "../counts/demand.ts";
 import { type NodeContext, sharesCount } from "../counts/node-context.ts";
@@ -81,15 +82,11 @@ function findFraction(
   if (peerDemand === 0) return 1;
   const refillPerUs = available.refill / context.intervalUs;
   // A fixed window has no refill, and its last units would go unused without this minimum.
-  const minPerUs = policy.limits.some(isWindow) ? meanRatePerUs(policy) : 0;
+  const minPerUs = policy.limits.some(isWindow) ? slowestRateOf(policy) : 0;
   const supplyPerUs = Math.max(
     refillPerUs + remaining / context.overUs,
     MIN_SUPPLY * refillPerUs,
     minPerUs,
   );
   return Math.min((1_000_000 * supplyPerUs) / (ownDemand + peerDemand), 1);
-}
-
-function meanRatePerUs({ limits }: Policy): number {
-  return Math.min(...limits.map(({ limit, windowUs }) => limit / windowUs));
 }

@@ -5,6 +5,7 @@
 // they would leave a debt of 90. But the bucket here has lost 200 units of refill in that time, so it stays full.
 
 import type { Policy } from "../../../policy/policy.ts";
+import { maxCreditOf } from "../counts/credit.ts";
 import { groupOf, type NodeContext } from "../counts/node-context.ts";
 import type { Register } from "../counts/register.ts";
 import { isWindow, usedOfLimit } from "../counts/remote-units.ts";
@@ -14,12 +15,13 @@ import { isWindow, usedOfLimit } from "../counts/remote-units.ts";
  * @param isInitial whether these are the first counts of the writer.
  */
 export function payFromOverflow(
-  { store, keys, cluster, intervalUs, steady }: NodeContext,
+  context: NodeContext,
   register: Register,
   policy: Policy,
   isInitial: boolean,
   units: Float64Array,
 ): void {
+  const { store, keys, cluster, intervalUs, steady } = context;
   const { key, node } = register;
   const now = steady();
   const lagUs = Math.max(now - groupOf(policy, cluster).reachableAsOf, 0) + intervalUs;
@@ -47,7 +49,7 @@ export function payFromOverflow(
     // The overflow is the difference to a bucket that is never full. Without one, a bucket that has only units of this
     // node counts as having been full.
     const before = last?.used[index];
-    let overflow = used > spentHere ? 0 : Number.POSITIVE_INFINITY;
+    let overflow = used > spentHere + maxCreditOf(context, policy) ? 0 : Number.POSITIVE_INFINITY;
     if (before !== undefined) overflow = used - (before + spentHere - perUs * (now - last!.at));
     overflow = Math.min(Math.max(overflow, 0), perUs * lagUs);
     units[index] = Math.max(late - Math.floor(overflow), 0);

@@ -1,4 +1,4 @@
-// The five rules together with lists, costs, refunds, several limits and changed limits.
+// The rules together with lists, costs, refunds, several limits and changed limits.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
