@@ -17,9 +17,11 @@ export interface PostgresServer {
   /** Runs SQL as the superuser, on a connection of its own. */
   query(sql: string): Promise<Record<string, unknown>[]>;
   /** Sends a signal to the server and all its processes. */
-  signal(name: "SIGSTOP" | "SIGCONT"): void;
+  signal(name: "SIGSTOP" | "SIGCONT" | "SIGKILL"): void;
   /** Ends the server as in a crash. `start` recovers its data. */
   crash(): Promise<void>;
+  /** Like `crash`, by kill -9 of all its processes. */
+  kill(): Promise<void>;
   start(): Promise<void>;
   stop(): Promise<void>;
 }
@@ -75,6 +77,10 @@ async function serve(program: string, args: string[], place: { folder: string; p
     server.signal("SIGCONT");
     child.kill("SIGQUIT");
   };
+  const launch = () => {
+    child = spawn(program, args, { ...USER, stdio: "ignore" });
+    return once(child, "spawn");
+  };
   const isRunning = () => child.exitCode === null && child.signalCode === null;
   const server: PostgresServer = {
     url,
@@ -86,7 +92,8 @@ async function serve(program: string, args: string[], place: { folder: string; p
     },
     signal(name) {
       if (!isRunning()) return;
-      child.kill(name);
+      // A stopped server starts no further process, and keeps its list of children.
+      child.kill("SIGSTOP");
       // Each process of PostgreSQL has a process group of its own.
       const children = readFileSync(`/proc/${child.pid}/task/${child.pid}/children`, "utf8");
       for (const pid of children.match(/\d+/g) ?? []) {
@@ -97,6 +104,12 @@ async function serve(program: string, args: string[], place: { folder: string; p
           if ((error as NodeJS.ErrnoException).code !== "ESRCH") throw error;
         }
       }
+      child.kill(name);
+    },
+    async kill() {
+      process.off("exit", end);
+      server.signal("SIGKILL");
+      await once(child, "exit");
     },
     async crash() {
       process.off("exit", end);
@@ -105,10 +118,13 @@ async function serve(program: string, args: string[], place: { folder: string; p
       await once(child, "exit");
     },
     async start() {
-      child = spawn(program, args, { ...USER, stdio: "ignore" });
-      await once(child, "spawn");
+      await launch();
       process.on("exit", end);
-      await eventually(() => server.query("SELECT 1"));
+      await eventually(async () => {
+        // PostgreSQL exits if a killed process has not yet released the shared memory.
+        if (!isRunning()) await launch();
+        await server.query("SELECT 1");
+      });
     },
     async stop() {
       await server.crash();

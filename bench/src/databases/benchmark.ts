@@ -7,6 +7,7 @@ import { startPostgres } from "tidegate-test-support/postgres-server";
 import type { Benchmark, Effort } from "../benchmark.ts";
 import { measureInTurn } from "../process/contender.ts";
 import type { Section } from "../report/section.ts";
+import { measureLoneChecks } from "./lone-checks.ts";
 
 const FILE = new URL("./contender.ts", import.meta.url);
 const [CENTRAL, FLEXIBLE, HYBRID] = [
@@ -24,7 +25,7 @@ const LOADS = [
 
 const HOW = {
   PostgreSQL:
-    "One process; rate-limiter-flexible has a pool of 10. The server is local, and commits wait for the disk.",
+    "One process; rate-limiter-flexible has a pool of 10. Tidegate's limits are long, so both wait for the disk.",
   SQLite: "One process. Both use `node:sqlite` with a write-ahead log and `synchronous = NORMAL`.",
 };
 
@@ -35,6 +36,7 @@ export const databasesBenchmark: Benchmark = {
     const server = await startPostgres();
     const folder = mkdtempSync(join(tmpdir(), "tidegate-bench-"));
     try {
+      yield await measureLoneChecks(server.url, effort);
       yield* measure("PostgreSQL", server.url, effort);
       yield* measure("SQLite", folder, effort);
     } finally {

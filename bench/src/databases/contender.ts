@@ -38,7 +38,7 @@ function withTidegate(limit: Limit): Send {
 
 /** A soft log stays full, and each check changes it. */
 async function withLog(entries: number): Promise<Send> {
-  const send = withTidegate(slidingLog({ limit: entries, window: "1h", soft: true }));
+  const send = withTidegate(slidingLog({ limit: entries, window: "1d", soft: true }));
   for (let count = 0; count < entries; count += 1) await send(0);
   return send;
 }

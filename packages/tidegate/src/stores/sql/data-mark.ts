@@ -6,6 +6,8 @@ import { MARK, type RowChange } from "../rows/row-batch.ts";
 
 /** Shortest time between two marks. A loss of no more than this span can go unnoticed. */
 const EVERY_US = 10_000;
+/** The same while there are only checks of short limits. A mark would make each of them wait for the disk. */
+const SHORT_EVERY_US = 1_000_000;
 /** A mark lasts for one to two days, and its expiry changes once a day. */
 const DAY_S = 86_400;
 
@@ -15,8 +17,8 @@ export class DataMark {
   #committedAt = Number.NEGATIVE_INFINITY;
 
   /** @param at on the steady clock of this process. */
-  isDue(at: number): boolean {
-    return at - this.#committedAt >= EVERY_US;
+  isDue(at: number, hasDurableCall: boolean): boolean {
+    return at - this.#committedAt >= (hasDurableCall ? EVERY_US : SHORT_EVERY_US);
   }
 
   /** Whether the rows lack the last mark. Returns true once for each loss. */

@@ -13,8 +13,10 @@ import {
   READ_CLOCK,
   ROLLBACK,
   SET_UP,
+  SET_UP_ASYNC,
   SET_UP_LOCKS,
 } from "./postgres-statements.ts";
+import { PreparedStatements } from "./prepared-statements.ts";
 import { type RowDatabase, type RowTransaction, TRANSACTION_MS } from "./row-database.ts";
 
 /** The arguments of a transaction's `work`. */
@@ -60,9 +62,10 @@ export class InPostgres implements RowDatabase {
   persistenceRemedy: string | undefined;
   readonly #config: pg.ClientConfig;
   readonly #table: PostgresTable;
-  /** A comment in the statements that write, by which this store finds its own session in pg_stat_activity. */
+  /** A comment in each COMMIT of counts, by which this store finds its own session in pg_stat_activity. */
   readonly #tag = `/* tidegate ${createSystemId()} */`;
   readonly #clock = createSystemClock();
+  readonly #prepared = new PreparedStatements();
   #pool: pg.Pool | undefined;
   #hasTable = false;
   #isPglite = false;
@@ -92,11 +95,12 @@ export class InPostgres implements RowDatabase {
       transaction.abort = () => session.end(true);
       try {
         if (this.#hasAbandoned) await this.#endAbandoned(session);
-        if (!this.#hasTable) await this.#prepare(session);
+        if (!this.#hasTable) await this.#ensureTable(session);
         await this.#run(session, transaction, isFirst);
         return session.end(false);
       } catch (error) {
         const { code } = error as { code?: string };
+        const wasUnprepared = this.#prepared.recover(code);
         const isLost = await session.run(ROLLBACK).then(
           () => false,
           () => true,
@@ -106,7 +110,7 @@ export class InPostgres implements RowDatabase {
         // The server may have closed an idle connection. The timeout of a short wait may strike outside its block.
         const mayPass =
           isLost || code === READ_ONLY || (code === TIMED_OUT && transaction.awaited.length > 0);
-        if (code === HELD_TOO_LONG) this.#hasAbandoned = false;
+        if (code === HELD_TOO_LONG || wasUnprepared) this.#hasAbandoned = false;
         else if (code === NO_TABLE && this.#hasTable) this.#hasTable = false;
         else if (!mayPass || !isFirst || session.commits) throw this.#withRemedy(error);
       }
@@ -123,7 +127,7 @@ export class InPostgres implements RowDatabase {
     this.#pool ??= createPool(this.#config);
     const startedAt = this.#clock.steady();
     try {
-      return new PostgresSession(await this.#pool.connect());
+      return new PostgresSession(await this.#pool.connect(), this.#prepared);
     } catch (cause) {
       // A transaction outlives its time only if this process stood still. The timeouts of the pool and of the server
       // make no allowance for that, so the error says nothing about the database.
@@ -151,15 +155,17 @@ export class InPostgres implements RowDatabase {
   }
 
   /** Creates only the missing objects. Even with IF NOT EXISTS, CREATE needs a permission, and may wait for writers. */
-  async #prepare(session: PostgresSession): Promise<void> {
+  async #ensureTable(session: PostgresSession): Promise<void> {
     const { name } = this.#table;
     const [rows] = await session.run(this.#table.inspect());
-    const [schema, persistence, fsync, role, version] = rows![0]!;
+    const [schema, persistence, fsync, synchronousCommit, role, version] = rows![0]!;
     this.#role = role!;
     this.#isPglite = /PGlite|emscripten|emcc/i.test(version!);
     if (this.#isPglite) throw new Error(PGLITE);
     if (persistence === "u") this.persistenceRemedy = `Run ALTER TABLE ${name} SET LOGGED`;
     else if (fsync === "off") this.persistenceRemedy = "Set fsync = on";
+    else if (synchronousCommit === "off")
+      this.persistenceRemedy = `Run ALTER ROLE ${role} SET synchronous_commit = on`;
     if (persistence === null) {
       const definition = this.#table.definition().slice(schema === null ? 0 : 1);
       // IF NOT EXISTS fails if two nodes run it at once.
@@ -181,7 +187,7 @@ export class InPostgres implements RowDatabase {
     transaction: RowTransaction,
     mayWait: boolean,
   ): Promise<RowsRead> {
-    const { names, locked, awaited, ageMs } = transaction;
+    const { names, locked, awaited, ageMs, isDurable } = transaction;
     const table = this.#table;
     if (locked.length === 0) {
       const results = await session.run(SET_UP, IS_STANDBY, table.read(names), READ_CLOCK);
@@ -190,7 +196,7 @@ export class InPostgres implements RowDatabase {
         code: READ_ONLY,
       });
     }
-    const lock = [SET_UP_LOCKS, table.lock(locked)];
+    const lock = [isDurable ? SET_UP_LOCKS : SET_UP_ASYNC, table.lock(locked)];
     const hasAll = ({ stored, skipped }: RowsRead) =>
       skipped.size === 0 && locked.every((name) => stored.has(name));
     const statements: Statement[] = [];
@@ -232,12 +238,9 @@ export class InPostgres implements RowDatabase {
     if (written.length > 0) statements.push(this.#table.write(written));
     if (empty.length > 0) statements.push(this.#table.remove(empty));
     if (sweep > 0) statements.push(this.#table.sweep(sweep, now));
-    statements.push(["COMMIT"]);
     session.commits = true;
     this.#hasAbandoned = true;
-    await session.run(
-      ...statements.map(([sql, ...values]): Statement => [`${sql} ${this.#tag}`, ...values]),
-    );
+    await session.run(...statements, [`COMMIT ${this.#tag}`]);
     this.#hasAbandoned = false;
   }
 

@@ -1,6 +1,7 @@
 // A connection of the package pg, while a transaction has it.
 
 import pg, { type Connection, type PoolClient } from "pg";
+import type { PreparedStatements } from "./prepared-statements.ts";
 
 /** SQL and its parameters. Keys belong into the parameters: logs and traces show the SQL. */
 export type Statement = readonly [sql: string, ...parameters: string[]];
@@ -40,6 +41,7 @@ export class PostgresSession {
   /** Whether counts may have been committed. */
   commits = false;
   readonly #client: PoolClient;
+  readonly #prepared: PreparedStatements;
   #hasEnded = false;
   /** Why the server has closed the connection. Without a listener, that error would end the process. */
   #failure: Error | undefined;
@@ -47,8 +49,9 @@ export class PostgresSession {
     this.#failure ??= error;
   };
 
-  constructor(client: PoolClient) {
+  constructor(client: PoolClient, prepared: PreparedStatements) {
     this.#client = client;
+    this.#prepared = prepared;
     client.on("error", this.#listener);
   }
 
@@ -56,7 +59,7 @@ export class PostgresSession {
   run(...statements: Statement[]): Promise<TextRows[]> {
     return new Promise((resolve, reject) => {
       if (this.#failure !== undefined) return reject(this.#failure);
-      const pipeline = new Pipeline(statements, (error) =>
+      const pipeline = new Pipeline(statements, this.#prepared, (error) =>
         error ? reject(error) : resolve(pipeline.results),
       );
       this.#client.query(pipeline);
@@ -72,8 +75,8 @@ export class PostgresSession {
 }
 
 /**
- * A custom query, as in pg-cursor: pg's own has either parameters or several statements. It names no prepared
- * statement, which would fail behind a pooler. Source: PostgreSQL's documentation, "Message Flow", "Pipelining".
+ * A custom query, as in pg-cursor: pg's own has either parameters or several statements.
+ * Source: PostgreSQL's documentation, "Message Flow", "Pipelining".
  */
 class Pipeline {
   readonly results: TextRows[] = [];
@@ -82,10 +85,16 @@ class Pipeline {
   readonly text: string;
   callback: (error?: Error) => void;
   readonly #statements: readonly Statement[];
+  readonly #prepared: PreparedStatements;
   #rows: TextRows = [];
 
-  constructor(statements: readonly Statement[], callback: (error?: Error) => void) {
+  constructor(
+    statements: readonly Statement[],
+    prepared: PreparedStatements,
+    callback: (error?: Error) => void,
+  ) {
     this.#statements = statements;
+    this.#prepared = prepared;
     this.text = statements.map(([sql]) => sql).join("; ");
     this.callback = callback;
   }
@@ -93,8 +102,8 @@ class Pipeline {
   submit(connection: Connection): void {
     connection.stream.cork();
     for (const [text, ...values] of this.#statements) {
-      connection.parse({ name: "", text, types: [] }, true);
-      connection.bind({ values }, true);
+      const statement = this.#prepared.prepare(connection, text);
+      connection.bind({ statement, values }, true);
       connection.execute({}, true);
     }
     connection.sync();

@@ -14,8 +14,13 @@ const MAX_WAIT_MS = 250;
 const WAIT_SHARE = 0.25;
 /** The server must give up before the store does: an abandoned statement would keep its connection. */
 const STATEMENT_MS = 0.8 * TRANSACTION_MS;
-/** With row_security off, a policy that would hide rows causes an error instead. */
-const SETTINGS = `set_config('statement_timeout', '${STATEMENT_MS}', true), set_config('row_security', 'off', true)`;
+/**
+ * With row_security off, a policy that would hide rows causes an error instead. With enable_seqscan off, a prepared
+ * statement uses the index even if it was planned while the table was nearly empty.
+ */
+const SETTINGS = `set_config('statement_timeout', '${STATEMENT_MS}', true), set_config('row_security', 'off', true),
+  set_config('enable_seqscan', 'off', true)`;
+const ASYNC_COMMIT = "set_config('synchronous_commit', 'off', true)";
 /** A node that vanishes in the middle of a message does not count as idle. PostgreSQL has this setting from 17 on. */
 const MAX_AGE = `CASE current_setting('transaction_timeout', true)
   WHEN '0' THEN set_config('transaction_timeout', '5s', true) END`;
@@ -35,6 +40,8 @@ export const ROLLBACK: Statement = ["ROLLBACK"];
 export const SET_UP_LOCKS: Statement = [
   `SELECT ${SETTINGS}, set_config('idle_in_transaction_session_timeout', '${TRANSACTION_MS}', true), ${MAX_AGE}`,
 ];
+/** Like SET_UP_LOCKS. The commit waits neither for the disk nor for a standby. */
+export const SET_UP_ASYNC: Statement = [`${SET_UP_LOCKS[0]}, ${ASYNC_COMMIT}`];
 
 export class PostgresTable {
   /** With its schema. */
@@ -61,11 +68,11 @@ export class PostgresTable {
     ];
   }
 
-  /** Selects the schema and the table's persistence, each null if it is missing; fsync; the role; and the version. */
+  /** Selects the schema and the table's persistence, each null if it is missing; two settings; role; version. */
   inspect(): Statement {
     const sql = `${ON_PRIMARY} SELECT to_regnamespace($1),
       (SELECT relpersistence FROM pg_class WHERE relnamespace = to_regnamespace($1) AND relname = $2),
-      current_setting('fsync'), quote_ident(current_user), version()`;
+      current_setting('fsync'), current_setting('synchronous_commit'), quote_ident(current_user), version()`;
     return [sql, ...this.name.split(".")];
   }
 
@@ -93,7 +100,7 @@ export class PostgresTable {
       WHERE (SELECT true FROM ${this.#quoted} WHERE name = wanted) IS NULL ON CONFLICT (name) DO NOTHING`;
     return [
       BEGIN,
-      [`SELECT ${SETTINGS}, set_config('synchronous_commit', 'off', true)`],
+      [`SELECT ${SETTINGS}, ${ASYNC_COMMIT}`],
       [insert, names.toSorted().join("\n"), `${expires}`],
       ["COMMIT"],
     ];

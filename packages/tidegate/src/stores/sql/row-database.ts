@@ -15,6 +15,8 @@ export interface RowTransaction {
   readonly awaited: readonly string[];
   /** How long this node has waited for one of them; 0 if further batches wait behind this one. */
   readonly ageMs: number;
+  /** If false, the commit need not wait for the disk or a standby. */
+  readonly isDurable: boolean;
   /**
    * Decides on the rows that exist, at the database's time in microseconds. Returns the rows to write, and how many
    * expired rows to delete at most. Call it again only after a rollback.

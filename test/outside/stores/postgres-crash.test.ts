@@ -1,0 +1,131 @@
+// A kill -9 of PostgreSQL loses only plain checks of short limits. Each case has its own crash, because any durable
+// commit also saves all earlier ones.
+
+import assert from "node:assert/strict";
+import { after, type TestContext, test } from "node:test";
+import { calendarWindow, fixedWindow, type Limiter, type PolicyOptions } from "tidegate";
+import { eventually } from "tidegate-test-support/eventually";
+import { extendTimeouts, patiently } from "tidegate-test-support/patient";
+import { startPostgres } from "tidegate-test-support/postgres-server";
+import { DataMark } from "../../../packages/tidegate/src/stores/sql/data-mark.ts";
+import { api, LIMIT, opener, take, used } from "./postgres-limiter.ts";
+
+// A commit that does not wait stays in the server's memory for ten seconds. The kernel survives, so fsync is needless.
+const server = await startPostgres([
+  "fsync=off",
+  "wal_writer_delay=10s",
+  "bgwriter_lru_maxpages=0",
+  "autovacuum=off",
+]);
+after(() => server.stop());
+after(extendTimeouts());
+const open = opener(server.url);
+const hour = [fixedWindow({ name: "hour", limit: LIMIT, window: "1h", start: "first-request" })];
+const month = [calendarWindow({ name: "month", limit: LIMIT, per: "month" })];
+const crash = () => server.kill().then(server.start);
+/** A mark makes its commit durable, and so would hide a call that does not. */
+const omitMarks = (context: TestContext) =>
+  context.mock.method(DataMark.prototype, "isDue", () => false);
+
+interface Case {
+  readonly policy?: Partial<PolicyOptions>;
+  /** The plan whose count must stay. */
+  readonly plan?: string;
+  act(limiter: Limiter, request: { policy: string; key: string }): Promise<unknown>;
+}
+
+const check: Case["act"] = (limiter, request) => limiter.check(request);
+const CASES: Record<string, Case> = {
+  "a monthly quota": { policy: { limits: [...hour, ...month] }, act: check },
+  "the quota of an override": { policy: { overrides: [{ key: "*", limits: month }] }, act: check },
+  "the quota of a plan, after a check without that plan": {
+    plan: "paid",
+    async act(limiter, request) {
+      await limiter.check({ ...request, plan: "paid", cost: 7 });
+      await limiter.check(request);
+    },
+  },
+  "a quota in a list": {
+    plan: "paid",
+    act: (limiter, request) =>
+      limiter.check([
+        { ...request, key: "other" },
+        { ...request, plan: "paid" },
+      ]),
+  },
+  "a quota in a batch of short limits": {
+    plan: "paid",
+    act: (limiter, request) =>
+      Promise.all([take(limiter, "other"), limiter.check({ ...request, plan: "paid" })]),
+  },
+  "a block": { act: (limiter, request) => limiter.block(request, "1h") },
+  "a block by blockFor": {
+    policy: { blockFor: "1h" },
+    act: (limiter, request) => limiter.check({ ...request, cost: LIMIT }),
+  },
+  "a reservation": { act: (limiter, request) => limiter.reserve(request) },
+  "a check with an id": { act: (limiter, request) => limiter.check(request, { id: "once" }) },
+  "a reset": { act: (limiter, request) => limiter.reset(request) },
+};
+
+for (const [key, { policy, plan, act }] of Object.entries(CASES)) {
+  test(`kill -9 does not lose ${key}`, async (context) => {
+    omitMarks(context);
+    const { limiter } = open(context, {
+      api: patiently({ limits: hour, plans: { paid: month }, ...policy }),
+    });
+    const request = { policy: "api", key };
+    const read = async () => {
+      const { source, allowed, limits } = await limiter.peek({ ...request, plan });
+      assert.equal(source, "store");
+      return { allowed, remaining: limits.map(({ remaining }) => remaining) };
+    };
+    await limiter.check(request, { id: "durable" });
+    const before = await read();
+    await act(limiter, request);
+    const acknowledged = await read();
+    assert.notDeepEqual(acknowledged, before);
+    await crash();
+    assert.deepEqual(await eventually(read), acknowledged);
+  });
+}
+
+test("kill -9 does not lose hybrid's payments for a long limit", async (context) => {
+  omitMarks(context);
+  const { limiter } = open(context, { api: patiently({ ...api, coordination: "hybrid" }) });
+  let allowed = 0;
+  await eventually(async () => {
+    allowed += 1;
+    assert.equal(await take(limiter, "hybrid"), "credit");
+  });
+  await limiter.close();
+  await crash();
+  assert.equal(await used(open(context, {}).limiter, "hybrid"), allowed);
+});
+
+test("kill -9 can lose the last checks of a short limit, but no mark", async (context) => {
+  const { mock } = omitMarks(context);
+  const { limiter, warnings } = open(context, { api: patiently({ limits: hour }) });
+  // The server may happen to write its log just before a crash.
+  for (let round = 0, kept = 2; kept === 2; round += 1) {
+    assert.ok(round < 5, "all checks have waited for the disk");
+    await limiter.ping();
+    mock.mockImplementationOnce(() => true);
+    for (const _ of ["marked", "plain"]) assert.equal(await take(limiter, `${round}`), "store");
+    await crash();
+    kept = await used(limiter, `${round}`);
+    assert.notEqual(kept, 0);
+  }
+  mock.restore();
+  await limiter.ping();
+  assert.ok(!warnings.some(({ code }) => code === "TIDEGATE_STORE_LOST_DATA"));
+});
+
+test("a quota gets a warning if no commit of its role waits for the disk", async (context) => {
+  const lax = await startPostgres(["synchronous_commit=off"]);
+  const { limiter, warnings } = open(context, { url: lax.url });
+  context.after(() => lax.stop());
+  await take(limiter, "k");
+  const warning = warnings.find(({ code }) => code === "TIDEGATE_STORE_NOT_PERSISTENT");
+  assert.match(`${warning?.message}`, /ALTER ROLE postgres SET synchronous_commit = on/);
+});

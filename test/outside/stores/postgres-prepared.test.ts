@@ -1,0 +1,77 @@
+// Prepared statements cost no check, and neither they nor the store's settings disturb the application.
+
+import assert from "node:assert/strict";
+import { after, test } from "node:test";
+import pg from "pg";
+import { fixedWindow } from "tidegate";
+import { postgresSchema } from "tidegate/postgres";
+import { eventually } from "tidegate-test-support/eventually";
+import { extendTimeouts, patiently } from "tidegate-test-support/patient";
+import { startPgBouncer, startPostgres } from "tidegate-test-support/postgres-server";
+import {
+  PostgresSession,
+  type Statement,
+} from "../../../packages/tidegate/src/stores/sql/postgres-session.ts";
+import { hold, LIMIT, opener, take, used } from "./postgres-limiter.ts";
+
+after(extendTimeouts());
+const server = await startPostgres(["fsync=off", "autovacuum=off"]);
+const bouncer = await startPgBouncer(server);
+after(() => bouncer.stop().then(server.stop));
+const open = opener(server.url);
+const api = patiently({
+  limits: [fixedWindow({ limit: LIMIT, window: "1h", start: "first-request" })],
+});
+
+test("behind PgBouncer, each check counts once, and the application's sessions keep their settings", async (context) => {
+  const sessions = await Promise.all([1, 2, 3].map(() => hold(context, bouncer.url, "SELECT")));
+  for (const commit of sessions) await commit();
+  const settings = "SELECT name, setting FROM pg_settings WHERE name <> 'application_name'";
+  const before = await bouncer.query(settings);
+  for (let node = 1; node <= 6; node += 1) {
+    const { limiter } = open(context, { url: bouncer.url, api });
+    for (let count = 0; count < 10; count += 1) assert.equal(await take(limiter, "k"), "store");
+    assert.equal(await used(limiter, "k"), 10 * node);
+  }
+  const leftovers = `SELECT statement FROM pg_prepared_statements
+    GROUP BY 1 HAVING count(*) > 1 OR statement LIKE '%/* tidegate%'`;
+  for (const _ of sessions) assert.deepEqual(await bouncer.query(settings), before);
+  for (const _ of sessions) assert.deepEqual(await bouncer.query(leftovers), []);
+});
+
+for (const last of ["SELECT", "COMMIT"]) {
+  test(`a check counts once if the statements before its ${last} are lost`, async (context) => {
+    const { limiter } = open(context, { api });
+    for (let count = 0; count < 10; count += 1) await take(limiter, last);
+    const { run } = PostgresSession.prototype;
+    async function lose(this: PostgresSession, ...statements: Statement[]) {
+      if (statements.at(-1)![0].startsWith(last)) await run.call(this, ["DEALLOCATE ALL"]);
+      return run.apply(this, statements);
+    }
+    context.mock.method(PostgresSession.prototype, "run", lose);
+    assert.deepEqual([await take(limiter, last), await used(limiter, last)], ["store", 11]);
+  });
+}
+
+test("a migration that changes the type of a column costs no check", async (context) => {
+  const { limiter } = open(context, { api, table: "altered" });
+  for (let count = 0; count < 10; count += 1) await take(limiter, "k");
+  await server.query("ALTER TABLE tidegate.altered ALTER state TYPE varchar");
+  assert.deepEqual([await take(limiter, "k"), await used(limiter, "k")], ["store", 11]);
+});
+
+test("statements are parsed once, and use the index although the table was empty", async (context) => {
+  await server.query(postgresSchema("small"));
+  await server.query("VACUUM ANALYZE tidegate.small");
+  const { mock } = context.mock.method(pg.Connection.prototype, "parse");
+  const { limiter } = open(context, { api, table: "small" });
+  for (let count = 0; count < 50; count += 1) await take(limiter, `${count}`);
+  await limiter.close();
+  const parsed = mock.calls
+    .map((call) => call.arguments[0]!.text)
+    .filter((sql) => sql.includes("small"));
+  assert.deepEqual(parsed, [...new Set(parsed)]);
+  const sql =
+    "SELECT seq_tup_read FROM pg_stat_user_tables WHERE relname = 'small' AND n_tup_ins >= 50";
+  await eventually(async () => assert.deepEqual(await server.query(sql), [{ seq_tup_read: "0" }]));
+});
