@@ -23,7 +23,7 @@ const api = patiently({
   limits: [fixedWindow({ limit: LIMIT, window: "1h", start: "first-request" })],
 });
 
-test("behind PgBouncer, each check counts once, and the application's sessions keep their settings", async (context) => {
+test("behind PgBouncer, each check counts once, and the pooled sessions keep their settings", async (context) => {
   const sessions = await Promise.all([1, 2, 3].map(() => hold(context, bouncer.url, "SELECT")));
   for (const commit of sessions) await commit();
   const settings = "SELECT name, setting FROM pg_settings WHERE name <> 'application_name'";
