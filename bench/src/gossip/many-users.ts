@@ -11,14 +11,14 @@ import type { Column, Measurement } from "../report/section.ts";
 import { createSchedule } from "../traffic/schedule.ts";
 
 const PER_MS = TRAFFIC.perSecond / 1_000;
-const MEASURED_MS = 3_000;
+const MEASURED_MS = 2_000;
 const LATENCY_US = 500;
 
 export const gossipUsersBenchmark: Benchmark = {
   name: "gossip-users",
   page: "gossip.md",
   async *run({ quick }) {
-    const durationMs = (quick ? 1_000 : 9_000) + MEASURED_MS;
+    const durationMs = (quick ? 1_000 : 5_000) + MEASURED_MS;
     const measurements: Measurement[] = [];
     for (const [spread, zipf] of Object.entries({ even: 0, Zipf: 1 })) {
       const { keys: users } = createSchedule({ ...TRAFFIC, zipf, durationMs });
