@@ -7,54 +7,81 @@
 import type { Policy } from "../../../policy/policy.ts";
 import { maxCreditOf } from "../counts/credit.ts";
 import { groupOf, type NodeContext } from "../counts/node-context.ts";
-import type { Register } from "../counts/register.ts";
+import type { CountedKey, Register } from "../counts/register.ts";
 import { isWindow, usedOfLimit } from "../counts/remote-units.ts";
 
 /**
- * Lowers the `units` of each bucket by those that it would have regained, had they been counted in time.
- * @param isInitial whether these are the first counts of the writer.
+ * The usual case: the peer reports regularly. To measure the overflow, each bucket has an uncapped twin, which keeps
+ * refilling when it is full. If the bucket has 10 units in use and its twin -30, then 40 have overflowed.
+ * @param lateUnits by limit. They are lowered to the units that the store must still be charged.
  */
 export function payFromOverflow(
   context: NodeContext,
-  register: Register,
+  key: CountedKey,
   policy: Policy,
-  isInitial: boolean,
-  units: Float64Array,
+  lateUnits: Float64Array,
 ): void {
   const { store, keys, cluster, intervalUs, steady } = context;
-  const { key, node } = register;
   const now = steady();
   const lagUs = Math.max(now - groupOf(policy, cluster).reachableAsOf, 0) + intervalUs;
-  const isAfterGap = isInitial || node.isUnreachable;
   const { spentHere } = key;
-  const last = key.estimates?.uncapped;
-  key.spentHere = 0;
-  if (key.estimates) key.estimates.uncapped = undefined;
+  const twin = key.estimates?.uncapped;
+  restartMeasuring(key);
   for (let index = 0; index < policy.limits.length; index += 1) {
     const limit = policy.limits[index]!;
-    const perUs = limit.limit / limit.windowUs;
-    if (isWindow(limit) || (perUs * lagUs < 1 && !isAfterGap)) continue;
-    const state = store.stateOf(policy, key);
-    const used = usedOfLimit(policy, state, index);
-    const late = units[index]!;
-    if (isAfterGap) {
-      // Assume that the whole refill of a partition overflowed, but go at least to the writer's level. At the first
-      // contact, the two levels have no units in common, so they add up.
-      const toLevel = register.usedAt(policy, index, now) - (Number.isFinite(node.asOf) ? used : 0);
-      const gapUs = now - Math.max(node.asOf, node.startedAfter);
-      const due = Math.max(late - perUs * gapUs, toLevel, 0);
-      units[index] = Math.min(late, Math.ceil(due));
-      continue;
+    const refillPerUs = limit.limit / limit.windowUs;
+    // Older overflow was lost before these units were spent, so it cannot pay for them.
+    const maxOverflow = refillPerUs * lagUs;
+    if (isWindow(limit) || maxOverflow < 1) continue;
+
+    const used = usedOfLimit(policy, store.stateOf(policy, key), index);
+    let overflow = 0;
+    if (twin?.used[index] !== undefined) {
+      const usedByTwin = twin.used[index]! + spentHere - refillPerUs * (now - twin.at);
+      overflow = Math.min(Math.max(used - usedByTwin, 0), maxOverflow);
+    } else if (used <= spentHere + maxCreditOf(context, policy)) {
+      // There is no twin yet. This node's own units explain the bucket's level, so assume that it was full before them.
+      overflow = maxOverflow;
     }
-    // The overflow is the difference to a bucket that is never full. Without one, a bucket that has only units of this
-    // node counts as having been full.
-    const before = last?.used[index];
-    let overflow = used > spentHere + maxCreditOf(context, policy) ? 0 : Number.POSITIVE_INFINITY;
-    if (before !== undefined) overflow = used - (before + spentHere - perUs * (now - last!.at));
-    overflow = Math.min(Math.max(overflow, 0), perUs * lagUs);
-    units[index] = Math.max(late - Math.floor(overflow), 0);
+
+    // The twin is charged all late units, and the bucket only those beyond the overflow.
     const estimates = keys.estimatesOf(key);
     estimates.uncapped ??= { at: now, used: new Array(policy.limits.length) };
-    estimates.uncapped.used[index] = used - overflow + late;
+    estimates.uncapped.used[index] = used - overflow + lateUnits[index]!;
+    lateUnits[index] = Math.max(lateUnits[index]! - Math.floor(overflow), 0);
   }
+}
+
+/**
+ * Like `payFromOverflow`, for a peer that is new or was unreachable. The whole refill of its silence counts as
+ * overflow, but the bucket ends up no fuller than the peer's. For example, 10 s at 100/s pay for 1,000 of 1,020 late
+ * units. If the peer has 80 in use and this node 30, the charge is 50 instead of 20.
+ */
+export function payAfterSilence(
+  { store, steady }: NodeContext,
+  register: Register,
+  policy: Policy,
+  lateUnits: Float64Array,
+): void {
+  const { key, node: peer } = register;
+  const now = steady();
+  const silenceUs = now - Math.max(peer.asOf, peer.startedAfter);
+  const isFirstContact = !Number.isFinite(peer.asOf);
+  restartMeasuring(key);
+  for (const [index, limit] of policy.limits.entries()) {
+    if (isWindow(limit)) continue;
+    const beyondRefill = lateUnits[index]! - (limit.limit / limit.windowUs) * silenceUs;
+    const usedHere = usedOfLimit(policy, store.stateOf(policy, key), index);
+    const usedByPeer = register.usedAt(policy, index, now);
+    // At the first contact, the two buckets have no units in common, so they add up.
+    const toMatchPeer = isFirstContact ? usedByPeer : usedByPeer - usedHere;
+    const charge = Math.ceil(Math.max(beyondRefill, toMatchPeer, 0));
+    lateUnits[index] = Math.min(lateUnits[index]!, charge);
+  }
+}
+
+/** The overflow is measured from one report of a peer to the next. */
+function restartMeasuring(key: CountedKey): void {
+  key.spentHere = 0;
+  if (key.estimates) key.estimates.uncapped = undefined;
 }
