@@ -141,7 +141,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "maxOvershoot in percent",
     setting("maxOvershoot: 5%"),
-    '4:19: policies.api.maxOvershoot must be a number above 0, and at most 1, got "5%"',
+    '4:19: policies.api.maxOvershoot must be a number above 0, and at most 1, got "5%" (write 0.25 for 25 %)',
   ],
   [
     "options of hybrid without hybrid",
