@@ -95,7 +95,7 @@ export class EdgeFinder {
   }
 
   #peek(policy: Policy, key: string, cost: number) {
-    return this.#store.decide(policy, key, cost, false) as Required<Decision>;
+    return this.#store.peek({ policy, key, cost }) as Required<Decision>;
   }
 
   #edge({ kind, pick, offset }: NonNullable<Aims["time"]>, policy: Policy, step: Step): number {

@@ -35,7 +35,8 @@ export function createPacedStore({ slots = 1 } = {}) {
       isPaced ? calls.push(() => resolve(work())) : resolve(work()),
     );
   const store: StandIn = {
-    decide: (...check) => later(() => ({ ...memory.decide(...check), source: "store" as const })),
+    check: (part) => later(() => ({ ...memory.check(part), source: "store" as const })),
+    peek: (part) => later(() => ({ ...memory.peek(part), source: "store" as const })),
     run: (command) => later(() => memory.run(command)),
     split: (parts) => (slots === 1 ? [parts] : parts.map((part) => [part])),
     // The limiter asks for the server of each call as soon as it arrives.

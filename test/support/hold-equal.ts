@@ -130,7 +130,7 @@ async function loadScripts(server: RedisServer, clock: ManualClock): Promise<voi
   const store = openManualRedis(server, clock, "differential");
   const policy = createPolicy("load", { limits: [tokenBucket({ capacity: 1, refill: "1/s" })] });
   const part = { policy, key: "load", cost: 1 };
-  await store.decide(policy, "load", 1, true);
+  await store.check({ policy, key: "load", cost: 1 });
   await store.run({ kind: "take", parts: [part] });
 }
 
@@ -158,8 +158,8 @@ export async function answerOf(ask: Ask, side: Side): Promise<unknown> {
 /** Returns a peek at each key that a step may have changed. */
 export function peeksAfter({ policy, cost }: Step): Ask[] {
   return ["a", "b"].flatMap((key): Ask[] => [
-    async ({ store, policies }) => store.decide(policies[policy]!, key, cost, false),
-    async ({ store, other }) => store.decide(other, key, 1, false),
+    async ({ store, policies }) => store.peek({ policy: policies[policy]!, key, cost }),
+    async ({ store, other }) => store.peek({ policy: other, key, cost: 1 }),
     async ({ store, policies }) =>
       store.run({ kind: "usage", part: { policy: policies[policy]!, key, cost: 0 } }),
   ]);
@@ -172,9 +172,9 @@ export function asksOf(step: Step, index: number): Ask[] {
   if (index % 4 === 0 && !["reset", "whole", "again"].includes(step.act)) {
     for (const { key, cost } of step.others) {
       asks.push(async ({ store, policies }) => {
-        return store.decide(policies[step.policy]!, key, cost, true);
+        return store.check({ policy: policies[step.policy]!, key, cost });
       });
-      asks.push(async ({ store, other }) => store.decide(other, key, cost, true));
+      asks.push(async ({ store, other }) => store.check({ policy: other, key, cost }));
     }
   }
   return asks;
@@ -194,7 +194,7 @@ function askOf(step: Step, index: number): Ask {
         const policy = policies[step.policy]!;
         if (step.act === "check" && id === 3)
           return store.run({ kind: "take", parts: [{ policy, key, cost }], chargeDenied: true });
-        return store.decide(policy, key, cost, step.act === "check");
+        return store[step.act === "check" ? "check" : "peek"]({ policy, key, cost });
       };
     case "reset":
       return run((part) => {

@@ -43,7 +43,7 @@ export function asLocal<T extends StandIn>(store: T): T & LocalStore {
   const defaults: Partial<LocalStore> = {
     isShared: false,
     use() {},
-    decideNow: (policy, key, cost) => local.decide(policy, key, cost, true),
+    checkNow: (part) => local.check(part),
     takeNow: (parts) => local.run({ kind: "take", parts }),
   };
   return Object.assign(local, { ...defaults, ...store });

@@ -34,7 +34,8 @@ export async function simulateStore(): Promise<DistantStore> {
       const travel = () => new Promise<void>((resolve) => loop.after(roundTripMs / 2, resolve));
       const call = <T>(work: () => T) => travel().then(work).finally(travel);
       const store = asShared<StandIn>({
-        decide: (...check) => call(() => fromStore(memory.decide(...check))),
+        check: (part) => call(() => fromStore(memory.check(part))),
+        peek: (part) => call(() => fromStore(memory.peek(part))),
         run: (command) =>
           call(() => {
             const outcome = memory.run(command);

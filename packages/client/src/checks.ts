@@ -15,7 +15,7 @@ import {
 export function createChecks(remote: Remote) {
   const { mirror } = remote;
   const checkAlone = (body: RequestsBody, id: string | undefined, denials: RequestDenials) =>
-    remote.decideAlone(body, denials, (known) => mirror.limiter.check(known, { id }));
+    mirror.decide(body, denials, (limiter, known) => limiter.check(known, { id }));
   return {
     check: (requests, options, hints?: QueueHints) =>
       runCall("check", options, async () => {
@@ -48,7 +48,7 @@ export function createChecks(remote: Remote) {
       runCall("peek", options, () => {
         const body = checkBody(request);
         const fallback = async (denials: RequestDenials) => {
-          const status = await remote.decideAlone(body, denials, () => mirror.limiter.peek(body));
+          const status = await mirror.decide(body, denials, (limiter) => limiter.peek(body));
           return { limits: [], ...status };
         };
         return remote.call({ method: "peek", body }, { fallback });

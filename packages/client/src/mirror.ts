@@ -1,29 +1,27 @@
 // The client's copy of the service's policies. It describes limits without a call, and decides while the service is
-// unavailable: by the descriptions, or with a limiter if the application has passed `localFallback`.
+// unavailable.
 
-import {
-  type CheckRequest,
-  type Decision,
-  isCounted,
-  type KeyStatus,
-  type LimitChoice,
-  type Limiter,
-  type PolicyDescription,
-  TidegateError,
-  type Warning,
+import type {
+  CheckRequest,
+  Decision,
+  KeyStatus,
+  LimitChoice,
+  Limiter,
+  PolicyDescription,
+  Warning,
 } from "tidegate";
-import { EXACT_KEY_WARNING, type InternalTelemetry } from "tidegate/internal";
 import {
-  countedKey,
-  hasFallback,
-  invalid,
-  messageOf,
-  show,
-  unknownName,
-} from "tidegate/internal/options";
+  combineDecisions,
+  EXACT_KEY_WARNING,
+  type InternalTelemetry,
+  withDegraded,
+} from "tidegate/internal";
+import { countedKey, hasFallback, messageOf } from "tidegate/internal/options";
 import type { ClientSettings } from "./client-options.ts";
 import type { LocalFallback } from "./local-fallback.ts";
+import { createCounting, type LocalCall, type Offline, Uncounted } from "./offline.ts";
 import type { BatchAnswer, PolicyCatalog } from "./protocol.ts";
+import { listIn, type RequestsBody } from "./request-bodies.ts";
 import { decideUncounted, failClosed, failOpen } from "./uncounted.ts";
 
 /** Keys whose override is remembered. A forgotten one returns with the next answer for its key. */
@@ -32,12 +30,10 @@ const MAX_OVERRIDES = 10_000;
 export class Mirror {
   /** Version of the catalog; undefined until the service has sent one. */
   version: string | undefined;
-  #catalog: PolicyCatalog | undefined;
-  /** By policy, and by plan: "" for none. */
-  readonly #descriptions = new Map<string, Map<string, PolicyDescription>>();
-  /** Both are undefined without `localFallback`. */
+  /** It is `#uncounted` until `localFallback` has a policy to count. */
+  #offline: Offline;
+  readonly #uncounted: Uncounted;
   readonly #createFallback: ReturnType<LocalFallback> | undefined;
-  #fallback: ReturnType<ReturnType<LocalFallback>> | undefined;
   readonly #settings: ClientSettings;
   readonly #telemetry: InternalTelemetry;
   readonly #overrides = new Map<string, PolicyDescription>();
@@ -45,33 +41,52 @@ export class Mirror {
   constructor(settings: ClientSettings, telemetry: InternalTelemetry) {
     this.#settings = settings;
     this.#telemetry = telemetry;
+    this.#offline = this.#uncounted = new Uncounted(settings);
     this.#createFallback = settings.localFallback?.(settings.expectedClients ?? 1);
     this.#openLimiter({ policies: settings.initialPolicies ?? {} });
   }
 
-  /** Decides the requests for which decide() returns undefined. */
+  /** See Offline. */
   get limiter(): Limiter {
-    if (this.#fallback !== undefined) return this.#fallback.limiter;
-    throw noPolicies();
+    return this.#offline.limiter;
   }
 
-  /** Decides a request without the service. Returns undefined if `limiter` must decide it. */
-  decide(request: CheckRequest): Decision | undefined {
-    const { onServiceFailure } = this.#settings;
-    if (this.lacks(request.policy)) {
-      const isClosed = onServiceFailure === "deny" && request.cost !== 0;
-      return isClosed ? failClosed(request) : failOpen(request);
-    }
-    if (this.#fallback !== undefined) return undefined;
-    const policy = this.#describeCommon(request.policy, request.key, request);
-    const answer = onServiceFailure ?? this.#catalog!.policies[policy.name]!.onStoreFailure;
-    return decideUncounted(policy, request, answer === "deny" ? "fail-closed" : "fail-open");
+  /**
+   * Decides without the service.
+   * @param denials by request: a denial that the client has already.
+   */
+  async decide<Result extends Decision>(
+    body: RequestsBody,
+    denials: readonly (Decision | undefined)[],
+    call: LocalCall<Result>,
+  ): Promise<Result | Decision> {
+    const parts = [...denials];
+    for (const [index, request] of listIn(body).entries())
+      if (this.lacks(request.policy)) parts[index] ??= this.#decideWithoutPolicy(request);
+    if (!("requests" in body)) return parts[0] ?? this.#offline.decide(body, call);
+
+    const decided = parts.filter((part) => part !== undefined);
+    const denial = decided.find(({ allowed }) => !allowed);
+    if (denial !== undefined) return { ...denial, parts };
+    const open = body.requests.filter((_, index) => parts[index] === undefined);
+    if (open.length === 0) return { ...combineDecisions(decided), parts };
+    const decision = await this.#offline.decide(open, call);
+    const ofOpen = [...decision.parts!];
+    return {
+      ...withDegraded(decision, decided),
+      parts: parts.map((part) => part ?? ofOpen.shift()),
+    };
+  }
+
+  #decideWithoutPolicy(request: CheckRequest): Decision {
+    const isClosed = this.#settings.onServiceFailure === "deny" && request.cost !== 0;
+    return isClosed ? failClosed(request) : failOpen(request);
   }
 
   /** Returns the denial of a request that was shed. Undefined if it needs none, as under a shadow policy. */
   shed(request: CheckRequest): Decision | undefined {
     if (this.lacks(request.policy)) return undefined;
-    const policy = this.#describeCommon(request.policy, request.key, request);
+    const policy = this.#offline.describe(request.policy ?? "", request.key, request);
     const decision = decideUncounted(policy, request, "overload");
     return decision.allowed ? undefined : decision;
   }
@@ -95,31 +110,21 @@ export class Mirror {
 
   /** Whether `limiter` refunds and resets the keys of a policy while the service is unavailable. */
   isLocal(policy: string | undefined): boolean {
-    return !this.lacks(policy) && this.#fallback?.isLocal(policy) === true;
+    return !this.lacks(policy) && this.#offline.isLocal(policy);
   }
 
-  /** Ends the fallback's blocks of the keys that the service has allowed. */
-  observe({ result }: BatchAnswer, askedAt: number): void {
-    if (this.#fallback === undefined) return;
-    for (const answer of [result].flat() as Decision[])
-      for (const decision of answer.parts ?? [answer])
-        if (decision && isCounted(decision)) this.#fallback.observe(decision, askedAt);
+  /** See Offline. */
+  observe(answer: BatchAnswer, askedAt: number): void {
+    this.#offline.observe(answer, askedAt);
   }
 
   update(catalog: PolicyCatalog): void {
     if (catalog.version === this.version) return;
     this.version = catalog.version;
-    this.#catalog = catalog;
-    this.#descriptions.clear();
     this.#warnWithoutFallback(catalog);
     this.#warnWithoutShare(catalog);
     try {
-      for (const [name, { shadow = false }] of Object.entries(catalog.policies)) {
-        const plans = new Map<string, PolicyDescription>();
-        for (const [plan, limits] of Object.entries(catalog.limits[name]!))
-          plans.set(plan, { name, limits: limits.map(({ id: _, ...limit }) => limit), shadow });
-        this.#descriptions.set(name, plans);
-      }
+      this.#uncounted.update(catalog);
       this.#openLimiter(catalog);
     } catch (error) {
       const message = `The client cannot read the service's policies; upgrade tidegate-client: ${messageOf(error)}`;
@@ -130,7 +135,7 @@ export class Mirror {
   /** See Limiter.describe(). */
   describe(policy: string, key?: string, choice?: LimitChoice): PolicyDescription {
     if (this.lacks(policy)) return { name: policy, limits: [], shadow: false };
-    const common = this.#describeCommon(policy, key, choice);
+    const common = this.#offline.describe(policy, key, choice);
     if (key === undefined || this.#overrides.size === 0) return common;
     return this.#overrides.get(nameOf({ ...choice, policy, key })) ?? common;
   }
@@ -146,24 +151,6 @@ export class Mirror {
       if (own) known.set(name, own);
       if (known.size > MAX_OVERRIDES) known.delete(known.keys().next().value!);
     }
-  }
-
-  /** Describes a policy or a plan, whatever override the key has. */
-  #describeCommon(policy = "", key?: string, choice: LimitChoice = {}): PolicyDescription {
-    if (this.#fallback !== undefined) return this.#fallback.limiter.describe(policy, key, choice);
-    const all = this.#descriptions;
-    if (all.size === 0) throw noPolicies();
-    const standard = key === undefined ? undefined : this.#catalog?.defaultPolicy;
-    const plans = all.get(policy) ?? all.get(standard ?? "");
-    if (plans === undefined) {
-      const message = unknownName("policy", policy, "this limiter", [...all.keys()]);
-      throw new TidegateError("UNKNOWN_POLICY", message, { field: "policy" });
-    }
-    const description = plans.get(choice.plan ?? "");
-    if (description !== undefined) return description;
-    const expected = `a plan of the policy ${plans.get("")!.name}`;
-    const problem = { path: ["plan"], expected, got: show(choice.plan), isUnknownPlan: true };
-    throw invalid(problem, "INVALID_REQUEST");
   }
 
   #warnWithoutFallback({ policies }: PolicyCatalog): void {
@@ -198,19 +185,14 @@ export class Mirror {
       name,
       { ...policy, onStoreFailure: onServiceFailure ?? policy.onStoreFailure },
     ]);
-    if (entries.length === 0) return;
+    if (this.#createFallback === undefined || entries.length === 0) return;
     const options = { policies: Object.fromEntries(entries), defaultPolicy, region };
     const onWarning = (warning: Warning) => {
       // The client reports this one itself.
       if (warning.code !== EXACT_KEY_WARNING.code) this.#telemetry.onWarning?.(warning);
     };
-    this.#fallback = this.#createFallback?.({ ...options, telemetry: { onWarning } });
+    this.#offline = createCounting(this.#createFallback({ ...options, telemetry: { onWarning } }));
   }
-}
-
-function noPolicies(): TidegateError {
-  const message = "the service sent no policies; check the permissions of the client's token";
-  return new TidegateError("UNKNOWN_POLICY", message, { field: "policy" });
 }
 
 function nameOf({ policy, key, plan, limits }: CheckRequest): string {

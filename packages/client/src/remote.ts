@@ -8,11 +8,9 @@ import {
   type LimitChoice,
   type Limiter,
   type PolicyDescription,
-  type Requests,
   TidegateError,
 } from "tidegate";
 import {
-  combineDecisions,
   createSystemClock,
   guardTelemetry,
   type InternalTelemetry,
@@ -23,7 +21,6 @@ import {
   reportCrossed,
   SERVICE_MESSAGES,
   type Timer,
-  withDegraded,
   withWarnings,
 } from "tidegate/internal";
 import { Batches, UnavailableError } from "./batches.ts";
@@ -171,32 +168,6 @@ export class Remote {
       listIn(body).find(({ policy = decision.policy }) => policy === decision.policy) ?? {};
     this.telemetry.onDecision(decision, typeof cost === "number" ? cost : 1);
     return decision;
-  }
-
-  /**
-   * Decides without the service.
-   * @param local decides the requests that are not denied already, and that the mirror leaves to its limiter.
-   */
-  async decideAlone<Result extends Decision>(
-    body: RequestsBody,
-    denials: RequestDenials,
-    local: (known: Requests) => Promise<Result>,
-  ): Promise<Result | Decision> {
-    const parts = listIn(body).map(
-      (request, index) => denials[index] ?? this.mirror.decide(request),
-    );
-    if (!("requests" in body)) return parts[0] ?? local(body);
-    const known = body.requests.filter((_, index) => parts[index] === undefined);
-    const fixed = parts.filter((part) => part !== undefined);
-    const denial = fixed.find(({ allowed }) => !allowed);
-    if (denial !== undefined) return { ...denial, parts };
-    if (known.length === 0) return { ...combineDecisions(fixed), parts };
-    const decision = await local(known);
-    const decisions = [...decision.parts!];
-    return {
-      ...withDegraded(decision, fixed),
-      parts: parts.map((part) => part ?? decisions.shift()),
-    };
   }
 
   /** A call whose answer was lost is not sent again. A peek charges nothing, and still finds a key that is denied. */

@@ -28,8 +28,8 @@ export function createReservations(
           id: id ?? createSystemId(),
           ttlMs: 0,
           permitTtlMs: 0,
-          ...(await remote.decideAlone(asked, denials, (known) =>
-            (mirror.limiter as Reservations).reserve(known, { id, ttl }, hints),
+          ...(await mirror.decide(asked, denials, (limiter, known) =>
+            (limiter as Reservations).reserve(known, { id, ttl }, hints),
           )),
           requests: listIn(asked),
         });

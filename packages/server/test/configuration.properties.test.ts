@@ -274,7 +274,8 @@ function sharedStore(): SharedTestStore {
     throw new Error("never asked");
   };
   return asShared({
-    decide: unused,
+    check: unused,
+    peek: unused,
     run: unused,
     split: unused,
     ping: unused,

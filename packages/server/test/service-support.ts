@@ -227,7 +227,10 @@ export function createManualStore(): ManualStore {
     waiting,
     pingAnswer: undefined,
     released: 0,
-    decide(policy, key, cost) {
+    peek(part) {
+      return this.check(part);
+    },
+    check({ policy, key, cost }) {
       return new Promise((resolve, reject) => {
         const allow = () => resolve(decisionOf(policy, key, cost));
         waiting.push({ key, allow, fail: reject });

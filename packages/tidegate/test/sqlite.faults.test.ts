@@ -136,7 +136,7 @@ test("a write-ahead log that other connections have kept from restarting returns
   reader.exec("BEGIN; SELECT * FROM tidegate_counts");
   let left = 1e6;
   const take = async () =>
-    assert.equal((await store.decide(policy, "k", 1, true)).remaining, --left);
+    assert.equal((await store.check({ policy, key: "k", cost: 1 })).remaining, --left);
   while (logBytes() < 5e6) await take();
   reader.exec("COMMIT");
   for (let count = 0; count < 20; count += 1) await take();
@@ -152,17 +152,21 @@ test("expired rows are deleted in small steps, faster than new ones arrive", asy
   const brief = createPolicy("brief", { limits: [slidingLog({ limit: 5, window: "1s" })] });
   const lasting = createPolicy("api", { limits });
   const flood = (from: number, length: number) =>
-    Promise.all(Array.from({ length }, (_, at) => store.decide(brief, `${from + at}`, 1, true)));
+    Promise.all(
+      Array.from({ length }, (_, at) =>
+        store.check({ policy: brief, key: `${from + at}`, cost: 1 }),
+      ),
+    );
   const count = () =>
     query(file, "SELECT count(*) AS n FROM tidegate_counts WHERE name LIKE 'k:%'")[0]!.n;
   await flood(0, 2_000);
-  await store.decide(lasting, "k", 1, true);
+  await store.check({ policy: lasting, key: "k", cost: 1 });
   clock.advanceMs(120_000);
-  await store.decide(lasting, "k", 1, true);
+  await store.check({ policy: lasting, key: "k", cost: 1 });
   assert.ok(Number(count()) > 1_500 && Number(count()) < 2_000, `${count()} rows`);
   await flood(2_000, 1_024);
   assert.equal(count(), 1_025);
-  assert.equal((await store.decide(lasting, "k", 1, true)).remaining, 97);
+  assert.equal((await store.check({ policy: lasting, key: "k", cost: 1 })).remaining, 97);
 });
 
 test("a long log stays whole, and limiters count each other", async (context) => {
@@ -172,7 +176,7 @@ test("a long log stays whole, and limiters count each other", async (context) =>
   const log = createPolicy("log", { limits: [slidingLog({ limit: 1_100, window: "1h" })] });
   for (let left = 1_099; left >= 0; left -= 1) {
     clock.advanceMs(1);
-    assert.equal((await store.decide(log, "k", 1, true)).remaining, left);
+    assert.equal((await store.check({ policy: log, key: "k", cost: 1 })).remaining, left);
   }
   const announce = async (node: string, ttlMs: number) =>
     (await store.announce(node, ttlMs, "api"))[0]![1];

@@ -60,7 +60,8 @@ export function inRedis(server: () => RedisServer) {
     // The ping that opens a connection writes a key of its own, and must not count as the write of a peek.
     await send(() => redis.connecting());
     const store = asShared({
-      decide: (policy, key, cost, consume) => send(() => redis.decide(policy, key, cost, consume)),
+      check: (part) => send(() => redis.check(part)),
+      peek: (part) => send(() => redis.peek(part)),
       run: (command) => send(() => redis.run(command)),
       split: (parts) => [parts],
       ping() {},

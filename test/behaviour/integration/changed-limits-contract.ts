@@ -59,7 +59,7 @@ async function openKey(openStore: OpenStore) {
   }
   async function check(ms: number, policy: Policy, cost = 1, consume = true) {
     await setTime(ms);
-    return store.decide(policy, "k", cost, consume);
+    return store[consume ? "check" : "peek"]({ policy, key: "k", cost });
   }
   /** Uses the policies in turn, and returns the number of allowed requests. */
   async function send(policies: Policy[], { count = 0, from = 0, every = 0 }) {

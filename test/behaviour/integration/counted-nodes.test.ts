@@ -49,7 +49,7 @@ describe("the count of nodes", { skip: withoutRedis, concurrency: true }, () => 
       for (let worker = 0; worker < 5; worker += 1)
         openNode(t, store, { jobs: share, common: share });
       const web = openNode(t, store, { api: share, common: share });
-      t.mock.method(protocolOf(store), "decide", () =>
+      t.mock.method(protocolOf(store), "peek", () =>
         Promise.reject(new TidegateError("STORE_UNAVAILABLE", "down")),
       );
       const shareOf = async (policy: string) => (await web.peek({ policy, key: "k" })).limit;

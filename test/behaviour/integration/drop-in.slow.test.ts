@@ -329,15 +329,15 @@ describe("@nestjs/throttler", () => {
 
   test("a hit that is shed does not start a new count, as a short block would", async () => {
     const memory = new InMemory({ clock: manualClock() });
-    const { decide } = memory;
+    const { check } = memory;
     const storage = nestThrottlerStorage({ store: wrapStore(memory) });
     const hit = () => storage.increment("k", 60_000, 3, 1_000, "default");
     await hit();
     await hit();
     const shed = { allowed: false, remaining: 0, retryAfterMs: 1_000, source: "overload" } as const;
-    memory.decide = (policy, key) => ({ ...decide.call(memory, policy, key, 1, false), ...shed });
+    memory.check = (part) => ({ ...memory.peek(part), ...shed });
     assert.equal((await hit()).isBlocked, true);
-    memory.decide = decide;
+    memory.check = check;
     assert.equal((await hit()).totalHits, 3);
   });
 

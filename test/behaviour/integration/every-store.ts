@@ -48,8 +48,8 @@ export function inEveryStore(name: string, tests: (key: KeyInStore) => void): vo
         store = server ? openManualRedis(server, clock, "tidegate") : new InMemory({ clock });
       });
       tests({
-        check: async (policy, cost = 1) => store.decide(policy, "k", cost, true),
-        peek: async (policy, cost = 1) => store.decide(policy, "k", cost, false),
+        check: async (policy, cost = 1) => store.check({ policy, key: "k", cost }),
+        peek: async (policy, cost = 1) => store.peek({ policy, key: "k", cost }),
         run: async (command) => store.run(command),
         pass: (milliseconds) => setTime(clock.now() + 1_000 * milliseconds),
       });

@@ -49,7 +49,7 @@ function both(first: Call, second: Call): Call {
 }
 
 const check: Call = async (store, { policy, key }) =>
-  (await store.decide(policy, key, 1, true)).remaining;
+  (await store.check({ policy, key, cost: 1 })).remaining;
 const checkOther: Call = (store, part) => check(store, { ...part, policy: brief });
 const read = run((part) => ({ kind: "usage", part: { ...part, cost: 0 } }));
 const take = run((part) => ({ kind: "take", parts: [part] }));
@@ -88,7 +88,7 @@ async function tellStories(store: StoreProtocol, setClock?: () => Promise<unknow
     clock.setUs(START_US + day * (DAY_US - 100));
     await setClock?.();
     // Databases sweep after a write.
-    await store.decide(brief, "sweep", 1, true);
+    await store.check({ policy: brief, key: "sweep", cost: 1 });
     for (const [key, policy, ...calls] of STORIES) {
       const callOn = (side: StoreProtocol) => calls[day]?.(side, { policy, key, cost: 1 });
       assert.deepEqual(await callOn(store), await callOn(memory), `${key}, day ${day}`);

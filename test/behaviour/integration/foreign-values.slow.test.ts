@@ -128,7 +128,7 @@ describe("foreign values", { skip: withoutRedis }, () => {
       await setRedisClock(server, NOW_US);
       await prepare(name);
       const ask = async (key: string, cost: number) => {
-        if (script === "checks") return store.decide(policy, key, cost, true);
+        if (script === "checks") return store.check({ policy, key, cost });
         return (await store.run({ kind: "take", parts: [{ policy, key, cost }] })).decision;
       };
       const [foreign, beside] = await Promise.all([ask("k", 4), ask("other", 4)]);
@@ -262,7 +262,7 @@ describe("foreign values", { skip: withoutRedis }, () => {
       };
       await server.client.flushdb();
       await setRedisClock(server, NOW_US);
-      await store.decide(policy, "k", 2, true);
+      await store.check({ policy, key: "k", cost: 2 });
       const state = (await server.client.getBuffer(name))!;
       assert.equal(state.length, `${policy.rules}|`.length + 8 * policy.width);
       await reserve("a", 5);
@@ -299,7 +299,7 @@ describe("foreign values", { skip: withoutRedis }, () => {
         assert.deepEqual([await reserve("c", 5), await reserve("d", 1)], [true, true], said);
         const part = { policy, key: "k", cost: 1 };
         await store.run({ kind: "give", part, takenAt: Number.POSITIVE_INFINITY });
-        assert.equal((await store.decide(policy, "k", 0, false)).remaining, 3, said);
+        assert.equal((await store.peek({ policy, key: "k", cost: 0 })).remaining, 3, said);
         assert.ok((await server.client.pttl(name)) > 0);
       }
     }
@@ -308,10 +308,14 @@ describe("foreign values", { skip: withoutRedis }, () => {
   test("if Redis evicts an entry list, its units return when they expire", async () => {
     const policy = createPolicy("api", { limits: [slidingLog({ limit: 10, window: "1h" })] });
     const name = redisKey("tidegate", "api", "k");
-    await store.decide(policy, "k", 4, true);
+    await store.check({ policy, key: "k", cost: 4 });
     await server.client.del(`${name}:sl,3600000000`);
-    assert.equal((await store.decide(policy, "k", 3, true)).remaining, 3, "at the same instant");
-    assert.equal((await store.decide(policy, "k", 4, true)).allowed, false);
+    assert.equal(
+      (await store.check({ policy, key: "k", cost: 3 })).remaining,
+      3,
+      "at the same instant",
+    );
+    assert.equal((await store.check({ policy, key: "k", cost: 4 })).allowed, false);
     await store.run({
       kind: "give",
       part: { policy, key: "k", cost: 1 },
@@ -319,7 +323,7 @@ describe("foreign values", { skip: withoutRedis }, () => {
     });
     await server.client.del(`${name}:sl,3600000000`);
     await setRedisClock(server, NOW_US + 3_600_000_000);
-    assert.equal((await store.decide(policy, "k", 10, true)).remaining, 0);
+    assert.equal((await store.check({ policy, key: "k", cost: 10 })).remaining, 0);
   });
 
   test("a newer version's decision under an id holds, but its numbers are ignored", async () => {
@@ -335,12 +339,12 @@ describe("foreign values", { skip: withoutRedis }, () => {
       assert.deepEqual([done, decision.allowed, decision.remaining], [true, true, 7]);
       await store.run({ kind: "settle", parts: [{ ...part, used: 1 }], id: "r" });
       assert.equal(
-        (await store.decide(policy, "k", 0, false)).remaining,
+        (await store.peek({ policy, key: "k", cost: 0 })).remaining,
         7,
         "nothing is given back",
       );
       await server.client.del(redisKey("tidegate", "api", "k"));
-      await store.decide(policy, "k", 3, true);
+      await store.check({ policy, key: "k", cost: 3 });
     }
   });
 });

@@ -36,12 +36,12 @@ describe("peeks in Redis", { skip: withoutRedis }, () => {
   async function peekUnderAll(store: StoreProtocol): Promise<void> {
     for (const policy of POLICIES) {
       await Promise.all([
-        store.decide(policy, "k", 3, false),
-        store.decide(policy, "k", 0, true),
+        store.peek({ policy, key: "k", cost: 3 }),
+        store.check({ policy, key: "k", cost: 0 }),
         store.run({ kind: "settle", parts: [{ ...partOf(policy, 1), used: 1 }], id: "unknown" }),
         store.run({ kind: "extend", parts: [partOf(policy, 1)], id: "unknown" }),
       ]);
-      await store.decide(policy, "k", 0, true);
+      await store.check({ policy, key: "k", cost: 0 });
     }
   }
 
@@ -76,8 +76,12 @@ describe("peeks in Redis", { skip: withoutRedis }, () => {
     const hoursOf = async (name: string) => {
       return Math.round((await server.client.pttl(`life:v3:{api:k}${name}`)) / HOUR_MS);
     };
-    await store.decide(policyOf([slidingLog({ limit: 3, window: "5h" })]), "k", 1, true);
-    for (let time = 0; time < 2; time += 1) await store.decide(fast, "k", 1, true);
+    await store.check({
+      policy: policyOf([slidingLog({ limit: 3, window: "5h" })]),
+      key: "k",
+      cost: 1,
+    });
+    for (let time = 0; time < 2; time += 1) await store.check({ policy: fast, key: "k", cost: 1 });
     assert.deepEqual([await hoursOf(""), await hoursOf(":sl,18000000000")], [5, 5]);
     await store.run({ kind: "block", part: partOf(fast), forUs: 9_000 * HOUR_MS });
     assert.equal(await hoursOf(""), 9);

@@ -335,11 +335,11 @@ describe("work on clocks that differ", { skip: withoutRedis }, () => {
     const policy = createPolicy("log", { limits: [slidingLog({ limit: 9, window: "1h" })] });
     const part = { policy, key: "k", cost: 4 };
     await setRedisClock(server, clock.now());
-    await store.decide(policy, "k", 4, true);
+    await store.check({ policy, key: "k", cost: 4 });
     // A clock that stands still, or was stepped back, gives the same instant too.
     await Promise.all([
       store.run({ kind: "give", part, takenAt: Number.POSITIVE_INFINITY }),
-      store.decide(policy, "k", 4, true),
+      store.check({ policy, key: "k", cost: 4 }),
     ]);
     const name = `${redisKey("tidegate", "log", "k")}:sl,3600000000`;
     assert.equal(await server.client.llen(name), 1);
@@ -361,7 +361,7 @@ describe("work on clocks that differ", { skip: withoutRedis }, () => {
         const store = openManualRedis(server, clock, `${nodeUs}:${redisUs}`);
         // If the call is repeated with other boundaries, its first key must not be charged twice.
         const [first, second] = await Promise.all(
-          [bucket, daily].map((policy) => store.decide(policy, "k", 1, true)),
+          [bucket, daily].map((policy) => store.check({ policy, key: "k", cost: 1 })),
         );
         const leftUs = redisUs < 0 ? -redisUs : 24 * hourUs - redisUs;
         assert.deepEqual([first!.remaining, second!.resetAfterMs], [99, leftUs / 1_000]);
@@ -381,14 +381,14 @@ describe("work on clocks that differ", { skip: withoutRedis }, () => {
       limits: [...limits, slidingLog({ limit: 9, window: "1h" })],
     });
     for (const policy of [plain, logged]) {
-      const decision = await store.decide(policy, "k", 2, true);
+      const decision = await store.check({ policy, key: "k", cost: 2 });
       assert.deepEqual([decision.allowed, decision.remaining], [true, 3]);
       // The day has 23 hours in Berlin, since clocks go forward: it is 14:00 there, ten hours before midnight.
       assert.equal(decision.resetAfterMs, 10 * 3_600_000);
       await setRedisClock(server, redisUs + 10 * 3_600_000_000 - 1);
-      assert.equal((await store.decide(policy, "k", 4, true)).allowed, false);
+      assert.equal((await store.check({ policy, key: "k", cost: 4 })).allowed, false);
       await setRedisClock(server, redisUs + 10 * 3_600_000_000);
-      assert.equal((await store.decide(policy, "k", 4, true)).allowed, true);
+      assert.equal((await store.check({ policy, key: "k", cost: 4 })).allowed, true);
       await setRedisClock(server, redisUs);
     }
   });

@@ -37,7 +37,7 @@ type Step = typeof steps extends fc.Arbitrary<(infer One)[]> ? One : never;
 
 function run(store: StoreProtocol, policy: Policy, key: string, { call, units, caller }: Step) {
   const part = { policy, key, cost: units };
-  if (call === "check") return store.decide(policy, key, units, true);
+  if (call === "check") return store.check({ policy, key, cost: units });
   if (call === "list") return store.run({ kind: "take", parts: [part] });
   if (call === "reset") return store.run({ kind: "reset", part });
   const id = `${caller}${units % 2}`;

@@ -45,7 +45,11 @@ describe("the values of an earlier version", { skip: withoutRedis }, () => {
       for (const [key, atUs, cost, wasAllowed, left, hex] of own) {
         nowUs = Number(atUs);
         await setRedisClock(server, nowUs);
-        const { allowed, remaining } = await store.decide(policy, "user%1", Number(cost), true);
+        const { allowed, remaining } = await store.check({
+          policy,
+          key: "user%1",
+          cost: Number(cost),
+        });
         const value = await server.client.getBuffer(key);
         const expected = [wasAllowed, left, hex];
         assert.deepEqual([`${allowed}`, `${remaining}`, value?.toString("hex")], expected, atUs);

@@ -98,7 +98,8 @@ function loseAnswers(store: StoreProtocol, isLost: () => boolean): StoreProtocol
     return value;
   };
   return asShared<StandIn>({
-    decide: (...args) => lossy(Promise.resolve(store.decide(...args))),
+    check: (part) => lossy(Promise.resolve(store.check(part))),
+    peek: (part) => lossy(Promise.resolve(store.peek(part))),
     run: (work) => lossy(store.run(work)),
     split: (parts) => store.split(parts),
     ping: () => store.ping(),

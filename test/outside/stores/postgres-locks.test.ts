@@ -159,7 +159,11 @@ test("a node that freezes with a lock loses it, and its check counts once afterw
     };
     return transact(transaction);
   };
-  const decision = await new InRows(database).decide(createPolicy("api", api), "frozen", 1, true);
+  const decision = await new InRows(database).check({
+    policy: createPolicy("api", api),
+    key: "frozen",
+    cost: 1,
+  });
   assert.ok(runs > 1 && decision.allowed);
   assert.equal(await used(other, "frozen"), 2);
 });

@@ -173,11 +173,16 @@ export function connect(
     nodeOf: () => "",
     use() {},
     executedUs: () => connection.executedUs,
-    decide: (policy, key, cost, consume) => {
+    check: (part) => {
       store.keyUpdates += 1;
-      const decide = ({ memory }: SimulatedStoreState) => memory.decide(policy, key, cost, consume);
-      const taken = ({ allowed }: Decision) => (allowed && consume ? [{ policy, key, cost }] : []);
-      return connection.callScript(() => fromStore(store.do(decide, taken)));
+      const taken = ({ allowed }: Decision) => (allowed ? [part] : []);
+      return connection.callScript(() =>
+        fromStore(store.do(({ memory }) => memory.check(part), taken)),
+      );
+    },
+    peek: (part) => {
+      store.keyUpdates += 1;
+      return connection.callScript(() => fromStore(store.do(({ memory }) => memory.peek(part))));
     },
     run: (command) => {
       store.keyUpdates += 1;

@@ -43,14 +43,16 @@ const bucket = createPolicy("bucket", {
 /** Takes a unit of a key, and records the remaining units of the store. */
 function take({ time, store }: Fixture, atMs: number, key = "a"): void {
   time.nowUs = START_US + 1_000 * atMs;
-  const work = ({ memory }: SimulatedStoreState) => memory.decide(bucket, key, 1, true);
+  const work = ({ memory }: SimulatedStoreState) => memory.check({ policy: bucket, key, cost: 1 });
   store.do(work, () => [{ policy: bucket, key, cost: 1 }]);
 }
 
 /** Returns the state of a key. */
 function peek({ time, store }: Fixture, atMs: number, key = "a") {
   time.nowUs = START_US + 1_000 * atMs;
-  return store.do(({ memory }: SimulatedStoreState) => memory.decide(bucket, key, 0, false));
+  return store.do(({ memory }: SimulatedStoreState) =>
+    memory.peek({ policy: bucket, key, cost: 0 }),
+  );
 }
 
 function failOver(fixture: Fixture, atMs: number): void {
@@ -124,7 +126,7 @@ test("the promoted server needs the scripts again, which costs a call and a roun
     const startUs = time.nowUs;
     const before = store.calls;
     let answeredUs = 0;
-    void Promise.resolve(connection.decide(bucket, "a", 1, true)).then(() => {
+    void Promise.resolve(connection.check({ policy: bucket, key: "a", cost: 1 })).then(() => {
       answeredUs = time.nowUs;
     });
     await time.runUntil(startUs + 100_000);

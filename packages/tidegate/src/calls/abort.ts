@@ -2,7 +2,7 @@
 
 import type { CallOptions } from "../limiter.ts";
 import { type CallName, validateCallOptions } from "../policy/request.ts";
-import type { Eventual } from "../ports/eventual.ts";
+import type { Awaitable } from "../ports/awaitable.ts";
 
 /**
  * Validates the options of a call, and runs it unless their signal has aborted. If that aborts later, the promise
@@ -11,7 +11,7 @@ import type { Eventual } from "../ports/eventual.ts";
 export function runCall<T>(
   name: CallName,
   options: CallOptions | undefined,
-  call: () => Eventual<T>,
+  call: () => Awaitable<T>,
 ): Promise<T> {
   try {
     validateCallOptions(name, options);

@@ -2,7 +2,7 @@
 // has denied must still give back its units on the others.
 
 import { type Resolvers, withResolvers } from "../platform/es2024.ts";
-import type { Eventual } from "../ports/eventual.ts";
+import type { Awaitable } from "../ports/awaitable.ts";
 import { MAX_QUEUE_MS, type Timer, waitAtMost } from "../ports/timer.ts";
 import { runCall } from "./abort.ts";
 
@@ -19,7 +19,7 @@ export class OpenCalls {
   }
 
   /** Counts a call until it has its answer. Use the result in place of the argument. */
-  track<Answer>(answer: Eventual<Answer>): Promise<Answer> {
+  track<Answer>(answer: Awaitable<Answer>): Promise<Answer> {
     const promise = Promise.resolve(answer) as Promise<Answer>;
     if (typeof answer !== "object" || !("then" in answer!)) return promise;
     this.#count += 1;

@@ -137,7 +137,7 @@ function createHolders(limit: Limit) {
         id: `p${id}`,
       });
     },
-    peek: (cost: number): Decision => store.decide(policy, "k", cost, false),
+    peek: (cost: number): Decision => store.peek({ policy, key: "k", cost }),
   };
 }
 

@@ -36,7 +36,9 @@ async function createNodes(
     store.use!(api);
     return {
       async check(policy = api, consume = true): Promise<Decision> {
-        const answer = Promise.resolve(store.decide(policy, "k", 1, consume) as Decision);
+        const answer = Promise.resolve(
+          store[consume ? "check" : "peek"]({ policy, key: "k", cost: 1 }) as Decision,
+        );
         await settled();
         await timer.advanceMs(5);
         return answer;

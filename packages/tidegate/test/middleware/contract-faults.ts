@@ -12,7 +12,8 @@ export const DOWN = new TidegateError("STORE_UNAVAILABLE", "the store is down");
 /** A shared store that rejects everything. */
 export function failingStore(fault: Error): SharedTestStore {
   return asShared({
-    decide: () => Promise.reject(fault),
+    check: () => Promise.reject(fault),
+    peek: () => Promise.reject(fault),
     ping: () => Promise.reject(fault),
     run: () => Promise.reject(fault),
     split: (parts) => [parts],

@@ -22,7 +22,7 @@ export function describeLists(serve: Serve): void {
     const { headers } = await get(server);
     assert.equal(headers.get("ratelimit-policy"), '"api";q=3;w=30, "login";q=2;w=60');
     assert.equal(headers.get("ratelimit"), '"login";r=1;t=60');
-    assert.deepEqual([store.count("take"), store.count("decide")], [1, 0]);
+    assert.deepEqual([store.count("take"), store.count("check")], [1, 0]);
     await get(server);
     assert.equal((await get(server)).headers.get("retry-after"), "60");
     assert.equal(await remaining(limiter, "api", "127.0.0.1"), 1);

@@ -180,10 +180,11 @@ describe("rateLimit on Express", () => {
     const limiter = createLimiter({
       store: wrapStore(
         asShared({
-          async decide(policy, key, cost, consume) {
+          peek: (part) => memory.peek(part),
+          async check(part) {
             arrived();
             await released;
-            return memory.decide(policy, key, cost, consume);
+            return memory.check(part);
           },
           ping() {},
           run: () => assert.fail("only checks are asked for"),

@@ -5,8 +5,8 @@ import type { Command } from "tidegate/internal";
 import { asLocal, asShared, type StandIn, type TestStore } from "tidegate-test-support/stores";
 import { watchChanges } from "./until.ts";
 
-/** A call of a store: "decide", or the kind of its work. */
-export type Asked = "decide" | Command["kind"];
+/** A call of a store: "check", or the kind of its work. */
+export type Asked = "check" | Command["kind"];
 
 /** A store that is watched. */
 export type WatchedStore = TestStore & Watch;
@@ -35,8 +35,8 @@ export function watchStore(store: TestStore): WatchedStore {
 
   const count = (asked: Asked) => counts.get(asked) ?? 0;
   const watched: StandIn & Watch = {
-    decide: (...args) =>
-      pass("decide", () => store.decide(...args) as Decision | Promise<Decision>),
+    check: (part) => pass("check", () => store.check(part) as Decision | Promise<Decision>),
+    peek: (part) => pass("check", () => store.peek(part) as Decision | Promise<Decision>),
     run: (work) => pass(work.kind, () => store.run(work)),
     split: (parts) => store.split(parts),
     ping: () => store.ping(),

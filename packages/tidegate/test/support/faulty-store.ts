@@ -15,7 +15,7 @@ export type FaultyStore = SharedTestStore & Controls;
 interface Controls {
   /** Sets the results of calls from now on, for one node or, by default, for all. */
   set(mode: Mode, node?: string): void;
-  /** All calls in order: "decide", "take", "settle", "ping", ..., followed by a colon and the node. */
+  /** All calls in order: "check", "take", "settle", "ping", ..., followed by a colon and the node. */
   readonly calls: string[];
   /** Number of unanswered calls. */
   readonly hanging: number;
@@ -93,10 +93,8 @@ export function createFaultyStore(clock: ManualClock, { cluster = false } = {}):
     thaw: () => end("go"),
     lose: () => end("lose"),
     ...(cluster ? { nodeOf } : {}),
-    decide(policy, key, cost, consume) {
-      const what = consume ? "decide" : "peek";
-      return call(what, key[0]!, () => told(memory.decide(policy, key, cost, consume)));
-    },
+    check: (part) => call("check", part.key[0]!, () => told(memory.check(part))),
+    peek: (part) => call("peek", part.key[0]!, () => told(memory.peek(part))),
     run(work) {
       const { key } = "parts" in work ? work.parts[0]! : work.part;
       return call(work.kind, key[0]!, () => {

@@ -35,9 +35,8 @@ export function createSharedStore(
   return asShared<StandIn & Controls>({
     works,
     endings,
-    async decide(...args) {
-      return told(memory.decide(...args));
-    },
+    check: async (part) => told(memory.check(part)),
+    peek: async (part) => told(memory.peek(part)),
     async run(work) {
       works.push(work);
       const ending = endings.shift() ?? "ok";

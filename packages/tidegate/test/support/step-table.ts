@@ -44,7 +44,7 @@ export function runSteps(name: string, limits: Limit[], rows: readonly (Step | L
       }
       const [at, cost, ...expected] = row;
       clock.setUs(TABLE_START_US + Math.round(at * 1_000));
-      const decision = store.decide(policy, "user:42", cost, true);
+      const decision = store.check({ policy, key: "user:42", cost });
       const { allowed, remaining, retryAfterMs, resetAfterMs, delayMs } = decision;
       const seen = [allowed, remaining, retryAfterMs, resetAfterMs, delayMs];
       if (expected.length === 4) expected.push(0);

@@ -43,12 +43,12 @@ export function createTestKey(
     return {
       clock,
       check(cost) {
-        if (!policy.hasPermits) return store.decide(policy, key, cost, true);
+        if (!policy.hasPermits) return store.check({ policy, key, cost });
         permits += 1;
         return store.run({ kind: "take", parts: [part(cost)], permit: `p${permits}` }).decision;
       },
       peek(cost) {
-        const { limits: _limits, ...decision } = store.decide(policy, key, cost, false);
+        const { limits: _limits, ...decision } = store.peek({ policy, key, cost });
         return decision;
       },
       refund: (units) => {

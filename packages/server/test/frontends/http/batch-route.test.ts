@@ -51,11 +51,12 @@ test("a burst of batches waits for a slow store, and no call is rejected", async
     ping() {},
     attach() {},
     detach() {},
-    decideNow: () => undefined,
-    async decide(...request) {
+    checkNow: () => undefined,
+    peek: (part) => memory.peek(part),
+    async check(part) {
       asked += 1;
       await opened;
-      return memory.decide(...request);
+      return memory.check(part);
     },
   });
   const client = connect(t, { url: (await serve(t, {}, { store })).url });

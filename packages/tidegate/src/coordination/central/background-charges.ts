@@ -3,7 +3,7 @@
 // case, the store's late denial goes into the cache, and limits the key's next requests.
 
 import type { Decision } from "../../decisions/decision.ts";
-import { onceThere } from "../../ports/eventual.ts";
+import { andThen } from "../../ports/awaitable.ts";
 import { nameOfPart } from "../../ports/parts.ts";
 import type { Outcome, Part } from "../../ports/store.ts";
 import { reportCrossed } from "../../ports/telemetry.ts";
@@ -32,11 +32,11 @@ export class BackgroundCharges {
   }
 
   readonly #payments: QueuedKind<Payment, Decision> = {
-    send: ({ policy, key, cost, chargeDenied }) => {
+    send: ({ chargeDenied, ...part }) => {
       const { store } = this.#options;
-      if (!chargeDenied) return store.decide(policy, key, cost, true);
-      const outcome = store.run({ kind: "take", parts: [{ policy, key, cost }], chargeDenied });
-      return onceThere(outcome, ({ decision }) => decision);
+      if (!chargeDenied) return store.check(part);
+      const outcome = store.run({ kind: "take", parts: [part], chargeDenied });
+      return andThen(outcome, ({ decision }) => decision);
     },
     nameOf: nameOfPart,
     purposeOf: () => "charge",
@@ -72,7 +72,7 @@ export class BackgroundCharges {
   }
 
   readonly #rechecks: QueuedKind<Part, Decision> = {
-    send: ({ policy, key, cost }) => this.#options.store.decide(policy, key, cost, false),
+    send: (part) => this.#options.store.peek(part),
     nameOf: nameOfPart,
     fallback: throwUnavailable,
     arrived: ({ policy, key, cost }, decision, startedAt) => {

@@ -2,7 +2,8 @@
 // docs/design/outages.md has the reasons.
 
 import { MAX_TIMEOUT_MS } from "../../policy/policy.ts";
-import { type ResultCounter, Timeout, type TimeoutOptions } from "./timeout.ts";
+import type { ResultCounter } from "./tick.ts";
+import { Timeout, type TimeoutOptions } from "./timeout.ts";
 
 /** The circuit protects checks, so only an answer within a check's timeout counts as a success. */
 export function createBackgroundTimeout(

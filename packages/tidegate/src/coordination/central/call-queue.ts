@@ -1,9 +1,9 @@
 // Keeps a store from getting more calls than it can answer in time: it would then seem to be down, and its limits would
-// be off. Calls beyond a window wait here. waiting-calls.ts has their order, and pending-call.ts ends their wait.
+// be off. Calls beyond a window wait here. waiting-calls.ts has their order, and tick.ts ends their wait.
 
 import { OVERLOADED } from "../../errors.ts";
+import type { Thenable } from "../../ports/awaitable.ts";
 import type { Clock } from "../../ports/clock.ts";
-import type { Thenable } from "../../ports/eventual.ts";
 import type { StoreConnection } from "../../ports/shared-store.ts";
 import { MAX_QUEUE_MS } from "../../ports/timer.ts";
 import { defaultMaxBytes } from "../../runtime/system.ts";
@@ -14,7 +14,8 @@ import {
   type CallSender,
   PendingCall,
 } from "./pending-call.ts";
-import type { Load, Timeout } from "./timeout.ts";
+import type { Load } from "./tick.ts";
+import type { Timeout } from "./timeout.ts";
 import { WaitingCalls } from "./waiting-calls.ts";
 
 /** Weight of one key of a command, or of a check that is not plain. A plain check has 1. */
@@ -211,11 +212,9 @@ export class CallQueue implements Load, CallSender {
     try {
       const known = kindOf(call).known?.(call.request);
       if (known !== undefined) call.answerAlone(known);
-      else if (call.tick.isLate) call.judge(true);
-      else {
+      else if (call.takeTurn(now)) {
         this.#waiting.charge(call);
         this.#inFlight += call.weight;
-        call.markSent(now);
         call.wait(kindOf(call).send(call.request));
       }
     } catch (error) {

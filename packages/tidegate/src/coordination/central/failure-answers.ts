@@ -9,7 +9,7 @@ import { isNever, type Policy } from "../../policy/policy.ts";
 import { hasFallback } from "../../policy/policy-options.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { nameOfKey, partsOf } from "../../ports/parts.ts";
-import type { Command, Outcome, Part, TakeCommand } from "../../ports/store.ts";
+import type { Command, Operation, Outcome, Part, TakeCommand } from "../../ports/store.ts";
 import type { InMemory } from "../../stores/memory/memory-store.ts";
 import { isLifted, liftBlock, withoutBlock } from "./lifted-blocks.ts";
 
@@ -35,10 +35,10 @@ export class FailureAnswers {
    * Decides a request by the policy's `onStoreFailure`.
    * @param retryMs milliseconds until the store is asked again; 0 if unknown.
    */
-  decide({ policy, key, cost }: Part, consume: boolean, retryMs: number): Decision {
+  decide(operation: Operation, part: Part, retryMs: number): Decision {
+    const { policy, key, cost } = part;
     if (!countsHere(policy)) return this.#answer(policy, key, cost, retryMs);
-    const [part] = this.#ownParts([{ policy, key, cost }]);
-    const decision = this.#memory.decide(part!.policy, key, cost, consume);
+    const decision = this.#memory[operation](this.#ownParts([part])[0]!);
     return this.#asFallback(policy, decision);
   }
 
@@ -48,7 +48,7 @@ export class FailureAnswers {
     const decisions = take.parts.map((part) => {
       const { policy, key, cost } = part;
       if (!countsHere(policy)) return this.#answer(policy, key, cost, retryMs);
-      return isNever(policy, cost) ? this.decide(part, false, retryMs) : undefined;
+      return isNever(policy, cost) ? this.decide("peek", part, retryMs) : undefined;
     });
     const isDenied = decisions.some((decision) => decision?.allowed === false);
     const hasOwn = take.parts.some(({ policy }) => countsHere(policy));

@@ -3,7 +3,7 @@
 
 import type { StoreConnection } from "../../ports/shared-store.ts";
 import type { InternalTelemetry } from "../../ports/telemetry.ts";
-import type { Timing } from "./timeout.ts";
+import type { Timing } from "./tick.ts";
 
 const DELAY_MS = 1_500;
 /** Shortest time between two reports. */

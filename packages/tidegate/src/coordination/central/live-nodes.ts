@@ -6,7 +6,8 @@ import type { RemoteStore, RosterCounts } from "../../ports/shared-store.ts";
 import { BACKGROUND } from "../../ports/timer.ts";
 import { createSystemId } from "../../runtime/system.ts";
 import { ANNOUNCE_MS, GONE_MS, NodeCount } from "./node-count.ts";
-import { type TimedCall, type Timing, withinTimeout } from "./timeout.ts";
+import type { Timing } from "./tick.ts";
+import { type TimedCall, withinTimeout } from "./timeout.ts";
 
 /** Timeout of an announcement. A client that the application provides may queue it for long, or lose its answer. */
 const ANSWER_MS = 30_000;

@@ -4,21 +4,15 @@
 //              │  ▲                   │ │
 //              │  └──── postponed ────┘ │
 //              └───────────┬────────────┘
-//                       judge() ──► outage: `onStoreFailure` decides
+//                      giveUp() ──► outage: `onStoreFailure` decides
 //                               └─► overload: the call is shed, which denies a check
 //
-// A call waits for room in the window (call-queue.ts). timeout.ts has it judged after its timeout,
-// after each further timeout of silence, and at its deadline. Reasons: docs/design/overload.md.
+// A call waits for room in the window (call-queue.ts). tick.ts decides when it gives up, and why.
 
-import {
-  isUnavailable,
-  KeyUnavailableError,
-  OVERLOADED,
-  POSTPONED,
-  reasonOf,
-} from "../../errors.ts";
-import type { Thenable } from "../../ports/eventual.ts";
-import type { TickCalls, Timeout } from "./timeout.ts";
+import { isUnavailable, KeyUnavailableError, OVERLOADED, POSTPONED } from "../../errors.ts";
+import type { Thenable } from "../../ports/awaitable.ts";
+import type { Tick } from "./tick.ts";
+import type { Timeout } from "./timeout.ts";
 import type { Position } from "./waiting-calls.ts";
 
 /** Handles the results of one kind of calls. */
@@ -51,7 +45,6 @@ export class PendingCall<Request, Answer> {
   readonly request: Request;
   /** The store's answer or its fallback. */
   readonly answer: Promise<Answer>;
-  readonly tick: TickCalls;
   /** Whether the call has been answered or rejected. */
   isOver = false;
   /** Its queue sets these. The weight is its work for the store, as a number of plain checks. */
@@ -61,12 +54,12 @@ export class PendingCall<Request, Answer> {
   position: Position<AnyCall> | undefined;
   isSent = false;
   sentAt: number;
-  readonly #timeout: Timeout;
+  readonly #tick: Tick;
   readonly #indexInTick: number;
   #resolve!: (answer: unknown) => void;
   #reject!: (error: unknown) => void;
 
-  /** @param maxQueueMs see Timeout.add(). */
+  /** @param maxQueueMs see Timeout.presentTick(). */
   constructor(
     timeout: Timeout,
     kind: CallKind<Request, Answer>,
@@ -75,51 +68,38 @@ export class PendingCall<Request, Answer> {
   ) {
     this.kind = kind;
     this.request = request;
-    this.#timeout = timeout;
     // Not withResolvers(), which takes longer.
     this.answer = new Promise((resolve, reject) => {
       this.#resolve = resolve as (answer: unknown) => void;
       this.#reject = reject;
     });
-    this.tick = timeout.add(this, maxQueueMs);
-    this.#indexInTick = this.tick.calls.length - 1;
-    this.sentAt = this.tick.startedAt;
+    this.#tick = timeout.presentTick(maxQueueMs);
+    this.#indexInTick = this.#tick.add(this);
+    this.sentAt = this.#tick.startedAt;
   }
 
   get isOverdue(): boolean {
-    return this.tick.isOverdue;
+    return this.#tick.isOverdue;
   }
 
-  /** A batch waits for an open circuit to close, for as long as it can still be sent. */
   get awaitsCircuit(): boolean {
-    const timeout = this.#timeout;
-    return timeout.counter?.isOpen === true && timeout.isBatch(this.tick) && !this.tick.isLate;
+    return this.#tick.awaitsCircuit;
   }
 
-  /**
-   * Tells an outage from overload, and ends the call unless it may wait on.
-   *
-   *                       the store is silent      the store is busy
-   *   at the deadline     outage                   overload
-   *   before it           outage; a batch waits    waits, unless it is lost
-   */
-  judge(isDeadline: boolean): void {
-    const timeout = this.#timeout;
-    const isBusy = timeout.isBusySince(this.tick.busyAnswers);
-    // A call that has queued was in flight for less than its timeout, and a pool of connections answers in any order.
-    const hasQueued = !this.isSent || this.sentAt !== this.tick.startedAt;
-    const isLost = !hasQueued && timeout.isOvertaken(this.sentAt);
-    const mayWait = isBusy ? !isLost : timeout.isBatch(this.tick);
-    if (isDeadline) this.giveUp(isBusy ? OVERLOADED : timeout.error);
-    else if (!mayWait) this.giveUp(timeout.error);
+  get hasQueued(): boolean {
+    return !this.isSent || this.sentAt !== this.#tick.startedAt;
   }
 
-  /** Call it if the call is sent after a wait. That is a new attempt, so the circuit counts its result. */
-  markSent(now: number): void {
+  /** Marks a waiting call as sent. If it is too late for that, it gives up and returns false. */
+  takeTurn(now: number): boolean {
+    if (this.#tick.isLate) {
+      this.giveUp(this.#tick.deadlineError);
+      return false;
+    }
     this.isSent = true;
     this.sentAt = now;
-    this.tick.isCounted = false;
-    this.tick.generation = this.#timeout.counter?.generation ?? 0;
+    this.#tick.beginAttempt();
+    return true;
   }
 
   /** Passes on the result of the store, and returns `this.answer`. */
@@ -136,7 +116,7 @@ export class PendingCall<Request, Answer> {
   /** Passes on the store's answer. */
   resolve(answer: Answer): void {
     if (this.isOver) {
-      this.#timeout.counter?.answeredLate?.(this.sentAt);
+      this.#tick.reportLateAnswer(this.sentAt);
       this.kind.late?.(this.request, answer);
       return;
     }
@@ -150,7 +130,7 @@ export class PendingCall<Request, Answer> {
     if (error === POSTPONED && this.sender !== undefined) this.sender.postponed(this);
     else if (error === OVERLOADED) this.giveUp(OVERLOADED);
     else if (isUnavailable(error)) {
-      if (this.isOver) this.#timeout.counter?.report?.(error, true);
+      if (this.isOver) this.#tick.reportError(error, { isLate: true });
       this.giveUp(error);
     } else if (!this.isOver) {
       this.#end("answered");
@@ -167,8 +147,7 @@ export class PendingCall<Request, Answer> {
   /** Answers with the fallback, unless the call is over. */
   giveUp(error: Error): void {
     if (this.isOver) return;
-    if (error === OVERLOADED) this.#timeout.load?.shed();
-    else this.#timeout.counter?.report?.(error, false);
+    this.#tick.reportError(error);
     const isFailure = error !== OVERLOADED && !(error instanceof KeyUnavailableError);
     this.#end(isFailure ? "failed" : "dropped", error);
     try {
@@ -179,14 +158,9 @@ export class PendingCall<Request, Answer> {
   }
 
   #end(end: CallEnd, error?: Error): void {
-    const { tick } = this;
-    const { counter } = this.#timeout;
     this.isOver = true;
-    this.#timeout.remove(tick, this.#indexInTick);
+    this.#tick.remove(this.#indexInTick);
     this.sender?.ended(this, end);
-    if (end === "dropped" || tick.isCounted) return;
-    tick.isCounted = true;
-    if (end === "answered") counter?.succeeded?.(tick.generation, this.sentAt);
-    else counter?.failed(tick.generation, reasonOf(error));
+    if (end !== "dropped") this.#tick.endAttempt(this.sentAt, error);
   }
 }

@@ -2,7 +2,7 @@
 
 import type { Decision } from "../../decisions/decision.ts";
 import { isNever, type Policy } from "../../policy/policy.ts";
-import type { Eventual } from "../../ports/eventual.ts";
+import type { Awaitable } from "../../ports/awaitable.ts";
 import { isPlainTake, nameOfKey, nameOfPart, partsOf } from "../../ports/parts.ts";
 import type { Command, Outcome, Part, PolicyStore, TakeCommand } from "../../ports/store.ts";
 import type { InternalTelemetry } from "../../ports/telemetry.ts";
@@ -45,41 +45,36 @@ export class CreditStore implements PolicyStore {
     this.#startedAt = options.clock.steady();
   }
 
-  decide(
-    policy: Policy,
-    key: string,
-    cost: number,
-    consume: boolean,
-    maxQueueMs?: number,
-  ): Eventual<Decision> {
+  peek(part: Part): Awaitable<Decision> {
+    return this.#peekDenial(part) ?? this.#options.store.peek(part);
+  }
+
+  check(part: Part): Awaitable<Decision> {
     const { store } = this.#options;
-    const part = { policy, key, cost, maxQueueMs };
-    if (!consume || cost === 0)
-      return this.#peekDenial(part) ?? store.decide(policy, key, cost, consume, maxQueueMs);
-    if (this.#hasCredit(policy))
-      return this.decideNow(policy, key, cost) ?? this.#decideLater(part);
+    if (part.cost === 0) return store.check(part);
+    if (this.#hasCredit(part.policy)) return this.checkNow(part) ?? this.#checkLater(part);
     // The key may have a debt under another plan.
     this.#accounts.payNow(part);
-    return store.check(part);
+    return store.checkOrCharge(part);
   }
 
   /** Sends the debt and the request together. If the debt takes the store's last units, the request gets credit. */
-  async #decideLater(part: Part): Promise<Decision> {
-    const { policy, key, cost } = part;
+  async #checkLater(part: Part): Promise<Decision> {
     const { store, clock } = this.#options;
     const paid = this.#accounts.payNow(part, { wantsCredit: true });
-    const [decision] = await Promise.all([store.check(part), paid]);
+    const [decision] = await Promise.all([store.checkOrCharge(part), paid]);
     this.#accounts.open(part)?.observe(part, decision, clock.steady());
-    return decision.allowed ? decision : (this.decideNow(policy, key, cost) ?? decision);
+    return decision.allowed ? decision : (this.checkNow(part) ?? decision);
   }
 
-  decideNow(policy: Policy, key: string, cost: number): Decision | undefined {
+  checkNow(part: Part): Decision | undefined {
+    const { policy, key, cost } = part;
     const { store } = this.#options;
     if (cost === 0) return undefined;
-    // While the circuit is open, only decide() answers: it also charges a store that is merely slow.
+    // While the circuit is open, only check() answers: it also charges a store that is merely slow.
     if (!this.#hasCredit(policy))
-      return store.isDown(policy, key) ? undefined : store.decideNow(policy, key, cost);
-    const [covered] = this.#cover([{ policy, key, cost }]);
+      return store.isDown(policy, key) ? undefined : store.checkNow(part);
+    const [covered] = this.#cover([part]);
     return covered && this.#apply(covered);
   }
 
@@ -146,7 +141,7 @@ export class CreditStore implements PolicyStore {
     return uncountedOutcome(decisions, this.#options.clock.now());
   }
 
-  /** Like #decideLater(), for a list. */
+  /** Like #checkLater(), for a list. */
   async #takeLater(take: TakeCommand): Promise<Outcome> {
     const outcome = await this.#askStore(take);
     return outcome.decision.allowed ? outcome : (this.takeNow(take.parts) ?? outcome);
@@ -156,7 +151,7 @@ export class CreditStore implements PolicyStore {
     const { store, clock } = this.#options;
     const wantsCredit = !take.record && !take.permit;
     const paid = take.parts.map((part) => this.#accounts.payNow(part, { wantsCredit }));
-    const [outcome] = await Promise.all([store.checkList(take), ...paid]);
+    const [outcome] = await Promise.all([store.takeOrCharge(take), ...paid]);
     const isSpent = wantsCredit && outcome.decision.allowed;
     this.#accounts.sweep(take.parts.length, clock.steady());
     const decisions = take.parts.map((part, index) => {

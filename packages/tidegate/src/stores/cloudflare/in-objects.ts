@@ -9,7 +9,7 @@ import { partsOf } from "../../ports/parts.ts";
 import type { RemoteStore, RosterCounts } from "../../ports/shared-store.ts";
 import type { Command, Outcome, Part } from "../../ports/store.ts";
 import { microtaskScheduler } from "../../runtime/system.ts";
-import type { RowCall, RowResult } from "../rows/row-batch.ts";
+import { type RowCall, type RowResult, toRowCall } from "../rows/row-batch.ts";
 import { readWire, writeWire } from "./object-wire.ts";
 
 /** Sends a body to the object with this name, and returns the body of its response. */
@@ -39,9 +39,12 @@ export class InObjects implements RemoteStore {
     this.#send = send;
   }
 
-  decide(policy: Policy, key: string, cost: number, consume: boolean): Promise<Decision> {
-    const part = { policy, key, cost };
-    return this.#add(this.nodeOf(policy, key), { kind: "decide", part, consume });
+  check(part: Part): Promise<Decision> {
+    return this.#add(this.nodeOf(part.policy, part.key), toRowCall("check", part));
+  }
+
+  peek(part: Part): Promise<Decision> {
+    return this.#add(this.nodeOf(part.policy, part.key), toRowCall("peek", part));
   }
 
   run(command: Command): Promise<Outcome> {

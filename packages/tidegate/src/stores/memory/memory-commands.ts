@@ -50,13 +50,16 @@ export class MemoryCommands {
   }
 
   /** Decides a check or a peek, under any policy. */
-  decide(part: Part, consume: boolean, now: number): Decision {
+  check(part: Part, now: number): Decision {
     const parts = [part];
-    const { policy, cost } = part;
-    if (consume && cost > 0) return this.#take({ kind: "take", parts }, now).decision;
-    const answer = this.keys.peek(part, cost, now);
-    const { decision } = buildOutcome(parts, [answer], now, "local");
-    return consume ? decision : withLimits(decision, policy, answer.state);
+    if (part.cost > 0) return this.#take({ kind: "take", parts }, now).decision;
+    return buildOutcome(parts, [this.keys.peek(part, 0, now)], now, "local").decision;
+  }
+
+  peek(part: Part, now: number): Decision {
+    const answer = this.keys.peek(part, part.cost, now);
+    const { decision } = buildOutcome([part], [answer], now, "local");
+    return withLimits(decision, part.policy, answer.state);
   }
 
   /** Keeps recorded answers and receipts valid after the wall clock was changed by `us`. */

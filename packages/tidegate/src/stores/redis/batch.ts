@@ -89,7 +89,7 @@ export class ScriptBatch {
     // An empty list would reserve room for 17 commands with its first one.
     if (commands.checks.length === 0) commands.checks = [pending];
     else commands.checks.push(pending);
-    commands.text += `${commands.text === "" ? "" : ","}${pending.consume ? pending.cost : -1}`;
+    commands.text += `${commands.text === "" ? "" : ","}${pending.isPeek ? -1 : pending.cost}`;
     this.#all.push(pending);
     this.size += 1;
     return true;
@@ -216,7 +216,7 @@ export class ScriptBatch {
     for (const { pending, parts } of this.#listed) {
       pending.answer =
         pending.command === undefined
-          ? readAnswer(pending.consume ? "take" : "peek", parts, reply)?.decision
+          ? readAnswer(pending.isPeek ? "peek" : "take", parts, reply)?.decision
           : readAnswer(pending.command.kind, parts, reply);
     }
     if (reply.position !== numbers.length) {
@@ -315,14 +315,14 @@ function readCheck(
     offset += limit.width;
   }
   state.now = now;
-  const { cost, consume } = check;
+  const { cost, isPeek } = check;
   const wait = taken ? 0 : Math.max(longestWait(policy.limits, state, cost), blockedUs);
-  if (!taken && wait === 0 && consume)
+  if (!taken && wait === 0 && !isPeek)
     throw new Error("the script denied a request within the limits");
   const verdict = { cost, wait, taken, blockedUs, source: "store" } as const;
   const decision = createHinted(policy, key, state, verdict, held);
   const crossed =
     policy.thresholds && readCrossed({ policy, key, cost: taken ? cost : 0 }, state, reply);
-  if (!consume) return withLimits(decision, policy, state);
+  if (isPeek) return withLimits(decision, policy, state);
   return withCrossed(decision, crossed);
 }

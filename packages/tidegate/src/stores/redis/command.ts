@@ -4,7 +4,7 @@ import { createHash } from "node:crypto";
 import type { Decision } from "../../decisions/decision.ts";
 import { memoize } from "../../policy/memoize.ts";
 import type { Policy } from "../../policy/policy.ts";
-import type { Thenable } from "../../ports/eventual.ts";
+import type { Thenable } from "../../ports/awaitable.ts";
 import { hasOnlyPermits, isPlainTake, partsOf } from "../../ports/parts.ts";
 import type { Command, Outcome, Part, TakeCommand } from "../../ports/store.ts";
 import { identifyRequest, listText, needsRecords } from "../request-identity.ts";
@@ -23,7 +23,7 @@ interface Answered {
 export interface PendingCheck extends Answered, Thenable<Decision> {
   readonly command: undefined;
   readonly cost: number;
-  readonly consume: boolean;
+  readonly isPeek: boolean;
   /** Both are set by `then`. */
   resolve: ((decision: Decision) => void) | undefined;
   reject: ((error: unknown) => void) | undefined;
@@ -60,7 +60,7 @@ export function writeCommand(
   const { command } = pending;
   const [letter, ...args] =
     command === undefined
-      ? [pending.consume && pending.cost > 0 ? "t" : "p"]
+      ? [pending.isPeek || pending.cost === 0 ? "p" : "t"]
       : encodeArguments(command, recordOf);
   list.push(letter, parts.length, args.length);
   const isHeld = command !== undefined && "id" in command;

@@ -68,13 +68,13 @@ test("a longer timeout does not take the wait away from a page of 1,000 checks",
 
 test("if the store rejects calls, a batch risks them singly, and then waits for the circuit", async () => {
   const { check, advanceMs, store, events } = createPacedLimiter();
-  const { decide, ping } = store;
+  const working = { check: store.check, ping: store.ping };
   const refuse = () => Promise.reject(unavailable("connection refused", "refused"));
-  Object.assign(store, { decide: refuse, ping: refuse });
+  Object.assign(store, { check: refuse, ping: refuse });
   const answers = range(2_000).map((at) => check(`${at}`));
   await advanceMs(300);
   assert.ok(events.opened > 0);
-  Object.assign(store, { decide, ping });
+  Object.assign(store, working);
   await advanceMs(700);
   assert.deepEqual(await tally(answers), { "fail-open true": 504, "store true": 1_496 });
 });

@@ -144,7 +144,7 @@ test("if too many calls wait, those of the busiest key are denied at once", asyn
 
 test("a call beyond the store's own bound is denied too", async () => {
   const { check, store } = createPaced();
-  store.decide = () => Promise.reject(OVERLOADED);
+  store.check = () => Promise.reject(OVERLOADED);
   assert.deepEqual(await tally([check("ann")]), { "overload false": 1 });
 });
 

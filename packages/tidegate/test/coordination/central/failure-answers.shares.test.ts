@@ -155,11 +155,10 @@ for (const { name, nodes, steps, max } of OUTAGES) {
     const shared = new InMemory({ clock: createManualClock() });
     const all = Array.from({ length: nodes }, () => createGuardedLimiter(policies, { nodes }));
     for (const { store } of all) {
-      const { decide } = store;
       // The node's own store only decides whether the call fails.
-      store.decide = async (policy, key, cost, consume) => {
-        await decide(policy, key, 0, false);
-        return shared.decide(policy, key, cost, consume);
+      store.check = async (part) => {
+        await store.peek(part);
+        return shared.check(part);
       };
     }
     let allowed = 0;

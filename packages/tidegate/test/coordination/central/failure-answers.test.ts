@@ -47,7 +47,11 @@ test("fail-open allows with the numbers of an unused key, but never a cost above
   const allow = policyOf("allow");
   for (const consume of [true, false]) {
     for (const cost of [0, 1, 10]) {
-      const decision = answers.decide({ policy: allow, key: "k", cost }, consume, 300);
+      const decision = answers.decide(
+        consume ? "check" : "peek",
+        { policy: allow, key: "k", cost },
+        300,
+      );
       assert.deepEqual(decision, {
         allowed: true,
         policy: "api",
@@ -64,7 +68,11 @@ test("fail-open allows with the numbers of an unused key, but never a cost above
         source: "fail-open",
       });
     }
-    const never = answers.decide({ policy: allow, key: "k", cost: 11 }, consume, 300);
+    const never = answers.decide(
+      consume ? "check" : "peek",
+      { policy: allow, key: "k", cost: 11 },
+      300,
+    );
     assert.deepEqual(brief(never), {
       allowed: false,
       remaining: 10,
@@ -79,7 +87,7 @@ test("deny denies until the next probe, or 1,000 ms if that is unknown; a cost o
   const { answers } = createAnswers();
   const deny = policyOf("deny");
   const ask = (cost: number, retryMs: number) =>
-    brief(answers.decide({ policy: deny, key: "k", cost }, true, retryMs));
+    brief(answers.decide("check", { policy: deny, key: "k", cost }, retryMs));
   assert.deepEqual(ask(1, 300), {
     allowed: false,
     remaining: 0,
@@ -114,7 +122,9 @@ test("share decides by this node's share: a check takes units, a peek does not",
   const { answers } = createAnswers(2);
   const share = policyOf("share");
   const ask = (cost: number, consume = true) => {
-    return brief(answers.decide({ policy: share, key: "k", cost }, consume, 300));
+    return brief(
+      answers.decide(consume ? "check" : "peek", { policy: share, key: "k", cost }, 300),
+    );
   };
   assert.deepEqual(ask(4, false), {
     allowed: true,
@@ -150,8 +160,8 @@ test("a cost above the whole limit is never allowed, whatever onStoreFailure say
   const { answers } = createAnswers(2);
   for (const onStoreFailure of ["allow", "deny", "local", "share"] as const) {
     const decision = answers.decide(
+      "check",
       { policy: policyOf(onStoreFailure), key: "k", cost: 11 },
-      true,
       300,
     );
     assert.deepEqual([decision.allowed, decision.retryAfterMs], [false, null], onStoreFailure);
@@ -163,8 +173,8 @@ test("a shadow policy allows and reports its decision; a soft limit denies nothi
   const shadow = (onStoreFailure: OnStoreFailure, cost: number) => {
     return brief(
       answers.decide(
+        "check",
         { policy: policyOf(onStoreFailure, { shadow: true }), key: "k", cost },
-        true,
         300,
       ),
     );
@@ -200,7 +210,7 @@ test("a shadow policy allows and reports its decision; a soft limit denies nothi
   const soft = [fixedWindow({ limit: 10, window: "1h", soft: true })];
   const softly = (onStoreFailure: OnStoreFailure) => {
     const policy = policyOf(onStoreFailure, { limits: soft });
-    return brief(answers.decide({ policy, key: "soft", cost: 11 }, true, 300)).allowed;
+    return brief(answers.decide("check", { policy, key: "soft", cost: 11 }, 300)).allowed;
   };
   assert.deepEqual([softly("allow"), softly("share"), softly("deny")], [true, true, false]);
 });
@@ -214,7 +224,7 @@ test("the decision names the limit that can never allow the cost", () => {
   ];
   for (const onStoreFailure of ["allow", "deny"] as const) {
     const policy = policyOf(onStoreFailure, { limits: several });
-    const never = answers.decide({ policy, key: "k", cost: 21 }, true, 300);
+    const never = answers.decide("check", { policy, key: "k", cost: 21 }, 300);
     assert.deepEqual([never.limitName, never.limit, never.retryAfterMs], ["bucket", 20, null]);
   }
 });
@@ -230,8 +240,8 @@ test("fail-open allows up to the limits and denies nothing, for any limits", () 
         for (const onStoreFailure of ["allow", "deny"] as const) {
           const policy = policyOf(onStoreFailure, { limits: many });
           const decision = answers.decide(
+            "check",
             { policy, key: "k", cost: min + (more ? 1 : 0) },
-            true,
             300,
           );
           assert.equal(decision.allowed, onStoreFailure === "allow" && !more);
@@ -279,7 +289,7 @@ test("in a combined request, one denial takes nothing", () => {
   assert.deepEqual([denied.done, denied.receipts], [false, [undefined, undefined]]);
   const beyond = answers.take({ kind: "take", parts: [share, part("share", 11, "l")] }, 300);
   assert.deepEqual([beyond.decision.allowed, beyond.done], [false, false]);
-  const { remaining } = answers.decide({ policy: share.policy, key: "k", cost: 0 }, false, 0);
+  const { remaining } = answers.decide("peek", { policy: share.policy, key: "k", cost: 0 }, 0);
   assert.equal(remaining, 5);
 });
 
@@ -347,7 +357,7 @@ test("an id is answered once in memory, and rejected with other costs", () => {
 test("the share follows the number of nodes during an outage, and taken units stay taken", () => {
   const { answers, live } = createAnswers(1);
   const share = policyOf("share");
-  const ask = (cost: number) => answers.decide({ policy: share, key: "k", cost }, true, 300);
+  const ask = (cost: number) => answers.decide("check", { policy: share, key: "k", cost }, 300);
   assert.equal(ask(4).remaining, 6);
   live.nodes = 2;
   assert.deepEqual([ask(0).limit, ask(0).remaining, ask(2).allowed], [5, 1, false]);
@@ -360,7 +370,7 @@ test("the share follows the number of nodes during an outage, and taken units st
 test("reset clears a key in memory", () => {
   const { answers } = createAnswers(2);
   const share = policyOf("share");
-  answers.decide({ policy: share, key: "k", cost: 5 }, true, 300);
+  answers.decide("check", { policy: share, key: "k", cost: 5 }, 300);
   answers.reset({ kind: "reset", part: { policy: share, key: "k", cost: 0 } });
-  assert.equal(answers.decide({ policy: share, key: "k", cost: 5 }, true, 300).allowed, true);
+  assert.equal(answers.decide("check", { policy: share, key: "k", cost: 5 }, 300).allowed, true);
 });

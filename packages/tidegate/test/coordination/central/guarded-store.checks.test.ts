@@ -32,7 +32,7 @@ test("the store decides while it answers", async () => {
       source: "store",
     });
   }
-  assert.deepEqual(store.calls.slice(1, 3), ["decide", "peek"]);
+  assert.deepEqual(store.calls.slice(1, 3), ["check", "peek"]);
   assert.equal(timer.size, 1, "the next announcement");
 });
 

@@ -130,7 +130,7 @@ test("a timeout of 1 ms is one timer, since none can be shorter", () => {
     timer,
     scheduler,
   });
-  timeout.add({ judge: () => {} });
+  timeout.presentTick().add({ hasQueued: false, giveUp() {} });
   scheduler.endTick();
   assert.deepEqual(delays, [1]);
 });

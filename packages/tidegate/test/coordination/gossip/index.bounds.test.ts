@@ -61,7 +61,7 @@ test("a key beyond the maximum evicts the least used one, and has its whole limi
   await timer.advanceMs(3_000);
   assert.equal(status().joined, true);
   const allowed = (key: string, cost = 1) => {
-    const decision = store.decide(policy, key, cost, true);
+    const decision = store.check({ policy, key, cost });
     return "allowed" in decision && decision.allowed;
   };
   for (const [key, cost] of Object.entries({ a: 50, b: 1, c: 2 }))

@@ -68,6 +68,6 @@ export function createRig(limits: readonly Limit[], options: Omit<PolicyOptions,
       register.updatedAt = steady();
       return register;
     },
-    remaining: () => store.decide(policy, "k", 0, false).remaining,
+    remaining: () => store.peek({ policy, key: "k", cost: 0 }).remaining,
   };
 }

@@ -29,25 +29,28 @@ function createStore(keys: number) {
 test("a flood of keys evicts no block and no exhausted absent limit; the sweep frees them later", () => {
   const { clock, store, block } = createStore(100);
   block("blocked");
-  store.decide(windowOf(1), "absent", 1, true);
-  store.decide(fast, "absent", 1, true);
+  store.check({ policy: windowOf(1), key: "absent", cost: 1 });
+  store.check({ policy: fast, key: "absent", cost: 1 });
   clock.advanceMs(1_000);
   // The new keys reset later, so only their protection keeps the two.
   const slow = createPolicy("api", { limits: [tokenBucket({ capacity: 9, refill: "1/30d" })] });
-  for (let index = 0; index < 5_000; index += 1) store.decide(slow, `k${index}`, 1, true);
-  assert.equal(store.decide(fast, "blocked", 1, false).limitName, "blocked");
-  assert.equal(store.decide(windowOf(1), "absent", 1, false).allowed, false);
+  for (let index = 0; index < 5_000; index += 1)
+    store.check({ policy: slow, key: `k${index}`, cost: 1 });
+  assert.equal(store.peek({ policy: fast, key: "blocked", cost: 1 }).limitName, "blocked");
+  assert.equal(store.peek({ policy: windowOf(1), key: "absent", cost: 1 }).allowed, false);
   clock.advanceMs(31 * 86_400_000);
-  for (let index = 0; index < 5_000; index += 1) store.decide(fast, "busy", 1, true);
+  for (let index = 0; index < 5_000; index += 1)
+    store.check({ policy: fast, key: "busy", cost: 1 });
   assert.equal(store.size, 1);
 });
 
 test("absent counts take room from other keys, up to a bound", () => {
   const { store } = createStore(1_000);
-  for (let index = 0; index < 2_000; index += 1) store.decide(fast, `k${index}`, 1, true);
+  for (let index = 0; index < 2_000; index += 1)
+    store.check({ policy: fast, key: `k${index}`, cost: 1 });
   const sizes = [store.size];
   for (let days = 1; days <= 200; days += 1) {
-    store.decide(windowOf(days), "varies", 1, true);
+    store.check({ policy: windowOf(days), key: "varies", cost: 1 });
     if (days % 100 === 0) sizes.push(store.size);
   }
   assert.ok(sizes[1]! < sizes[0]! - 100 && sizes[2] === sizes[1], sizes.join());
@@ -55,7 +58,8 @@ test("absent counts take room from other keys, up to a bound", () => {
 
 test("a block is not done if memory is full of limited keys", () => {
   const { store, block } = createStore(10);
-  for (let index = 0; index < 100; index += 1) store.decide(fast, `k${index}`, 100, true);
+  for (let index = 0; index < 100; index += 1)
+    store.check({ policy: fast, key: `k${index}`, cost: 100 });
   assert.equal(block("k0").done, true);
   assert.equal(block("new").done, false);
 });
@@ -64,9 +68,9 @@ test("a block and an absent bucket keep their time if the wall clock is changed"
   let wallUs = Date.UTC(2026, 0, 1) * 1_000;
   const store = new InMemory({ clock: { now: () => wallUs, steady: () => 0 } });
   const slow = createPolicy("api", { limits: [tokenBucket({ capacity: 1, refill: "1/h" })] });
-  store.decide(slow, "k", 1, true);
+  store.check({ policy: slow, key: "k", cost: 1 });
   store.run({ kind: "block", part: { policy: fast, key: "k", cost: 0 }, forUs: 60_000_000 });
   wallUs += 86_400_000_000;
-  assert.equal(store.decide(fast, "k", 1, true).retryAfterMs, 60_000);
-  assert.equal(store.decide(slow, "k", 1, true).retryAfterMs, 3_600_000);
+  assert.equal(store.check({ policy: fast, key: "k", cost: 1 }).retryAfterMs, 60_000);
+  assert.equal(store.check({ policy: slow, key: "k", cost: 1 }).retryAfterMs, 3_600_000);
 });

@@ -52,7 +52,7 @@ test("a check is sent before its tick ends only if the tick before had a single 
   const sentEarly = [];
   for (const checks of [1, 1, 4, 4, 1, 1]) {
     const answers = Array.from({ length: checks }, (_, key) =>
-      Promise.resolve(store.decide(bucket, `${key}`, 1, true)),
+      Promise.resolve(store.check({ policy: bucket, key: `${key}`, cost: 1 })),
     );
     sentEarly.push(calls.length);
     endTick();
@@ -73,7 +73,7 @@ test("trap 8: requests to a hanging Redis are bounded, and all are answered in t
     asks.push(
       index % 4 === 3
         ? store.run({ kind: "take", parts: [{ policy, key, cost: 1 }] })
-        : Promise.resolve(store.decide(policy, key, 1, true)),
+        : Promise.resolve(store.check({ policy, key, cost: 1 })),
     );
   }
   const outcomes = Promise.allSettled(asks);
@@ -91,7 +91,7 @@ test("trap 8: requests to a hanging Redis are bounded, and all are answered in t
     "Redis gave no answer: gone": 100_000,
     [OVERLOADED.message]: 20_000,
   });
-  const next = Promise.resolve(store.decide(log, "k", 1, true));
+  const next = Promise.resolve(store.check({ policy: log, key: "k", cost: 1 }));
   endTick();
   calls.at(-1)!(new Error("still gone"));
   await assert.rejects(next, /still gone/, "there is room again");
@@ -121,7 +121,7 @@ test("trap 8: each key of a combined request counts, and calls to a Cluster are 
   assert.equal(rejected, 2_000 - Math.ceil(100_000 / 64));
   const cluster = createHung({ cluster: true });
   for (let index = 0; index < 12_000; index += 1) {
-    const one = Promise.resolve(cluster.store.decide(log, `k${index}`, 1, true));
+    const one = Promise.resolve(cluster.store.check({ policy: log, key: `k${index}`, cost: 1 }));
     one.catch(() => {});
     cluster.endTick();
   }
@@ -133,7 +133,7 @@ for (const cluster of [false, true]) {
     const hashTag: HashTag = ({ key }) => (key === "bad" ? "" : "all");
     const { store, calls, endTick } = createHung({ cluster, hashTag, splitsTicks: false });
     const ways: ((key: string) => Promise<unknown>)[] = [
-      async (key: string) => store.decide(bucket, key, 1, true),
+      async (key: string) => store.check({ policy: bucket, key, cost: 1 }),
       (key: string) => store.run({ kind: "take", parts: [{ policy: bucket, key, cost: 1 }] }),
     ];
     for (const [index, ask] of ways.entries()) {
@@ -170,7 +170,7 @@ test("if a call cannot be written, the check that filled it is rejected too", as
   const collect = (error: unknown) => errors.push(error);
   store.run({ kind: "give", part, takenAt: 0, undoes }).catch(collect);
   for (let index = 1; index < 128; index += 1)
-    store.decide(bucket, "k", 1, true).then(() => undefined, collect);
+    store.check({ policy: bucket, key: "k", cost: 1 }).then(() => undefined, collect);
   await settled();
   assert.equal(errors.length, 128);
 });
@@ -182,7 +182,9 @@ test("after a busy tick, an idle Redis gets half of the next tick's checks at on
   const ask = (count: number) => {
     const before = calls.length;
     for (let index = 0; index < count; index += 1)
-      Promise.resolve(store.decide(bucket, `k${keys++}`, 1, true)).catch(() => undefined);
+      Promise.resolve(store.check({ policy: bucket, key: `k${keys++}`, cost: 1 })).catch(
+        () => undefined,
+      );
     return calls.length - before;
   };
   const answerAll = async () => {
@@ -208,7 +210,7 @@ test("a check that fills its call gets the answer of a client that answers at on
   const options = { ...OPTIONS, maxBatch: 1, scheduler: { afterTick() {} } };
   const store = new InRedis({ cluster: false, ordered: true, send }, NO_SCRIPT, options);
   await store.connecting();
-  const check = store.decide(bucket, "k", 1, true);
+  const check = store.check({ policy: bucket, key: "k", cost: 1 });
   await settled();
   assert.equal((await check).allowed, true);
 });

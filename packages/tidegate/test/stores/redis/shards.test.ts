@@ -47,7 +47,7 @@ test("trap 35: a proxy that gets a second server is noticed after a minute", asy
     [60_000_000, 2],
   ] as const) {
     nowUs = atUs;
-    await store.decide(policy, "a", 1, true);
+    await store.check({ policy, key: "a", cost: 1 });
     await settled();
     assert.equal(store.split(parts).length, groups);
   }

@@ -272,7 +272,7 @@ test("changes that nobody saves have a bound, and then need a snapshot", () => {
   const saved = new SavedStore({ clock: manualClock() });
   const policy = createPolicy("api", HOURLY.api);
   // A cost above the limit stores no key.
-  for (let key = 0; key <= 500_000; key += 1) saved.decide(policy, `${key}`, 3, true);
+  for (let key = 0; key <= 500_000; key += 1) saved.check({ policy, key: `${key}`, cost: 3 });
   assert.deepEqual([saved.needsSnapshot, [...saved.changes()].length], [true, 1]);
   Array.from(saved.snapshot());
   assert.equal(saved.needsSnapshot, false);

@@ -144,7 +144,7 @@ for (let history = 0; history < sized(50, 5); history += 1) {
       const call: ModelCall = { key: random.pick(["a", "b", "c"]), cost: random.below(4) };
       open.push(call);
       model.queue.push(call);
-      store.decide(policy, call.key, call.cost, true).then(
+      store.check({ policy, key: call.key, cost: call.cost }).then(
         ({ remaining }) => {
           call.actual = LIMIT - remaining;
         },
@@ -190,7 +190,7 @@ test("the database closes after the last limiter, once the transaction in flight
   store.attach();
   store.attach();
   await store.detach();
-  const decision = store.decide(policy, "a", 1, true);
+  const decision = store.check({ policy, key: "a", cost: 1 });
   const detached = store.detach();
   await settled();
   assert.equal(close.mock.callCount(), 0);
@@ -211,7 +211,7 @@ test("sweeps keep up with new rows, even if each transaction adds only one", asy
     },
   });
   for (let rows = 1; rows <= 600; rows += 1) {
-    await store.decide(policy, `key-${rows}`, 1, true);
+    await store.check({ policy, key: `key-${rows}`, cost: 1 });
     assert.ok(swept >= rows, `${rows} new rows, but sweeps for ${swept}`);
   }
 });

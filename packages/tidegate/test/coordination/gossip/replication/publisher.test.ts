@@ -23,7 +23,8 @@ function createPublisher(limits = [bucket] as Parameters<typeof createRig>[0], m
     publisher.startWindows(key, key.counted.policy!);
     key.demand.requested += Math.max(units, 0);
     key.units += units;
-    if (units > 0) rig.store.decide(key.counted.policy!, key.counted.name, units, true);
+    if (units > 0)
+      rig.store.check({ policy: key.counted.policy!, key: key.counted.name, cost: units });
   };
   const round = (milliseconds = 100) => {
     rig.clock.advanceMs(milliseconds);

@@ -6,11 +6,11 @@ export interface Thenable<T> {
 }
 
 /** A value, or the promise of it if a server must be asked. */
-export type Eventual<Value> = Value | Thenable<Value>;
+export type Awaitable<Value> = Value | Thenable<Value>;
 
 /** Applies `next` at once if the value is there. */
-export function onceThere<Value extends object, Next>(
-  value: Eventual<Value>,
+export function andThen<Value extends object, Next>(
+  value: Awaitable<Value>,
   next: (value: Value) => Next,
 ): Next | Promise<Next> {
   // `instanceof Promise` takes a fifth of the time of a check in memory.

@@ -1,0 +1,116 @@
+// The two ways in which a client decides while the service is unavailable: with a limiter, or without a count.
+
+import {
+  type CheckRequest,
+  type Decision,
+  isCounted,
+  type LimitChoice,
+  type Limiter,
+  type PolicyDescription,
+  type Requests,
+  TidegateError,
+} from "tidegate";
+import { combineDecisions } from "tidegate/internal";
+import { invalid, show, unknownName } from "tidegate/internal/options";
+import type { ClientSettings } from "./client-options.ts";
+import type { LocalFallback } from "./local-fallback.ts";
+import type { BatchAnswer, PolicyCatalog } from "./protocol.ts";
+import { decideUncounted } from "./uncounted.ts";
+
+/** The caller's call, such as a check or a reservation, for a limiter in the client. */
+export type LocalCall<Result> = (limiter: Limiter, requests: Requests) => Promise<Result>;
+
+export interface Offline {
+  /** @throws TidegateError UNKNOWN_POLICY if the client does not count. */
+  readonly limiter: Limiter;
+  /** Describes a policy or a plan, whatever override the key has in the service. */
+  describe(policy: string, key?: string, choice?: LimitChoice): PolicyDescription;
+  decide<Result>(requests: Requests, call: LocalCall<Result>): Promise<Result | Decision>;
+  /** Whether `limiter` refunds and resets the keys of a policy in place of the service. */
+  isLocal(policy: string | undefined): boolean;
+  /** Ends the client's own blocks of the keys that the service has allowed. */
+  observe(answer: BatchAnswer, askedAt: number): void;
+}
+
+/** With `localFallback`, a limiter in the client decides. */
+export function createCounting(fallback: ReturnType<ReturnType<LocalFallback>>): Offline {
+  const { limiter, isLocal } = fallback;
+  return {
+    limiter,
+    isLocal,
+    describe: (policy, key, choice) => limiter.describe(policy, key, choice),
+    decide: (requests, call) => call(limiter, requests),
+    observe({ result }, askedAt) {
+      for (const answer of [result].flat() as Decision[])
+        for (const decision of answer.parts ?? [answer])
+          if (decision && isCounted(decision)) fallback.observe(decision, askedAt);
+    },
+  };
+}
+
+/** Without it, each policy allows or denies all requests. */
+export class Uncounted implements Offline {
+  readonly #settings: ClientSettings;
+  #catalog: PolicyCatalog | undefined;
+  /** By policy, and by plan: "" for none. */
+  readonly #descriptions = new Map<string, Map<string, PolicyDescription>>();
+
+  constructor(settings: ClientSettings) {
+    this.#settings = settings;
+  }
+
+  update(catalog: PolicyCatalog): void {
+    this.#catalog = catalog;
+    this.#descriptions.clear();
+    for (const [name, { shadow = false }] of Object.entries(catalog.policies)) {
+      const plans = new Map<string, PolicyDescription>();
+      for (const [plan, limits] of Object.entries(catalog.limits[name]!))
+        plans.set(plan, { name, limits: limits.map(({ id: _, ...limit }) => limit), shadow });
+      this.#descriptions.set(name, plans);
+    }
+  }
+
+  describe(policy: string, key?: string, choice: LimitChoice = {}): PolicyDescription {
+    const all = this.#descriptions;
+    if (all.size === 0) throw noPolicies();
+    const standard = key === undefined ? undefined : this.#catalog?.defaultPolicy;
+    const plans = all.get(policy) ?? all.get(standard ?? "");
+    if (plans === undefined) {
+      const message = unknownName("policy", policy, "this limiter", [...all.keys()]);
+      throw new TidegateError("UNKNOWN_POLICY", message, { field: "policy" });
+    }
+    const description = plans.get(choice.plan ?? "");
+    if (description !== undefined) return description;
+    const expected = `a plan of the policy ${plans.get("")!.name}`;
+    const problem = { path: ["plan"], expected, got: show(choice.plan), isUnknownPlan: true };
+    throw invalid(problem, "INVALID_REQUEST");
+  }
+
+  async decide(requests: Requests): Promise<Decision> {
+    if ("key" in requests) return this.#decideOne(requests);
+    const parts = requests.map((request) => this.#decideOne(request));
+    return { ...(parts.find(({ allowed }) => !allowed) ?? combineDecisions(parts)), parts };
+  }
+
+  #decideOne(request: CheckRequest): Decision {
+    const policy = this.describe(request.policy ?? "", request.key, request);
+    const answer =
+      this.#settings.onServiceFailure ?? this.#catalog!.policies[policy.name]!.onStoreFailure;
+    return decideUncounted(policy, request, answer === "deny" ? "fail-closed" : "fail-open");
+  }
+
+  get limiter(): never {
+    throw noPolicies();
+  }
+
+  isLocal(): boolean {
+    return false;
+  }
+
+  observe(): void {}
+}
+
+function noPolicies(): TidegateError {
+  const message = "the service sent no policies; check the permissions of the client's token";
+  return new TidegateError("UNKNOWN_POLICY", message, { field: "policy" });
+}
